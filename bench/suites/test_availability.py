@@ -57,7 +57,7 @@ class Balanced:
 
     name: str
     nodes: Sequence[Node]
-    fronts: haproxy.Fronts
+    fronts: haproxy.Frontends
 
     def settled(self) -> list[Node]:
         """Wait until HAProxy has a primary, which is the first, and two that could take over."""
@@ -94,7 +94,7 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Bal
         found = {}
         for name, nodes in ((DEFAULTS, defaults), (PEER, fastest), (OURS, ours.nodes)):
             ports = free_ports(4, RealWorld.make().random)
-            fronts = haproxy.Fronts(*(Address("127.0.0.1", port) for port in ports))
+            fronts = haproxy.Frontends(*(Address("127.0.0.1", port) for port in ports))
             members = [
                 view.Member(it.name, "", "", it.pg.host, it.pg.port, f"http://{it.admin}/", 0, 0)
                 for it in nodes

@@ -68,7 +68,7 @@ def _default(option: click.Option, value: object) -> object:
     if not (option.metavar or option.type.name).endswith(",..."):
         raise click.BadParameter("it takes one value")
     if isinstance(value, dict):
-        return ",".join(f"{name}={_text(it)}" for name, it in value.items())
+        return ",".join(f"{name}={_text(item)}" for name, item in value.items())
     return ",".join(map(_text, value))
 
 

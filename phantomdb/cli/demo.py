@@ -92,7 +92,8 @@ def demo(
     """
     source_of = click.get_current_context().get_parameter_source
     if all(
-        source_of(it) is ParameterSource.DEFAULT for it in ("nodes", "load", "trouble", "add_node")
+        source_of(option) is ParameterSource.DEFAULT
+        for option in ("nodes", "load", "trouble", "add_node")
     ):
         trouble, add_node = "kill-leader", True
     if trouble not in ("none", {"flights": "kill-leader", "bank": "failover"}.get(load)):
@@ -115,7 +116,7 @@ def demo(
                 "the demo needs psycopg and its pool",
                 hint="In a clone of PhantomDB, run: pip install '.[demo]'",
             )
-        plan = run.Plan(int(nodes), load, trouble != "none", keep, directory, rows, add_node)
+        plan = run.DemoOptions(int(nodes), load, trouble != "none", keep, directory, rows, add_node)
         failed = run.Demo(plan, output, world.clock, world.random).run()
     except PhantomError as error:
         output.fail(error)

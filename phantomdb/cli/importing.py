@@ -13,13 +13,14 @@ import click
 lazy import psycopg
 
 from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.base.retries import SqlStates
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.importing import json_lines
 from phantomdb.tools.importing.formats import open_source
 from phantomdb.tools.importing.layout import known_names
-from phantomdb.tools.importing.options import Options
-from phantomdb.tools.importing.plan import Plan, make_plan
+from phantomdb.tools.importing.options import ImportOptions
+from phantomdb.tools.importing.plan import ImportPlan, make_plan
 lazy from phantomdb.client.dsn import conninfo, parse
 lazy from phantomdb.tools.importing.load import find_target, load
 
@@ -28,10 +29,13 @@ _STEP_ROWS = 1_000
 _INTERRUPTED = 130
 #: The types of new columns, each with its name in `pg_type`.
 _TYPES = {
-    **{it: it for it in ("text", "numeric", "date", "timestamp", "timestamptz", "jsonb")},
+    **{name: name for name in ("text", "numeric", "date", "timestamp", "timestamptz", "jsonb")},
     "bigint": "int8",
     "boolean": "bool",
 }
+
+#: A violated constraint, a missing name or right, or a serialization failure.
+_ROLLED_BACK = SqlStates("23", "42", "40001")
 
 
 def _delimiter(_: click.Context, __: click.Parameter, value: str | None) -> str | None:
@@ -151,7 +155,7 @@ def import_(
     header, skips titles and empty rows, and matches columns by name. If the file has two readings,
     nothing is imported, and the message names the line and the option that decides.
     """
-    given = Options(**options)  # type: ignore[arg-type]  # click has checked the types.
+    given = ImportOptions(**options)  # type: ignore[arg-type]  # click has checked the types.
     output = TerminalOutput(RealWorld.make().clock)
     try:
         if not find_spec("psycopg"):
@@ -182,8 +186,14 @@ def _rereadable(file: Path) -> Iterator[Path]:
 
 
 def _run(
-    path: Path, table: str, dsn: str, options: Options, output: TerminalOutput, *, create: bool
-) -> tuple[Plan, bool]:
+    path: Path,
+    table: str,
+    dsn: str,
+    options: ImportOptions,
+    output: TerminalOutput,
+    *,
+    create: bool,
+) -> tuple[ImportPlan, bool]:
     """Import a file. Returns its plan, and whether the table is new."""
     outcome = "Nothing was imported."
     try:
@@ -202,11 +212,8 @@ def _run(
                     load(connection, target, plan, _in_steps(advance))
                 outcome = "It is unknown whether the rows were imported: check before you retry."
     except psycopg.Error as error:
-        is_refusal = error.sqlstate is not None and error.sqlstate[:2] in ("23", "42")
-        is_refusal = is_refusal or error.sqlstate == "40001"
-        raise Refused(
-            str(error).strip(), hint="Nothing was imported." if is_refusal else outcome
-        ) from None
+        hint = "Nothing was imported." if error.sqlstate in _ROLLED_BACK else outcome
+        raise Refused(str(error).strip(), hint=hint) from None
     except (OSError, ValueError) as error:
         raise Refused(str(error), hint=outcome) from None
     return plan, target.columns is None
@@ -224,7 +231,9 @@ def _in_steps(advance: Callable[[int], None]) -> Callable[[], None]:
     return on_row
 
 
-def _report(plan: Plan, table: str, output: TerminalOutput, *, is_new: bool, as_json: bool) -> None:
+def _report(
+    plan: ImportPlan, table: str, output: TerminalOutput, *, is_new: bool, as_json: bool
+) -> None:
     source, header, titles = plan.source, plan.header_line, plan.title_lines
     has_cells = source.format != "jsonl"
     if as_json:
@@ -251,7 +260,9 @@ def _report(plan: Plan, table: str, output: TerminalOutput, *, is_new: bool, as_
         return
     if is_new:
         output.say(f"Created table {table}.")
-        output.table(["column", "type"], [(it.name, it.type_name) for it in plan.columns])
+        output.table(
+            ["column", "type"], [(column.name, column.type_name) for column in plan.columns]
+        )
     form = f"{source.format}, {source.encoding}"
     if has_cells:
         where = f"header on line {header}" if header else "no header"

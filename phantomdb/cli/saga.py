@@ -26,7 +26,7 @@ from phantomdb.base.world import Address
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.sagas import loading
 from phantomdb.sagas.errors import NoSuchSaga
-from phantomdb.sagas.machine import State
+from phantomdb.sagas.machine import SagaState
 from phantomdb.server.node.world import RealWorld
 lazy from phantomdb.client.transactions import Client
 lazy from phantomdb.sagas import operations, schema
@@ -149,7 +149,7 @@ def _exit_now() -> None:
 @saga.command("list", epilog="Example: phantomdb saga list --state stuck --json")
 @_DSN
 @_JSON
-@click.option("--state", type=click.Choice(get_args(State)), help="Only sagas in this state.")
+@click.option("--state", type=click.Choice(get_args(SagaState)), help="Only sagas in this state.")
 @click.option("--name", help="Only sagas of this name.")
 @click.option(
     "--limit",
@@ -335,4 +335,6 @@ def _cell(value: object) -> object:
     if not isinstance(value, str):
         return value
     text = value if len(value) <= CELL_CHARACTERS else f"{value[:CELL_CHARACTERS]}..."
-    return "".join(it if it.isprintable() else repr(it)[1:-1] for it in text)
+    return "".join(
+        character if character.isprintable() else repr(character)[1:-1] for character in text
+    )

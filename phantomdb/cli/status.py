@@ -77,7 +77,7 @@ def status(
         raise click.BadParameter(str(error), param_hint="--address") from error
     output = TerminalOutput(RealWorld.make().clock, no_color=no_color)
     look = partial(
-        _look, timeout, cache(partial(admin_client, where, timeout, user, certs)), output
+        _read_cluster, timeout, cache(partial(admin_client, where, timeout, user, certs)), output
     )
     if watches:
         with suppress(KeyboardInterrupt):
@@ -93,7 +93,7 @@ def status(
         sys.exit(UNHEALTHY)
 
 
-def _look(
+def _read_cluster(
     timeout_s: float, client: Callable[[], Admin], output: TerminalOutput, address: Address
 ) -> ClusterView:
     """Return the cluster's state. Logs in only if there is damage to describe."""
@@ -120,7 +120,9 @@ def _watch(
             addresses.rotate(-1)
         else:
             addresses += [
-                it.admin for it in cluster.members if it.api_url and it.admin not in addresses
+                member.admin
+                for member in cluster.members
+                if member.api_url and member.admin not in addresses
             ]
             if not as_json:
                 output.clear()
@@ -149,10 +151,10 @@ def _usage(member: Member) -> tuple[object, ...]:
 
 
 def _show_loads(cluster: ClusterView, output: TerminalOutput) -> None:
-    busy = [(group.id, group.leader, group.load) for group in cluster.groups if group.load]
-    if busy:
-        busy.sort(key=lambda it: -it[2])
-        output.table(("busiest groups", "leader", "load %"), busy[:_BUSIEST_GROUPS])
+    if busy := [group for group in cluster.groups if group.load]:
+        busy.sort(key=lambda group: group.load or 0, reverse=True)
+        rows = [(group.id, group.leader, group.load) for group in busy[:_BUSIEST_GROUPS]]
+        output.table(("busiest groups", "leader", "load %"), rows)
         output.say("")
 
 

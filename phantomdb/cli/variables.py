@@ -78,7 +78,7 @@ def variables_of(parameter: click.Parameter) -> list[str]:
 
 
 def _options(command: click.Command) -> list[click.Option]:
-    return [it for it in command.params if isinstance(it, click.Option)]
+    return [parameter for parameter in command.params if isinstance(parameter, click.Option)]
 
 
 def _variable_of(path: tuple[str, ...], flag: str) -> str:
@@ -90,7 +90,7 @@ def _joined(*words: str) -> str:
     return _PREFIX + "_".join(word.lstrip("-") for word in words).upper().replace("-", "_")
 
 
-def _known(command: click.Command) -> dict[str, str]:
+def _known_variables(command: click.Command) -> dict[str, str]:
     """Return the preferred name of each variable that a command or its subcommands read."""
     known: dict[str, str] = {}
     for parameter in command.params:
@@ -99,7 +99,7 @@ def _known(command: click.Command) -> dict[str, str]:
         known |= {name: name for name in _SECRETS.get(parameter.opts[0], ())}
     if isinstance(command, click.Group):
         for subcommand in command.commands.values():
-            known |= _known(subcommand)
+            known |= _known_variables(subcommand)
     return known
 
 
@@ -107,7 +107,7 @@ def _refuse_misspellings(
     command: click.Command, program: Program, environment: Mapping[str, str]
 ) -> None:
     """Raise `UsageError` for a variable that no command reads, and that resembles one of these."""
-    known = _known(command)
+    known = _known_variables(command)
     for name, value in sorted(environment.items()):
         if not name.upper().startswith(_PREFIX) or not value or name in known:
             continue
@@ -115,7 +115,7 @@ def _refuse_misspellings(
             continue
         meant = _resembled(_joined(name[len(_PREFIX) :]), command, known)
         # Loading all commands is slow, so it comes last.
-        if meant and not any(name in _known(other) for other in program()):
+        if meant and not any(name in _known_variables(other) for other in program()):
             raise click.UsageError(f"unknown environment variable {name}; did you mean {meant}?")
 
 
@@ -126,11 +126,13 @@ def _resembled(name: str, command: click.Command, known: Mapping[str, str]) -> s
             return variables_of(option)[0]
 
     # The common beginning would make all names similar.
-    endings = {it.removeprefix(_PREFIX): preferred for it, preferred in known.items()}
+    endings = {variable.removeprefix(_PREFIX): preferred for variable, preferred in known.items()}
     ending = name.removeprefix(_PREFIX)
     close = difflib.get_close_matches(ending, endings, n=1, cutoff=_SIMILARITY_MIN)
     # A word too many or too few, as in DATA_DIR and LISTEN.
     close += [
-        it for it in endings if ending.startswith(f"{it}_") or ending == it.rpartition("_")[0]
+        known
+        for known in endings
+        if ending.startswith(f"{known}_") or ending == known.rpartition("_")[0]
     ]
     return endings[close[0]] if close else None

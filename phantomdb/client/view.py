@@ -138,7 +138,7 @@ class ClusterView:
     impaired_links: tuple[Link, ...] = ()
     #: How many more nodes may fail before some table has no quorum; `None` if unknown.
     survivable_failures: int | None = None
-    #: The groups that have yet to replace the vote of a removed node.
+    #: The groups in which a removed node is still a voter.
     groups_with_removed_voters: tuple[int, ...] = ()
     #: Why replication slots get no changes; empty if they do.
     decoder_problem: str = ""

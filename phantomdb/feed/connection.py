@@ -1,7 +1,7 @@
 """Requests to a cluster's admin API that survive the loss of a node.
 
 Every request is idempotent, so it is repeated on the other members until one answers. Connections
-are kept open and shared among threads.
+are reused open and shared among threads.
 """
 
 import threading
@@ -86,7 +86,7 @@ class ClusterConnection:
             reply = self._exchange(admin, method, path, body)
         except PhantomError as error:
             if error.sqlstate in TRANSIENT_ADMIN:
-                self._leave(admin)
+                self._move_to_next_member(admin)
             raise
         self._discover(admin)
         return reply
@@ -96,7 +96,7 @@ class ClusterConnection:
             return False
         return isinstance(error, PhantomError) and error.sqlstate in TRANSIENT_ADMIN
 
-    def _leave(self, failed: Admin) -> None:
+    def _move_to_next_member(self, failed: Admin) -> None:
         """Go on to the next member, unless another thread has done so."""
         with self._lock:
             if self.admin is failed:
@@ -116,19 +116,19 @@ class ClusterConnection:
                     addresses.append(member.admin)
             self._addresses = list(dict.fromkeys(addresses))
 
-    def _take(self, address: Address) -> Connection | None:
+    def _take_idle(self, address: Address) -> Connection | None:
         with self._lock:
-            found = next((it for it in self._idle if it[0] == address), None)
-            if found is None:
-                return None
-            self._idle.remove(found)
-            return found[1]
+            for at, (idle_address, connection) in enumerate(self._idle):
+                if idle_address == address:
+                    del self._idle[at]
+                    return connection
+        return None
 
     def _exchange(
         self, admin: Admin, method: str, path: str, body: Mapping[str, object] | None
     ) -> Response:
-        kept = self._take(admin.address)
-        connection = kept or admin.connect()
+        reused = self._take_idle(admin.address)
+        connection = reused or admin.connect()
         try:
             own = {"phantom-cluster": self.cluster} if self.cluster else {}
             reply = transport.send(
@@ -142,7 +142,7 @@ class ClusterConnection:
             )
         except NoResponse as error:
             connection.close()
-            if kept and isinstance(error.cause, ConnectionError):
+            if reused and isinstance(error.cause, ConnectionError):
                 return self._exchange(admin, method, path, body)  # It was closed while idle.
             raise Unreachable(error.message, hint="" if self.cluster else ADDRESS_HINT) from error
         except BaseException:

@@ -40,7 +40,9 @@ _CONVERTERS: dict[int, Callable[[str], object]] = {
 
 def _converter(table: Table) -> Callable[[Row | None], dict[str, object] | None]:
     typed = {
-        it.name: _CONVERTERS[it.type_oid] for it in table.columns if it.type_oid in _CONVERTERS
+        column.name: _CONVERTERS[column.type_oid]
+        for column in table.columns
+        if column.type_oid in _CONVERTERS
     }
 
     def convert(row: Row | None) -> dict[str, object] | None:

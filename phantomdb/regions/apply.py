@@ -17,11 +17,11 @@ from itertools import count
 from phantomdb.base.errors import Conflict
 from phantomdb.regions import renames, resolution, store, writes
 from phantomdb.regions.repair import Repairer
-from phantomdb.regions.resolution import Action, Change, Encoded, Resolver, Turn
+from phantomdb.regions.resolution import Change, Encoded, Resolver, RowAction, Turn
 from phantomdb.regions.resolver import ResolverFailed, merge
 from phantomdb.regions.session import Session, SqlError
 from phantomdb.regions.site import Site
-from phantomdb.regions.store import Applied, ConflictRecord, Position
+from phantomdb.regions.store import AppliedKeys, ConflictRecord, LinkPosition
 from phantomdb.regions.tables import Table
 from phantomdb.regions.writes import BATCH_CHARACTERS, BATCH_ROWS, Write
 
@@ -29,7 +29,7 @@ from phantomdb.regions.writes import BATCH_CHARACTERS, BATCH_ROWS, Write
 _REJECTIONS = ("22", "23", "54")
 #: The violations that a repair removes.
 _REPAIRED = ("23503", "23505")
-_KEPT = {Action.KEEP_REMOTE: "remote", Action.KEEP_LOCAL: "local"}
+_KEPT = {RowAction.KEEP_REMOTE: "remote", RowAction.KEEP_LOCAL: "local"}
 
 
 @dataclass(slots=True)
@@ -39,7 +39,7 @@ class _Row:
     remote: Change
     current: Encoded | None
     pending: Change | None
-    action: Action
+    action: RowAction
     result: Encoded | None = None
     error: str | None = None
 
@@ -50,11 +50,11 @@ class _Row:
     @property
     def is_echo(self) -> bool:
         """Whether it gets the other cluster's version, which must not be sent back."""
-        return self.action in (Action.APPLY, Action.KEEP_REMOTE)
+        return self.action in (RowAction.APPLY, RowAction.KEEP_REMOTE)
 
     @property
     def is_conflict(self) -> bool:
-        return self.action not in (Action.NONE, Action.APPLY)
+        return self.action not in (RowAction.NONE, RowAction.APPLY)
 
     @property
     def write(self) -> Write:
@@ -70,7 +70,7 @@ class Applier:
 
     site: Site
     source: Site
-    position: Position
+    position: LinkPosition
     is_first: bool
     resolver: Resolver | None
     #: Called with the number of changes done so far.
@@ -83,14 +83,14 @@ class Applier:
     #: Numbers the round's rows in `applied`.
     _parts: Iterator[int] = field(default_factory=count)
 
-    def run(self) -> Position:
+    def run(self) -> LinkPosition:
         """Commit the round, and return the new position. Raises `PhantomError`."""
         sql, done = self.site.sql, 0
         with sql.transaction():
             store.advance(sql, self.position)
             self._locked = self.source.spool.tables(self.position.remote_ts)
             # A repair can reach any table that has such a constraint.
-            related = {it.name for it in self.site.tables.values() if it.needs_repairs}
+            related = {table.name for table in self.site.tables.values() if table.needs_repairs}
             if related.intersection(self._locked):
                 self._locked = sorted(related.union(self._locked))
             if self._locked:
@@ -132,10 +132,10 @@ class Applier:
         """Lock the rows of a batch, and decide each."""
         site, name, turn = self.site, self.position.name, self._turn
         if self.position.round == 1:
-            changes = [it for it in changes if not self._was_equal(table, it)]
-        current = writes.lock(site.sql, table, [it.key for it in changes])
+            changes = [change for change in changes if not self._was_equal(table, change)]
+        current = writes.lock(site.sql, table, [change.key for change in changes])
         # A long run of new rows cannot overwrite anything, and need not read the feed each time.
-        if current or is_first or any(it.before for it in changes):
+        if current or is_first or any(change.before for change in changes):
             site.read(name)
         if is_first:
             site.verify(self._locked)
@@ -143,20 +143,22 @@ class Applier:
         for change in changes:
             found, pending = current.get(change.key), site.spool.last(table.name, change.key)
             action = resolution.decide(change, found, pending, turn)
-            if action is Action.APPLY and self._is_contested(table, change):
-                action = Action.KEEP_REMOTE
+            if action is RowAction.APPLY and self._is_contested(table, change):
+                action = RowAction.KEEP_REMOTE
             rows.append(_Row(change, found, pending, action, change.after))
         return rows
 
     def _apply(self, table: Table, rows: list[_Row]) -> None:
-        merges = [it for it in rows if it.action is Action.MERGE]
-        echoes = self._write_echoes(table, [it for it in rows if it.is_echo])
+        merges = [row for row in rows if row.action is RowAction.MERGE]
+        echoes = self._write_echoes(table, [row for row in rows if row.is_echo])
         self._merge(table, merges)
         deletions = [
-            it.written_key(table) for it in merges if it.current is None and it.result is None
+            merge.written_key(table)
+            for merge in merges
+            if merge.current is None and merge.result is None
         ]
-        conflicts = [_record(table, it) for it in rows if it.is_conflict]
-        self._note(table, [it.written_key(table) for it in echoes], deletions, conflicts)
+        conflicts = [_record(table, row) for row in rows if row.is_conflict]
+        self._note(table, [change.written_key(table) for change in echoes], deletions, conflicts)
         self.position = replace(self.position, row_count=self.position.row_count + len(merges))
 
     def _note(
@@ -170,7 +172,7 @@ class Applier:
         sql, position = self.site.sql, self.position
         if echoes or deletions:
             oids = renames.oids_in(sql, table, [*echoes, *deletions])
-            applied = Applied(table.name, position.local_ts, echoes, deletions, oids)
+            applied = AppliedKeys(table.name, position.local_ts, echoes, deletions, oids)
             store.record_applied(sql, position.name, next(self._parts), applied)
         if conflicts:
             store.record_conflicts(sql, position.name, conflicts)
@@ -183,29 +185,36 @@ class Applier:
     def _apply_with_repairs(self, held: Sequence[tuple[Table, list[_Row]]]) -> None:
         """Write the rows of all tables whose constraints span rows."""
         for table, rows in held if self.follows_rejection else ():
-            for row in (it for it in rows if it.is_echo and self._is_superseded(table, it)):
+            for row in (row for row in rows if row.is_echo and self._is_superseded(table, row)):
                 if reason := self._own_fault(table, row):
-                    row.action, row.error = Action.KEEP_LOCAL, reason
-        sent = {(of.name, it.remote.key): it for of, rows in held for it in rows if it.is_echo}
+                    row.action, row.error = RowAction.KEEP_LOCAL, reason
+        sent = {
+            (held_table.name, row.remote.key): row
+            for held_table, rows in held
+            for row in rows
+            if row.is_echo
+        }
         repairer = Repairer(
-            self.site.sql, self.site.tables, {at: it.write for at, it in sent.items()}
+            self.site.sql, self.site.tables, {at: write.write for at, write in sent.items()}
         )
         repairer.run()
         upto = self.position.remote_ts
         for table, rows in held:
-            rest = [it for it in rows if (table.name, it.remote.key) not in repairer.reasons]
-            conflicts = [_record(table, it) for it in rest if it.is_conflict]
-            self._note(table, [it.written_key(table) for it in rest if it.is_echo], [], conflicts)
+            rest = [row for row in rows if (table.name, row.remote.key) not in repairer.reasons]
+            conflicts = [_record(table, write) for write in rest if write.is_conflict]
+            self._note(
+                table, [write.written_key(table) for write in rest if write.is_echo], [], conflicts
+            )
         for table in self.site.tables.values():
             repaired = (repairer.rows[at] for at in repairer.reasons if at[0] == table.name)
             for batch in writes.batches(repaired, Write.size):
                 records, absent = [], []
-                for it in batch:
-                    place, unsent = (table.name, it.key), Change(it.key, None, None, upto)
+                for write in batch:
+                    place, unsent = (table.name, write.key), Change(write.key, None, None, upto)
                     remote = sent[place].remote if place in sent else unsent
-                    records.append(_repair_record(table, it, remote, repairer.reasons[place]))
-                    if it.current is None and it.result is None:
-                        absent.append(table.written_key(it.key, remote.after))
+                    records.append(_repair_record(table, write, remote, repairer.reasons[place]))
+                    if write.current is None and write.result is None:
+                        absent.append(table.written_key(write.key, remote.after))
                 self._note(table, [], absent, records)
 
     def _own_fault(self, table: Table, row: _Row) -> str | None:
@@ -245,8 +254,8 @@ class Applier:
         if superseded and self._rejection(table, superseded):
             for row in superseded:
                 if reason := self._rejection(table, [row]):
-                    row.action, row.error = Action.KEEP_LOCAL, reason
-        return [it for it in rows if it.error is None]
+                    row.action, row.error = RowAction.KEEP_LOCAL, reason
+        return [row for row in rows if row.error is None]
 
     def _was_equal(self, table: Table, change: Change) -> bool:
         """Whether both clusters had the same row when the link began. That is no conflict."""
@@ -284,7 +293,7 @@ class Applier:
         self.failures.append(reason)
 
     def _rejection(self, table: Table, rows: Sequence[_Row]) -> str | None:
-        """Write the rows, or else none of them. Returns the reason for that."""
+        """Write all of the rows or none. Returns why they were rejected, if so."""
         try:
             with self.site.sql.transaction():
                 _write(self.site.sql, table, rows)
@@ -304,11 +313,11 @@ def is_rejection(error: Exception) -> bool:
 
 def _write(sql: Session, table: Table, rows: Sequence[_Row]) -> None:
     """Give the rows their results."""
-    writes.write(sql, table, [it.write for it in rows])
+    writes.write(sql, table, [row.write for row in rows])
     # A row that stays absent is inserted and deleted, which locks its key.
-    absent = [it.remote for it in rows if not (it.current or it.result) and it.remote.after]
-    writes.insert(sql, table, [it.after for it in absent if it.after])
-    writes.delete(sql, table, [it.key for it in absent])
+    absent = [row.remote for row in rows if not (row.current or row.result) and row.remote.after]
+    writes.insert(sql, table, [change.after for change in absent if change.after])
+    writes.delete(sql, table, [change.key for change in absent])
 
 
 def _repair_record(table: Table, row: Write, remote: Change, reason: str) -> ConflictRecord:
@@ -324,7 +333,7 @@ def _record(table: Table, row: _Row) -> ConflictRecord:
         _KEPT.get(row.action, "merged"),
         table.decode(row.local),
         table.decode(row.remote.after),
-        table.decode(row.result) if row.action is Action.MERGE else None,
+        table.decode(row.result) if row.action is RowAction.MERGE else None,
         row.pending.ts if row.pending else None,
         row.remote.ts,
         row.error,

@@ -57,7 +57,7 @@ class ForeignKey:
 
 
 @dataclass(frozen=True, slots=True)
-class Unique:
+class UniqueIndex:
     """A unique index in which rows with different keys can collide."""
 
     name: str = field(compare=False)
@@ -69,7 +69,7 @@ class Unique:
     def __str__(self) -> str:
         """Return its definition, which must be the same in both clusters."""
         where = f" WHERE {self.condition}" * (self.condition != "true")
-        return f"a unique index on ({', '.join(it for it, _ in self.expressions)}){where}"
+        return f"a unique index on ({', '.join(text for text, _ in self.expressions)}){where}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,18 +151,18 @@ def foreign_keys(sql: Session, oid: int) -> Iterator[ForeignKey]:
 
 def _is_alike(one: str, other: str) -> bool:
     return one == other or any(
-        re.fullmatch(it, one) and re.fullmatch(it, other) for it in _FAMILIES
+        re.fullmatch(family, one) and re.fullmatch(family, other) for family in _FAMILIES
     )
 
 
-def uniques(sql: Session, oid: int, key: Sequence[int]) -> Iterator[Unique]:
+def uniques(sql: Session, oid: int, key: Sequence[int]) -> Iterator[UniqueIndex]:
     """Yield a table's unique indexes, but for those that contain its `key`, which are safe."""
     for name, index, listed, count, condition, *flags in sql.run(_UNIQUE, oid):
         has_equal_nulls, is_immediate, is_exclusion = flags
         if is_exclusion:
-            yield Unique(name, (), "true", "backs an exclusion constraint")
+            yield UniqueIndex(name, (), "true", "backs an exclusion constraint")
             continue
-        numbers = [int(it) for it in listed.split()[:count]]
+        numbers = [int(number) for number in listed.split()[:count]]
         if set(key) <= set(numbers):
             continue
         columns = _attributes(sql, oid)
@@ -171,12 +171,12 @@ def uniques(sql: Session, oid: int, key: Sequence[int]) -> Iterator[Unique]:
         )
         read = " ".join([*(text for text, _ in parts), condition or ""])
         flaw = "is NULLS NOT DISTINCT" * has_equal_nulls if is_immediate else "is deferrable"
-        if not all(it.is_comparable for _, it in parts):
+        if not all(datatype.is_comparable for _, datatype in parts):
             flaw = "has a type whose values the link cannot compare"
-        generated = (re.escape(it.name) for it in columns.values() if it.is_generated)
-        if any(re.search(rf"(?<!\w){it}(?!\w)", read) for it in generated):
+        generated = (re.escape(column.name) for column in columns.values() if column.is_generated)
+        if any(re.search(rf"(?<!\w){pattern}(?!\w)", read) for pattern in generated):
             flaw = "reads a generated column"
-        yield Unique(name, parts, condition or "true", flaw)
+        yield UniqueIndex(name, parts, condition or "true", flaw)
 
 
 def _index_key(
@@ -193,7 +193,7 @@ def _index_key(
 
 
 def obstacles(
-    references: Sequence[ForeignKey], indexes: Sequence[Unique], *, repairs: bool
+    references: Sequence[ForeignKey], indexes: Sequence[UniqueIndex], *, repairs: bool
 ) -> Iterator[Obstacle]:
     """Yield the constraints that a link, with or without `--repair`, cannot carry."""
     for key in references:

@@ -98,7 +98,7 @@ class DataType:
 
     def scalars(self) -> Iterator[DataType]:
         """Yield the types that remain when all arrays and rows are taken apart."""
-        return (it.element or it for it in self.walk() if not it.parts)
+        return (datatype.element or datatype for datatype in self.walk() if not datatype.parts)
 
     @cached_property
     def spelling(self) -> Spelling | None:
@@ -106,17 +106,20 @@ class DataType:
         if self.oid >= FIRST_USER_OID:
             return Spelling.FIXED if self.labels is None else Spelling.NAME
         name = self.name.removeprefix("public.")
-        return next((it for it in Spelling if re.fullmatch(it.value, name, re.VERBOSE)), None)
+        return next(
+            (spelling for spelling in Spelling if re.fullmatch(spelling.value, name, re.VERBOSE)),
+            None,
+        )
 
     @cached_property
     def has_fixed_text(self) -> bool:
         """Whether equal values have equal texts, at all times."""
-        return all(it.spelling is Spelling.FIXED for it in self.scalars())
+        return all(scalar.spelling is Spelling.FIXED for scalar in self.scalars())
 
     @property
     def is_comparable(self) -> bool:
         """Whether the link can tell from their texts that two values are equal."""
-        return all(it.spelling for it in self.scalars())
+        return all(scalar.spelling for scalar in self.scalars())
 
     @property
     def is_scalar(self) -> bool:
@@ -138,8 +141,12 @@ def describe(sql: Session, name: str, oid: int, typmod: int) -> DataType:
         rules = {f"the label {name} {text!r}" for _, text in labels}
         return replace(plain, labels=labels, rules=frozenset(rules))
     if kind == "c":
-        fields = {field: describe(sql, *of) for field, *of in sql.run(_FIELDS, relation)}
-        listed = ", ".join(f"{quote_identifier(field)} {it.name}" for field, it in fields.items())
+        fields = {
+            field: describe(sql, *field_type) for field, *field_type in sql.run(_FIELDS, relation)
+        }
+        listed = ", ".join(
+            f"{quote_identifier(field)} {datatype.name}" for field, datatype in fields.items()
+        )
         rules = {f"the type {name} AS ({listed})"}
         return replace(plain, parts=tuple(fields.values()), rules=frozenset(rules))
     if kind == "d":
@@ -152,7 +159,7 @@ def describe(sql: Session, name: str, oid: int, typmod: int) -> DataType:
 
 @lru_cache(maxsize=2)  # A link has two sessions.
 def _lower_case(sql: Session) -> dict[int, int]:
-    letters = "".join(chr(it) for codes in _CASED for it in codes)
+    letters = "".join(chr(code) for codes in _CASED for code in codes)
     [(lowered,)] = sql.run(t"SELECT pg_catalog.lower({letters}::text)")
     return {ord(old): ord(new) for old, new in zip(letters, lowered, strict=True) if old != new}
 

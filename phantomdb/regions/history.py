@@ -28,7 +28,7 @@ class History:
 
     def __init__(self, site: Site) -> None:
         self._site = site
-        #: The application's writes. A row has those of the present columns that existed.
+        #: The application's writes. A row has only the columns that existed then and still do.
         self.writes = Spool()
         #: The rows that a schema change, or a write in its transaction, has changed or removed.
         self.rewrites = Spool()
@@ -82,11 +82,11 @@ class History:
         """Note the rows that differ between two windows that have all rows."""
         has_lost = has_gained = has_untouched = False
         with closing(Spool()) as both:
-            both.add((table.name, key, it, None, 0) for key, it in _stamped_rows(table, old))
-            both.add((table.name, key, None, it, 1) for key, it in _stamped_rows(table, new))
+            both.add((table.name, key, row, None, 0) for key, row in _stamped_rows(table, old))
+            both.add((table.name, key, None, row, 1) for key, row in _stamped_rows(table, new))
             for name, (key, first, last, _) in both.net_changes(1):
                 has_untouched |= first == last
-                before, after = (it and it.partition(" ")[2] for it in (first, last))
+                before, after = (stamped and stamped.partition(" ")[2] for stamped in (first, last))
                 has_lost, has_gained = has_lost or after is None, has_gained or before is None
                 if not (before and after and _is_same(before, after)):
                     self.rewrites.add([(name, key, None, after, new.upto)])
@@ -108,8 +108,8 @@ def _is_same(before: str, after: str) -> bool:
 def _entries(table: Table, window: Window) -> Iterator[Entry]:
     """Yield a window's changes under the present names of the columns."""
     [former] = window.tables
-    present = {it.number: it.name for it in table.stored}
-    names = {it.name: present.get(it.number) for it in former.columns}
+    present = {column.number: column.name for column in table.stored}
+    names = {column.name: present.get(column.number) for column in former.columns}
     if tuple(names[name] for name in former.key) != table.key:
         raise _Broken
     for change in window.changes():

@@ -28,8 +28,8 @@ from phantomdb.regions.apply import Applier, is_rejection
 from phantomdb.regions.reports import Reporter
 from phantomdb.regions.resolution import Resolver
 from phantomdb.regions.session import SqlError
-from phantomdb.regions.site import RECOPY, Altered, NeedsCopy, Site
-from phantomdb.regions.store import Position
+from phantomdb.regions.site import RECOPY, NeedsCopy, Site, TableAltered
+from phantomdb.regions.store import LinkPosition
 from phantomdb.regions.tables import TABLES_MAX
 
 #: The least time between the starts of two rounds.
@@ -51,11 +51,11 @@ START_S = 45.0
 _UNKNOWN_NAME = ("42P01", "3F000", "42883", "42704")
 
 
-class Superseded(Refused):
+class LinkSuperseded(Refused):
     """Another process runs the link now."""
 
 
-class Removed(Refused):
+class LinkRemoved(Refused):
     """The link was removed while it ran."""
 
 
@@ -80,7 +80,7 @@ class Link:
         self._runner = secrets.token_hex(8)
         self._reporters: list[Reporter] = []
         #: The rows of `links` in both clusters; empty if they must be read again.
-        self._positions: list[Position] = []
+        self._positions: list[LinkPosition] = []
         self._state = ("", "")
         self._upkeep_at = self._progress_at = 0.0
         self._conflict_pauses = backoff(random)
@@ -137,10 +137,10 @@ class Link:
                 reporter.state, reporter.reason = "stopped", ""
                 if isinstance(ending, NeedsCopy):
                     reporter.state, reporter.reason = "paused", f"{ending.message}. {ending.hint}"
-                if isinstance(ending, Removed):
+                if isinstance(ending, LinkRemoved):
                     with Troubles(reports.logger).logged(f"remove link {self._name} from {site}"):
                         reports.forget(site, self._name)
-                elif not isinstance(ending, Superseded):
+                elif not isinstance(ending, LinkSuperseded):
                     reporter.send_last()
 
     def _keep_running(self) -> None:
@@ -149,7 +149,7 @@ class Link:
             began = time.monotonic()
             try:
                 is_behind = self._round()
-            except NeedsCopy, Superseded, Removed:
+            except NeedsCopy, LinkSuperseded, LinkRemoved:
                 raise
             except (PhantomError, sqlite3.Error) as error:
                 self._positions, failing_since = [], failing_since or began
@@ -167,7 +167,7 @@ class Link:
             error = Refused(f"the link's temporary file has failed: {error}", hint="See TMPDIR.")
         if error.sqlstate in _UNKNOWN_NAME:
             for site in self._sites:
-                if any(it.has_object_names for it in site.tables.values()):
+                if any(table.has_object_names for table in site.tables.values()):
                     site.forget()  # Its spool may have a name from before a rename.
         if not _is_transient(error):
             self._set_state("paused", f"{error.message}. {error.hint}".strip())
@@ -200,7 +200,9 @@ class Link:
         for site, now in zip(self._sites, nows, strict=True):
             site.read(self._name, now)
         uptos, is_behind = self._windows(nows)
-        has_changes = any(it.spool.count(upto) for it, upto in zip(self._sites, uptos, strict=True))
+        has_changes = any(
+            site.spool.count(upto) for site, upto in zip(self._sites, uptos, strict=True)
+        )
         first, second = self._positions
         if has_changes or has_upkeep or first.round > second.round or not second.round:
             self._exchange(uptos)
@@ -221,9 +223,9 @@ class Link:
         found = []
         for site in self._sites:
             if (position := store.positions(site.sql).get(self._name)) is None:
-                raise Removed(f"link {self._name} was removed from {site}")
+                raise LinkRemoved(f"link {self._name} was removed from {site}")
             if position.runner != self._runner:
-                raise Superseded(f"another process has taken over link {self._name}")
+                raise LinkSuperseded(f"another process has taken over link {self._name}")
             found.append(position)
         if found[0].round - found[1].round not in (0, 1):
             raise NeedsCopy("the clusters disagree about the link's position", hint=RECOPY)
@@ -244,7 +246,7 @@ class Link:
                 site.spool.trim(cursor)
 
     def _fill_spools(self) -> None:
-        if not self._positions[1].round and any(it.frontier is None for it in self._sites):
+        if not self._positions[1].round and any(site.frontier is None for site in self._sites):
             self._read_copy()
         for site, cursor in zip(self._sites, self._cursors(), strict=True):
             if site.frontier is None:
@@ -307,7 +309,7 @@ class Link:
         self._follows_rejection = False
         self._on_committed()
 
-    def _copy_progress(self, site: Site, source: Site, new: Position) -> Callable[[int], None]:
+    def _copy_progress(self, site: Site, source: Site, new: LinkPosition) -> Callable[[int], None]:
         total = source.spool.count(new.remote_ts)
         # Writes have piled up during the copy. They are read now, before the transaction begins.
         site.read(self._name)
@@ -335,4 +337,4 @@ def _is_transient(error: PhantomError) -> bool:
 
 def _is_conflict(error: PhantomError) -> bool:
     """Whether the round has only lost a race with the application's writes."""
-    return not isinstance(error, Altered) and error.sqlstate in WRITE_RACE
+    return not isinstance(error, TableAltered) and error.sqlstate in WRITE_RACE

@@ -55,7 +55,8 @@ def check(stored: str, sites: Sequence[Site]) -> None:
 
 def _moved_names(pairs: dict[str, list[int]], known: list[list[int]]) -> list[str]:
     """Return the names that pair a known number with another one than before."""
-    partners, seconds = {it[0]: it[1] for it in known}, {it[1] for it in known}
+    partners = {pair[0]: pair[1] for pair in known}
+    seconds = set(partners.values())
     return [
         name
         for name, (first, second) in pairs.items()

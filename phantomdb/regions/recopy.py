@@ -19,11 +19,11 @@ from phantomdb.regions.history import History
 from phantomdb.regions.resolution import Change, Encoded
 from phantomdb.regions.site import NeedsCopy, Site
 from phantomdb.regions.spool import Spool
-from phantomdb.regions.store import LATER, Recopy
+from phantomdb.regions.store import LATER, RecopyPlan
 
 
 @dataclass(frozen=True, slots=True)
-class Version:
+class RowVersion:
     """A row in one cluster, and what has happened to it since the common state."""
 
     row: Encoded | None = None
@@ -35,7 +35,7 @@ class Version:
     is_rewritten: bool = False
 
 
-class Outcome(Enum):
+class MergeOutcome(Enum):
     """Whose row is sent."""
 
     NEITHER = auto()
@@ -46,19 +46,22 @@ class Outcome(Enum):
     UNDECIDED = auto()
 
 
-def choose(first: Version, second: Version) -> Outcome:
+def choose(first: RowVersion, second: RowVersion) -> MergeOutcome:
     """Decide one row. A row that is missing without a delete, as after TRUNCATE, comes back."""
     if first.is_written and second.is_written and (first.row or second.row):
-        return Outcome.BOTH
+        return MergeOutcome.BOTH
     if first.row == second.row:
-        return Outcome.NEITHER
-    one, other = ((it.is_written, it.row is not None, it.is_rewritten) for it in (first, second))
+        return MergeOutcome.NEITHER
+    one, other = (
+        (version.is_written, version.row is not None, version.is_rewritten)
+        for version in (first, second)
+    )
     if one == other:
-        return Outcome.UNDECIDED
-    return Outcome.FIRST if one > other else Outcome.SECOND
+        return MergeOutcome.UNDECIDED
+    return MergeOutcome.FIRST if one > other else MergeOutcome.SECOND
 
 
-def merge(link: str, sites: Sequence[Site], uptos: Sequence[int], plan: Recopy) -> None:
+def merge(link: str, sites: Sequence[Site], uptos: Sequence[int], plan: RecopyPlan) -> None:
     """Reduce the spools, which have all rows at `uptos`, to the rows that must be sent.
 
     Raises `Gap` if a history is gone, and `NeedsCopy` if rows need a preference that is not given.
@@ -75,30 +78,30 @@ def merge(link: str, sites: Sequence[Site], uptos: Sequence[int], plan: Recopy) 
         _select(sites, _versions(sites, states, histories, uptos), plan)
 
 
-type _Rows = Iterator[tuple[str, Encoded, list[Version]]]
+type _Rows = Iterator[tuple[str, Encoded, list[RowVersion]]]
 
 
-def _select(sites: Sequence[Site], rows: _Rows, plan: Recopy) -> None:
+def _select(sites: Sequence[Site], rows: _Rows, plan: RecopyPlan) -> None:
     results = [site.spool for site in sites]
     preferences = {
-        sites[0].feed.cluster_id(): Outcome.FIRST,
-        sites[1].feed.cluster_id(): Outcome.SECOND,
-        LATER: Outcome.BOTH,
+        sites[0].feed.cluster_id(): MergeOutcome.FIRST,
+        sites[1].feed.cluster_id(): MergeOutcome.SECOND,
+        LATER: MergeOutcome.BOTH,
     }
     undecided, example = 0, ""
     for name, key, versions in rows:
         outcome = choose(*versions)
-        if outcome is Outcome.UNDECIDED:
+        if outcome is MergeOutcome.UNDECIDED:
             # A table that is new to the link is merged as in any first copy.
             outcome = preferences.get(plan.prefer or LATER * (name not in plan.tables), outcome)
-        if outcome is Outcome.UNDECIDED:
+        if outcome is MergeOutcome.UNDECIDED:
             undecided += 1
             example = example or f"{name} {json.dumps(sites[0].tables[name].decode_key(key))}"
-        elif outcome is Outcome.BOTH:
-            for result, it in zip(results, versions, strict=True):
-                result.add([(name, key, it.base, it.row, it.ts)])
-        elif outcome is not Outcome.NEITHER:
-            own = int(outcome is Outcome.SECOND)
+        elif outcome is MergeOutcome.BOTH:
+            for result, version in zip(results, versions, strict=True):
+                result.add([(name, key, version.base, version.row, version.ts)])
+        elif outcome is not MergeOutcome.NEITHER:
+            own = int(outcome is MergeOutcome.SECOND)
             winner, loser = versions[own], versions[1 - own]
             results[own].add([(name, key, loser.row, winner.row, winner.ts)])
             if loser.row is not None and (loser.is_rewritten or not winner.is_written):
@@ -130,12 +133,12 @@ def _versions(
         for own, (state, history) in enumerate(zip(states, histories, strict=True))
         for kind, spool in enumerate((state, history.writes, history.rewrites))
     ]
-    for (name, key), entries in groupby(heapq.merge(*streams), lambda it: it[:2]):
+    for (name, key), entries in groupby(heapq.merge(*streams), lambda entry: entry[:2]):
         found = {number: change for _, _, number, change in entries}
         versions = []
         for own, (site, history) in enumerate(zip(sites, histories, strict=True)):
             state, write, rewrite = (found.get(3 * own + kind) for kind in range(3))
-            version = Version(state.after, state.ts) if state else Version()
+            version = RowVersion(state.after, state.ts) if state else RowVersion()
             version = replace(version, is_rewritten=bool(rewrite and rewrite.after))
             if write is not None:
                 # A base from before a rewrite that has changed the row may be in other units.
@@ -146,7 +149,7 @@ def _versions(
         yield name, key, versions
 
 
-def _base(site: Site, name: str, write: Change, version: Version) -> Encoded | None:
+def _base(site: Site, name: str, write: Change, version: RowVersion) -> Encoded | None:
     """Return the row before the writes. A column that is newer has its present value."""
     if write.before is None:
         return None

@@ -21,8 +21,8 @@ def oids_in(sql: Session, table: Table, keys: Iterable[Encoded]) -> Oids:
     """Return the OIDs of the names in some keys."""
     texts: defaultdict[str, set[str]] = defaultdict(set)
 
-    def note(of: DataType, text: str) -> str:
-        texts[_type_id(of)].add(text)
+    def note(datatype: DataType, text: str) -> str:
+        texts[_type_id(datatype)].add(text)
         return text
 
     if not (types := _named_types(table)):
@@ -31,49 +31,51 @@ def oids_in(sql: Session, table: Table, keys: Iterable[Encoded]) -> Oids:
         _map_key(table, key, note)
 
     oids: Oids = {}
-    for type_id, of in types.items():
-        if of.labels is None:
+    for type_id, datatype in types.items():
+        if datatype.labels is None:
             names = sorted(texts[type_id])
-            query = t"SELECT c, c::{of.sql:q}::oid FROM unnest({names}::text[]) a(c)"
+            query = t"SELECT c, c::{datatype.sql:q}::oid FROM unnest({names}::text[]) a(c)"
             oids[type_id] = dict(sql.run(query))
         else:
-            oids[type_id] = {text: oid for oid, text in of.labels if text in texts[type_id]}
+            oids[type_id] = {text: oid for oid, text in datatype.labels if text in texts[type_id]}
     return oids
 
 
 def present_keys(sql: Session, table: Table, keys: list[Encoded], oids: Oids) -> list[Encoded]:
     """Return stored keys with the present names, and in normal form."""
-    if not keys or all(it.has_fixed_text for it in table.key_types):
+    if not keys or all(datatype.has_fixed_text for datatype in table.key_types):
         return keys
     renames: dict[tuple[str, str], str] = {}
-    for type_id, of in _named_types(table).items():
+    for type_id, datatype in _named_types(table).items():
         if former := oids.get(type_id):
             texts = [*map(str, former.values())]
-            query = t"SELECT c::oid, c::oid::{of.sql:q}::text FROM unnest({texts}::text[]) a(c)"
-            present = dict(of.labels or sql.run(query))
+            query = (
+                t"SELECT c::oid, c::oid::{datatype.sql:q}::text FROM unnest({texts}::text[]) a(c)"
+            )
+            present = dict(datatype.labels or sql.run(query))
             renames |= {(type_id, text): present.get(oid, text) for text, oid in former.items()}
 
-    def rename(of: DataType, text: str) -> str:
-        return renames.get((_type_id(of), text), text)
+    def rename(datatype: DataType, text: str) -> str:
+        return renames.get((_type_id(datatype), text), text)
 
     # A new copy also reads the keys from before a change of the primary key.
-    fitting = (it for it in keys if len(json.loads(it)) == len(table.key))
-    return [table.encode_key(_map_key(table, it, rename)) for it in fitting]
+    fitting = (key for key in keys if len(json.loads(key)) == len(table.key))
+    return [table.encode_key(_map_key(table, key, rename)) for key in fitting]
 
 
 def _map_key(table: Table, key: Encoded, change: Callable[[DataType, str], str]) -> dict[str, str]:
     columns = zip(table.key, table.key_types, json.loads(key), strict=True)
     return {
-        name: text if of.has_fixed_text else map_scalars(of, text, change)
-        for name, of, text in columns
+        name: text if datatype.has_fixed_text else map_scalars(datatype, text, change)
+        for name, datatype, text in columns
     }
 
 
 def _named_types(table: Table) -> dict[str, DataType]:
-    scalars = (it for of in table.key_types for it in of.scalars())
-    return {_type_id(it): it for it in scalars if it.spelling is Spelling.NAME}
+    scalars = (scalar for datatype in table.key_types for scalar in datatype.scalars())
+    return {_type_id(scalar): scalar for scalar in scalars if scalar.spelling is Spelling.NAME}
 
 
-def _type_id(of: DataType) -> str:
+def _type_id(datatype: DataType) -> str:
     """Identify a scalar type. Unlike a built-in type, an enum can be renamed."""
-    return of.name if of.labels is None else str(of.oid)
+    return datatype.name if datatype.labels is None else str(datatype.oid)

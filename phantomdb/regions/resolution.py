@@ -45,10 +45,10 @@ class Change(NamedTuple):
     ts: int
 
 
-class Action(Enum):
-    """What happens to the local row."""
+class RowAction(Enum):
+    """The effect of a remote change on the local row."""
 
-    #: It has the remote value already, or a later local write does not contradict that.
+    #: The row already has the remote value, or a later local write is compatible with it.
     NONE = auto()
     APPLY = auto()
     #: The following are conflicts.
@@ -76,7 +76,9 @@ def is_remote_later(remote: Change, pending: Change | None, turn: Turn) -> bool:
     return pending.ts <= turn.upto and (remote.ts, turn.is_first) > (pending.ts, not turn.is_first)
 
 
-def decide(remote: Change, current: Encoded | None, pending: Change | None, turn: Turn) -> Action:
+def decide(
+    remote: Change, current: Encoded | None, pending: Change | None, turn: Turn
+) -> RowAction:
     """Decide from the locked row, and the last local change of it that has not been sent."""
     local = current if pending is None else pending.after
     # The row can differ without a pending change if the other cluster has rejected that change.
@@ -84,12 +86,12 @@ def decide(remote: Change, current: Encoded | None, pending: Change | None, turn
     if turn.merges and is_contested and (local, remote.after) != (None, None):
         # Equal rows count too: two increments of a counter have the same result.
         if turn.is_first:
-            return Action.MERGE
+            return RowAction.MERGE
         if pending is not None:
-            return Action.AWAIT_MERGE
+            return RowAction.AWAIT_MERGE
         is_contested = False
     if local == remote.after:
-        return Action.NONE
+        return RowAction.NONE
     if not is_contested:
-        return Action.APPLY
-    return Action.KEEP_REMOTE if is_remote_later(remote, pending, turn) else Action.KEEP_LOCAL
+        return RowAction.APPLY
+    return RowAction.KEEP_REMOTE if is_remote_later(remote, pending, turn) else RowAction.KEEP_LOCAL

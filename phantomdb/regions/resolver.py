@@ -53,8 +53,8 @@ def merge(
     resolver: Resolver, table: Table, key: Encoded, versions: list[Encoded | None]
 ) -> Encoded | None:
     """Merge a row's versions: the base, the earlier and the later one. Raises `ResolverFailed`."""
-    texts = [table.decode(it) for it in versions]
-    base, earlier, later = (it and _values(table, it) for it in texts)
+    texts = [table.decode(version) for version in versions]
+    base, earlier, later = (text and _values(table, text) for text in texts)
     written = table.decode_key(table.written_key(key, *reversed(versions)))
     try:
         merged = resolver(Conflict(table.name, _values(table, written), base, earlier, later))
@@ -63,8 +63,8 @@ def merge(
             return None
         if not _has_columns(merged, table):
             raise TypeError(f"expected None, or a dict with the keys {', '.join(table.names)}")  # noqa: TRY301
-        known = [it for it in reversed(texts) if it]
-        row = {it.name: _text(it, merged[it.name], known) for it in table.stored}
+        known = [text for text in reversed(texts) if text]
+        row = {column.name: _text(column, merged[column.name], known) for column in table.stored}
     except (Exception, SystemExit) as error:
         raise ResolverFailed(ascii(describe(error))[1:-1][:500]) from error
     if table.encode_key(row) != key:
@@ -77,7 +77,11 @@ def _has_columns(row: object, table: Table) -> bool:
 
 
 def _values(table: Table, row: Mapping[str, str | None]) -> dict[str, Any]:
-    return {it.name: _value(it, row[it.name]) for it in table.stored if it.name in row}
+    return {
+        column.name: _value(column, row[column.name])
+        for column in table.stored
+        if column.name in row
+    }
 
 
 def _value(column: Column, text: str | None) -> object:

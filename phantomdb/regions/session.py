@@ -28,6 +28,7 @@ from phantomdb.client.transactions import cursor_for
 #: A node that leaves a statement unanswered for this long is given up.
 ANSWER_S = 40.0
 _CONNECT_S = 5
+_CONNECTION_LOST = "08006"
 #: The timeouts free the rows of a link that was cut off, and report a row that stays locked.
 _OPTIONS = (
     "-c TimeZone=UTC -c DateStyle=ISO -c IntervalStyle=postgres -c bytea_output=hex"
@@ -84,8 +85,10 @@ class Session:
             result = cursor.execute(query).pgresult
             assert result is not None, "a query has a result"
             columns = range(result.nfields)
-            rows = ([result.get_value(at, it) for it in columns] for at in range(result.ntuples))
-            return [[None if it is None else it.decode() for it in row] for row in rows]
+            rows = (
+                [result.get_value(at, column) for column in columns] for at in range(result.ntuples)
+            )
+            return [[None if value is None else value.decode() for value in row] for row in rows]
 
     def copy(
         self, table: Template, columns: Iterable[str], rows: Iterable[Sequence[object]]
@@ -121,16 +124,18 @@ class Session:
     @contextmanager
     def _cursor(self, statement: Template | str) -> Iterator[psycopg.Cursor[TupleRow]]:
         if self._connection is None and self._depth:
-            raise SqlError(f"{self._name}: the connection was lost in a transaction", "08006")
+            raise SqlError(
+                f"{self._name}: the connection was lost in a transaction", _CONNECTION_LOST
+            )
         try:
             self._connection = self._connection or self._connect()
             with _time_limit(self._connection), cursor_for(self._connection, statement) as cursor:
                 yield cursor
         except psycopg.Error as error:
-            code = error.sqlstate or "08006"
+            code = error.sqlstate or _CONNECTION_LOST
             is_broken = self._connection is None or self._connection.closed
             # A node without a quorum may be the only one that is cut off.
-            if is_broken or code == "08006" or code in NO_QUORUM:
+            if is_broken or code == _CONNECTION_LOST or code in NO_QUORUM:
                 self.close()
             reason = error.diag.message_primary or str(error).partition("\n")[0]
             raise SqlError(f"{self._name}: {reason}", code) from error
@@ -146,8 +151,8 @@ class Session:
             if (certificate := admin.certs / "client.crt").exists():
                 login |= {"sslcert": str(certificate), "sslkey": str(admin.certs / "client.key")}
         connection = psycopg.connect(
-            host=",".join(it.host for it in addresses),
-            port=",".join(str(it.port) for it in addresses),
+            host=",".join(address.host for address in addresses),
+            port=",".join(str(address.port) for address in addresses),
             dbname=self._database,
             application_name="phantomdb region",
             client_encoding="UTF8",
@@ -175,8 +180,10 @@ class Session:
 def _sql_addresses(admin: Admin) -> list[Address]:
     """Return the members' SQL addresses: the healthy ones first, and of those the primary."""
     cluster = view.read(admin.ask("GET", "/cluster").encode(), admin.address)
-    members = sorted(cluster.members, key=lambda it: (bool(it.trouble()), it.role != "leader"))
-    return [Address(it.host, it.port) for it in members if it.port]
+    members = sorted(
+        cluster.members, key=lambda member: (bool(member.trouble()), member.role != "leader")
+    )
+    return [Address(member.host, member.port) for member in members if member.port]
 
 
 @contextmanager

@@ -14,7 +14,7 @@ from phantomdb.base.errors import Refused, UsageError
 from phantomdb.client.admin import Absent
 from phantomdb.regions import pairing, reports, store, tables
 from phantomdb.regions.site import RECOPY, NeedsCopy, Site
-from phantomdb.regions.store import LATER, Position, Recopy
+from phantomdb.regions.store import LATER, LinkPosition, RecopyPlan
 
 
 def inspect(sites: Sequence[Site], names: Sequence[str]) -> list[str]:
@@ -31,14 +31,14 @@ def begin(
 ) -> None:
     """Create the link or take it over, after `inspect`. Raises `Refused`.
 
-    `prefer` is as in `Recopy`, and applies only to a copy.
+    `prefer` is as in `RecopyPlan`, and applies only to a copy.
     """
     names, ids = sorted(sites[0].tables), [site.feed.cluster_id() for site in sites]
     for site in sites:
         store.create(site.sql)
     known = [store.positions(site.sql) for site in sites]
     for site, links in zip(sites, known, strict=True):
-        covered = set(names).union(*(it.relatives for it in site.tables.values()))
+        covered = set(names).union(*(table.relatives for table in site.tables.values()))
         for other in links.values():
             if other.name != name and (shared := sorted(set(other.tables) & covered)):
                 hint = f"Remove that link with `phantomdb region unlink {other.name}`."
@@ -75,7 +75,7 @@ def copy(
         store.take_over(site.sql, name, runner)
     names, ids = sorted(sites[0].tables), [site.feed.cluster_id() for site in sites]
     plan = _plan([store.positions(site.sql).get(name) for site in sites], ids)
-    plan = Recopy(plan.tables, plan.since if has_history else None, prefer or plan.prefer)
+    plan = RecopyPlan(plan.tables, plan.since if has_history else None, prefer or plan.prefer)
     for site, since in zip(sites, plan.since or (None, None), strict=True):
         site.hold(name, since)
     nows = [site.feed.now() for site in sites]
@@ -85,16 +85,20 @@ def copy(
         else None
     )
     for own, other in ((1, 0), (0, 1)):
-        position = Position(name, ids[own], ids[other], names, runner, 0, nows[own], nows[other])
+        position = LinkPosition(
+            name, ids[own], ids[other], names, runner, 0, nows[own], nows[other]
+        )
         position = replace(position, pairing=pairing.describe(sites), recopy=recopy)
         store.insert(sites[own].sql, position)
 
 
-def _plan(positions: Sequence[Position | None], ids: Sequence[str]) -> Recopy:
+def _plan(positions: Sequence[LinkPosition | None], ids: Sequence[str]) -> RecopyPlan:
     """Return the plan of a new copy, from the link's former positions."""
     first, second = (
-        it if it and [it.cluster, it.other_cluster] == list(clusters) else None
-        for it, clusters in zip(positions, (ids, ids[::-1]), strict=True)
+        position
+        if position and [position.cluster, position.other_cluster] == list(clusters)
+        else None
+        for position, clusters in zip(positions, (ids, ids[::-1]), strict=True)
     )
     if second and second.round == 0:
         plan = second.recopy_plan
@@ -102,14 +106,16 @@ def _plan(positions: Sequence[Position | None], ids: Sequence[str]) -> Recopy:
             return plan
         # The first cluster has received the second's rows, and may have changed them since.
         if plan.since:
-            return Recopy(plan.tables, [plan.since[0], first.remote_ts], plan.prefer)
-        return Recopy(second.tables, [first.local_ts, first.remote_ts], plan.prefer)
+            return RecopyPlan(plan.tables, [plan.since[0], first.remote_ts], plan.prefer)
+        return RecopyPlan(second.tables, [first.local_ts, first.remote_ts], plan.prefer)
     if first and second and first.round - second.round in (0, 1):
-        return Recopy(second.tables, [second.remote_ts, first.remote_ts], "")
-    return Recopy(sorted({table for it in positions if it for table in it.tables}), None, "")
+        return RecopyPlan(second.tables, [second.remote_ts, first.remote_ts], "")
+    return RecopyPlan(
+        sorted({table for position in positions if position for table in position.tables}), None, ""
+    )
 
 
-def _is_same_round(first: Position | None, second: Position | None) -> bool:
+def _is_same_round(first: LinkPosition | None, second: LinkPosition | None) -> bool:
     return bool(
         first
         and second

@@ -42,7 +42,7 @@ class NeedsCopy(Refused):
         )
 
 
-class Altered(Conflict):
+class TableAltered(Conflict):
     """A table has changed since it was inspected."""
 
 
@@ -95,10 +95,10 @@ class Site:
     def inspect(self, names: Sequence[str]) -> list[Table]:
         """Describe the tables, and empty the spool if its rows have other columns."""
         found = [self._describe(name) for name in names]
-        tables.check_related({it.name: it for it in found}, str(self))
-        if self.tables != {it.name: it for it in found}:
+        tables.check_related({table.name: table for table in found}, str(self))
+        if self.tables != {table.name: table for table in found}:
             self.forget()
-        self.tables = {it.name: it for it in found}
+        self.tables = {table.name: table for table in found}
         return found
 
     def _describe(self, name: str) -> Table:
@@ -114,19 +114,19 @@ class Site:
             altered = self._altered_at[name]
             if altered != self._verified_at.get(name):
                 if self._describe(name) != self.tables[name]:
-                    raise Altered(f"{name} at {self} was altered")
+                    raise TableAltered(f"{name} at {self} was altered")
                 self._verified_at[name] = altered
 
     def verify_labels(self) -> None:
-        """Raise `Altered` unless the enumerated types have the labels that were inspected.
+        """Raise `TableAltered` unless the enumerated types have the labels that were inspected.
 
         A label changes without a lock on its tables, and without a new version of any row.
         """
-        enums = {oid: it for table in self.tables.values() for oid, it in table.enums.items()}
-        known = sorted(label for it in enums.values() for label in it.labels or ())
+        enums = {oid: enum for table in self.tables.values() for oid, enum in table.enums.items()}
+        known = sorted(label for enum in enums.values() for label in enum.labels or ())
         if enums and datatypes.read_labels(self.sql, enums) != known:
             self.forget()
-            raise Altered(f"an enumerated type at {self} was altered")
+            raise TableAltered(f"an enumerated type at {self} was altered")
 
     def forget(self) -> None:
         """Empty the spool, so that it is filled again from the link's position."""
@@ -151,14 +151,14 @@ class Site:
         with self._without_gap():
             names = [*self.tables, store.APPLIED]
             window = self.feed.window(names, self.frontier, upto, by_number=self.is_paired)
-            if reset := next((it.name for it in window.tables if it.is_reset), None):
+            if reset := next((table.name for table in window.tables if table.is_reset), None):
                 raise NeedsCopy.after_reset(reset, self)
             if altered := self._altered(window):
-                raise Altered(f"{altered} at {self} was altered")
+                raise TableAltered(f"{altered} at {self} was altered")
             self.spool.add(self.entries(window, link))
         self.verify_labels()
         remove_echoes(self.spool, self)
-        self._altered_at = {it.name: it.altered for it in window.tables}
+        self._altered_at = {table.name: table.altered for table in window.tables}
         self.frontier = max(window.upto, self.frontier)
 
     @contextmanager
@@ -172,12 +172,16 @@ class Site:
     def _altered(self, window: Window) -> str | None:
         """Return a table that was replaced, or whose columns changed, since the inspection."""
         for found, known in zip(window.tables, self.tables.values(), strict=False):
-            columns = sorted((it.name, it.type_oid, it.typmod) for it in found.columns)
-            if columns != [(it.name, it.type.oid, it.type.typmod) for it in known.columns]:
+            columns = sorted(
+                (column.name, column.type_oid, column.typmod) for column in found.columns
+            )
+            if columns != [
+                (column.name, column.type.oid, column.type.typmod) for column in known.columns
+            ]:
                 return known.name
-            numbers = {it.name: it.number for it in known.columns}
+            numbers = {column.name: column.number for column in known.columns}
             if found.oid != known.oid or any(
-                it.number not in (0, numbers[it.name]) for it in found.columns
+                column.number not in (0, numbers[column.name]) for column in found.columns
             ):
                 return known.name
         return None
@@ -195,7 +199,7 @@ class Site:
 def remove_echoes(spool: Spool, site: Site) -> None:
     """Remove the link's records from a spool, with the changes that they name."""
     while record := spool.pop(store.APPLIED):
-        applied = msgspec.json.decode(record.after or "", type=store.Applied)
+        applied = msgspec.json.decode(record.after or "", type=store.AppliedKeys)
         echoes, deletions = applied.echoes, applied.deletions
         if table := site.tables.get(applied.table):
             echoes = renames.present_keys(site.sql, table, echoes, applied.oids or {})

@@ -30,35 +30,38 @@ _INT_LIMIT = 2**31
 
 def encode(types: Iterable[DataType], texts: Iterable[str | None]) -> Encoded:
     """Encode the values of a key, so that equal keys give equal strings."""
-    return json.dumps([it and normalize(of, it) for of, it in zip(types, texts, strict=True)])
+    return json.dumps(
+        [text and normalize(datatype, text) for datatype, text in zip(types, texts, strict=True)]
+    )
 
 
-def normalize(of: DataType, text: str) -> str:
+def normalize(datatype: DataType, text: str) -> str:
     """Return the one text that stands for all values equal to this one."""
-    return text if of.has_fixed_text else map_scalars(of, text, _normalize_scalar)
+    return text if datatype.has_fixed_text else map_scalars(datatype, text, _normalize_scalar)
 
 
-def map_scalars(of: DataType, text: str, change: Callable[[DataType, str], str]) -> str:
+def map_scalars(datatype: DataType, text: str, change: Callable[[DataType, str], str]) -> str:
     """Apply `change` to each scalar in a value, at any depth of arrays and rows, except NULLs."""
-    if element := of.element:
+    if element := datatype.element:
         return _ELEMENT.sub(
-            lambda it: it[0] if it[0] == "NULL" else _map_item(element, it[0], change), text
+            lambda match: match[0] if match[0] == "NULL" else _map_item(element, match[0], change),
+            text,
         )
-    if not of.parts:
-        return change(of, text)
-    fields = zip(of.parts, _FIELD.findall(text), strict=False)
+    if not datatype.parts:
+        return change(datatype, text)
+    fields = zip(datatype.parts, _FIELD.findall(text), strict=False)
     return "(" + ",".join(item and _map_item(part, item, change) for part, item in fields) + ")"
 
 
-def _map_item(of: DataType, item: str, change: Callable[[DataType, str], str]) -> str:
+def _map_item(datatype: DataType, item: str, change: Callable[[DataType, str], str]) -> str:
     text = _ESCAPE.sub(r"\1", item[1:-1]) if item.startswith('"') else item
-    return '"' + re.sub(r'["\\]', r"\\\g<0>", map_scalars(of, text, change)) + '"'
+    return '"' + re.sub(r'["\\]', r"\\\g<0>", map_scalars(datatype, text, change)) + '"'
 
 
-def _normalize_scalar(of: DataType, text: str) -> str:
-    match of.spelling:
+def _normalize_scalar(datatype: DataType, text: str) -> str:
+    match datatype.spelling:
         case Spelling.CASE:
-            return text.translate(of.lower_case)
+            return text.translate(datatype.lower_case)
         case Spelling.PADDING:
             return text.rstrip(" ")
         case Spelling.ZEROS:

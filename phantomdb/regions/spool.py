@@ -114,4 +114,5 @@ class Spool:
             first = last = next(versions)
             for version in versions:  # noqa: B031 - the rest of the same group
                 last = version
-            yield table, Change(key, first[2], last[3], last[4])
+            (_, _, before, _, _), (_, _, _, after, ts) = first, last
+            yield table, Change(key, before, after, ts)

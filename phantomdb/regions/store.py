@@ -85,7 +85,7 @@ type Row = Mapping[str, str | None]
 
 
 @dataclass(frozen=True, slots=True)
-class Position:
+class LinkPosition:
     """A row of `links`. Round 0 has only chosen the timestamps at which round 1 copies."""
 
     name: str
@@ -105,18 +105,18 @@ class Position:
     format: int = FORMAT
     #: The result of `pairing.describe`; `None` until a release that knows it has run a round.
     pairing: str | None = None
-    #: A `Recopy` as JSON, unless round 1 lets the later row win.
+    #: A `RecopyPlan` as JSON, unless round 1 lets the later row win.
     recopy: str | None = None
 
     @property
-    def recopy_plan(self) -> Recopy:
+    def recopy_plan(self) -> RecopyPlan:
         """The decoded `recopy`, or else the plan of a first copy."""
         if not self.recopy:
-            return Recopy(tables=[], since=None, prefer="")
-        return msgspec.json.decode(self.recopy, type=Recopy)
+            return RecopyPlan(tables=[], since=None, prefer="")
+        return msgspec.json.decode(self.recopy, type=RecopyPlan)
 
 
-class Recopy(msgspec.Struct, frozen=True):
+class RecopyPlan(msgspec.Struct, frozen=True):
     """How round 1 merges the two clusters' rows. A reader ignores a newer release's fields."""
 
     #: The tables that were linked before.
@@ -127,7 +127,7 @@ class Recopy(msgspec.Struct, frozen=True):
     prefer: str
 
 
-class Applied(NamedTuple):
+class AppliedKeys(NamedTuple):
     """Tells readers of the feed what the link did to some rows of a table, in the same commit."""
 
     table: str
@@ -156,7 +156,7 @@ class ConflictRecord(NamedTuple):
     error: str | None
 
 
-_POSITION_COLUMNS = [field.name for field in fields(Position)]
+_POSITION_COLUMNS = [field.name for field in fields(LinkPosition)]
 
 
 def _check_owners(sql: Session) -> None:
@@ -182,18 +182,18 @@ def create(sql: Session) -> None:
         sql.run(_NEW_COLUMNS)
 
 
-def positions(sql: Session) -> dict[str, Position]:
+def positions(sql: Session) -> dict[str, LinkPosition]:
     """Return the links by name. Raises `Refused` for a newer format."""
     rows = sql.run(t"SELECT {identifiers(_POSITION_COLUMNS):q} FROM phantom_region.links")
-    found = [Position(*row) for row in rows]
+    found = [LinkPosition(*row) for row in rows]
     for position in found:
         if position.format != FORMAT:
             message = f"link {position.name} has format {position.format}, not {FORMAT}"
             raise Refused(message, hint="Upgrade the phantomdb package of this machine.")
-    return {it.name: it for it in found}
+    return {position.name: position for position in found}
 
 
-def insert(sql: Session, position: Position) -> None:
+def insert(sql: Session, position: LinkPosition) -> None:
     """Add a link, or replace its row."""
     with sql.transaction():
         sql.run(t"DELETE FROM phantom_region.links WHERE name = {position.name}")
@@ -212,7 +212,7 @@ def take_over(sql: Session, name: str, runner: str) -> None:
     sql.run(t"UPDATE phantom_region.links SET runner = {runner} WHERE name = {name}")
 
 
-def advance(sql: Session, new: Position) -> None:
+def advance(sql: Session, new: LinkPosition) -> None:
     """Store the next round, and lock the link's row. Raises `Conflict` if it is not the next."""
     update = t"""
         UPDATE phantom_region.links SET round = {new.round}, local_ts = {new.local_ts},
@@ -223,7 +223,7 @@ def advance(sql: Session, new: Position) -> None:
         raise Conflict(f"the position of {new.name} has changed")
 
 
-def store_counts(sql: Session, position: Position) -> None:
+def store_counts(sql: Session, position: LinkPosition) -> None:
     """Store the totals of rows and conflicts."""
     sql.run(
         t"UPDATE phantom_region.links SET row_count = {position.row_count},"
@@ -231,7 +231,7 @@ def store_counts(sql: Session, position: Position) -> None:
     )
 
 
-def record_applied(sql: Session, name: str, part: int, applied: Applied) -> None:
+def record_applied(sql: Session, name: str, part: int, applied: AppliedKeys) -> None:
     """Record one batch of the open transaction."""
     keys = json.dumps(applied if applied.oids else applied[:-1])
     sql.run(
@@ -249,11 +249,11 @@ def record_conflicts(sql: Session, name: str, records: Sequence[ConflictRecord])
     """Add conflicts in the open transaction."""
     rows = (
         (
-            *(name, it.table, json.dumps(it.key), it.kept),
-            *map(_version, (it.local, it.remote, it.merged)),
-            *(_time(it.local_ts), _time(it.remote_ts), it.error),
+            *(name, record.table, json.dumps(record.key), record.kept),
+            *map(_version, (record.local, record.remote, record.merged)),
+            *(_time(record.local_ts), _time(record.remote_ts), record.error),
         )
-        for it in records
+        for record in records
     )
     sql.copy(t"phantom_region.conflicts", _CONFLICT_COLUMNS, rows)
 
@@ -268,17 +268,20 @@ def list_conflicts(sql: Session, name: str | None, limit: int) -> list[dict[str,
         t" WHERE {name}::text IS NULL OR link = {name} ORDER BY id DESC LIMIT {limit}"
     )
     keys = ["table" if column == "table_name" else column for column in columns]
-    shown = ([it.isoformat() if isinstance(it, datetime) else it for it in row] for row in rows)
+    shown = (
+        [value.isoformat() if isinstance(value, datetime) else value for value in row]
+        for row in rows
+    )
     return [dict(zip(keys, row, strict=True)) for row in shown][::-1]
 
 
 def _version(row: Row | None) -> str | None:
     if row is None:
         return None
-    sizes = [len(it.encode()) for it in row.values() if it]
+    sizes = [len(text.encode()) for text in row.values() if text]
     if sum(sizes) > VERSION_BYTES_MAX:
         most = VERSION_BYTES_MAX // len(sizes)
-        row = {name: it and _cut(it, most) for name, it in row.items()}
+        row = {name: text and _cut(text, most) for name, text in row.items()}
     return json.dumps(row, ensure_ascii=False)
 
 

@@ -17,7 +17,7 @@ from typing import Any
 from phantomdb.base.errors import Refused
 from phantomdb.base.sql_templates import render_text
 from phantomdb.regions import constraints, datatypes, partitions, spellings
-from phantomdb.regions.constraints import ForeignKey, Obstacle, Unique
+from phantomdb.regions.constraints import ForeignKey, Obstacle, UniqueIndex
 from phantomdb.regions.datatypes import DataType, Spelling
 from phantomdb.regions.resolution import Encoded
 from phantomdb.regions.session import Session
@@ -33,8 +33,9 @@ _RELATION = """
     FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = to_regclass($1)
 """
 _COLUMNS = """
-    SELECT a.attname, format_type(a.atttypid, a.atttypmod), a.attnotnull, a.atttypid, a.atttypmod,
-        a.attgenerated::text <> '', a.attnum, a.attidentity::text, pg_get_expr(d.adbin, d.adrelid)
+    SELECT a.attnum, a.attname, format_type(a.atttypid, a.atttypmod), a.atttypid, a.atttypmod,
+        a.attnotnull, a.attgenerated::text <> '', a.attidentity::text,
+        pg_get_expr(d.adbin, d.adrelid)
     FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
     WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped
 """
@@ -70,7 +71,7 @@ class Column:
 
 
 @dataclass(frozen=True, slots=True)
-class Series:
+class SequenceRange:
     """The values that a sequence can still give."""
 
     name: str
@@ -80,7 +81,7 @@ class Series:
     most: int
     cycles: bool
 
-    def meets(self, other: Series) -> bool:
+    def meets(self, other: SequenceRange) -> bool:
         """Whether both can give the same value."""
         if self.most < other.least or other.most < self.least:
             return False
@@ -92,18 +93,18 @@ class Series:
 class Table:
     """A table in one cluster. Columns are ordered by name, so both clusters encode rows alike."""
 
-    #: With its schema, and quoted where SQL needs that.
+    #: The name with its schema, quoted where necessary.
     name: str
     columns: tuple[Column, ...]
     key: tuple[str, ...]
     #: Its CHECK constraints, and the bounds and constraints of its partitions.
     rules: frozenset[str] = field(compare=False)
     #: The sequences that fill columns of the key.
-    sequences: Mapping[str, Series] = field(compare=False)
+    sequences: Mapping[str, SequenceRange] = field(compare=False)
     oid: int = 0
     #: Its foreign keys, and those that refer to it.
     foreign_keys: tuple[ForeignKey, ...] = ()
-    uniques: tuple[Unique, ...] = ()
+    uniques: tuple[UniqueIndex, ...] = ()
     #: Its partitions, and the tables that it is a partition of.
     relatives: frozenset[str] = field(default=frozenset(), compare=False)
 
@@ -120,14 +121,14 @@ class Table:
     @cached_property
     def enums(self) -> dict[int, DataType]:
         """The enumerated types in its columns, at any depth, by OID."""
-        types = (it for column in self.columns for it in column.type.walk())
-        return {it.oid: it for it in types if it.labels is not None}
+        types = (datatype for column in self.columns for datatype in column.type.walk())
+        return {datatype.oid: datatype for datatype in types if datatype.labels is not None}
 
     @property
     def has_object_names(self) -> bool:
         """Whether a column has values of `regclass` or a similar type."""
-        scalars = (it for column in self.columns for it in column.type.scalars())
-        return any(it.spelling is Spelling.NAME and it.labels is None for it in scalars)
+        scalars = (scalar for column in self.columns for scalar in column.type.scalars())
+        return any(scalar.spelling is Spelling.NAME and scalar.labels is None for scalar in scalars)
 
     @cached_property
     def key_types(self) -> tuple[DataType, ...]:
@@ -136,33 +137,37 @@ class Table:
 
     def type_of(self, name: str) -> DataType:
         """Return the type of a column."""
-        return next(it.type for it in self.columns if it.name == name)
+        return next(column.type for column in self.columns if column.name == name)
 
     def sort_key(self, key: Encoded) -> list[Decimal | str]:
         """Return a sort key that orders numbers by value, and other types by their texts."""
         texts = self.decode_key(key).items()
         is_number = _NUMBER.fullmatch
         values: list[Decimal | str] = [
-            Decimal(it.replace("NaN", "Inf")) if is_number(self.type_of(of).name) else it
-            for of, it in texts
+            Decimal(text.replace("NaN", "Inf")) if is_number(self.type_of(name).name) else text
+            for name, text in texts
         ]
         return [*values, key]  # The texts put NaN after Infinity.
 
     @cached_property
     def stored(self) -> tuple[Column, ...]:
         """The columns that the link writes. Each cluster computes the generated ones."""
-        return tuple(it for it in self.columns if not it.is_generated)
+        return tuple(column for column in self.columns if not column.is_generated)
 
     @cached_property
     def names(self) -> tuple[str, ...]:
         """The names of the stored columns."""
-        return tuple(it.name for it in self.stored)
+        return tuple(column.name for column in self.stored)
 
     @cached_property
     def assignable(self) -> tuple[str, ...]:
         """The names of the columns that an update sets. An equal key may have another text."""
-        own = (it for it in self.stored if not it.is_always_identity)
-        return tuple(it.name for it in own if it.name not in self.key or not it.type.has_fixed_text)
+        own = (column for column in self.stored if not column.is_always_identity)
+        return tuple(
+            column.name
+            for column in own
+            if column.name not in self.key or not column.type.has_fixed_text
+        )
 
     def encode(self, row: Mapping[str, str | None] | None) -> Encoded | None:
         """Encode a row of the change feed."""
@@ -174,7 +179,7 @@ class Table:
 
     def written_key(self, key: Encoded, *versions: Encoded | None) -> Encoded:
         """Return a key with the texts of the first version of its row that exists."""
-        if all(it.has_fixed_text for it in self.key_types):
+        if all(datatype.has_fixed_text for datatype in self.key_types):
             return key
         row = self.decode(next(filter(None, versions), None))
         return json.dumps([row[name] for name in self.key]) if row else key
@@ -198,37 +203,41 @@ def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Ta
     is_internal = schema in ("phantom_region", "pg_catalog", "information_schema")
     if is_internal or not (is_plain or is_partitioned):
         raise CannotConverge(f"{name} at {where} is not a table that can be linked")
-    attributes = {row[6]: row for row in sql.run(_COLUMNS, oid)}
-    by_number = {number: _column(sql, *row) for number, row in attributes.items()}
-    own = sql.run(_CONSTRAINTS, oid)
-    numbers = [number for it in own if it[0] == "p" for number in it[1]]
-    spanning = (
-        tuple(constraints.foreign_keys(sql, oid)),
-        tuple(constraints.uniques(sql, oid, numbers)),
-    )
+
+    # Read the columns and the constraints.
+    attributes = {number: fields for number, *fields in sql.run(_COLUMNS, oid)}
+    by_number = {number: _column(sql, number, *fields) for number, fields in attributes.items()}
+    declared = sql.run(_CONSTRAINTS, oid)
+    key_numbers = [number for kind, numbers, _ in declared if kind == "p" for number in numbers]
+    key = [by_number[number] for number in key_numbers]
+    foreign_keys = tuple(constraints.foreign_keys(sql, oid))
+    uniques = tuple(constraints.uniques(sql, oid, key_numbers))
     for reason, hint in (
-        *_key_obstacles(sql, Template(name), [by_number[it] for it in numbers]),
-        *constraints.obstacles(*spanning, repairs=repairs),
+        *_key_obstacles(sql, Template(name), key),
+        *constraints.obstacles(foreign_keys, uniques, repairs=repairs),
         *(partitions.obstacles(sql, oid) if is_partitioned else ()),
     ):
         raise CannotConverge(f"{name} at {where} cannot converge: {reason}", hint=hint)
+
+    # Find the sequences that fill the key.
     sequences = {}
-    for column, *_, identity, default in (attributes[it] for it in numbers):
+    for column, *_, identity, default in (attributes[number] for number in key_numbers):
         if identity:
             [(sequence,)] = sql.run(t"SELECT pg_get_serial_sequence({name}, {column})")
-            sequences[column] = _series(sql, sequence)
+            sequences[column] = _read_sequence(sql, sequence)
         elif called := _NEXTVAL.search(default or ""):
-            sequences[column] = _series(sql, called[1].replace("''", "'"))
-    columns = tuple(sorted(by_number.values(), key=lambda it: it.name))
-    rules = {it[2] for it in own if it[0] == "c"}
-    rules |= partitions.rules(sql, oid) if is_partitioned else set()
+            sequences[column] = _read_sequence(sql, called[1].replace("''", "'"))
+
+    columns = tuple(sorted(by_number.values(), key=lambda column: column.name))
+    checks = frozenset(definition for kind, _, definition in declared if kind == "c")
+    rules = checks | partitions.rules(sql, oid) if is_partitioned else checks
     relatives = partitions.relatives(sql, oid) if is_partitioned or is_partition else frozenset()
-    key = tuple(attributes[it][0] for it in numbers)
-    return Table(name, columns, key, frozenset(rules), sequences, oid, *spanning, relatives)
+    key_names = tuple(column.name for column in key)
+    return Table(name, columns, key_names, rules, sequences, oid, foreign_keys, uniques, relatives)
 
 
-def _column(sql: Session, *row: Any) -> Column:
-    name, type_name, is_required, type_oid, typmod, is_generated, number, identity, _ = row
+def _column(sql: Session, number: int, *fields: Any) -> Column:
+    name, type_name, type_oid, typmod, is_required, is_generated, identity, _ = fields
     described = datatypes.describe(sql, type_name, type_oid, typmod)
     return Column(name, described, is_required, is_generated, number, identity == "a")
 
@@ -245,7 +254,7 @@ def _key_obstacles(sql: Session, table: Template, key: Sequence[Column]) -> Iter
         if not column.type.is_comparable:
             yield f"the link cannot compare the values of {shown} {column.type.name}", hint
         # `a & (b & c)` and `(a & b) & c` differ, but have one text.
-        if any(it.name == "tsquery" for it in column.type.scalars()):
+        if any(scalar.name == "tsquery" for scalar in column.type.scalars()):
             reread = t"{column.name:i}::text::{column.type.sql:q}"
             where = t"WHERE {column.name:i} <> {reread:q}"
             fix = t"UPDATE {table:q} SET {column.name:i} = {reread:q} {where:q}"
@@ -254,13 +263,13 @@ def _key_obstacles(sql: Session, table: Template, key: Sequence[Column]) -> Iter
                 yield reason, f"Run `{render_text(fix)}`."
 
 
-def _series(sql: Session, sequence: str) -> Series:
+def _read_sequence(sql: Session, sequence: str) -> SequenceRange:
     [(name, *limits)] = sql.run(
         t"SELECT seqrelid::regclass::text, seqincrement, seqmin, seqmax, seqcycle"
         t" FROM pg_sequence WHERE seqrelid = to_regclass({sequence})"
     )
     [(position,)] = sql.run(t"SELECT last_value FROM {Template(name):q}")
-    return Series(name, position, *limits)
+    return SequenceRange(name, position, *limits)
 
 
 def check_related(tables: Mapping[str, Table], where: str) -> None:
@@ -269,7 +278,7 @@ def check_related(tables: Mapping[str, Table], where: str) -> None:
         for name in sorted(table.relatives & tables.keys()):
             hint = "Name either a partitioned table or its partitions in --tables."
             raise CannotConverge(f"{table.name} and {name} at {where} share rows", hint=hint)
-    for key in (it for table in tables.values() for it in table.foreign_keys):
+    for key in (key for table in tables.values() for key in table.foreign_keys):
         for name in {key.child, key.parent} - tables.keys():
             raise CannotConverge(
                 f'{name} at {where} is not linked, but shares the foreign key "{key.name}" '
@@ -288,6 +297,7 @@ def check_alike(first: Table, second: Table, places: tuple[str, str]) -> None:
             )
     for column, own in first.sequences.items():
         if column in second.sequences and own.meets(second.sequences[column]):
+            # The first odd number beyond both sequences.
             odd = max(own.position, second.sequences[column].position) + 1 | 1
             change = f"ALTER SEQUENCE {own.name} INCREMENT 2 RESTART"
             raise CannotConverge(
@@ -300,11 +310,13 @@ def check_alike(first: Table, second: Table, places: tuple[str, str]) -> None:
 
 def _definition(table: Table) -> set[str]:
     columns = {
-        f'the column "{it.name}" {it.type.domain or it.type.name}'
-        + " NOT NULL" * it.is_required
-        + " GENERATED" * it.is_generated
-        for it in table.columns
+        f'the column "{column.name}" {column.type.domain or column.type.name}'
+        + " NOT NULL" * column.is_required
+        + " GENERATED" * column.is_generated
+        for column in table.columns
     }
     rules = table.rules | {*map(str, table.foreign_keys), *map(str, table.uniques)}
-    rules = rules.union(*(it.rules for column in table.columns for it in column.type.walk()))
+    rules = rules.union(
+        *(datatype.rules for column in table.columns for datatype in column.type.walk())
+    )
     return {f"the name {table.name}", f"the key ({', '.join(table.key)})", *columns, *rules}

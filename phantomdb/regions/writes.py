@@ -8,7 +8,7 @@ from typing import Any
 
 from phantomdb.base.sql_templates import identifiers, join
 from phantomdb.regions import spellings
-from phantomdb.regions.constraints import Unique
+from phantomdb.regions.constraints import UniqueIndex
 from phantomdb.regions.datatypes import DataType
 from phantomdb.regions.resolution import Encoded
 from phantomdb.regions.session import Session, Texts
@@ -120,7 +120,7 @@ def _key_of(table: Table, row: Texts) -> Encoded:
 
 
 def index_values(
-    sql: Session, table: Table, index: Unique, rows: Sequence[Encoded]
+    sql: Session, table: Table, index: UniqueIndex, rows: Sequence[Encoded]
 ) -> Iterator[tuple[Encoded, Encoded]]:
     """Yield the key and the value of each row that would have an entry without NULLs."""
     count = len(table.key)
@@ -132,7 +132,7 @@ def index_values(
 
 
 def index_holders(
-    sql: Session, table: Table, index: Unique, values: Sequence[Encoded]
+    sql: Session, table: Table, index: UniqueIndex, values: Sequence[Encoded]
 ) -> Iterator[tuple[Encoded, Encoded, Encoded]]:
     """Yield the key, the row and the value of each stored row that has one of these values."""
     count, wanted = len(table.names), set(values)
@@ -145,11 +145,11 @@ def index_holders(
             yield _key_of(table, row), json.dumps(row[:count]), value
 
 
-def _value_of(index: Unique, texts: Texts) -> Encoded:
-    return spellings.encode((of for _, of in index.expressions), texts)
+def _value_of(index: UniqueIndex, texts: Texts) -> Encoded:
+    return spellings.encode((datatype for _, datatype in index.expressions), texts)
 
 
-def _as_texts(index: Unique) -> Template:
+def _as_texts(index: UniqueIndex) -> Template:
     return join(", ", (t"({Template(text):q})::text" for text, _ in index.expressions))
 
 

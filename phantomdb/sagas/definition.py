@@ -11,7 +11,7 @@ from functools import cached_property
 from typing import Any, overload
 
 from phantomdb.base.callbacks import is_lazy
-from phantomdb.sagas.machine import Shape
+from phantomdb.sagas.machine import StepShape
 lazy from phantomdb.client.pool import Connection
 
 Function = Callable[["Step"], object]
@@ -95,7 +95,7 @@ class Step:
 class Definition:
     """One declared step."""
 
-    shape: Shape
+    shape: StepShape
     function: Function
     compensate: Function | None
     retry: Retry
@@ -134,7 +134,7 @@ class Saga:
         return f"Saga({self.name!r}, version={self.version})"
 
     @property
-    def shapes(self) -> tuple[Shape, ...]:
+    def shapes(self) -> tuple[StepShape, ...]:
         """The steps without their code, as they are stored with each started saga."""
         return tuple(step.shape for step in self.steps)
 
@@ -175,7 +175,7 @@ class Saga:
 
         def append(function: F) -> F:
             named = getattr(function, "__name__", "") if name is None else name
-            shape = Shape(named, bool(external), bool(pivot), compensate is not None)
+            shape = StepShape(named, bool(external), bool(pivot), compensate is not None)
             self._append(Definition(shape, function, compensate, retry or Retry()))
             return function
 

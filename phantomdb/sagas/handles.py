@@ -20,7 +20,7 @@ from phantomdb.client.transactions import DEADLINE_S, Call, Client, execute
 from phantomdb.sagas import payload, schema, store
 from phantomdb.sagas.definition import Saga
 from phantomdb.sagas.errors import NoSuchSaga
-from phantomdb.sagas.machine import OPEN, State
+from phantomdb.sagas.machine import OPEN, SagaState
 lazy from phantomdb.sagas.worker import in_background
 
 KEY_BYTES_MAX = 1_024
@@ -109,9 +109,9 @@ class SagaHandle:
     def __repr__(self) -> str:
         return f"<SagaHandle {self.id}>"
 
-    def state(self) -> State:
+    def state(self) -> SagaState:
         """Return `running`, `compensating`, `done`, `compensated` or `stuck`."""
-        state: State = self._row(t"state")[0]
+        state: SagaState = self._row(t"state")[0]
         return state
 
     def error(self) -> str | None:
@@ -124,7 +124,7 @@ class SagaHandle:
         found = self._call(partial(store.results, saga_id=self._id), DEADLINE_S)
         return {name: json.loads(text) for name, text in found.items()}
 
-    def wait(self, timeout_s: float | None = None) -> State:
+    def wait(self, timeout_s: float | None = None) -> SagaState:
         """Wait until the saga is `done`, `compensated` or `stuck`, and return that state.
 
         Raises `TimeoutError` after `timeout_s`; the saga goes on regardless.
@@ -134,7 +134,9 @@ class SagaHandle:
         while True:
             # Even the last look gets time for a round trip.
             deadline_s = max(end - time.monotonic(), 1.0)
-            row: tuple[State, int, str, int] = self._row(t"state, epoch, name, version", deadline_s)
+            row: tuple[SagaState, int, str, int] = self._row(
+                t"state, epoch, name, version", deadline_s
+            )
             state, epoch, name, version = row
             now = time.monotonic()
             if state not in OPEN:

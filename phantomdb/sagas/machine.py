@@ -1,4 +1,4 @@
-"""The transitions of a saga, as pure functions from one `Progress` to the next.
+"""The transitions of a saga, as pure functions from one `SagaProgress` to the next.
 
     running ──> done
        └──────> compensating ──> compensated
@@ -11,14 +11,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
-State = Literal["running", "compensating", "done", "compensated", "stuck"]
+SagaState = Literal["running", "compensating", "done", "compensated", "stuck"]
 #: The states in which a worker has something to do.
-OPEN: tuple[State, ...] = ("running", "compensating")
+OPEN: tuple[SagaState, ...] = ("running", "compensating")
 
 
 @dataclass(frozen=True, slots=True)
-class Shape:
-    """What the transitions need to know about a step."""
+class StepShape:
+    """The properties of a step that the transitions depend on."""
 
     name: str
     external: bool
@@ -27,10 +27,10 @@ class Shape:
 
 
 @dataclass(frozen=True, slots=True)
-class Progress:
+class SagaProgress:
     """Where a saga stands."""
 
-    state: State = "running"
+    state: SagaState = "running"
     #: The index of the step to run or to compensate next.
     position: int = 0
     #: Failed attempts at this position.
@@ -38,32 +38,34 @@ class Progress:
     #: Whether the step at `position` has begun, so that an external one may have had its effect.
     begun: bool = False
     #: The open state that a stuck saga came from.
-    stuck_in: State | None = None
+    stuck_in: SagaState | None = None
     #: Why the saga is retrying, compensating or stuck.
     error: str | None = None
 
 
-def can_go_back(steps: Sequence[Shape], progress: Progress) -> bool:
+def can_go_back(steps: Sequence[StepShape], progress: SagaProgress) -> bool:
     """Whether the saga is moving forward and its pivot has not begun."""
     reached = progress.position + progress.begun
     is_forward = (progress.stuck_in or progress.state) == "running"
     return is_forward and not any(step.pivot for step in steps[:reached])
 
 
-def begin(progress: Progress) -> Progress:
+def begin(progress: SagaProgress) -> SagaProgress:
     """Mark the current step as begun."""
     return replace(progress, begun=True)
 
 
-def succeed(steps: Sequence[Shape], progress: Progress) -> Progress:
+def succeed(steps: Sequence[StepShape], progress: SagaProgress) -> SagaProgress:
     """Move past the current step or compensation."""
     if progress.state == "compensating":
         return _compensate_below(steps, progress.position, progress.error)
     position = progress.position + 1
-    return Progress("done" if position == len(steps) else "running", position)
+    return SagaProgress("done" if position == len(steps) else "running", position)
 
 
-def fail(steps: Sequence[Shape], progress: Progress, error: str, *, is_final: bool) -> Progress:
+def fail(
+    steps: Sequence[StepShape], progress: SagaProgress, error: str, *, is_final: bool
+) -> SagaProgress:
     """Count a failed attempt. After the final one, go back if that is allowed."""
     if progress.state == "compensating" and not is_final:
         # Keep the reason for compensating; the history has this error.
@@ -74,7 +76,9 @@ def fail(steps: Sequence[Shape], progress: Progress, error: str, *, is_final: bo
     return go_back(steps, failed, error) if can_go_back(steps, failed) else stick(failed, error)
 
 
-def refuse(steps: Sequence[Shape], progress: Progress, error: str, *, is_first: bool) -> Progress:
+def refuse(
+    steps: Sequence[StepShape], progress: SagaProgress, error: str, *, is_first: bool
+) -> SagaProgress:
     """Handle a definite refusal.
 
     Unless this attempt `is_first`, an earlier one may have had an effect, so an external step is
@@ -87,27 +91,27 @@ def refuse(steps: Sequence[Shape], progress: Progress, error: str, *, is_first: 
     return fail(steps, progress, error, is_final=True)
 
 
-def go_back(steps: Sequence[Shape], progress: Progress, error: str) -> Progress:
+def go_back(steps: Sequence[StepShape], progress: SagaProgress, error: str) -> SagaProgress:
     """Start compensating, with the current step if it is external and its outcome is unknown."""
     assert can_go_back(steps, progress), progress
     is_in_doubt = progress.begun and steps[progress.position].external
     return _compensate_below(steps, progress.position + is_in_doubt, error)
 
 
-def stick(progress: Progress, error: str) -> Progress:
+def stick(progress: SagaProgress, error: str) -> SagaProgress:
     """Stop until an operator decides."""
     assert progress.state in OPEN, progress
     return replace(progress, state="stuck", stuck_in=progress.state, error=error)
 
 
-def resume(progress: Progress) -> Progress:
+def resume(progress: SagaProgress) -> SagaProgress:
     """Give a stuck saga a fresh set of attempts."""
     assert progress.stuck_in is not None, progress
     return replace(progress, state=progress.stuck_in, stuck_in=None, failures=0)
 
 
-def _compensate_below(steps: Sequence[Shape], end: int, error: str | None) -> Progress:
+def _compensate_below(steps: Sequence[StepShape], end: int, error: str | None) -> SagaProgress:
     for position in reversed(range(end)):
         if steps[position].has_compensation:
-            return Progress("compensating", position, error=error)
-    return Progress("compensated", error=error)
+            return SagaProgress("compensating", position, error=error)
+    return SagaProgress("compensated", error=error)

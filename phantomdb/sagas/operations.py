@@ -1,4 +1,4 @@
-"""What operators do with sagas. Each saga's row describes its steps, so no module is needed."""
+"""The operators' commands. Each saga's row describes its steps, so no module is needed."""
 
 import json
 import uuid
@@ -16,11 +16,11 @@ from phantomdb.client.pool import Connection
 from phantomdb.client.transactions import DEADLINE_S, Call, Client, execute
 from phantomdb.sagas import machine, store
 from phantomdb.sagas.errors import NoSuchSaga, SagaError
-from phantomdb.sagas.machine import OPEN, Progress
-from phantomdb.sagas.store import Event, Record
+from phantomdb.sagas.machine import OPEN, SagaProgress
+from phantomdb.sagas.store import Event, SagaRecord
 
 Row = dict[str, Any]
-Decision = Callable[[Record], tuple[Progress, Event]]
+Decision = Callable[[SagaRecord], tuple[SagaProgress, Event]]
 
 #: A saga that has been due for this long is shown as waiting for a worker.
 OVERDUE = timedelta(seconds=2)
@@ -74,19 +74,19 @@ def prune(client: Client, age_s: float, name: str | None = None) -> int:
     return total
 
 
-def retry(record: Record) -> tuple[Progress, Event]:
+def retry(record: SagaRecord) -> tuple[SagaProgress, Event]:
     """Give the step or compensation at which a saga is stuck a fresh set of attempts."""
     return _resume(record, "retried"), Event("retried")
 
 
-def skip(record: Record) -> tuple[Progress, Event]:
+def skip(record: SagaRecord) -> tuple[SagaProgress, Event]:
     """Count the step or compensation at which a saga is stuck as done, with the result null."""
     resumed = _resume(record, "skipped")
     result_json = "null" if resumed.state == "running" else None
     return machine.succeed(record.steps, resumed), Event("skipped", result_json)
 
 
-def abort(record: Record, *, force: bool = False) -> tuple[Progress, Event]:
+def abort(record: SagaRecord, *, force: bool = False) -> tuple[SagaProgress, Event]:
     """Compensate a saga. `force` declares that the pivot at which it is stuck has not happened."""
     steps, progress = record.steps, record.progress
     if (progress.stuck_in or progress.state) != "running":
@@ -125,7 +125,7 @@ def apply_decision(client: Client, id_or_key: str, decide: Decision) -> Row:
     return client.run(change, isolation="read committed", key=key).value or {}
 
 
-def _resume(record: Record, action: str) -> Progress:
+def _resume(record: SagaRecord, action: str) -> SagaProgress:
     if record.progress.state != "stuck":
         raise SagaError(
             f"saga {record.saga_id} cannot be {action}: it is {record.progress.state}, not stuck"

@@ -27,8 +27,8 @@ from phantomdb.client.transactions import Call, check_open, execute, is_transien
 from phantomdb.sagas import machine, payload, store
 from phantomdb.sagas.crashes import Crashes, WorkerLost
 from phantomdb.sagas.definition import Refused, Saga, Step
-from phantomdb.sagas.machine import OPEN, Progress
-from phantomdb.sagas.store import Event, Fenced, Record
+from phantomdb.sagas.machine import OPEN, SagaProgress
+from phantomdb.sagas.store import Event, Fenced, SagaRecord
 
 #: A stored error message is cut off here; the log has all of it.
 ERROR_CHARACTERS_MAX = 2_000
@@ -45,8 +45,8 @@ _log = logging.getLogger("phantomdb.sagas")
 
 
 @dataclass(frozen=True, slots=True)
-class Context:
-    """What the runners of one worker share."""
+class WorkerContext:
+    """The state that the runners of one worker share."""
 
     pool: Pool
     worker: str
@@ -59,7 +59,7 @@ class Context:
 class _Move(NamedTuple):
     """A transition that is ready to be stored."""
 
-    after: Progress
+    after: SagaProgress
     event: Event | None
     pause_s: float | None = None
 
@@ -75,7 +75,7 @@ class _Interrupted(Exception):
 class Runner:
     """The owner of one claim."""
 
-    def __init__(self, context: Context, saga: Saga, record: Record) -> None:
+    def __init__(self, context: WorkerContext, saga: Saga, record: SagaRecord) -> None:
         self._context = context
         self._saga = saga
         self._record = record
@@ -298,7 +298,7 @@ class Runner:
         pause_s = max(0, min(pause_s, self._left_s(after)))
         return _Move(after, Event("failed", error=detail), None if is_final else pause_s)
 
-    def _left_s(self, progress: Progress) -> float:
+    def _left_s(self, progress: SagaProgress) -> float:
         """Return the time until the deadline, if it still applies."""
         record = self._record
         if record.deadline is None or not machine.can_go_back(record.steps, progress):
@@ -369,7 +369,7 @@ class Runner:
         _log.log(level, "%s %s: %s", self._record.name, self._record.saga_id, text, exc_info=error)
 
 
-def _must_begin(record: Record, progress: Progress) -> bool:
+def _must_begin(record: SagaRecord, progress: SagaProgress) -> bool:
     """Whether the next thing to run is an external step that is not yet recorded as begun."""
     is_forward = progress.state == "running"
     return is_forward and record.steps[progress.position].external and not progress.begun

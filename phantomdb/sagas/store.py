@@ -22,7 +22,7 @@ from psycopg.rows import TupleRow
 from phantomdb.client.pool import Connection
 from phantomdb.client.transactions import execute
 from phantomdb.sagas.definition import Saga
-from phantomdb.sagas.machine import OPEN, Progress, Shape
+from phantomdb.sagas.machine import OPEN, SagaProgress, StepShape
 
 _COLUMNS = t"""
     id, name, version, steps, input, epoch, revision, worker, deadline_at - now(),
@@ -33,20 +33,20 @@ PRUNE_ROWS = 500
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class SagaRecord:
     """A saga's row."""
 
     saga_id: UUID
     name: str
     version: int
-    steps: tuple[Shape, ...]
+    steps: tuple[StepShape, ...]
     input_json: str
     epoch: int
     revision: int
     worker: str | None
     #: The deadline as a value of `time.monotonic`.
     deadline: float | None
-    progress: Progress
+    progress: SagaProgress
     #: Set by `claim`: the previous worker, if its lease has expired.
     lost_worker: str | None = None
 
@@ -111,7 +111,7 @@ def claim(
     running: Sequence[UUID],
     count: int,
     lease_s: float,
-) -> list[Record]:
+) -> list[SagaRecord]:
     """In a transaction, take up to `count` due sagas, oldest first, other than those `running`."""
     # Two statements, because `UPDATE .. WHERE id IN (SELECT ..)` would scan the whole table.
     sql = t"""
@@ -142,7 +142,7 @@ def unknown_versions(connection: Connection, sagas: Sequence[Saga]) -> list[Tupl
     return execute(connection, sql).fetchall()
 
 
-def renew(connection: Connection, record: Record, lease_s: float) -> None:
+def renew(connection: Connection, record: SagaRecord, lease_s: float) -> None:
     """Extend the lease, if the claim still holds."""
     sql = t"""
         UPDATE phantom_saga.saga SET wake_at = now() + {timedelta(seconds=lease_s)}
@@ -151,7 +151,7 @@ def renew(connection: Connection, record: Record, lease_s: float) -> None:
     execute(connection, sql)
 
 
-def release(connection: Connection, record: Record, pause_s: float = 0) -> None:
+def release(connection: Connection, record: SagaRecord, pause_s: float = 0) -> None:
     """Give up a claim, so that any worker can take the saga after `pause_s`."""
     sql = t"""
         UPDATE phantom_saga.saga SET worker = NULL, wake_at = now() + {timedelta(seconds=pause_s)}
@@ -160,7 +160,7 @@ def release(connection: Connection, record: Record, pause_s: float = 0) -> None:
     execute(connection, sql)
 
 
-def lock(connection: Connection, saga_id: UUID) -> Record | None:
+def lock(connection: Connection, saga_id: UUID) -> SagaRecord | None:
     """Read a saga, after waiting for any transition that is still committing."""
     sql = t"SELECT {_COLUMNS:q} FROM phantom_saga.saga WHERE id = {saga_id} FOR UPDATE"
     row = execute(connection, sql).fetchone()
@@ -211,8 +211,8 @@ def prune(
 
 def transition(
     connection: Connection,
-    record: Record,
-    after: Progress,
+    record: SagaRecord,
+    after: SagaProgress,
     event: Event | None,
     *,
     actor: str,
@@ -245,9 +245,9 @@ def transition(
         execute(connection, sql)
 
 
-def decode_steps(text: str) -> tuple[Shape, ...]:
+def decode_steps(text: str) -> tuple[StepShape, ...]:
     """Return the steps that the column `steps` describes."""
-    return msgspec.json.decode(text, type=tuple[Shape, ...])
+    return msgspec.json.decode(text, type=tuple[StepShape, ...])
 
 
 def _is_one_of(sagas: Sequence[Saga]) -> Template:
@@ -256,9 +256,9 @@ def _is_one_of(sagas: Sequence[Saga]) -> Template:
     return t"name || '/' || version::text = ANY({labels}::text[])"
 
 
-def _record(row: TupleRow) -> Record:
+def _record(row: TupleRow) -> SagaRecord:
     saga_id, name, version, steps, input_json, epoch, revision, worker, left, *progress = row
-    return Record(
+    return SagaRecord(
         saga_id,
         name,
         version,
@@ -268,5 +268,5 @@ def _record(row: TupleRow) -> Record:
         revision,
         worker,
         None if left is None else time.monotonic() + left.total_seconds(),
-        Progress(*progress),
+        SagaProgress(*progress),
     )

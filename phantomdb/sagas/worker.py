@@ -21,14 +21,14 @@ from phantomdb.client.pool import Connection, Pool
 from phantomdb.client.transactions import Call
 from phantomdb.sagas import store
 from phantomdb.sagas.definition import Saga
-from phantomdb.sagas.runner import Context, Runner
-from phantomdb.sagas.store import Record
+from phantomdb.sagas.runner import Runner, WorkerContext
+from phantomdb.sagas.store import SagaRecord
 
 #: The pause between polls doubles from the first to the second while nothing is due, in seconds.
 POLL_MIN_S, POLL_MAX_S = 0.01, 0.2
 #: Sagas that one transaction claims. Each may bring an input of 1 MiB.
 CLAIM_MAX = 32
-#: Connections that a worker needs beside those of its steps, for claims and renewals.
+#: A worker's connections for claims and renewals, in addition to one for each running step.
 SPARE_CONNECTIONS = 4
 LEASE_MAX_S = 86_400
 #: Renewals in the time of one lease: two in a row may fail.
@@ -54,7 +54,7 @@ class Worker:
         self, pool: Pool, sagas: Sequence[Saga], *, lease_s: float, concurrency: int
     ) -> None:
         self.name = f"{socket.gethostname()}:{os.getpid()}"
-        self._context = Context(pool, self.name, lease_s, threading.Event())
+        self._context = WorkerContext(pool, self.name, lease_s, threading.Event())
         self._sagas = {(saga.name, saga.version): saga for saga in sagas}
         self._concurrency = concurrency
         self._running: list[UUID] = []
@@ -108,7 +108,7 @@ class Worker:
             elif len(records) < count:
                 await trio.sleep(pause_s)
 
-    async def _run_saga(self, record: Record) -> None:
+    async def _run_saga(self, record: SagaRecord) -> None:
         runner = Runner(self._context, self._sagas[record.name, record.version], record)
         renew = partial(store.renew, record=record, lease_s=self._context.lease_s)
         async with trio.open_nursery() as nursery:

@@ -67,7 +67,7 @@ _PROBE_S = 3.0
 
 
 @dataclass(frozen=True, slots=True)
-class Fronts:
+class Frontends:
     """HAProxy's listening addresses."""
 
     primary: Address
@@ -78,7 +78,7 @@ class Fronts:
 
 def configuration(
     members: Sequence[Member],
-    fronts: Fronts,
+    fronts: Frontends,
     *,
     lag: str = "10MB",
     resolves: bool = True,
@@ -92,13 +92,17 @@ def configuration(
     other machines and its admin address is not.
     """
     static = {"localhost"} if nameservers else _names_in_hosts_file()
-    names = {it.host for it in members if resolves and _is_name(it.host)} - static
+    names = {member.host for member in members if resolves and _is_name(member.host)} - static
     # With `none`, HAProxy starts even while a name does not resolve.
     resolved = f" resolvers names init-addr {'none' if nameservers else 'libc,none'}"
     options = [(member, resolved * (member.host in names)) for member in members]
-    writers = "".join(_server(it, it.port, more) for it, more in options)
-    readers = "".join(_server(it, it.read_port or it.port, more) for it, more in options)
-    listed = "".join(f"    nameserver dns{n} {it}\n" for n, it in enumerate(nameservers, start=1))
+    writers = "".join(_server(member, member.port, more) for member, more in options)
+    readers = "".join(
+        _server(member, member.read_port or member.port, more) for member, more in options
+    )
+    listed = "".join(
+        f"    nameserver dns{n} {address}\n" for n, address in enumerate(nameservers, start=1)
+    )
     resolvers = _RESOLVERS.format(servers=listed or "    parse-resolv-conf\n") if names else ""
 
     sections = (

@@ -52,7 +52,7 @@ class NodeFailed(PhantomError):
 
 
 class _ReadyLine(msgspec.Struct):
-    """What a node prints once it serves."""
+    """The line that a node prints once it serves."""
 
     pg: str
 
@@ -380,9 +380,14 @@ class Cluster:
         if join is None:
             join = str(next(node.peer for node in self.nodes if node.is_running))
         # A stopped node keeps its ports, though they look free.
-        taken = {it.port for node in self.nodes for it in (node.pg, node.peer, node.admin)}
+        taken = {
+            address.port for node in self.nodes for address in (node.pg, node.peer, node.admin)
+        }
         taken |= {
-            it.port for node in self.nodes for it in (node.resp, node.search, node.pg_read) if it
+            address.port
+            for node in self.nodes
+            for address in (node.resp, node.search, node.pg_read)
+            if address
         }
         ports = [port for port in free_ports(4 + len(taken), self._random) if port not in taken]
         pg, peer, admin, search = (Address("127.0.0.1", port) for port in ports[:4])

@@ -31,7 +31,9 @@ _CLUSTER_TEXTS = frozenset(
 #: The same for the labels of metrics.
 _PLAIN_LABELS = PUBLIC_LABELS - {"sqlstate"}
 #: RAISE can put any five characters into a SQLSTATE.
-_PLAIN_SQLSTATES = frozenset(f'sqlstate="{it}"' for codes in CONDITIONS.values() for it in codes)
+_PLAIN_SQLSTATES = frozenset(
+    f'sqlstate="{code}"' for codes in CONDITIONS.values() for code in codes
+)
 _LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 
 
@@ -41,9 +43,12 @@ def _only(fields: Json, *names: str) -> dict[str, Any]:
 
 def _cluster(value: object) -> object:
     if isinstance(value, dict):
-        return {name: it if name in _CLUSTER_TEXTS else _cluster(it) for name, it in value.items()}
+        return {
+            name: member if name in _CLUSTER_TEXTS else _cluster(member)
+            for name, member in value.items()
+        }
     if isinstance(value, list):
-        return [_cluster(it) for it in value]
+        return [_cluster(element) for element in value]
     return "?" if isinstance(value, str) else value
 
 
@@ -66,8 +71,8 @@ def _json(reduce: Callable[[Any], object]) -> Callable[[str], str]:
 def _events(entries: list[Json]) -> object:
     # A scaling decision can quote the output of the user's own command.
     return [
-        _only(it, "id", "time", "kind", *(() if it["kind"] == "scale" else ("what",)))
-        for it in entries
+        _only(entry, "id", "time", "kind", *(() if entry["kind"] == "scale" else ("what",)))
+        for entry in entries
     ]
 
 
@@ -77,7 +82,7 @@ def _moves(status: Json) -> object:
 
 
 def _regions(status: Json) -> object:
-    links = [_only(it, "state", "lag_s", "rows", "conflicts") for it in status["links"]]
+    links = [_only(link, "state", "lag_s", "rows", "conflicts") for link in status["links"]]
     return _only(status, "survive", "prefer", "unmet", "misplaced", "regions") | {"links": links}
 
 

@@ -37,7 +37,7 @@ from phantomdb.client.admin import Admin
 from phantomdb.client.transport import Unreachable
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.demo.sessions import Connection, connect
-from phantomdb.tools.haproxy import Fronts, servers_up
+from phantomdb.tools.haproxy import Frontends, servers_up
 from phantomdb.tools.processes import COMMAND, Cluster, NodeProcess
 
 SPLITS = int(os.environ.get("PHANTOM_SPLITS", "1"))
@@ -55,7 +55,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 @pytest.fixture(scope="module")
-def haproxy(cluster: Cluster) -> Iterator[Fronts]:
+def haproxy(cluster: Cluster) -> Iterator[Frontends]:
     with balanced(cluster) as fronts:
         yield fronts
 
@@ -183,7 +183,7 @@ class TestReplicationLag:
 class TestFailoverScenarios:
     @pytest.mark.smoke
     def test_automatic_failover_on_primary_failure(
-        self, cluster: Cluster, haproxy: Fronts, record_property: Record
+        self, cluster: Cluster, haproxy: Frontends, record_property: Record
     ) -> None:
         old, other, _ = routed(cluster, haproxy)
         with writing(haproxy.primary) as writer:
@@ -194,7 +194,7 @@ class TestFailoverScenarios:
         assert old in routed(cluster, haproxy)[1:]
         assert not writer.faults(old.pg)
 
-    def test_write_consistency_during_failover(self, cluster: Cluster, haproxy: Fronts) -> None:
+    def test_write_consistency_during_failover(self, cluster: Cluster, haproxy: Frontends) -> None:
         switch(cluster.nodes)
         old, *others = routed(cluster, haproxy)
         with (
@@ -347,13 +347,13 @@ class TestGracefulDegradation:
 @pytest.mark.haproxy
 @pytest.mark.usefixtures("nodes")
 class TestHAProxyRouting:
-    def test_haproxy_stats_page_accessible(self, cluster: Cluster, haproxy: Fronts) -> None:
+    def test_haproxy_stats_page_accessible(self, cluster: Cluster, haproxy: Frontends) -> None:
         routed(cluster, haproxy)
         assert "Statistics Report" in Admin(haproxy.stats).ask("GET", "/")
         up = servers_up(haproxy.stats)
         assert (len(up["primary"]), len(up["replicas"])) == (1, 2)
 
-    def test_connection_through_haproxy(self, cluster: Cluster, haproxy: Fronts) -> None:
+    def test_connection_through_haproxy(self, cluster: Cluster, haproxy: Frontends) -> None:
         def started(address: Address) -> object:
             with connect(address) as db:
                 return value(db, "SELECT pg_postmaster_start_time()")

@@ -22,7 +22,7 @@ from phantomdb.cli import main
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Gap, Source
 from phantomdb.tools.backup import files, upkeep
-from phantomdb.tools.backup.chains import shown
+from phantomdb.tools.backup.chains import format_moment
 from phantomdb.tools.backup.copying import Copier
 from phantomdb.tools.backup.encryption import Key
 from phantomdb.tools.backup.folder import Folder, Moment, Piece
@@ -61,7 +61,7 @@ def made(tmp_path_factory):
         )
         copier = Copier(source, Folder.prepare(home / "backups", source.cluster_id()))
         db.execute("INSERT INTO t (v) VALUES ('full'), ('deleted')")
-        times = [shown(copier.create(lambda *_: None).end)]
+        times = [format_moment(copier.create(lambda *_: None).end)]
         db.execute("DELETE FROM t WHERE v = 'deleted'; INSERT INTO t (v) VALUES ('before')")
         times.append(db.execute("SELECT now()").fetchone()[0].isoformat())
         cluster.nodes[0].watch(0.3)

@@ -22,7 +22,7 @@ from kit.cluster.nodes import running_cluster, session
 from phantomdb.base.errors import InUse, NotSupported, PhantomError
 from phantomdb.tools.backup import leases, s3
 from phantomdb.tools.backup.folder import Folder
-from phantomdb.tools.backup.storage import Missing
+from phantomdb.tools.backup.storage import MissingFile
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
@@ -75,7 +75,7 @@ def test_a_large_file_survives_broken_connections_in_both_directions(server, pro
     bucket.replace("empty", b"")
     with bucket.open("empty") as (file, size):
         assert (size, file.read()) == (0, b"")
-    with pytest.raises(Missing, match=f"{url}/absent is missing"), bucket.open("absent"):
+    with pytest.raises(MissingFile, match=f"{url}/absent is missing"), bucket.open("absent"):
         pass
 
 

@@ -46,7 +46,7 @@ def test_equal_values_of_every_type_have_equal_digests(node, monkeypatch):
         for base in typed_tables.SAMPLES:
             typed_tables.create_values(db, base)
             typed_tables.fill_values(db, base)
-        starting.copy_schema(*both, starting.Options(), progress())
+        starting.copy_schema(*both, starting.MoveOptions(), progress())
         tables = inventory.tables(both[0], ())
         for table in tables:
             contents.copy_table(*both, table)

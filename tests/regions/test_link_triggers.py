@@ -39,7 +39,12 @@ def test_neither_the_first_copy_nor_later_changes_fire_triggers(pair, tmp_path):
 def test_the_trigger_of_a_search_index_leaves_a_links_rows_equal(pair, tmp_path):
     eu, _ = pair
     table = "CREATE TABLE docs (_id text PRIMARY KEY, _version int8, _seq_no int8)"
-    setup = ["CREATE SCHEMA es_meta", *versions.CREATE_FUNCTION, table, *versions.counting("docs")]
+    setup = [
+        "CREATE SCHEMA es_meta",
+        *versions.CREATE_FUNCTION,
+        table,
+        *versions.trigger_statements("docs"),
+    ]
     run_sql(pair, "; ".join(setup))
     run_sql([eu], "INSERT INTO docs VALUES ('a', 5, 50)")
     with linked("docs", pair, "docs", tmp_path) as link:

@@ -94,7 +94,9 @@ def name_server(answer):
 def test_haproxy_follows_a_name_to_its_new_address(node, tmp_path):
     [member] = view.ask(node.admin, LOOK_S).members
     named = replace(member, host="n1.test", api_url=f"http://n1.test:{node.admin.port}/")
-    fronts = haproxy.Fronts(*(Address("127.0.0.1", port) for port in free_ports(4, WORLD.random)))
+    fronts = haproxy.Frontends(
+        *(Address("127.0.0.1", port) for port in free_ports(4, WORLD.random))
+    )
     answer, file = [node.admin.host], tmp_path / "haproxy.cfg"
 
     def wait_routed(to):

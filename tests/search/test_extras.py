@@ -173,8 +173,8 @@ def test_a_replacement_that_would_skip_an_empty_match_is_refused(search_node, ki
     # A template of that release still defines indexes.
     stored = Templates()
     parts = {"settings": settings, "mappings": mappings}
-    stored.of[INDEX]["old"] = {"index_patterns": ["*"], "template": parts}
-    stored = stored.with_template(INDEX, "old", stored.of[INDEX]["old"])
+    stored.by_kind[INDEX]["old"] = {"index_patterns": ["*"], "template": parts}
+    stored = stored.with_template(INDEX, "old", stored.by_kind[INDEX]["old"])
     own = {"settings": {"analysis.analyzer.other.tokenizer": "keyword"}}
     assert "it" in stored.define("next-day", own).fields
 

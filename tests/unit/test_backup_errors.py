@@ -1,10 +1,10 @@
 """The errors of a backup's files and requests."""
 
-import msgspec
 import errno
 from pathlib import Path
 from unittest.mock import Mock
 
+import msgspec
 import pytest
 
 from phantomdb.base.errors import DiskFull, Refused

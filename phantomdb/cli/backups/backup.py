@@ -21,7 +21,7 @@ from phantomdb.cli.operate.remote import Remote, remote
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.feed import Source
 from phantomdb.tools.backup import upkeep
-from phantomdb.tools.backup.chains import Contents, shown
+from phantomdb.tools.backup.chains import FolderContents, format_moment
 from phantomdb.tools.backup.copying import HOLD_S, JOBS, Copier
 from phantomdb.tools.backup.folder import Folder, Piece
 
@@ -44,7 +44,7 @@ def backup() -> None:
 
 
 def _report(api: Remote, piece: Piece) -> None:
-    time = shown(piece.end)
+    time = format_moment(piece.end)
     if api.as_json:
         fields = {"kind": piece.kind, "time": time, "ts": str(piece.end.ts)}
         click.echo(json.dumps(fields | {"bytes": piece.size_bytes}))
@@ -111,12 +111,12 @@ def follow(
 @KEY_FILE
 def list_(output: TerminalOutput, *, path: str, key_file: Path | None, as_json: bool) -> None:
     """List the full backups in DIR, each with the times that it can be restored to."""
-    contents = Contents.read(Folder(path, key_in(key_file)))
+    contents = FolderContents.read(Folder(path, key_in(key_file)))
     rows = [
         {
             "backup": chain.full.name,
-            "from": shown(chain.full.end),
-            "to": shown(chain.end),
+            "from": format_moment(chain.full.end),
+            "to": format_moment(chain.end),
             "bytes": chain.full.size_bytes,
             "changes_bytes": sum(piece.size_bytes for piece in chain.changes),
         }
@@ -126,7 +126,9 @@ def list_(output: TerminalOutput, *, path: str, key_file: Path | None, as_json: 
         for row in rows:
             click.echo(json.dumps(row))
     else:
-        cells = [[size(it) if isinstance(it, int) else it for it in row.values()] for row in rows]
+        cells = [
+            [size(cell) if isinstance(cell, int) else cell for cell in row.values()] for row in rows
+        ]
         output.table(("backup", "restores from", "to", "size", "changes"), cells)
     _refuse_damage(output, contents.errors)
 
@@ -144,7 +146,7 @@ def _refuse_damage(output: TerminalOutput, errors: list[Corrupted]) -> None:
 @KEY_FILE
 def verify(output: TerminalOutput, *, path: str, key_file: Path | None, as_json: bool) -> None:
     """Read every file in DIR, and name each that is missing, cut or changed."""
-    contents = Contents.read(Folder(path, key_in(key_file)))
+    contents = FolderContents.read(Folder(path, key_in(key_file)))
     with progress(output, "verifying") as advance:
         errors = upkeep.verify(contents, advance)
     pieces = contents.full + contents.changes
@@ -185,9 +187,9 @@ def prune(
         pieces = upkeep.prune(Folder(path, key_in(key_file)), keep, advance, is_dry=dry_run)
     total = sum(piece.size_bytes for piece in pieces)
     if as_json:
-        click.echo(json.dumps({"pieces": [it.name for it in pieces], "bytes": total}))
+        click.echo(json.dumps({"pieces": [piece.name for piece in pieces], "bytes": total}))
         return
-    full = [it.name for it in pieces if it.kind == "full"]
+    full = [piece.name for piece in pieces if piece.kind == "full"]
     what = ", ".join([*full, f"{len(pieces) - len(full)} pieces of changes"])
     done = "would delete" if dry_run else "deleted"
     output.say(f"{done} {what}: {size(total)}" if pieces else "nothing to delete")

@@ -17,7 +17,7 @@ from phantomdb.feed import timestamp_ms
 from phantomdb.tools.backup.restore import check_empty
 from phantomdb.tools.recovery import copies
 from phantomdb.tools.recovery.catalog import label
-from phantomdb.tools.recovery.plan import Plan, make_plan
+from phantomdb.tools.recovery.plan import RecoveryPlan, make_plan
 from phantomdb.tools.recovery.write import write
 
 _TERMINATED = 143
@@ -27,7 +27,7 @@ _LISTED_MAX = 20
 
 def _groups(_context: click.Context, _parameter: click.Parameter, texts: list[str]) -> set[int]:
     words = [word.strip() for text in texts for word in text.split(",")]
-    if not all(it.isdecimal() and int(it) >= FIRST_SHARD_GROUP for it in words):
+    if not all(word.isdecimal() and int(word) >= FIRST_SHARD_GROUP for word in words):
         raise click.BadParameter(f"name shard groups by number, from {FIRST_SHARD_GROUP} on")
     return set(map(int, words))
 
@@ -81,14 +81,14 @@ def recover(
     new cluster of one, which others can join. It has whole transactions up to the reported time.
     """
     on_sigterm(_TERMINATED)
-    scratch = scratch or next(it for it in data.resolve().parents if it.is_dir())
+    scratch = scratch or next(parent for parent in data.resolve().parents if parent.is_dir())
     for directory in directories:
-        if any(it.resolve().is_relative_to(directory.resolve()) for it in (data, scratch)):
+        if any(path.resolve().is_relative_to(directory.resolve()) for path in (data, scratch)):
             raise UsageError(f"NEW and --scratch must lie outside {directory}")
     check_empty(data)
     with copies.opened(directories, scratch) as survivors:
         plan = make_plan(list(survivors.values()), latest=latest, empty=empty)
-        report = _report(plan, {it.node: str(path) for path, it in survivors.items()})
+        report = _report(plan, {survivor.node: str(path) for path, survivor in survivors.items()})
         if not as_json:
             _show(output, report)
         if writes:
@@ -108,25 +108,25 @@ def _time(ts: int | None) -> str | None:
     return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z") if ts else None
 
 
-def _report(plan: Plan, directories: Mapping[int, str]) -> dict[str, Any]:
+def _report(plan: RecoveryPlan, directories: Mapping[int, str]) -> dict[str, Any]:
     sources = [
         {
             "group": group,
-            "source": directories[it.node],
-            "complete_until": _time(it.frontier),
-            "last_commit": _time(it.newest),
+            "source": directories[replica.node],
+            "complete_until": _time(replica.frontier),
+            "last_commit": _time(replica.newest),
         }
-        for group, it in plan.sources.items()
+        for group, replica in plan.sources.items()
     ]
     undecided = [
         {
-            "transaction": it.transaction.hex(),
-            "outcome": "committed" if it.commit else "aborted",
-            "groups": it.participants,
-            "unknown_in": it.silent,
+            "transaction": decision.transaction.hex(),
+            "outcome": "committed" if decision.commit else "aborted",
+            "groups": decision.participants,
+            "unknown_in": decision.silent,
         }
-        for it in plan.decisions
-        if it.silent
+        for decision in plan.decisions
+        if decision.silent
     ]
     return {
         "cut": _time(plan.cut),
@@ -145,7 +145,7 @@ def _report(plan: Plan, directories: Mapping[int, str]) -> dict[str, Any]:
 
 def _show(output: TerminalOutput, report: Mapping[str, Any]) -> None:
     columns = ["group", "source", "complete until", "last commit"]
-    output.table(columns, [[*it.values()] for it in report["groups"]])
+    output.table(columns, [[*group.values()] for group in report["groups"]])
     if report["cut"]:
         output.say(f"The cut is at {report['cut']}, in the cluster's time.")
         output.say("Later commits are lost; the survivors cannot show how many.")
@@ -155,13 +155,13 @@ def _show(output: TerminalOutput, report: Mapping[str, Any]) -> None:
         output.table(["table", "rows written after the cut"], [*map(list, discarded.items())])
     if undecided := report["undecided"]:
         output.say(f"{len(undecided):,} commits across shards are unknown in some of their groups:")
-        rows = [[*it.values()] for it in undecided[:_LISTED_MAX]]
+        rows = [[*transaction.values()] for transaction in undecided[:_LISTED_MAX]]
         output.table(["transaction", "outcome", "groups", "unknown in"], rows)
     if prepared := report["prepared"]:
         output.say("These prepared transactions are lost, unless they were already committing:")
         output.table(["gid"], [[name] for name in prepared])
-    for it in report["emptied"]:
-        output.say(f"Group {it['group']} loses its rows of {', '.join(it['tables'])}.")
+    for shard in report["emptied"]:
+        output.say(f"Group {shard['group']} loses its rows of {', '.join(shard['tables'])}.")
     if report["may_be_torn"]:
         output.say(
             "Warning: transactions across shards may be torn. The new node rebuilds unique indexes"

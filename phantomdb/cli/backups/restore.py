@@ -16,7 +16,7 @@ from phantomdb.base.settings import NODES_MAX
 from phantomdb.cli.backups.local import FOLDER, KEY_FILE, key_in, local, on_sigterm, progress, warn
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.tools.backup import restore as restoring
-from phantomdb.tools.backup.chains import Contents, Target, parse_target, shown
+from phantomdb.tools.backup.chains import FolderContents, RestoreTarget, format_moment, parse_target
 from phantomdb.tools.backup.folder import Folder
 lazy from phantomdb.cli.backups.extract import Extraction
 
@@ -80,7 +80,7 @@ def restore(
     number, count = (1, 1) if part is None else _parse_part(part)
     folder, target = Folder(path, key_in(key_file)), None if at is None else parse_target(at)
     write = partial(_write_directory, output, folder, target, (number, count))
-    if data is not None and all(it in (None, False) for it in extraction.values()):
+    if data is not None and all(value in (None, False) for value in extraction.values()):
         result: dict[str, Any] = {"data": str(data)} | write(data)
     elif data is None and extraction["into"] and (extraction["database"] or extraction["table"]):
         if not find_spec("psycopg"):
@@ -98,12 +98,14 @@ def restore(
     output.say(f"restored {data or result['name']} as of {result['time']}, from {result['backup']}")
     if omitted := result.get("not_restored"):
         output.say("Not restored:")
-        output.table(["kind", "name", "consequence"], [[*it.values()] for it in omitted])
+        output.table(
+            ["kind", "name", "consequence"], [[*omission.values()] for omission in omitted]
+        )
     if data:
         start = f"phantomdb start --data {shlex.quote(str(data))}"
         if count > 1:
             output.say(f"This is part {part}. Restore the others with: --at {result['ts']}")
-            start += " --join " + ",".join(f"NODE{it + 1}:PORT" for it in range(count))
+            start += " --join " + ",".join(f"NODE{number + 1}:PORT" for number in range(count))
         output.say(f"Start it with: {start}")
 
 
@@ -118,17 +120,17 @@ def _parse_part(text: str) -> tuple[int, int]:
 def _write_directory(
     output: TerminalOutput,
     folder: Folder,
-    target: Target | None,
+    target: RestoreTarget | None,
     share: tuple[int, int],
     data: Path,
 ) -> dict[str, Any]:
     restoring.check_empty(data)
     folder.require_key()
-    choices = Contents.read(folder).choices(target)
+    choices = FolderContents.read(folder).choices(target)
     with progress(output, "verifying") as advance:
         chain, moment = restoring.first_whole(folder, choices, advance, warn)
     with progress(output, "restoring") as advance:
         part = restoring.part_of(folder, moment, *share)
         omitted = restoring.restore(folder, chain, moment, data, advance, part=part)
-    source = {"backup": chain.full.name, "time": shown(moment), "ts": str(moment.ts)}
-    return source | {"not_restored": [asdict(it) for it in omitted]}
+    source = {"backup": chain.full.name, "time": format_moment(moment), "ts": str(moment.ts)}
+    return source | {"not_restored": [asdict(omission) for omission in omitted]}

@@ -19,9 +19,9 @@ from phantomdb.tools.extraction.scratch import serving
 from phantomdb.tools.extraction.transfer import check_name
 from phantomdb.tools.migration import finishing, readiness, record, returning, starting
 from phantomdb.tools.migration.endpoints import Endpoint, route_at, server_at, source_at
-from phantomdb.tools.migration.findings import Blocked, Finding, has_refusal
+from phantomdb.tools.migration.findings import Finding, MoveBlocked, has_refusal
 from phantomdb.tools.migration.roles import INITIAL
-from phantomdb.tools.migration.stream import Status
+from phantomdb.tools.migration.stream import StreamStatus
 
 _TABLES_SHOWN = 50
 _NEXT_STEPS = {
@@ -79,7 +79,7 @@ class Invocation:
             with closing(self._target(source)) as target:
                 try:
                     commands[command](source, target)
-                except Blocked as error:
+                except MoveBlocked as error:
                     self._report(error.findings)
                     self._conclude("", error=error.message)
                     raise
@@ -91,8 +91,8 @@ class Invocation:
         check_name(name)
         return Endpoint("cluster", cluster.database(name))
 
-    def _options(self) -> starting.Options:
-        return starting.Options(
+    def _options(self) -> starting.MoveOptions:
+        return starting.MoveOptions(
             self.schema_file, self.skipped_tables, self.skips_large_objects, self.sets_identity
         )
 
@@ -120,7 +120,9 @@ class Invocation:
     def _status(self, source: Endpoint, target: Endpoint) -> None:
         status = starting.status(source, target)
         if status.state in ("reversed", "stalled"):
-            self._report(returning.unstreamed(source, target, record.require(target, None)))
+            self._report(
+                returning.check_unstreamed_tables(source, target, record.require(target, None))
+            )
         self._show(status, target)
         if status.remedy or status.state in ("retrying", "stalled"):
             sys.exit(1)
@@ -145,7 +147,7 @@ class Invocation:
             outcome, "The source has all changes. Point the application at it.", source
         )
 
-    def _show_outcome(self, outcome: finishing.Outcome, sentence: str, used: Endpoint) -> None:
+    def _show_outcome(self, outcome: finishing.FinishedMove, sentence: str, used: Endpoint) -> None:
         self._report(outcome.findings)
         if not self.as_json:
             rows = list(outcome.tables.items())
@@ -161,7 +163,7 @@ class Invocation:
         self._report(finishing.abandon(None if self.source_is_lost else source, target))
         self._conclude(sentence, database=target.database)
 
-    def _show(self, status: Status, target: Endpoint) -> None:
+    def _show(self, status: StreamStatus, target: Endpoint) -> None:
         if not self.as_json and status.lag_bytes is not None:
             row = {
                 "database": target.database,
@@ -181,17 +183,19 @@ class Invocation:
     def _report(self, findings: Sequence[Finding]) -> None:
         """Print new findings, with the refusals last."""
         seen = set(self.findings)
-        new = [it for it in dict.fromkeys(findings) if it not in seen]
+        new = [finding for finding in dict.fromkeys(findings) if finding not in seen]
         self.findings += new
         if self.as_json:
             return
-        for finding in sorted(new, key=lambda it: it.kind == "refused"):
+        for finding in sorted(new, key=lambda finding: finding.kind == "refused"):
             self.output.say(f"{finding.kind}  {finding.object}: {finding.message}")
             if finding.hint:
                 self.output.say(f"         {finding.hint}")
 
     def _conclude(self, sentence: str, **result: object) -> None:
         if self.as_json:
-            click.echo(json.dumps({**result, "findings": [asdict(it) for it in self.findings]}))
+            click.echo(
+                json.dumps({**result, "findings": [asdict(finding) for finding in self.findings]})
+            )
         elif sentence:
             self.output.say(sentence)

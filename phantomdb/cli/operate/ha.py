@@ -37,7 +37,7 @@ def topology(api: Remote) -> None:
     first = [_row(cluster.primary)] if cluster.primary else []
     mark = "+ " if first and not api.as_json else ""
     others = [member for member in cluster.members if member is not cluster.primary]
-    _show(api, cluster, first + [_row(it) | {"Member": mark + it.name} for it in others])
+    _show(api, cluster, first + [_row(other) | {"Member": mark + other.name} for other in others])
 
 
 @ha.command(epilog="Example: phantomdb ha switchover --candidate n2 --at 2030-01-31T04:00Z")
@@ -117,7 +117,9 @@ def history(api: Remote) -> None:
 def _row(member: Member) -> dict[str, object]:
     host = str(Address(member.host, member.port)) if member.host else None
     lag = None if member.lag is None else member.lag >> 20
-    tags = ", ".join(name if it is True else f"{name}={it}" for name, it in member.tags.items())
+    tags = ", ".join(
+        name if value is True else f"{name}={value}" for name, value in member.tags.items()
+    )
     values = (member.name, host, member.role.title(), member.state, member.timeline, lag, tags)
     return dict(zip(_MEMBERS, values, strict=True))
 

@@ -42,7 +42,8 @@ def show(api: Remote, *, name: str) -> None:
         api.show((), [rows[name]])
     else:
         api.output.table(
-            ("what", name), [(what, str(it)) for what, it in rows[name].items() if it is not None]
+            ("what", name),
+            [(what, str(value)) for what, value in rows[name].items() if value is not None],
         )
 
 
@@ -89,9 +90,9 @@ def _leave(api: Remote, name: str, *, removes: bool, waits: bool) -> None:
     if not waits:
         api.done(f"{name} is draining. See `phantomdb rebalance status`.")
         return
-    status = follow(api, admins, lambda it: name not in it["draining"])
+    status = follow(api, admins, lambda status: name not in status["draining"])
     for left in (
-        it for it in status["nodes"] if it["name"] == name and it["condition"] != "removed"
+        node for node in status["nodes"] if node["name"] == name and node["condition"] != "removed"
     ):
         if removes or left["planned_copies"] or left["condition"] != "draining":
             raise Refused(
@@ -107,7 +108,7 @@ def _check_member(cluster: ClusterView, name: str) -> None:
 
 
 def _row(member: Member, cluster: ClusterView, *, is_brief: bool = False) -> dict[str, object]:
-    led = [it.id for it in cluster.groups if it.leader == member.name]
+    led = [group.id for group in cluster.groups if group.leader == member.name]
     first = [group for group in led if group < FIRST_SHARD_GROUP]
     if is_brief and first != led:
         shards = f"shard groups: {len(led) - len(first)}"

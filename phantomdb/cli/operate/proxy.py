@@ -6,7 +6,7 @@ import click
 
 from phantomdb.base.world import Address
 from phantomdb.cli.operate.remote import Remote, remote
-from phantomdb.tools.haproxy import Fronts, check_logins, configuration
+from phantomdb.tools.haproxy import Frontends, check_logins, configuration
 
 
 @click.group(epilog="Example: phantomdb proxy haproxy > haproxy.cfg")
@@ -58,7 +58,7 @@ def haproxy(
     """Print a complete haproxy.cfg for the cluster's members."""
     if not re.fullmatch(r"[0-9]+([kMGT]?B|m?s)?", lag):
         raise click.BadParameter(f"{lag!r} is not a lag such as 10MB or 2s", param_hint="--lag")
-    fronts = Fronts(*(Address(bind, port) for port in ports))
+    fronts = Frontends(*(Address(bind, port) for port in ports))
     members = api.cluster().members
     text = configuration(members, fronts, lag=lag, resolves=not no_resolve, nameservers=nameservers)
     check_logins(bind, api.admin, members)

@@ -46,7 +46,7 @@ def plan(api: Remote) -> None:
     if moves := reply["moves"]:
         _show_moves(api, moves)
         api.output.say(
-            f"{len(moves)} moves, {_size(sum(it['size_bytes'] for it in moves))} to copy"
+            f"{len(moves)} moves, {_size(sum(move['size_bytes'] for move in moves))} to copy"
         )
     else:
         api.output.say("Nothing needs to move.")
@@ -72,7 +72,7 @@ def start(api: Remote, *, no_wait: bool) -> None:
     elif no_wait:
         api.done(f"Job {job['id']} is running.")
     else:
-        reply = follow(api, admins, lambda it: _has_ended(it["job"], job["id"]))
+        reply = follow(api, admins, lambda status: _has_ended(status["job"], job["id"]))
         _show_status(api, reply)
         if reply["job"]["id"] == job["id"] and reply["job"]["state"] != "finished":
             raise Refused(f"job {job['id']} has ended as {reply['job']['state']}")
@@ -84,7 +84,7 @@ def start(api: Remote, *, no_wait: bool) -> None:
 def status(api: Remote, *, waits: bool) -> None:
     """Show the running or last job, its progress and its unfinished moves."""
     if waits:
-        _show_status(api, follow(api, admins_of(api), lambda it: it["state"] == "idle"))
+        _show_status(api, follow(api, admins_of(api), lambda status: status["state"] == "idle"))
     else:
         _show_status(api, json.loads(api.admin.ask("GET", "/v1/rebalance")))
 
@@ -112,8 +112,12 @@ def _has_ended(job: Json, number: int) -> bool:
 def admins_of(api: Remote, *, without: str = "") -> list[Admin]:
     """Return clients of the given address and then of the other members, with `without` last."""
     cluster = api.cluster()
-    others = [it for it in cluster.members if it.api_url and it.name != cluster.answered_by]
-    admins = [replace(api.admin, address=it.admin) for it in others if it.name != without]
+    others = [
+        member
+        for member in cluster.members
+        if member.api_url and member.name != cluster.answered_by
+    ]
+    admins = [replace(api.admin, address=other.admin) for other in others if other.name != without]
     return [*admins, api.admin] if cluster.answered_by == without else [api.admin, *admins]
 
 
@@ -168,7 +172,9 @@ def _show_status(api: Remote, reply: Json) -> None:
         say(f"[{'#' * filled:.<{_BAR_WIDTH}}] {done} of {total} moves, {_copied(job)}")
         if job["error"]:
             say(job["error"])
-        if left := [it for it in job["moves"] if it["state"] in ("running", "scheduled", "failed")]:
+        if left := [
+            move for move in job["moves"] if move["state"] in ("running", "scheduled", "failed")
+        ]:
             _show_moves(api, left)
     else:
         say("No job has run yet.")
@@ -187,10 +193,13 @@ def _show_nodes(api: Remote, nodes: Sequence[Json]) -> None:
         ("node", "condition", "copies", "planned", "leaders", "size"),
         [
             (
-                *(it[key] for key in ("name", "condition", "copies", "planned_copies", "leaders")),
-                _size(it["size_bytes"]),
+                *(
+                    node[key]
+                    for key in ("name", "condition", "copies", "planned_copies", "leaders")
+                ),
+                _size(node["size_bytes"]),
             )
-            for it in nodes
+            for node in nodes
         ],
     )
 
@@ -198,7 +207,10 @@ def _show_nodes(api: Remote, nodes: Sequence[Json]) -> None:
 def _show_moves(api: Remote, moves: Sequence[Json]) -> None:
     columns = ["group", "action", "from", "to", "size", "reason"]
     columns += ["state"] if "state" in moves[0] else []
-    sized = [{**it, "size": _size(it["size_bytes"]) if it["size_bytes"] else None} for it in moves]
+    sized = [
+        {**move, "size": _size(move["size_bytes"]) if move["size_bytes"] else None}
+        for move in moves
+    ]
     api.show(columns, sized)
 
 

@@ -36,7 +36,8 @@ def list_(api: Remote, *, table: str | None) -> None:
     elif rows:
         # As text, an id gets no thousands separators.
         shown = [
-            it | {"shard": str(it["shard"]), "replicas": ", ".join(it["replicas"])} for it in rows
+            row | {"shard": str(row["shard"]), "replicas": ", ".join(row["replicas"])}
+            for row in rows
         ]
         api.show(_COLUMNS, shown)
     else:
@@ -58,8 +59,10 @@ def abandon(api: Remote, *, groups: tuple[int, ...], is_sure: bool, no_wait: boo
     path, body = "/v1/shards/abandon", {"groups": groups}
     if not is_sure:
         loss = json.loads(api.admin.ask("POST", path, body | {"dry_run": True}))
-        for it in loss["emptied"]:
-            click.echo(f"Group {it['group']} has rows of {', '.join(it['tables'])}.", err=True)
+        for emptied in loss["emptied"]:
+            click.echo(
+                f"Group {emptied['group']} has rows of {', '.join(emptied['tables'])}.", err=True
+            )
         nodes = f", and remove {', '.join(loss['removed'])}" * bool(loss["removed"])
         click.confirm(f"Give up these rows{nodes} for good?", abort=True, err=True)
     loss = json.loads(api.admin.ask("POST", path, body))
@@ -73,7 +76,9 @@ def _repaired(api: Remote) -> str:
     clock = RealWorld.make().clock
     while True:
         decisions = json.loads(api.admin.ask("GET", "/v1/decisions"))
-        ours = [it for it in decisions if it["kind"] in ("abandon", "shard repair")]
+        ours = [
+            decision for decision in decisions if decision["kind"] in ("abandon", "shard repair")
+        ]
         if ours and ours[-1]["kind"] != "abandon":
             return f"{ours[-1]['what'].capitalize()}: {ours[-1]['why'].rstrip('.')}."
         clock.sleep(_CHECK_S)

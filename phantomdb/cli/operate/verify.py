@@ -81,8 +81,8 @@ def verify(
             there.admin.ask("DELETE", _PATH)
         raise
 
-    is_damaged = any(it["problems"] for it in checks)
-    is_clean = not is_damaged and not any(it["failures"] for it in checks)
+    is_damaged = any(check["problems"] for check in checks)
+    is_clean = not is_damaged and not any(check["failures"] for check in checks)
     if there.as_json:
         click.echo(json.dumps({"clean": is_clean, "checks": checks}))
     elif is_damaged:

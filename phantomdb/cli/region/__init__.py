@@ -60,7 +60,7 @@ def _change(api: Remote, rules: Json, *, waits: bool) -> None:
     admins = admins_of(api)
     reply = json.loads(api.admin.ask("PATCH", _ROUTE, rules))
     if waits:
-        follow(api, admins, lambda it: it["state"] == "idle")
+        follow(api, admins, lambda status: status["state"] == "idle")
         reply = json.loads(api.admin.ask("GET", _ROUTE))
     _show(api, reply)
     if waits and reply["misplaced"]:
@@ -75,8 +75,13 @@ def _show(api: Remote, reply: Json) -> None:
         return
     say = api.output.say
     regions = [
-        it | {"region": it["name"], "zones": " ".join(it["zones"]), "nodes": " ".join(it["nodes"])}
-        for it in reply["regions"]
+        region
+        | {
+            "region": region["name"],
+            "zones": " ".join(region["zones"]),
+            "nodes": " ".join(region["nodes"]),
+        }
+        for region in reply["regions"]
     ]
     api.show(("region", "zones", "nodes", "up", "copies", "leaders"), regions)
     say("")
@@ -88,7 +93,7 @@ def _show(api: Remote, reply: Json) -> None:
     if reply["links"]:
         say("")
         columns = ("link", "database", "other", "tables", "state", "lag", "rows", "conflicts")
-        api.show(columns, [_link_row(it) for it in reply["links"]])
+        api.show(columns, [_link_row(link) for link in reply["links"]])
     for link in reply["links"]:
         if link["reason"]:
             say(f"{link['name']} is {link['state']}: {link['reason']}")

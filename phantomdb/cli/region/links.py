@@ -83,7 +83,7 @@ def _name(_context: click.Context, _parameter: click.Parameter, text: str) -> st
 
 def _tables(_context: click.Context, _parameter: click.Parameter, text: str) -> list[str]:
     # A quoted name may contain commas.
-    names = [it.strip() for it in re.findall(r'(?:"[^"]*"?|[^,"])+', text) if it.strip()]
+    names = [name.strip() for name in re.findall(r'(?:"[^"]*"?|[^,"])+', text) if name.strip()]
     if not names:
         raise click.BadParameter("name at least one table")
     return names
@@ -192,7 +192,7 @@ def unlink(api: Remote, name: str, *, is_sure: bool, **options: object) -> None:
     if not is_sure:
         click.confirm(f"Remove {name}? It cannot resume afterwards.", abort=True, err=True)
     remove(name, sites)
-    api.done(f"{name} is removed from {' and '.join(str(it) for it in sites)}.")
+    api.done(f"{name} is removed from {' and '.join(str(site) for site in sites)}.")
 
 
 @click.command(epilog="Example: phantomdb region conflicts --link shop --limit 10")
@@ -220,11 +220,11 @@ def conflicts(api: Remote, name: str | None, limit: int, **options: object) -> N
         versions = ("local", "remote", "merged")
         columns = ["id", "detected_at", "link", "table", "key", "kept", *versions, "error"]
         rows = [
-            it
-            | {name: _row_text(it[name], it["key"]) for name in ("local", "remote")}
-            | {"key": _row_text(it["key"], {}), "detected_at": it["detected_at"][:19]}
-            | {"merged": it["merged"] and _row_text(it["merged"], it["key"])}
-            for it in found
+            conflict
+            | {name: _row_text(conflict[name], conflict["key"]) for name in ("local", "remote")}
+            | {"key": _row_text(conflict["key"], {}), "detected_at": conflict["detected_at"][:19]}
+            | {"merged": conflict["merged"] and _row_text(conflict["merged"], conflict["key"])}
+            for conflict in found
         ]
         api.show([name for name in columns if any(row[name] for row in rows)], rows)
     else:
@@ -235,7 +235,9 @@ def _row_text(row: dict[str, str | None] | None, key: dict[str, str]) -> str:
     if row is None:
         return "(deleted)"
     values = (
-        f"{name}={'NULL' if it is None else it}" for name, it in row.items() if name not in key
+        f"{name}={'NULL' if value is None else value}"
+        for name, value in row.items()
+        if name not in key
     )
     text = " ".join(values)
     return text if text.isprintable() else repr(text)

@@ -33,8 +33,9 @@ def plan(api: Remote) -> None:
     say, nodes = api.output.say, reply["nodes"]
     if reply["policies"]:
         shown = [
-            it | {"now": format_value(it, "value"), "target": format_value(it, "target")}
-            for it in reply["policies"]
+            policy
+            | {"now": format_value(policy, "value"), "target": format_value(policy, "target")}
+            for policy in reply["policies"]
         ]
         api.show(("name", "mode", "metric", "now", "target", "wanted", "why"), shown)
         say("")
@@ -43,9 +44,10 @@ def plan(api: Remote) -> None:
     else:
         change = describe_change(nodes, reply["wanted"])
         say(f"Policy {reply['policy']} would {change}: {reply['why']}.")
-    for it in reply["policies"]:
-        if it["mode"] == "recommend" and it["wanted"] != nodes:
-            say(f"Policy {it['name']} only recommends: {describe_change(nodes, it['wanted'])}.")
+    for advice in reply["policies"]:
+        if advice["mode"] == "recommend" and advice["wanted"] != nodes:
+            change = describe_change(nodes, advice["wanted"])
+            say(f"Policy {advice['name']} only recommends: {change}.")
     if action := reply["action"]:
         states = {
             "decided": action["waiting"] or "waiting for `phantomdb scale run`",

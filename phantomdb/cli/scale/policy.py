@@ -127,14 +127,14 @@ def _show(api: Remote, listed: list[dict[str, Any]]) -> None:
         ("name", "mode", "metric", "low", "target", "high", "nodes", "for", "cooldown", "state"),
         [
             (
-                *(it["name"], it["mode"], it["metric"]),
-                *(format_value(it, key) for key in ("low", "target", "high")),
-                f"{it['min_nodes']} to {it['max_nodes']}",
-                *(f"{it[key]:g} s" for key in ("for_s", "cooldown_s")),
-                "paused" if it["paused"] else "active",
+                *(policy["name"], policy["mode"], policy["metric"]),
+                *(format_value(policy, key) for key in ("low", "target", "high")),
+                f"{policy['min_nodes']} to {policy['max_nodes']}",
+                *(f"{policy[key]:g} s" for key in ("for_s", "cooldown_s")),
+                "paused" if policy["paused"] else "active",
             )
-            for it in listed
+            for policy in listed
         ],
     )
-    for it in (it for it in listed if it["paused"]):
-        api.output.say(f"{it['name']} is paused: {it['paused']}")
+    for paused in (policy for policy in listed if policy["paused"]):
+        api.output.say(f"{paused['name']} is paused: {paused['paused']}")

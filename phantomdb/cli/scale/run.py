@@ -138,5 +138,5 @@ def _provider(options: _Options, world: RealWorld) -> Iterator[Provider]:
 
 def _say(api: Remote, world: RealWorld, text: str) -> None:
     time = datetime.fromtimestamp(world.clock.wall_ns() / 1e9, UTC).isoformat(timespec="seconds")
-    line = "".join(it if it.isprintable() else " " for it in text)
+    line = "".join(character if character.isprintable() else " " for character in text)
     click.echo(json.dumps({"time": time, "message": text}) if api.as_json else f"{time} {line}")

@@ -50,11 +50,18 @@ def overview(samples: Sequence[Sample]) -> list[Chart]:
     end_s = samples[-1].at_s if samples else 0.0
 
     def series(value: Callable[[Sample], float | None]) -> _Points:
-        return [(end_s - it.at_s, value(it)) for it in samples if end_s - it.at_s <= KEPT_S]
+        return [
+            (end_s - sample.at_s, value(sample))
+            for sample in samples
+            if end_s - sample.at_s <= KEPT_S
+        ]
 
-    statements = {"": series(lambda it: it.statements_per_s)}
-    latencies = {"p99": series(lambda it: it.p99_s), "p50": series(lambda it: it.p50_s)}
-    errors = {"": series(lambda it: it.errors_per_s)}
+    statements = {"": series(lambda sample: sample.statements_per_s)}
+    latencies = {
+        "p99": series(lambda sample: sample.p99_s),
+        "p50": series(lambda sample: sample.p50_s),
+    }
+    errors = {"": series(lambda sample: sample.errors_per_s)}
     return [
         _chart("statements", "Statements per second", statements, formats.number, 1),
         _chart("latency", "Latency", latencies, formats.duration, 0.001),
@@ -69,10 +76,10 @@ def _chart(
     text: Callable[[float | None], str],
     least_top: float,
 ) -> Chart:
-    points = [point for it in series.values() for point in it]
+    points = [point for points in series.values() for point in points]
     top = ceiling(max([least_top, *(value or 0 for _, value in points)]))
     oldest_s = max((age_s for age_s, _ in points), default=0)
-    span_s = next(it for it in _SPANS_S if it >= oldest_s)
+    span_s = next(span_s for span_s in _SPANS_S if span_s >= oldest_s)
     lines = [
         Line(label, *paths(own, span_s, top, INTERVAL_S), text(own[-1][1] if own else None))
         for label, own in series.items()
@@ -83,10 +90,13 @@ def _chart(
 def paths(points: _Points, span_s: float, top: float, step_s: float) -> tuple[str, str]:
     """Return the line and its area. Both have gaps where values are unknown."""
     line, area = [], []
-    for is_unknown, run in groupby(points, lambda it: it[1] is None):
+    for is_unknown, run in groupby(points, lambda point: point[1] is None):
         if is_unknown:
             continue
-        xy = [(WIDTH * (1 - age_s / span_s), HEIGHT * (1 - (it or 0) / top)) for age_s, it in run]
+        xy = [
+            (WIDTH * (1 - age_s / span_s), HEIGHT * (1 - (value or 0) / top))
+            for age_s, value in run
+        ]
         # The first value holds for its whole interval, so a lone one is visible too.
         xy.insert(0, (max(0, xy[0][0] - WIDTH * step_s / span_s), xy[0][1]))
         path = "M" + " ".join(f"{x:.1f},{y:.1f}" for x, y in xy)

@@ -77,8 +77,8 @@ async def record(node: Node, health: Health, trends: Trends) -> None:
 def _of_counters(before: _Counters, after: _Counters) -> dict[str, float | None]:
     seconds, stats = after.at_s - before.at_s, after.stats
     growth = {name: count - before.stats.get(name, 0) for name, count in stats.items()}
-    sample = samples.between(before.distributions, after.distributions, after.at_s, seconds)
-    syncs = samples.added(before.distributions.syncs, after.distributions.syncs)
+    sample = samples.sample_between(before.distributions, after.distributions, after.at_s, seconds)
+    syncs = samples.histogram_growth(before.distributions.syncs, after.distributions.syncs)
     return {
         "statements_per_s": sample.statements_per_s,
         "p99_s": sample.p99_s,
@@ -89,13 +89,15 @@ def _of_counters(before: _Counters, after: _Counters) -> dict[str, float | None]
         "compaction_debt_bytes": stats["compaction_debt_bytes"],
         "throttled_percent": min(100, 100 * growth["throttled_ms"] / 1_000 / seconds),
         "cache_misses_per_s": growth["cache_misses"] / seconds,
-        "elections": sum(it for name, it in growth.items() if name.startswith("elections_by_")),
+        "elections": sum(
+            count for name, count in growth.items() if name.startswith("elections_by_")
+        ),
         "log_bytes": stats["log_bytes"],
     }
 
 
 def _of_cluster(cluster: ClusterHealth) -> dict[str, float | None]:
-    own = next((it for it in cluster.members if it.name == cluster.answered_by), None)
+    own = next((member for member in cluster.members if member.name == cluster.answered_by), None)
     if own is None:  # The node has been removed.
         return {}
     return {
@@ -103,7 +105,9 @@ def _of_cluster(cluster: ClusterHealth) -> dict[str, float | None]:
         "disk_percent": own.usage.disk if own.usage else None,
         "connections": own.usage.connections if own.usage else None,
         "lag_s": None if own.lag_ms is None else own.lag_ms / 1_000,
-        "groups_led": sum(it.leader == own.name for it in cluster.groups),
-        "groups_unled": sum(it.leader is None for it in cluster.groups),
-        "members_unwell": sum(it.state not in ("running", "streaming") for it in cluster.members),
+        "groups_led": sum(group.leader == own.name for group in cluster.groups),
+        "groups_unled": sum(group.leader is None for group in cluster.groups),
+        "members_unwell": sum(
+            member.state not in ("running", "streaming") for member in cluster.members
+        ),
     }

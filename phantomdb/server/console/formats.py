@@ -40,7 +40,7 @@ def duration(seconds: float | None) -> str:
     if seconds is None:
         return UNKNOWN
     seconds = max(seconds, 0)
-    unit, length_s, _ = next(it for it in _TIMES if seconds >= it[2])
+    unit, length_s, _ = next(time for time in _TIMES if seconds >= time[2])
     return f"{number(seconds / length_s)} {unit}"
 
 

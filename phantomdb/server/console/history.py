@@ -33,7 +33,7 @@ def chart(
     end_s = (int(now_s) // span.step_s + 1) * span.step_s
     # A short history fills the chart's width too.
     block_s = STEPS * span.step_s
-    count = max(1, math.ceil((end_s - min(it["start_s"] for it in blocks)) / block_s))
+    count = max(1, math.ceil((end_s - min(block["start_s"] for block in blocks)) / block_s))
     width_s = min(span.kept_s, count * block_s)
     steps = range(end_s - width_s, end_s, span.step_s)
 
@@ -46,7 +46,12 @@ def chart(
 
     peak = max(values.values(), default=None)
     where = next(
-        (f"{node}, {_time(at_s)}" for (node, at_s), it in values.items() if it and it == peak), ""
+        (
+            f"{node}, {_time(at_s)}"
+            for (node, at_s), value in values.items()
+            if value and value == peak
+        ),
+        "",
     )
     top = _top(figure, peak or 0)
     paths = {}

@@ -28,9 +28,9 @@ from phantomdb.server.console.problems import Advisor, Problem, worst_first
 from phantomdb.server.console.sources import (
     FIRST_DATABASE,
     Json,
-    Missing,
+    MissingFact,
     Sources,
-    Throttled,
+    ThrottledFact,
     attempt,
     gather,
 )
@@ -44,7 +44,7 @@ _STATUS: dict[str, tuple[str, Callable[[Advisor, Any], Iterator[Problem]]]] = {
 }
 _RECENT_DECISIONS = 8
 #: Finding them scans all sagas, and the overview refreshes often.
-_STUCK_SAGAS = Throttled(queries.stuck_sagas)
+_STUCK_SAGAS = ThrottledFact(queries.stuck_sagas)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,11 +89,11 @@ class Page:
 
 def _shares(sources: Sources) -> Json:
     """Return how many shard groups each node has a copy of, and leads."""
-    shards = [it for it in sources.groups() if it.id > ROWS_GROUP]
+    shards = [group for group in sources.groups() if group.id > ROWS_GROUP]
     return {
         "shard_groups": shards,
-        "copies": Counter(node for it in shards for node in it.holders),
-        "leads": Counter(it.leader for it in shards),
+        "copies": Counter(node for shard in shards for node in shard.holders),
+        "leads": Counter(shard.leader for shard in shards),
     }
 
 
@@ -122,12 +122,12 @@ async def _nodes(sources: Sources, _: Advisor) -> Json:
 
 async def _trends(sources: Sources) -> Json:
     """Return the page's charts for the chosen span, of all nodes or of the chosen one."""
-    span = next(it for it in (sources.parameters.get("span", ""), "day") if it in SPANS)
+    span = next(name for name in (sources.parameters.get("span", ""), "day") if name in SPANS)
     found = await attempt(partial(sources.route, "/v1/trends", f"span={span}"))
-    blocks = [] if isinstance(found, Missing) else found["blocks"]
-    names = sorted({it["node"] for it in blocks})
-    chosen = next((it for it in names if it == sources.parameters.get("node")), "")
-    blocks = [it for it in blocks if chosen in ("", it["node"])]
+    blocks = [] if isinstance(found, MissingFact) else found["blocks"]
+    names = sorted({block["node"] for block in blocks})
+    chosen = next((name for name in names if name == sources.parameters.get("node")), "")
+    blocks = [block for block in blocks if chosen in ("", block["node"])]
 
     now_s, drawn = sources.node.now().timestamp(), []
     for name, figure in FIGURES[sources.visit.page].items() if blocks else ():
@@ -140,8 +140,12 @@ async def _history(sources: Sources, _: Advisor) -> Json:
     trends = await _trends(sources)
     since_s = sources.node.now().timestamp() - SPANS[trends["span"]].kept_s
     found = await attempt(partial(sources.route, "/v1/decisions", f"limit={queries.ROWS_MAX}"))
-    if not isinstance(found, Missing):
-        found = [it for it in found if datetime.fromisoformat(it["time"]).timestamp() >= since_s]
+    if not isinstance(found, MissingFact):
+        found = [
+            decision
+            for decision in found
+            if datetime.fromisoformat(decision["time"]).timestamp() >= since_s
+        ]
     return trends | {"decisions": found}
 
 
@@ -157,7 +161,9 @@ async def _storage(sources: Sources, _: Advisor) -> Json:
 
 async def _replication(sources: Sources, _: Advisor) -> Json:
     def urgency(group: Json) -> tuple[bool, int]:
-        return group["leader"] is None, max((it["lag"] for it in group["replicas"]), default=0)
+        return group["leader"] is None, max(
+            (replica["lag"] for replica in group["replicas"]), default=0
+        )
 
     groups = sorted(sources.cluster["groups"], key=urgency, reverse=True)
     return await _trends(sources) | {
@@ -170,16 +176,18 @@ async def _replication(sources: Sources, _: Advisor) -> Json:
 async def _shards(sources: Sources, _: Advisor) -> Json:
     placed = await attempt(sources.placed_tables)
     tables = {
-        it.name if it.database == FIRST_DATABASE else f"{it.name} ({it.database})": it.groups
-        for it in ([] if isinstance(placed, Missing) else placed)
-        if it.column
+        table.name
+        if table.database == FIRST_DATABASE
+        else f"{table.name} ({table.database})": table.groups
+        for table in ([] if isinstance(placed, MissingFact) else placed)
+        if table.column
     }
-    is_up = {it["name"]: it["state"] not in AWAY for it in sources.cluster["members"]}
+    is_up = {member["name"]: member["state"] not in AWAY for member in sources.cluster["members"]}
     job, parts = sources.visit.job, shard_map.paged(sources.groups(), len(is_up))
     moves = job["moves"] if job and job["state"] == "running" else []
     numbers = {str(at): at for at in range(1, len(parts) + 1)}
     part = numbers.get(sources.parameters.get("part", ""), 1)
-    blocks = [shard_map.block(it, is_up, moves, tables) for it in parts[part - 1]]
+    blocks = [shard_map.block(groups, is_up, moves, tables) for groups in parts[part - 1]]
     return _shares(sources) | {"blocks": blocks, "job": job, "part": part, "parts": len(parts)}
 
 
@@ -188,16 +196,16 @@ async def _in_database(
 ) -> tuple[Json, Any]:
     """Return the choice of databases, and a fact of the chosen one."""
     names = await attempt(partial(queries.databases, sources))
-    if isinstance(names, Missing) or not names:
+    if isinstance(names, MissingFact) or not names:
         return {"databases": [], "database": FIRST_DATABASE}, names
     wanted = (sources.parameters.get("database", ""), FIRST_DATABASE, names[0])
-    chosen = next(it for it in wanted if it in names)
+    chosen = next(name for name in wanted if name in names)
     return {"databases": names, "database": chosen}, await attempt(partial(read, sources, chosen))
 
 
 async def _tables(sources: Sources, _: Advisor) -> Json:
     choice, tables = await _in_database(sources, queries.tables)
-    known = await attempt(sources.placed_tables) if isinstance(tables, Missing) else []
+    known = await attempt(sources.placed_tables) if isinstance(tables, MissingFact) else []
     return choice | {"tables": tables, "known": known}
 
 
@@ -208,13 +216,17 @@ async def _table(sources: Sources, _: Advisor) -> Json:
 
 
 async def _statements(sources: Sources, _: Advisor) -> Json:
-    order = next(it for it in (sources.parameters.get("order"), "total") if it in statements.ORDERS)
-    found = await attempt(partial(statements.listed, sources, str(order)))
+    order = next(
+        name for name in (sources.parameters.get("order"), "total") if name in statements.ORDERS
+    )
+    found = await attempt(partial(statements.top_statements, sources, str(order)))
     return {"statements": found, "order": order, "orders": statements.ORDERS}
 
 
 async def _statement(sources: Sources, _: Advisor) -> Json:
-    found = await attempt(partial(statements.one, sources, sources.parameters.get("id", "")))
+    found = await attempt(
+        partial(statements.find_statement, sources, sources.parameters.get("id", ""))
+    )
     plan = (
         await attempt(partial(statements.plan, sources, found)) if isinstance(found, dict) else []
     )

@@ -20,10 +20,12 @@ class NormalizedStatement:
 
     def __init__(self, text: str) -> None:
         found = list(_TOKEN.finditer(text))
-        ends = [0, *(it.end() for it in found)]
-        self._blanks = [text[end : it.start()] for end, it in zip(ends, found, strict=False)]
-        self._tokens = [it[0] for it in found]
-        self._parameters = [at for at, it in enumerate(self._tokens) if _PARAMETER.fullmatch(it)]
+        ends = [0, *(match.end() for match in found)]
+        self._blanks = [text[end : match.start()] for end, match in zip(ends, found, strict=False)]
+        self._tokens = [match[0] for match in found]
+        self._parameters = [
+            at for at, token in enumerate(self._tokens) if _PARAMETER.fullmatch(token)
+        ]
         #: The type that each parameter is cast to, by its position.
         self._casts: dict[int, str] = {}
         for at in self._parameters:
@@ -35,7 +37,7 @@ class NormalizedStatement:
     def text(self) -> str:
         """The statement, with the guesses so far."""
         casts = (
-            f"::{it}" if (it := self._casts.get(at)) else "" for at in range(len(self._tokens))
+            f"::{cast}" if (cast := self._casts.get(at)) else "" for at in range(len(self._tokens))
         )
         return "".join(map("".join, zip(self._blanks, self._tokens, casts, strict=True)))
 

@@ -40,7 +40,7 @@ class Problem:
 
 def worst_first(problems: Iterable[Problem]) -> list[Problem]:
     """Sort problems by severity."""
-    return sorted(problems, key=lambda it: SEVERITIES.index(it.severity))
+    return sorted(problems, key=lambda problem: SEVERITIES.index(problem.severity))
 
 
 class Advisor:
@@ -48,7 +48,9 @@ class Advisor:
 
     def __init__(self, cluster: Json) -> None:
         self._cluster = cluster
-        own = next(it for it in cluster["members"] if it["name"] == cluster["answered_by"])
+        own = next(
+            member for member in cluster["members"] if member["name"] == cluster["answered_by"]
+        )
         self._admin = own["api_url"].removeprefix("http://").rstrip("/") or "HOST:PORT"
         self._sql = Address(own["host"] or "HOST", own["port"])
 
@@ -67,19 +69,19 @@ class Advisor:
     def of_cluster(self) -> Iterator[Problem]:
         """Yield the problems of groups and members."""
         members = self._cluster["members"]
-        unled = [it["id"] for it in self._cluster["groups"] if it["leader"] is None]
+        unled = [group["id"] for group in self._cluster["groups"] if group["leader"] is None]
         if unled:
-            yield self._of_unled(unled, [it for it in members if it["state"] in AWAY])
+            yield self._of_unled(unled, [member for member in members if member["state"] in AWAY])
         for member in members:
             yield from self._of_member(member, has_quorum=not unled or unled[0] > ROWS_GROUP)
-        yield from (self._of_damage(it) for it in members if it.get("damage"))
+        yield from (self._of_damage(member) for member in members if member.get("damage"))
         yield from map(self._of_link, self._cluster.get("impaired_links", ()))
         if groups := self._cluster.get("groups_with_removed_voters"):
             title = f"A removed node is still a voter of {counted(len(groups), 'group', 'groups')}"
             detail = "Stop no node until its votes have moved, or they may lose their majority."
             steps = [("Watch the moves", self._command("rebalance", "status"))]
             yield Problem("warning", title, detail, steps)
-        if len(versions := sorted({it["version"] for it in members} - {""})) > 1:
+        if len(versions := sorted({member["version"] for member in members} - {""})) > 1:
             detail = "New features stay off until all nodes have been upgraded."
             steps = [("See which node runs which", self._command("node", "list"))]
             yield Problem("notice", f"The nodes run {' and '.join(versions)}", detail, steps)
@@ -110,7 +112,7 @@ class Advisor:
         return Problem("warning", f"{title} through {link['via']}", detail, steps)
 
     def _of_unled(self, groups: Sequence[int], away: Sequence[Json]) -> Problem:
-        steps = [_start(it) for it in away[:LISTED_MAX]]
+        steps = [_start(member) for member in away[:LISTED_MAX]]
         steps = steps or [("Watch the election", self._command("status"))]
         if groups[0] > ROWS_GROUP:
             title = f"{counted(len(groups), 'shard group has', 'shard groups have')} no leader"
@@ -159,8 +161,8 @@ class Advisor:
         # A running job waits for its copies all the time.
         is_moving = status["job"] and status["job"]["state"] == "running"
         if status["waiting"] and not is_moving:
-            undo = [self._command("node", "drain", it, "--cancel") for it in status["draining"]]
-            steps = [("Resolve that, or cancel the drain", it) for it in undo]
+            undo = [self._command("node", "drain", name, "--cancel") for name in status["draining"]]
+            steps = [("Resolve that, or cancel the drain", command) for command in undo]
             yield Problem("warning", "A drain cannot go on", status["waiting"], steps)
         if status["job"] and status["job"]["state"] == "failed":
             job = status["job"]
@@ -171,14 +173,14 @@ class Advisor:
 
     def of_policies(self, policies: Sequence[Json]) -> Iterator[Problem]:
         """Yield the problems in `/v1/scale/policies`."""
-        for policy in (it for it in policies if it["paused"]):
+        for policy in (policy for policy in policies if policy["paused"]):
             title = f"The scaling policy {policy['name']} is paused"
             resume = self._command("scale", "policy", "resume", policy["name"])
             yield Problem("warning", title, policy["paused"], [("Fix the cause, then", resume)])
 
     def of_holds(self, holds: Sequence[Json]) -> Iterator[Problem]:
         """Yield the problems in `/v1/holds`. A link reports its own."""
-        late = [it for it in holds if it["kind"] != "region" and it["updated_s"] > HOLD_S]
+        late = [hold for hold in holds if hold["kind"] != "region" and hold["updated_s"] > HOLD_S]
         for hold in late[:LISTED_MAX]:
             title = f"{hold['name']} has not advanced for {duration(hold['updated_s'])}"
             if hold["expires_in_s"] > 0:
@@ -230,12 +232,12 @@ class Advisor:
         """Yield the subscriptions that have stopped by themselves."""
         detail = "Its source keeps all changes meanwhile, which fills the disk there."
         query = "SELECT subname, error FROM phantom_subscription_status"
-        for it in subscriptions:
-            title = f"The subscription {it['name']} is {it['state']}"
-            steps = [(f"Read the reason in the database {it['database']}", query)]
-            if it["state"] == "paused":
+        for subscription in subscriptions:
+            title = f"The subscription {subscription['name']} is {subscription['state']}"
+            steps = [(f"Read the reason in the database {subscription['database']}", query)]
+            if subscription["state"] == "paused":
                 yield Problem("critical", title, detail, steps)
-            elif it["state"] == "retrying":
+            elif subscription["state"] == "retrying":
                 yield Problem("warning", title, detail, steps)
 
     def of_slots(self, slots: Sequence[Mapping[str, Any]]) -> Iterator[Problem]:
@@ -243,13 +245,13 @@ class Advisor:
         if problem := self._cluster.get("decoder_problem"):
             detail = f"No slot gets new changes: {problem}. The primary's log has the cause."
             yield Problem("critical", "Logical decoding has stopped", detail, [])
-        for it in slots:
-            title = f"The replication slot {it['name']} is"
-            drop = f"SELECT pg_drop_replication_slot('{it['name']}')"
-            if it["loss"]:
-                detail = f"Its consumer must copy the tables again, because {it['loss']}."
+        for slot in slots:
+            title = f"The replication slot {slot['name']} is"
+            drop = f"SELECT pg_drop_replication_slot('{slot['name']}')"
+            if slot["loss"]:
+                detail = f"Its consumer must copy the tables again, because {slot['loss']}."
                 yield Problem("critical", f"{title} lost", detail, [("Drop it", drop)])
-            elif it["room_bytes"] is not None and it["room_bytes"] < it["lag_bytes"]:
+            elif slot["room_bytes"] is not None and slot["room_bytes"] < slot["lag_bytes"]:
                 detail = "It is lost once its lag exceeds max_slot_wal_keep_size."
                 steps = [("Start its consumer, or drop it", drop)]
                 yield Problem("warning", f"{title} far behind", detail, steps)
@@ -257,19 +259,23 @@ class Advisor:
     def of_activity(self, sessions: Sequence[Json]) -> Iterator[Problem]:
         """Yield the sessions that block others, or that sit in an open transaction."""
         waits: dict[int, list[float]] = {}
-        for session in (it for it in sessions if (it["statement_s"] or 0) > BLOCKED_S):
+        for session in (
+            session for session in sessions if (session["statement_s"] or 0) > BLOCKED_S
+        ):
             for pid in session["blockers"]:
                 waits.setdefault(pid, []).append(session["statement_s"])
         # Ending a session that itself waits would not free the queue.
-        waiting = {it["pid"] for it in sessions if it["blockers"]}
+        waiting = {session["pid"] for session in sessions if session["blockers"]}
         found = {
             pid: f"has blocked {counted(len(times), 'statement')} for {duration(max(times))}"
             for pid, times in waits.items()
             if pid not in waiting
         }
-        for it in sessions:
-            if it["state"].startswith("idle in") and (it["statement_s"] or 0) > IDLE_S:
-                found.setdefault(it["pid"], f"has idled {duration(it['statement_s'])} after BEGIN")
+        for activity in sessions:
+            if activity["state"].startswith("idle in") and (activity["statement_s"] or 0) > IDLE_S:
+                found.setdefault(
+                    activity["pid"], f"has idled {duration(activity['statement_s'])} after BEGIN"
+                )
         for pid, what in list(found.items())[:LISTED_MAX]:
             steps = [
                 ("Roll it back and close it", self.psql(f"SELECT pg_terminate_backend({pid})"))
@@ -283,14 +289,16 @@ class Advisor:
         def command(*words: str) -> str:
             return shlex.join(["phantomdb", "saga", *words, "--dsn", self._dsn(database)])
 
-        for saga in [it for it in sagas if it["state"] == "stuck"][:LISTED_MAX]:
+        for saga in [saga for saga in sagas if saga["state"] == "stuck"][:LISTED_MAX]:
             steps = [
                 ("See its attempts", command("show", saga["id"])),
                 ("Fix the cause, then", command("retry", saga["id"])),
             ]
             title = f"The saga {saga['name']} {saga['key'] or saga['id']} is stuck"
             yield Problem("critical", title, saga["error"] or "", steps)
-        due = {(it["name"], it["version"]) for it in sagas if (it["overdue_s"] or 0) > LAG_S}
+        due = {
+            (saga["name"], saga["version"]) for saga in sagas if (saga["overdue_s"] or 0) > LAG_S
+        }
         for name, version in sorted(due)[:LISTED_MAX]:
             title = f"Sagas of {name}, version {version}, wait for a worker"
             steps = [("Start one that defines them", command("work", "MODULE"))]
@@ -298,7 +306,7 @@ class Advisor:
 
     def of_indexes(self, indexes: Sequence[Json]) -> Iterator[Problem]:
         """Yield one problem for all indexes that have shards which cannot be searched."""
-        if red := [it["name"] for it in indexes if it["colour"] == "red"]:
+        if red := [index["name"] for index in indexes if index["colour"] == "red"]:
             title = f"{counted(len(red), 'index gives', 'indexes give')} partial results"
             detail = f"A shard has no leader or no searchable copy: {', '.join(red[:LISTED_MAX])}."
             steps = [("Find the nodes to start", self._command("shard", "list"))]

@@ -71,13 +71,13 @@ class SagaSummary:
 
 async def databases(sources: Sources) -> list[str]:
     """Return the databases that the caller may connect to."""
-    return [it["name"] for it in await sources.rows(_DATABASES, ROWS_MAX)]
+    return [row["name"] for row in await sources.rows(_DATABASES, ROWS_MAX)]
 
 
 async def tables(sources: Sources, database: str) -> list[Json]:
     """Return a database's largest tables. `placed` is `None` for a local one."""
     rows = await sources.rows(t"{_TABLES:q} LIMIT {ROWS_MAX}", database=database)
-    placed = {it.oid: it for it in await sources.placed_tables()}
+    placed = {table.oid: table for table in await sources.placed_tables()}
     return [row | {"placed": placed.get(row["oid"])} for row in rows]
 
 
@@ -86,8 +86,8 @@ async def table(sources: Sources, database: str) -> Json | None:
     read = partial(sources.rows, database=database)
     wanted = sources.parameters.get("oid", "")
     for found in await read(t"SELECT * FROM ({_TABLES:q}) t WHERE oid::text = {wanted}"):
-        oid, groups = found["oid"], {it.id: it for it in sources.groups()}
-        placed = next((it for it in await sources.placed_tables() if it.oid == oid), None)
+        oid, groups = found["oid"], {group.id: group for group in sources.groups()}
+        placed = next((table for table in await sources.placed_tables() if table.oid == oid), None)
         shards = await read(_SHARDS, oid) if placed and placed.column else []
         for shard in shards:
             group = groups.get(shard["group"])
@@ -118,6 +118,8 @@ async def stuck_sagas(sources: Sources) -> dict[str, list[Json]]:
     """Return the first stuck sagas of each database in which the caller may read them."""
     found = {}
     for database in (await databases(sources))[:_DATABASES_SEARCHED]:
-        if any(it["may_read"] for it in await sources.rows(_SAGA_RIGHTS, database=database)):
+        if any(
+            rights["may_read"] for rights in await sources.rows(_SAGA_RIGHTS, database=database)
+        ):
             found[database] = await sources.rows(_STUCK_SAGAS, database=database)
     return found

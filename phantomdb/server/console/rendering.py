@@ -12,7 +12,7 @@ import jinja2
 from jinja2.runtime import Context
 
 from phantomdb.server.console import formats
-from phantomdb.server.console.sources import Missing
+from phantomdb.server.console.sources import MissingFact
 
 #: The static files, with their content types.
 STATIC = {
@@ -43,7 +43,7 @@ _ENVIRONMENT.filters |= {
     "number": formats.number,
     "size": formats.size,
 }
-_ENVIRONMENT.tests["missing"] = lambda fact: isinstance(fact, Missing)
+_ENVIRONMENT.tests["missing"] = lambda fact: isinstance(fact, MissingFact)
 
 
 def render(template: str, values: Mapping[str, object]) -> bytes:

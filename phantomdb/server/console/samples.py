@@ -40,14 +40,16 @@ def quantile(within: Mapping[float, int], share: float) -> float | None:
     return lower
 
 
-def added(before: Histogram, after: Histogram) -> dict[float, int]:
+def histogram_growth(before: Histogram, after: Histogram) -> dict[float, int]:
     """Return the cumulative histogram of the durations between two readings."""
     return {bound: count - before.within.get(bound, 0) for bound, count in after.within.items()}
 
 
-def between(before: Distributions, after: Distributions, at_s: float, seconds: float) -> Sample:
+def sample_between(
+    before: Distributions, after: Distributions, at_s: float, seconds: float
+) -> Sample:
     """Return the sample for the interval between two readings of the counters."""
-    within = added(before.statements, after.statements)
+    within = histogram_growth(before.statements, after.statements)
     errors = sum(after.errors.values()) - sum(before.errors.values())
     return Sample(
         at_s,
@@ -59,7 +61,7 @@ def between(before: Distributions, after: Distributions, at_s: float, seconds: f
 
 
 class Samples:
-    """Takes a sample every `INTERVAL_S`, and keeps those of the last `KEPT_S`."""
+    """Takes a sample every `INTERVAL_S`, and keeps each for `KEPT_S`."""
 
     def __init__(self) -> None:
         self.recent: deque[Sample] = deque(maxlen=round(KEPT_S / INTERVAL_S))
@@ -71,7 +73,7 @@ class Samples:
         def take_sample() -> None:
             nonlocal before, before_s
             after, now_s = node.distributions(), trio.current_time()
-            self.recent.append(between(before, after, now_s, now_s - before_s))
+            self.recent.append(sample_between(before, after, now_s, now_s - before_s))
             before, before_s = after, now_s
 
         await every("sample statements", INTERVAL_S, take_sample, sleeps_first=True)

@@ -164,7 +164,7 @@ def _from_own_page(request: HttpRequest) -> HttpRequest:
     is_own = headers.get("origin", "").partition("://")[2] == headers.get("host")
     if not is_own or "phantom-console" not in headers:
         raise NotAllowed("requests from other web pages are refused")
-    return replace(request, headers=[it for it in request.headers if it[0] != "origin"])
+    return replace(request, headers=[header for header in request.headers if header[0] != "origin"])
 
 
 def _describe(page: str, call: Call, facts: NodeFacts, samples: Samples) -> Visit:

@@ -62,7 +62,7 @@ def paged(groups: Sequence[Group], nodes: int) -> list[list[Sequence[Group]]]:
 
 
 def _blocks(groups: Sequence[Group]) -> Iterator[Sequence[Group]]:
-    for _, family in groupby(groups, lambda it: it.family):
+    for _, family in groupby(groups, lambda group: group.family):
         members = list(family)
         for at in range(0, len(members), COLUMNS):
             yield members[at : at + COLUMNS]
@@ -74,7 +74,7 @@ def block(
     moves: Sequence[Mapping[str, Any]],
     tables: Mapping[str, Sequence[int]],
 ) -> Block:
-    """Return a block. `moves` are those of the running job, and `tables` have their groups."""
+    """Return a block. `moves` belong to the running job, and `tables` maps names to groups."""
     moving = {}
     for move in moves:
         if move["action"] != "lead" and move["state"] == "running":
@@ -91,6 +91,6 @@ def block(
             kind = "leader"
         return Cell(kind, f"Group {group.id} on {node}: {_MEANINGS[kind]}")
 
-    shown = {it.id for it in groups}
+    shown = {group.id for group in groups}
     names = [name for name, its in tables.items() if not shown.isdisjoint(its)]
-    return Block(groups, names, {node: [cell(it, node) for it in groups] for node in is_up})
+    return Block(groups, names, {node: [cell(group, node) for group in groups] for node in is_up})

@@ -2,7 +2,7 @@
 
 - Facts of the admin API come from its own handlers, which require their usual role.
 - SQL runs as the caller, so it shows what that role could query anyway.
-- A fact that fails or is late becomes `Missing`, and the rest of the page is still shown.
+- A fact that fails or is late becomes `MissingFact`, and the rest of the page is still shown.
 """
 
 import json
@@ -37,7 +37,7 @@ _PATH = t"SET search_path = pg_catalog"
 
 
 @dataclass(frozen=True, slots=True)
-class Missing:
+class MissingFact:
     """A fact that could not be read. Its truth value is false."""
 
     why: str
@@ -86,14 +86,14 @@ class Visit:
     cache_stats: dict[str, int]
 
 
-async def attempt[T](read: Callable[[], Awaitable[T]]) -> T | Missing:
+async def attempt[T](read: Callable[[], Awaitable[T]]) -> T | MissingFact:
     """Return a fact, or why it is missing."""
     with trio.move_on_after(FACT_S):
         try:
             return await read()
         except PhantomError as error:
-            return Missing(error.message)
-    return Missing(f"there was no answer within {FACT_S:g} s")
+            return MissingFact(error.message)
+    return MissingFact(f"there was no answer within {FACT_S:g} s")
 
 
 async def gather(reads: Mapping[str, Callable[[], Awaitable[Any]]]) -> Json:
@@ -109,7 +109,7 @@ async def gather(reads: Mapping[str, Callable[[], Awaitable[Any]]]) -> Json:
     return found
 
 
-class Throttled:
+class ThrottledFact:
     """A fact that may be costly to read. Its last result is reused for 20 times that cost."""
 
     def __init__(self, read: Callable[[Sources], Awaitable[Any]]) -> None:
@@ -120,7 +120,9 @@ class Throttled:
     async def attempt(self, sources: Sources) -> Any:
         """Return the fact as the caller may see it, or why it is missing."""
         began = trio.current_time()
-        self._last = {role: it for role, it in self._last.items() if began < it[1]}
+        self._last = {
+            role: (fact, until) for role, (fact, until) in self._last.items() if began < until
+        }
         if last := self._last.get(sources.role):
             return last[0]
         found = await attempt(partial(self._read, sources))
@@ -183,7 +185,7 @@ class Sources:
 
     async def placed_tables(self) -> list[PlacedTable]:
         """Return the distributed and reference tables in this node's catalog."""
-        return [_placed(*it) for it in await self.node.distributed_tables()]
+        return [_placed(*table) for table in await self.node.distributed_tables()]
 
 
 @lru_cache(maxsize=4_096)

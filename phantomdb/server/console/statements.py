@@ -32,13 +32,13 @@ _GUESSES_MAX = 20
 _CUT_TEXT_BYTES_MIN = 3_996
 
 
-async def listed(sources: Sources, order: str) -> list[Json]:
+async def top_statements(sources: Sources, order: str) -> list[Json]:
     """Return the first statements in one of `ORDERS`."""
     _, column = ORDERS[order]
     return await sources.rows(t"{_STATEMENTS:q} ORDER BY {column:i} DESC LIMIT {ROWS_MAX}")
 
 
-async def one(sources: Sources, key: str) -> Json | None:
+async def find_statement(sources: Sources, key: str) -> Json | None:
     """Return the statement with the key `database.role.queryid`."""
     query = t"SELECT * FROM ({_STATEMENTS:q}) s WHERE concat_ws('.', dbid, userid, queryid) = {key}"
     return next(iter(await sources.rows(query)), None)

@@ -19,21 +19,21 @@ async def indexes(sources: Sources) -> list[Json]:
         return []
     nodes, found = await health.ask_nodes(topology), []
     every = health.shards_of(topology, list(catalog.indexes.values()), nodes)
-    for index, group in groupby(every, lambda it: it.index):
+    for index, group in groupby(every, lambda shard: shard.index):
         shards = list(group)
-        first = [it.started[0] for it in shards if it.started]
+        first = [shard.started[0] for shard in shards if shard.started]
         found.append(
             {
                 "name": index.name,
                 "colour": health.worst(shards),
                 "shards": len(shards),
-                "copies": sum(len(it.replicas) for it in shards),
-                "searchable": sum(len(it.started) for it in shards),
-                "documents": sum(it.documents for it in first),
-                "size_bytes": sum(it.size_bytes for it in first),
+                "copies": sum(len(shard.replicas) for shard in shards),
+                "searchable": sum(len(shard.started) for shard in shards),
+                "documents": sum(replica.documents for replica in first),
+                "size_bytes": sum(replica.size_bytes for replica in first),
             }
         )
-    return sorted(found, key=lambda it: -health.COLOURS.index(str(it["colour"])))
+    return sorted(found, key=lambda index: -health.COLOURS.index(str(index["colour"])))
 
 
 async def cache(sources: Sources) -> Json:

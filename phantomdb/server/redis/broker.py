@@ -108,7 +108,7 @@ class Broker:
     async def pattern_count(self) -> int:
         """Return the number of distinct patterns on all nodes."""
         answers = await self._peers.ask(f"{self._prefix}patterns", [])
-        return len(self.patterns.subscribers.keys() | {it for one in answers for it in one})
+        return len(self.patterns.subscribers.keys() | {name for one in answers for name in one})
 
     async def subscriber_counts(self, channels: list[bytes]) -> list[int]:
         """Return the number of subscribers of each channel, on all nodes."""
@@ -116,7 +116,7 @@ class Broker:
             self._own_counts(channels),
             *await self._peers.ask(f"{self._prefix}subscribers", channels),
         ]
-        whole = [integers(it) for it in answers if len(integers(it)) == len(channels)]
+        whole = [integers(answer) for answer in answers if len(integers(answer)) == len(channels)]
         return [sum(counts) for counts in zip(*whole, strict=True)]
 
     def _send_all_but_last(self, channel: bytes, message: bytes) -> Values:
@@ -157,10 +157,16 @@ class Broker:
         for head, subscribers in matching:
             due = list(subscribers.values())
             if len(matching) * len(message) > _UNSENT_BYTES_MAX:
-                due = [it for it in due if pushed[it.number] * len(message) <= _UNSENT_BYTES_MAX]
+                due = [
+                    subscriber
+                    for subscriber in due
+                    if pushed[subscriber.number] * len(message) <= _UNSENT_BYTES_MAX
+                ]
                 pushed.update(subscribers.keys())
             for protocol in (RESP2, RESP3):
-                if numbers := [it.number for it in due if it.protocol == protocol]:
+                if numbers := [
+                    subscriber.number for subscriber in due if subscriber.protocol == protocol
+                ]:
                     self._push(numbers, encode(Push([*head, channel, message]), protocol))
         return sum(len(subscribers) for _, subscribers in matching)
 

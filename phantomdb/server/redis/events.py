@@ -27,10 +27,10 @@ def normalized(flags: str) -> str:
         raise ValueError("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
     if "m" in letters:
         raise ValueError("the event m (key miss) is not supported")
-    return "".join(it for it in f"{_ALL}nKE" if it in letters).replace(_ALL, "A")
+    return "".join(letter for letter in f"{_ALL}nKE" if letter in letters).replace(_ALL, "A")
 
 
 def enabled_by(flags: str) -> frozenset[str]:
     """Return the events that some letters publish."""
     letters = flags.replace("A", _ALL) if set(flags) & set("KE") else ""
-    return frozenset(event for it in letters for event in _EVENTS.get(it, "").split())
+    return frozenset(event for letter in letters for event in _EVENTS.get(letter, "").split())

@@ -34,14 +34,14 @@ PATTERNS_MAX = 4_096
 PATTERNS_COST_MAX = 65_536
 #: How long a read may go on after its client has stopped sending. It may still be listening.
 LEFT_S = 2.0
-#: What a key or an element costs in memory beyond its bytes, for a request's budget.
+#: The memory of a key or an element beyond its bytes, for a request's budget.
 ELEMENT_BYTES = 48
 
 SCRIPT_BYTES_MAX = 256 << 10
 SCRIPT_MEMORY_BYTES_MAX = 64 << 20
 SCRIPT_S_MAX = 20.0
 #: The processor time between two commands. Then Lua's process is killed.
-SCRIPT_STRETCH_S_MAX = 5.0
+SCRIPT_CPU_S_MAX = 5.0
 #: The address space of one such process, which may hold several scripts and copies of their values.
 SCRIPT_PROCESS_BYTES_MAX = 2 << 30
 #: The keys and values that cross between Lua and the server at once.

@@ -126,7 +126,7 @@ class Maintenance:
     async def _uses(self, ids: list[bytes]) -> list[tuple[int, int]]:
         """Return each key's latest use and highest frequency on any node."""
         uses = self._resp.uses(ids)
-        for answer in await self._peers.ask("uses", [it[:HASH_BYTES] for it in ids]):
+        for answer in await self._peers.ask("uses", [row_id[:HASH_BYTES] for row_id in ids]):
             numbers = integers(answer)
             if len(numbers) == 2 * len(ids):
                 both = zip(uses, numbers[::2], numbers[1::2], strict=True)
@@ -134,7 +134,7 @@ class Maintenance:
         return uses
 
     def _on_uses(self, _peer: int, values: Values) -> Values:
-        ids = [it for it in strings(values) if len(it) == HASH_BYTES]
+        ids = [key_hash for key_hash in strings(values) if len(key_hash) == HASH_BYTES]
         return [number for use in self._resp.uses(ids) for number in use]
 
     def _on_report(self, _peer: int, values: Values) -> None:

@@ -30,7 +30,7 @@ def _runs(pattern: bytes) -> list[list[bytes]]:
     if len(pattern) > PATTERN_BYTES_MAX:
         raise ReplyError(f"ERR pattern is longer than {PATTERN_BYTES_MAX} bytes")
     runs: list[list[bytes]] = [[]]
-    for escaped, negation, items, plain in (it.groups() for it in _TOKEN.finditer(pattern)):
+    for escaped, negation, items, plain in (match.groups() for match in _TOKEN.finditer(pattern)):
         if plain == b"*":
             runs.append([])
         elif plain == b"?":

@@ -41,7 +41,7 @@ class Peers:
         return {peer for peer in self._linked() if self._heard_at.get(peer, since) > since}
 
     def is_first(self) -> bool:
-        """Whether this node has the lowest ID of those with a listener."""
+        """Whether this node has the lowest ID among the nodes with a Redis listener."""
         return all(peer > self._own for peer in self.serving())
 
     def notify(self, topic: str, values: Sequence[int | bytes], token: int = 0) -> None:

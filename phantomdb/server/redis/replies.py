@@ -22,7 +22,7 @@ _PIECE_BYTES = 1 << 20
 #: From this many short strings on, one join is faster than a format call for each.
 _RUN_MIN = 16
 #: By length, the bytes between the previous string and one of that length.
-_JOINTS = [b"\r\n$%d\r\n" % it for it in range(1_024)]
+_JOINTS = [b"\r\n$%d\r\n" % length for length in range(1_024)]
 
 
 class ReplyError(Exception):
@@ -53,7 +53,7 @@ class Pairs:
 
 
 @dataclass(frozen=True, slots=True)
-class Keyed:
+class MapOrPairs:
     """A map in RESP3, and an array of pairs in RESP2."""
 
     pairs: Sequence[tuple[bytes, Reply]]
@@ -96,7 +96,7 @@ type Reply = (
     | NullArray
     | Members
     | Pairs
-    | Keyed
+    | MapOrPairs
     | Push
     | ReplySequence
     | Verbatim
@@ -131,7 +131,7 @@ def from_budget(error: OverBudget) -> ReplyError:
     return ReplyError(f"ERR {error.message}; nothing was changed")
 
 
-def shown(text: bytes, length_max: int = 128) -> str:
+def printable(text: bytes, length_max: int = 128) -> str:
     """Return the start of a client's text, for an error message."""
     return text[:length_max].partition(b"\0")[0].decode(errors="replace")
 
@@ -229,9 +229,9 @@ def split(reply: Reply, *, is_resp3: bool) -> tuple[bytes, Iterable[Reply] | Non
             return b"*%d\r\n" % len(pairs), pairs
         case Pairs(pairs):
             return b"*%d\r\n" % (2 * len(pairs)), chain.from_iterable(pairs)
-        case Keyed(pairs) if is_resp3:
+        case MapOrPairs(pairs) if is_resp3:
             return b"%%%d\r\n" % len(pairs), chain.from_iterable(pairs)
-        case Keyed(pairs):
+        case MapOrPairs(pairs):
             return b"*%d\r\n" % len(pairs), pairs
         case ReplySequence(replies):
             return b"", replies

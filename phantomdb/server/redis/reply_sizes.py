@@ -4,7 +4,7 @@ from phantomdb.base.budget import current
 from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.replies import Reply, split, string_lengths
 
-#: The most bytes that the protocol adds to a string, and about those of a number.
+#: The most bytes that the protocol adds to a string. A number has about this size.
 _FRAMING_BYTES = 12
 _NUMBER_BYTES = 24
 
@@ -22,8 +22,12 @@ async def size_of(reply: Reply) -> int:
             if lengths := string_lengths(some):
                 size_bytes += sum(lengths) + _FRAMING_BYTES * len(some)
                 continue
-            for it in some:
-                size_bytes += len(it) + _FRAMING_BYTES if type(it) is bytes else await size_of(it)
+            for element in some:
+                size_bytes += (
+                    len(element) + _FRAMING_BYTES
+                    if type(element) is bytes
+                    else await size_of(element)
+                )
     return size_bytes
 
 

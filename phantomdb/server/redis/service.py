@@ -81,7 +81,7 @@ class CacheService:
         self._role_versions: dict[str, int] = {}
         peers = self.peers = Peers(node.id, linked, node.send_control)
         pool, waiters = Pool(node, SUPERUSER), Waiters(peers)
-        broker, shard_broker = (Broker(peers, node.resp.push, it) for it in ("", "s"))
+        broker, shard_broker = (Broker(peers, node.resp.push, prefix) for prefix in ("", "s"))
         tables = Tables(pool)
         # Clients may still hold misses from before a restart.
         misses = Misses(trio.current_time() + FILL_S * is_restart)
@@ -166,7 +166,11 @@ class CacheService:
         server = self._server
         if isinstance(event, RespBindings):
             server.store.bindings.replace(event.bindings)
-            texts = {it.key_prefix: select_json(it) for it in event.bindings if it.key_prefix}
+            texts = {
+                binding.key_prefix: select_json(binding)
+                for binding in event.bindings
+                if binding.key_prefix
+            }
             self._node.resp.set_bound_gets(event.number, texts)
             server.maintenance.on_change()
             return
@@ -203,7 +207,7 @@ class CacheService:
         client.end_batch(b"")
 
     def _start(self, client: Client, batch: list[Args]) -> None:
-        """Start a batch. A lone command on keys needs no task: that of its lane answers it."""
+        """Start a batch. A single command on keys needs no task: its lane's task answers it."""
         client.begin_batch()
         if (job := dispatch.lone_job(client, batch)) is None:
             self._server.budget.renew()  # The core's events have just been dispatched.
@@ -261,7 +265,7 @@ class CacheService:
         """Tell clients of Sentinel about a new primary."""
         server = self._server
         if name := server.maintenance.settings.values["sentinel-master-name"].encode():
-            addresses = (b"%b %d" % (it.host, it.port) for it in (former, new))
+            addresses = (b"%b %d" % (listener.host, listener.port) for listener in (former, new))
             server.broker.deliver(b"+switch-master", b" ".join([name, *addresses]))
 
     def _publish_event(self, number: int, event: str, keys: list[bytes]) -> None:

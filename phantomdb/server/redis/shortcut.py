@@ -29,10 +29,10 @@ class ShortcutUsers:
     async def count_in_cluster(self) -> int:
         """Return their number on this node and on those that answer."""
         answers = await self._peers.ask("shortcut", [])
-        return len(self._connections) + sum(sum(integers(it)) for it in answers)
+        return len(self._connections) + sum(sum(integers(answer)) for answer in answers)
 
     def close_all(self) -> None:
-        """Close those of this node."""
+        """Close this node's connections that use the shortcut."""
         for connection in sorted(self._connections):
             self._resp.close(connection)
         self._connections.clear()

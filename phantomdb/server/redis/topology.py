@@ -52,7 +52,7 @@ class Topology:
         if 2 * (self._links() + 1) <= len(self._node.members):
             return []
         numbers = sorted({self._node.id, *self._peers.serving()})
-        listeners = [self._known[it] for it in numbers if it in self._known]
+        listeners = [self._known[number] for number in numbers if number in self._known]
         former, self._primary = self._primary, listeners[0]
         if former is not None and former != self._primary:
             self.on_switch(former, self._primary)

@@ -54,8 +54,10 @@ class ClusterSettings:
         """Store settings, with the privileges that templates need."""
 
         def edit(old: Templates) -> Templates:
-            merged = old.of[SETTINGS].get(_ROW, {}) | changes
-            return old.with_entry(SETTINGS, _ROW, {name: it for name, it in merged.items() if it})
+            merged = old.by_kind[SETTINGS].get(_ROW, {}) | changes
+            return old.with_entry(
+                SETTINGS, _ROW, {name: value for name, value in merged.items() if value}
+            )
 
         await self._store.change(role, edit)
         self._read_at = -math.inf

@@ -15,7 +15,7 @@ from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.query.blending import Blends
 from phantomdb.server.search.query.compiler import Compiler
-from phantomdb.server.search.query.details import Details
+from phantomdb.server.search.query.details import HitDetails
 from phantomdb.server.search.query.leaves import boolean, boosted, either
 from phantomdb.server.search.query.request import Search
 from phantomdb.server.search.values import Json
@@ -27,13 +27,13 @@ _REQUEST_BYTES_MAX = 8 << 10
 _SHAPES_MAX = 4
 
 
-class Compiled(NamedTuple):
+class CompiledSearch(NamedTuple):
     """A search of one index."""
 
     request: Json
     #: The values of the sort keys that the index lacks, by position.
     absent: dict[int, Any]
-    details: Details | None
+    details: HitDetails | None
     #: Whether the documents that its shards send may have a routing.
     has_routing: bool
     request_bytes: int
@@ -60,10 +60,10 @@ def _read(body: bytes, parameters: tuple[tuple[str, str], ...]) -> Search | None
 
 def compiled_for(
     search: Search, index: Index, now_ms: Callable[[], int], round_: Round
-) -> Compiled:
+) -> CompiledSearch:
     """Like `compile_search`, but keep a result that holds for the search's later runs."""
     key = index.definition.shape, round_.shard_count == 1
-    if not index.filters and isinstance(kept := search.compiled.get(key), Compiled):
+    if not index.filters and isinstance(kept := search.compiled.get(key), CompiledSearch):
         return kept
     reads_clock = False
 
@@ -83,7 +83,7 @@ def compiled_for(
 
 def _scoped(query: Json, search: Search, index: Index | None, compiler: Compiler) -> Json:
     """Add a search's scope, the filters of aliases and the index's boost to its query."""
-    filters = [*(it(compiler) for it in search.scope), *compiler.alias_filters]
+    filters = [*(build(compiler) for build in search.scope), *compiler.alias_filters]
     query = boolean({"must": [query], "filter": filters}) if filters else query
     for pattern, boost in search.index_boosts:
         if index is None or values.select([pattern], [index.name, *index.definition.aliases]):
@@ -93,7 +93,7 @@ def _scoped(query: Json, search: Search, index: Index | None, compiler: Compiler
 
 def compile_search(
     search: Search, index: Index | None, now_ms: Callable[[], int], round_: Round
-) -> Compiled:
+) -> CompiledSearch:
     """Compile a search for an index. Without one, the search is only validated."""
     definition = index.definition if index else Definition.empty({})
     fields = definition.fields
@@ -101,12 +101,12 @@ def compile_search(
     compiler.is_delete = search.is_delete
     compiler.nearest_count = max(search.skip + search.size, compiler.nearest_count)
     if index and index.filters:
-        compiler.alias_filters = [either([compiler.compile(it) for it in index.filters])]
+        compiler.alias_filters = [either([compiler.compile(query) for query in index.filters])]
         compiler.inner_hits.clear()
     query = compiler.compile(search.query)
     post_filter = None if search.post_filter is None else compiler.compile(search.post_filter)
     has_details = search.highlight or compiler.inner_hits
-    details = Details(search, compiler, index.checker, query) if index and has_details else None
+    details = HitDetails(search, compiler, index.checker, query) if index and has_details else None
     details = details if details and details.is_wanted else None
     has_metadata = bool(definition.routing_fields or definition.lenient_fields) and search.shows_id
     skip = search.skip if round_.shard_count == 1 else 0
@@ -131,7 +131,7 @@ def compile_search(
         request["min_score"] = search.min_score
     order, absent = search.order.compile(compiler, search.after) if index else ({}, {})
     request |= order
-    return Compiled(
+    return CompiledSearch(
         request,
         absent,
         details,

@@ -17,8 +17,8 @@ from phantomdb.core.pacing import Pacer
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import follow_ups, pruning
 from phantomdb.server.search.aggregations.base import FollowUp, Round, reduce_all
-from phantomdb.server.search.compilation import Compiled, compile_search, compiled_for
-from phantomdb.server.search.errors import Misfit, SearchError
+from phantomdb.server.search.compilation import CompiledSearch, compile_search, compiled_for
+from phantomdb.server.search.errors import MappingMismatch, SearchError
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.query.pages import HITS_AT_ONCE, WINDOW_MAX, check_window
@@ -41,7 +41,7 @@ type ShardId = tuple[int, ...]
 _new_hit = cast("Callable[[tuple[object, ...]], Hit]", partial(tuple.__new__, Hit))
 
 
-class Outdated(Exception):
+class OutdatedTable(Exception):
     """A shard has another version of its table. Refresh the catalog, and search again."""
 
 
@@ -66,7 +66,7 @@ class Pin:
 
 
 @dataclass(slots=True)
-class Result:
+class SearchResult:
     """The body of a reply, the hits of its page, and the node that answered for each shard."""
 
     body: Json
@@ -99,8 +99,8 @@ class Coordinator:
 
     async def search(
         self, search: Search, indexes: Sequence[Index], began: float, pin: Pin | None = None
-    ) -> Result:
-        """Run a request that arrived at `began`. Raises `SearchError` or `Outdated`."""
+    ) -> SearchResult:
+        """Run a request that arrived at `began`. Raises `SearchError` or `OutdatedTable`."""
         instant_ms = search.now_ms
 
         def now_ms() -> int:
@@ -109,7 +109,7 @@ class Coordinator:
             return instant_ms
 
         if not search.is_scroll:
-            limits = (it.definition.settings.get("max_result_window") for it in indexes)
+            limits = (index.definition.settings.get("max_result_window") for index in indexes)
             check_window(
                 search.skip + search.size, min(map(int, filter(None, limits)), default=WINDOW_MAX)
             )
@@ -121,7 +121,7 @@ class Coordinator:
                 earlier.append(found.body)
                 return found.hits
 
-            retrieval = Retrieval(search, run, sum(len(it.searched) for it in indexes))
+            retrieval = Retrieval(search, run, sum(len(index.searched) for index in indexes))
             search = replace(search, query=await retrieval.query())
         result = await self._complete(search, indexes, began, pin, now_ms)
         for reply in earlier:
@@ -139,13 +139,13 @@ class Coordinator:
         began: float,
         pin: Pin | None,
         now_ms: Callable[[], int],
-    ) -> Result:
-        """Run the first round of a search, and those that its result calls for."""
+    ) -> SearchResult:
+        """Run the first round of a search, and any further rounds that its result needs."""
         first = follow_ups.first_search(search)
-        shard_count = sum(len(it.searched) for it in indexes)
+        shard_count = sum(len(index.searched) for index in indexes)
         new_round = partial(Round, shard_count, search.has_typed_keys, search.has_plain_total)
         if not indexes:
-            with suppress(Misfit):
+            with suppress(MappingMismatch):
                 compile_search(first, None, now_ms, new_round())
         result = await self._round(first, indexes, round_ := new_round(), began, pin, now_ms)
         opened = pin and replace(pin, nodes=result.nodes)
@@ -163,7 +163,7 @@ class Coordinator:
                     await follow_ups.complete(search, result.body, result.follow_ups, run)
         except BaseException:
             if pin and pin.nodes is None:
-                calls = [it for index in indexes for it in shard_calls(index, {}, pin=opened)]
+                calls = [call for index in indexes for call in shard_calls(index, {}, pin=opened)]
                 with trio.CancelScope(shield=True), Spending(None):
                     await self.close_pin(pin.id, calls)
             raise
@@ -177,19 +177,19 @@ class Coordinator:
         began: float,
         pin: Pin | None,
         now_ms: Callable[[], int],
-    ) -> Result:
+    ) -> SearchResult:
         calls: list[ShardCall] = []
         misfits: list[ShardCall] = []
-        compiled: dict[str, Compiled] = {}
-        by_shape: dict[bytes, Compiled] = {}
+        compiled: dict[str, CompiledSearch] = {}
+        by_shape: dict[bytes, CompiledSearch] = {}
         for index in indexes:
             try:
                 shared = None if index.filters else by_shape.get(index.definition.shape)
                 own = compiled[index.name] = shared or compiled_for(search, index, now_ms, round_)
-            except Misfit as error:
+            except MappingMismatch as error:
                 if pin or not search.allows_partial:
                     raise
-                misfits += [replace(it, error=error) for it in shard_calls(index, {})]
+                misfits += [replace(call, error=error) for call in shard_calls(index, {})]
             else:
                 if own.is_general:
                     by_shape[index.definition.shape] = own
@@ -219,20 +219,22 @@ class Coordinator:
         self,
         search: Search,
         calls: Sequence[ShardCall],
-        compiled: Mapping[str, Compiled],
+        compiled: Mapping[str, CompiledSearch],
         began: float,
         pin: Pin | None,
     ) -> None:
         """Set the boosts of `cross_fields` in the calls' requests."""
-        requests = {name: it.blends.request() for name, it in compiled.items() if it.blends}
+        requests = {name: own.blends.request() for name, own in compiled.items() if own.blends}
         if not requests:
             return
         # All pages of a pin must get the same scores, so the count opens it and must be whole.
         pinned = {"pin": pin.for_core()} if pin else {}
         counts = {
-            it: replace(it, request=requests[it.index] | pinned, history=it.history if pin else {})
-            for it in calls
-            if it.index in requests
+            call: replace(
+                call, request=requests[call.index] | pinned, history=call.history if pin else {}
+            )
+            for call in calls
+            if call.index in requests
         }
         await self._executor.run([*counts.values()], began + _COUNTING_SHARE * search.timeout_s)
         if pin:
@@ -266,15 +268,15 @@ class Coordinator:
         search: Search,
         indexes: Sequence[Index],
         calls: Sequence[ShardCall],
-        compiled: Mapping[str, Compiled],
+        compiled: Mapping[str, CompiledSearch],
         round_: Round,
         *,
         pin: Pin | None,
-    ) -> Result:
+    ) -> SearchResult:
         shards = self._check(calls, search, pin)
         has_failures = shards["failed"] > 0
         round_.pacer = Pacer()
-        replies = [(it.index, it.reply) for it in calls if it.reply is not None]
+        replies = [(call.index, call.reply) for call in calls if call.reply is not None]
         self._metrics.counts["skipped_shards"] += sum(reply.skipped for _, reply in replies)
         hits = await _first_hits(search, compiled, round_, calls, search.skip + search.size)
         skip = 0 if round_.shard_count == 1 else search.skip  # A lone shard has skipped them.
@@ -282,7 +284,7 @@ class Coordinator:
         shown = await _show(search, hits, indexes, compiled, round_.pacer) if hits else []
         body = {
             "took": 0,
-            "timed_out": has_failures and any(it.has_timed_out for it in calls),
+            "timed_out": has_failures and any(call.has_timed_out for call in calls),
             "_shards": shards,
             "hits": _totals(search, replies) | {"hits": shown},
         }
@@ -292,37 +294,43 @@ class Coordinator:
             body["aggregations"] = await reduce_all(search.aggregations, parts, round_)
             self._metrics.timings["aggregation_merge_seconds"].add(trio.current_time() - merging)
         nodes: dict[ShardId, int] = {
-            (it.group, it.table): it.node for it in calls if it.reply is not None
+            (call.group, call.table): call.node for call in calls if call.reply is not None
         }
-        has_misfits = has_failures and any(isinstance(it.error, Misfit) for it in calls)
-        return Result(body, hits, nodes, round_.follow_ups, has_misfits)
+        has_misfits = has_failures and any(
+            isinstance(call.error, MappingMismatch) for call in calls
+        )
+        return SearchResult(body, hits, nodes, round_.follow_ups, has_misfits)
 
     async def close_pin(self, name: str, opened: Sequence[ShardCall]) -> int:
         """Release a pin at the calls' nodes, as far as they answer. Returns how many did."""
         request = {"pin": {"id": name, "action": "close"}}
-        calls = [replace(it, request=request, reply=None, history={}) for it in opened]
+        calls = [replace(call, request=request, reply=None, history={}) for call in opened]
         await self._executor.run(calls, trio.current_time() + CLOSE_S)
         return sum(call.reply is not None for call in calls)
 
     def _check(self, calls: Sequence[ShardCall], search: Search, pin: Pin | None) -> Json:
         """Return `_shards`, or raise if the failures allow no answer."""
-        failed = [(it, it.error) for it in calls if it.error is not None]
+        failed = [(call, call.error) for call in calls if call.error is not None]
         total, good = len(calls), len(calls) - len(failed)
         shards: Json = {"total": total, "successful": good, "skipped": 0, "failed": len(failed)}
         if not failed:
             return shards
         for call, error in failed:
             if call.sqlstate == OUTDATED:
-                raise Outdated
-            if error.is_callers_fault and not isinstance(error, Misfit):
+                raise OutdatedTable
+            if error.is_callers_fault and not isinstance(error, MappingMismatch):
                 raise error
             if pin and pin.nodes and error.kind == "node_disconnected_exception":
                 raise context_missing(error.reason)
         failures = [self._executor.failure(call) for call, _ in failed]
         # A page without one of its shards would leave a gap.
-        if search.allows_partial and not pin and (good or any(it.has_timed_out for it in calls)):
+        if (
+            search.allows_partial
+            and not pin
+            and (good or any(call.has_timed_out for call in calls))
+        ):
             return shards | {"failures": failures}
-        missing = ", ".join(f"[{it.index}][{it.shard}]" for it, _ in failed)
+        missing = ", ".join(f"[{call.index}][{call.shard}]" for call, _ in failed)
         reason = (
             f"Search rejected due to missing shards [{missing}]" if good else "all shards failed"
         )
@@ -332,7 +340,9 @@ class Coordinator:
         raise SearchError(status, kind, reason, phase="query", grouped=True, failed_shards=failures)
 
 
-async def _refined(first: Result, exact: Callable[[], Awaitable[Result]]) -> Result:
+async def _refined(
+    first: SearchResult, exact: Callable[[], Awaitable[SearchResult]]
+) -> SearchResult:
     """Return the exact result. If it is too large or too late, the first states its error bound."""
     budget = current()
     part = budget and budget.part()
@@ -363,7 +373,7 @@ def shard_calls(
 
 async def _first_hits(
     search: Search,
-    compiled: Mapping[str, Compiled],
+    compiled: Mapping[str, CompiledSearch],
     round_: Round,
     calls: Sequence[ShardCall],
     count: int,
@@ -395,9 +405,11 @@ async def _first_hits(
     return hits[:count]
 
 
-async def _unpacked(hits: list[Hit], compiled: Mapping[str, Compiled], pacer: Pacer) -> list[Hit]:
+async def _unpacked(
+    hits: list[Hit], compiled: Mapping[str, CompiledSearch], pacer: Pacer
+) -> list[Hit]:
     """Take the routing out of the hits' documents."""
-    for at, hit in enumerate(hits if any(it.has_routing for it in compiled.values()) else ()):
+    for at, hit in enumerate(hits if any(own.has_routing for own in compiled.values()) else ()):
         if hit.source is not None and compiled[hit.index_name].has_routing:
             source, own = routing.unpack(hit.source)
             hits[at] = hit._replace(source=source, routing=own)
@@ -409,11 +421,11 @@ async def _show(
     search: Search,
     hits: Sequence[Hit],
     indexes: Sequence[Index],
-    compiled: Mapping[str, Compiled],
+    compiled: Mapping[str, CompiledSearch],
     pacer: Pacer,
 ) -> list[Json]:
-    shown = await search.show(hits, {it.name: it.definition for it in indexes}, pacer)
-    if not any(it.details for it in compiled.values()):
+    shown = await search.show(hits, {index.name: index.definition for index in indexes}, pacer)
+    if not any(own.details for own in compiled.values()):
         return shown
     for hit, members in zip(hits, shown, strict=True):
         if details := compiled[hit.index_name].details:

@@ -21,14 +21,14 @@ from phantomdb.server.search.coordinator import (
     CLOSE_S,
     Coordinator,
     Pin,
-    Result,
+    SearchResult,
     context_missing,
     shard_calls,
 )
 from phantomdb.server.search.encoding import encode
 from phantomdb.server.search.errors import SearchError, illegal, translated
 from phantomdb.server.search.indexes.catalog import Catalog, Index
-from phantomdb.server.search.indexes.expressions import Options
+from phantomdb.server.search.indexes.expressions import IndicesOptions
 from phantomdb.server.search.query.request import MERGE_S, TIMEOUT_MAX_S, Search
 from phantomdb.server.search.shards.peers import Disconnected, Peers
 from phantomdb.server.search.values import Json
@@ -55,10 +55,10 @@ class PointInTime:
     filters: dict[str, list[Json]] = field(default_factory=dict)
 
     @classmethod
-    def opened(cls, pin: Pin, indexes: Sequence[Index], result: Result) -> Self:
+    def opened(cls, pin: Pin, indexes: Sequence[Index], result: SearchResult) -> Self:
         """Return the point in time that a search with `pin` has opened."""
-        tables = tuple((it.name, it.oid) for it in indexes)
-        filters = {it.name: list(it.filters) for it in indexes if it.filters}
+        tables = tuple((index.name, index.oid) for index in indexes)
+        filters = {index.name: list(index.filters) for index in indexes if index.filters}
         return cls(replace(pin, nodes=result.nodes), tables, filters)
 
     def encode(self) -> str:
@@ -75,9 +75,13 @@ class PointInTime:
             # `urlsafe_b64decode` would print a warning for the other alphabet's characters.
             encoded = base64.b64decode(str(text).replace("-", "+").replace("_", "/"))
             name, keep_ms, nodes, tables, *more = values.loads_untrusted(encoded)
-            filters = {k: list(it) for k, it in values.members((more or [{}])[0], "id").items()}
+            filters = {
+                k: list(value) for k, value in values.members((more or [{}])[0], "id").items()
+            }
             placed = {
-                tuple(values.integer(it, "id") for it in shard): values.integer(node, "id", 1)
+                tuple(values.integer(number, "id") for number in shard): values.integer(
+                    node, "id", 1
+                )
                 for *shard, node in nodes
             }
             pin = Pin(str(name), values.integer(keep_ms, "id", 1, KEEP_MAX_MS), placed)
@@ -86,7 +90,7 @@ class PointInTime:
             raise illegal(f"invalid id of a point in time: [{values.shown(text)}]") from None
 
     def kept_for(self, keep_alive: object) -> Self:
-        """Return it with another `keep_alive`, if one is given."""
+        """Return a copy with another `keep_alive`, if one is given."""
         if keep_alive is None:
             return self
         return replace(self, pin=replace(self.pin, keep_ms=read_keep_ms(keep_alive)))
@@ -94,20 +98,20 @@ class PointInTime:
     async def indexes(self, catalog: Catalog) -> list[Index]:
         """Return its indexes, or raise a 404 if one was deleted or has other shards now."""
         found = await catalog.resolve(
-            [name for name, _ in self.tables], Options(skips_missing=True)
+            [name for name, _ in self.tables], IndicesOptions(skips_missing=True)
         )
         pinned = self.pin.nodes or {}
         # With `routing`, it has pinned only some shards.
         shards = [
-            tuple(at for at, it in enumerate(own.groups) if self.pin.node_of(own, it))
+            tuple(at for at, group in enumerate(own.groups) if self.pin.node_of(own, group))
             for own in found
         ]
-        is_same = [(it.name, it.oid) for it in found] == list(self.tables)
+        is_same = [(index.name, index.oid) for index in found] == list(self.tables)
         if not is_same or not all(shards) or sum(map(len, shards)) != len(pinned):
             raise context_missing("one of its indexes was deleted")
         return [
-            replace(it, filters=tuple(self.filters.get(it.name, ())), shards=own)
-            for it, own in zip(found, shards, strict=True)
+            replace(index, filters=tuple(self.filters.get(index.name, ())), shards=own)
+            for index, own in zip(found, shards, strict=True)
         ]
 
 
@@ -121,7 +125,7 @@ class _Scroll:
 
 
 #: Runs a search in a point in time, if the role may read its indexes.
-type SearchIn = Callable[[str, Search, PointInTime], Awaitable[Result]]
+type SearchIn = Callable[[str, Search, PointInTime], Awaitable[SearchResult]]
 
 
 class Cursors:
@@ -147,7 +151,9 @@ class Cursors:
             raise SearchError(429, "rejected_execution_exception", reason)
         return Pin(f"{self._own}-{self._random.randbytes(16).hex()}", read_keep_ms(keep_alive))
 
-    def keep_scroll(self, role: str, search: Search, point: PointInTime, first: Result) -> str:
+    def keep_scroll(
+        self, role: str, search: Search, point: PointInTime, first: SearchResult
+    ) -> str:
         """Remember a scroll after its first page, and return its id."""
         scroll = self._scrolls[point.pin.id] = _Scroll(role, search, point, 0)
         _advance(scroll, first)
@@ -155,12 +161,14 @@ class Cursors:
 
     def points(self) -> list[PointInTime]:
         """Return the points in time of the scrolls."""
-        return [it.point for it in self._scrolls.values()]
+        return [scroll.point for scroll in self._scrolls.values()]
 
     def forget_expired(self) -> None:
         """Drop the scrolls whose time is up. The core drops their pins by itself."""
         now = trio.current_time()
-        self._scrolls = {name: it for name, it in self._scrolls.items() if it.ends_at > now}
+        self._scrolls = {
+            name: scroll for name, scroll in self._scrolls.items() if scroll.ends_at > now
+        }
 
     async def close(self, point: PointInTime) -> int:
         """Release a point in time, as far as its nodes answer. Returns how many shards did."""
@@ -180,8 +188,12 @@ class Cursors:
         raise context_missing(f"the node of scroll [{scroll_id}] does not answer")
 
     async def clear(self, role: str, scroll_ids: Sequence[str], nodes: Sequence[int]) -> int:
-        """End scrolls, or with `_all` those of a role on all `nodes`. Returns the shards freed."""
-        owned = [(n, it) for it in scroll_ids for n in (nodes if it == "_all" else [_owner(it)])]
+        """End scrolls; `_all` means a role's scrolls on all `nodes`. Returns the shards freed."""
+        owned = [
+            (n, scroll_id)
+            for scroll_id in scroll_ids
+            for n in (nodes if scroll_id == "_all" else [_owner(scroll_id)])
+        ]
         freed = 0
         for node, scroll_id in owned:
             with trio.move_on_after(2 * CLOSE_S), suppress(PhantomError):
@@ -192,10 +204,14 @@ class Cursors:
     async def _serve(self, call: Json) -> object:
         self.forget_expired()
         names = list(self._scrolls) if call["id"] == "_all" else [call["id"]]
-        own = [it for it in names if it in self._scrolls and self._scrolls[it].role == call["role"]]
+        own = [
+            name
+            for name in names
+            if name in self._scrolls and self._scrolls[name].role == call["role"]
+        ]
         if call.get("clears"):
             ended = [self._scrolls.pop(name) for name in own]
-            return sum([await self.close(it.point) for it in ended])
+            return sum([await self.close(scroll.point) for scroll in ended])
         try:
             if not own:
                 raise context_missing(f"scroll [{call['id']}] has ended")
@@ -215,7 +231,7 @@ class Cursors:
             return text
 
 
-def _advance(scroll: _Scroll, page: Result) -> None:
+def _advance(scroll: _Scroll, page: SearchResult) -> None:
     search = scroll.search
     after = search.order.position(page.last) if page.last else search.after
     scroll.search = replace(search, after=after, aggregations=())

@@ -53,9 +53,9 @@ _LETTERS: dict[str, tuple[str, ...]] = {
             ("MM", "dd", "HH", "mm", "ss"), "mdHMS", _PARTS[1:6], strict=True
         )
     },
-    "MMM": ("%b", f"(?P<month_name>{'|'.join(it[:3] for it in MONTHS)})"),
+    "MMM": ("%b", f"(?P<month_name>{'|'.join(month[:3] for month in MONTHS)})"),
     "MMMM": ("%B", f"(?P<month_name>{'|'.join(MONTHS)})"),
-    "EEE": ("%a", f"(?:{'|'.join(it[:3] for it in _WEEKDAYS)})"),
+    "EEE": ("%a", f"(?:{'|'.join(weekday[:3] for weekday in _WEEKDAYS)})"),
     "EEEE": ("%A", f"(?:{'|'.join(_WEEKDAYS)})"),
     "SSS": ("%f", _digits("fraction", "3"), _FRACTION),
     **dict.fromkeys(("Z", "ZZ"), ("%z", f"(?P<offset>{_HOURS}{_MINUTES})", _OFFSET)),
@@ -73,7 +73,7 @@ def _named(*, is_strict: bool) -> dict[str, tuple[str, str]]:
     year = f"(?P<year>-?[0-9]{{{'4' if is_strict else '1,5'}}})"
     any_year = year if is_strict else "(?P<year>-?[0-9]{1,9})"
     month, day, hour, minute, second = (
-        _digits(it, "2" if is_strict else "1,2") for it in _PARTS[1:6]
+        _digits(part, "2" if is_strict else "1,2") for part in _PARTS[1:6]
     )
     date, time = f"{year}(?:-{month}(?:-{day})?)?", f"{hour}:{minute}:{second}"
     fraction = f"(?:[.,]{_FRACTION})?"
@@ -100,7 +100,9 @@ def _named(*, is_strict: bool) -> dict[str, tuple[str, str]]:
     }
 
 
-_NAMED = _named(is_strict=False) | {f"strict_{k}": it for k, it in _named(is_strict=True).items()}
+_NAMED = _named(is_strict=False) | {
+    f"strict_{k}": pattern for k, pattern in _named(is_strict=True).items()
+}
 _REAL = r"[+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:e[+-]?[0-9]{1,2})?"
 #: The loose expressions of the formats that have no directives.
 _BUILT_IN = {
@@ -116,7 +118,7 @@ def alternatives(source: str) -> Iterator[Alternative]:
         if (name := part.strip()) not in _NAMED:
             if not part or not part.isprintable():
                 raise illegal(f"Invalid format: [{part}]")
-            yield from (_compile(part, it) for it in _variants(_symbols(name)))
+            yield from (_compile(part, variant) for variant in _variants(_symbols(name)))
         elif (printed := _NAMED[name][0]) in _BUILT_IN:
             yield Alternative(printed, _NAMED[name][1], _BUILT_IN[printed])
         else:
@@ -134,12 +136,12 @@ def check_readable(source: str) -> None:
         found = list(alternatives(part))
         if len(found) > VARIANTS_MAX:
             raise illegal(f"Invalid format: [{part}]: over {VARIANTS_MAX} ways to omit sections")
-        if not any(it.exact for it in found):
+        if not any(alternative.exact for alternative in found):
             raise illegal(f"Invalid format: [{part}]: it repeats or skips a part of the date")
 
 
 def _symbols(java: str) -> Iterator[str]:
-    return (it[0] for it in _SYMBOL.finditer(java))
+    return (match[0] for match in _SYMBOL.finditer(java))
 
 
 def _variants(symbols: Iterator[str]) -> list[list[str]]:
@@ -149,7 +151,9 @@ def _variants(symbols: Iterator[str]) -> list[list[str]]:
         if symbol == "]":
             break
         endings = [*_variants(symbols), []] if symbol == "[" else [[symbol]]
-        variants = [[*it, *ending] for it in variants for ending in endings][: VARIANTS_MAX + 1]
+        variants = [[*variant, *ending] for variant in variants for ending in endings][
+            : VARIANTS_MAX + 1
+        ]
     return variants
 
 
@@ -178,5 +182,5 @@ def _is_date(groups: Sequence[str]) -> bool:
     needs = {"day": "month", "minute": "hour", "second": "minute", "fraction": "second"}
     if "year" in groups:
         needs["hour"] = "month"
-    is_whole = all(needs.get(it, it) in groups for it in groups)
-    return is_whole and len(set(groups)) == len(groups) and any(it in _PARTS for it in groups)
+    is_whole = all(needs.get(group, group) in groups for group in groups)
+    return is_whole and len(set(groups)) == len(groups) and any(group in _PARTS for group in groups)

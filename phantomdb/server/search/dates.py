@@ -123,27 +123,36 @@ class DateFormat:
 
     @cached_property
     def _directives(self) -> list[str]:
-        return [it.directives for it in self.alternatives]
+        return [alternative.directives for alternative in self.alternatives]
 
     @cached_property
     def _exact(self) -> list[re.Pattern[str]]:
-        return [re.compile(it.exact) for it in self.alternatives if it.exact]
+        return [
+            re.compile(alternative.exact) for alternative in self.alternatives if alternative.exact
+        ]
 
     @cached_property
     def _loose(self) -> list[re.Pattern[str]]:
         return [
-            re.compile(it.loose, re.IGNORECASE | re.ASCII) for it in self.alternatives if it.loose
+            re.compile(alternative.loose, re.IGNORECASE | re.ASCII)
+            for alternative in self.alternatives
+            if alternative.loose
         ]
 
     @property
     def reads_numbers(self) -> bool:
         """Whether a JSON number can be a date in one of its patterns, such as `yyyyMMdd`."""
-        return any(it.startswith("epoch_") or _DIGITS.fullmatch(it) for it in self._directives)
+        return any(
+            directive.startswith("epoch_") or _DIGITS.fullmatch(directive)
+            for directive in self._directives
+        )
 
     def for_core(self) -> values.Json:
         """Return the `patterns` of a field, and its `formats`, which earlier releases read too."""
-        in_utc = [it.replace("%:z", "Z") for it in self._directives if "%:z" in it]
-        patterns = [it.exact for it in self.alternatives if it.exact]
+        in_utc = [
+            directive.replace("%:z", "Z") for directive in self._directives if "%:z" in directive
+        ]
+        patterns = [alternative.exact for alternative in self.alternatives if alternative.exact]
         return {"formats": self._directives + in_utc, "patterns": patterns}
 
     def show(self, ms: int, zone: tzinfo = UTC, finer_ns: int = 0) -> str:
@@ -158,7 +167,7 @@ class DateFormat:
     def finer_ns(self, value: values.Scalar, *, rounds_up: bool = False) -> int:
         """Return the nanoseconds of a valid date that `evaluate` leaves out."""
         text, has_math, steps = values.text(value, "date").partition("||")
-        matches = (it.fullmatch(text) for it in self._exact + self._loose)
+        matches = (pattern.fullmatch(text) for pattern in self._exact + self._loose)
         if "/" in steps or (found := next(filter(None, matches), None)) is None:
             return 0
         parts = found.groupdict("")
@@ -184,7 +193,7 @@ class DateFormat:
         patterns = self._exact if is_exact else self._exact + self._loose
         for pattern in patterns if len(text) < _TEXT_MAX else ():
             if found := pattern.fullmatch(text):
-                parts = {name: it for name, it in found.groupdict().items() if it}
+                parts = {name: text for name, text in found.groupdict().items() if text}
                 with suppress(ValueError, OverflowError, SearchError):
                     return _instant(parts, zone, rounds_up=rounds_up)
         reason = f"failed to parse date field [{values.shown(text)}] with format [{self.source}]"
@@ -263,9 +272,9 @@ def _instant(parts: dict[str, str], zone: tzinfo, *, rounds_up: bool) -> int:
     cycles = 0 if MINYEAR <= year <= MAXYEAR else year // 400 - 1
     month = int(parts.get("month", 1))
     if name := parts.get("month_name"):
-        month = [it[:3] for it in MONTHS].index(name[:3].title()) + 1
+        month = [month[:3] for month in MONTHS].index(name[:3].title()) + 1
     hour, minute, second, fraction = (
-        parts.get(name, it if rounds_up else "0") for name, it in _LAST.items()
+        parts.get(name, last if rounds_up else "0") for name, last in _LAST.items()
     )
 
     if offset := parts.get("offset"):

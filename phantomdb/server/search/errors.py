@@ -50,17 +50,21 @@ class SearchError(Exception):
 
     def body(self) -> dict[str, Any]:
         """Return the body of the reply."""
-        causes = [it["reason"] for it in self.details.get("failed_shards", ())] or [self.cause()]
+        causes = [failure["reason"] for failure in self.details.get("failed_shards", ())] or [
+            self.cause()
+        ]
         return {"error": {"root_cause": causes, **self.cause()}, "status": self.status}
 
 
-class Misfit(SearchError):
-    """A request does not fit one index's mapping. It may fit those of the others."""
+class MappingMismatch(SearchError):
+    """A request does not fit one index's mapping, though it may fit the other indexes."""
 
 
-def misfit(reason: str, kind: str = "illegal_argument_exception", **details: Any) -> Misfit:
+def misfit(
+    reason: str, kind: str = "illegal_argument_exception", **details: Any
+) -> MappingMismatch:
     """Return the error for a request that does not fit a mapping."""
-    return Misfit(400, kind, reason, **details)
+    return MappingMismatch(400, kind, reason, **details)
 
 
 def translated(error: SearchError | PhantomError | OverBudget) -> SearchError:

@@ -12,7 +12,7 @@ import trio
 from phantomdb.server.search.aggregations.base import FollowUp
 from phantomdb.server.search.errors import illegal
 from phantomdb.server.search.query.compiler import Compiler
-from phantomdb.server.search.query.fetching import Fetch, Wanted
+from phantomdb.server.search.query.fetching import Fetch, WantedField
 from phantomdb.server.search.query.leaves import either, negated
 from phantomdb.server.search.query.pages import WINDOW_MAX
 from phantomdb.server.search.query.request import Collapse, Search
@@ -33,7 +33,7 @@ def first_search(search: Search) -> Search:
     """Return the search to begin with. With `collapse`, its hits are candidates for groups."""
     if search.collapse is None or not search.size:
         return search
-    fetch = Fetch((*search.fetch.wanted, Wanted("docvalue_fields", search.collapse.field)))
+    fetch = Fetch((*search.fetch.wanted, WantedField("docvalue_fields", search.collapse.field)))
     return replace(search, skip=0, size=_window(search.skip + search.size), fetch=fetch)
 
 
@@ -44,7 +44,7 @@ def _window(groups: int) -> int:
 def note_failures(body: Json, other: Json) -> None:
     """Make a reply show the failures of another search that it depends on."""
     body["timed_out"] |= other["timed_out"]
-    body["_shards"] = max(body["_shards"], other["_shards"], key=lambda it: it["failed"])
+    body["_shards"] = max(body["_shards"], other["_shards"], key=lambda shards: shards["failed"])
 
 
 async def complete(search: Search, body: Json, pending: Sequence[FollowUp], run: Run) -> None:
@@ -56,7 +56,7 @@ async def complete(search: Search, body: Json, pending: Sequence[FollowUp], run:
         return reply
 
     plain = replace(search, aggregations=(), collapse=None, after=None, total_max=LONG_MAX)
-    jobs = [_job_of(plain, it) for it in pending]
+    jobs = [_job_of(plain, follow_up) for follow_up in pending]
     if search.collapse and search.size:
         groups = await _groups(search, search.collapse, body["hits"]["hits"], run_noting_failures)
         body["hits"]["hits"] = list(groups.values())
@@ -70,12 +70,14 @@ async def complete(search: Search, body: Json, pending: Sequence[FollowUp], run:
     await _run_jobs(jobs, run_noting_failures)
 
 
-def _job_of(plain: Search, it: FollowUp) -> tuple[Search, Json]:
-    own = replace(plain, post_filter=None, scope=it.scope)
-    if it.page:
-        return replace(own, **it.page.options), it.result
+def _job_of(plain: Search, follow_up: FollowUp) -> tuple[Search, Json]:
+    own = replace(plain, post_filter=None, scope=follow_up.scope)
+    if follow_up.page:
+        return replace(own, **follow_up.page.options), follow_up.result
     everything = replace(own, query={"match_all": {}}, min_score=None)
-    return replace(everything, skip=0, size=0, aggregations=it.aggregations), it.result
+    return replace(
+        everything, skip=0, size=0, aggregations=follow_up.aggregations
+    ), follow_up.result
 
 
 async def _run_jobs(jobs: Sequence[tuple[Search, Json]], run: Run) -> None:
@@ -128,7 +130,7 @@ async def _groups(search: Search, by: Collapse, hits: list[Json], run: Run) -> d
 
 
 def _in_groups(name: str, keys: list[object], compiler: Compiler) -> Json:
-    present = compiler.any_of(name, [it for it in keys if it is not None])
+    present = compiler.any_of(name, [key for key in keys if key is not None])
     return either([present, negated(compiler.exists(name))]) if None in keys else present
 
 

@@ -18,7 +18,7 @@ _UNITS = {
     ("in", "inch"): 0.0254,
     ("nm", "nmi", "nauticalmiles"): 1_852.0,
 }
-_UNITS_M = {name: it for names, it in _UNITS.items() for name in names}
+_UNITS_M = {name: meters for names, meters in _UNITS.items() for name in names}
 _DISTANCE = re.compile(r"(.*?)([a-zA-Z]{0,20})", re.DOTALL)
 _DISTANCE_LENGTH_MAX = 100
 

@@ -17,12 +17,12 @@ from phantomdb.server.search.values import Json
 ANSWER_S = 2.0
 COLOURS = ("green", "yellow", "red")
 #: A node of a later release may send further members.
-_index_members = itemgetter(*(it.name for it in fields(IndexStatus)))
+_index_members = itemgetter(*(field.name for field in fields(IndexStatus)))
 
 
 @dataclass(frozen=True, slots=True)
 class NodeStatus:
-    """A node's answer. `address` is that of its search listener, or empty."""
+    """A node's answer. `address` is its search listener's, or empty."""
 
     address: str
     indexes: list[IndexStatus]
@@ -53,7 +53,7 @@ class Shard:
     @property
     def started(self) -> list[Replica]:
         """The replicas that can be searched."""
-        return [it for it in self.replicas if it.state == "STARTED"]
+        return [replica for replica in self.replicas if replica.state == "STARTED"]
 
     @property
     def colour(self) -> str:
@@ -65,7 +65,7 @@ class Shard:
 
 def worst(shards: Sequence[Shard]) -> str:
     """Return the colour of several shards."""
-    return max((it.colour for it in shards), key=COLOURS.index, default="green")
+    return max((shard.colour for shard in shards), key=COLOURS.index, default="green")
 
 
 async def ask_nodes(topology: Topology) -> dict[int, NodeStatus]:
@@ -75,7 +75,7 @@ async def ask_nodes(topology: Topology) -> dict[int, NodeStatus]:
     async def ask(node: int) -> None:
         with suppress(PhantomError):
             answer = await topology.call(node, "status", {})
-            indexes = [IndexStatus(*_index_members(it)) for it in answer["indexes"]]
+            indexes = [IndexStatus(*_index_members(index)) for index in answer["indexes"]]
             answers[node] = NodeStatus(answer["address"], indexes)
 
     with trio.move_on_after(ANSWER_S):
@@ -89,7 +89,9 @@ def shards_of(
     topology: Topology, indexes: Sequence[Index], nodes: dict[int, NodeStatus]
 ) -> list[Shard]:
     """Return the state of all shards of some indexes."""
-    local = {(n, it.group, it.table): it for n, own in nodes.items() for it in own.indexes}
+    local = {
+        (n, index.group, index.table): index for n, own in nodes.items() for index in own.indexes
+    }
     shards = []
     for index in indexes:
         for number, group in enumerate(index.groups):
@@ -103,7 +105,7 @@ def shards_of(
                 else:
                     state = "INITIALIZING" if node in nodes else "UNASSIGNED"
                     replicas.append(Replica(node, state, node == leader))
-            replicas.sort(key=lambda it: (not it.is_leader, it.node))
+            replicas.sort(key=lambda replica: (not replica.is_leader, replica.node))
             is_led = leader in nodes and topology.has_quorum(group)
             shards.append(Shard(index, number, tuple(replicas), is_led, wanted != holders))
     return shards
@@ -111,13 +113,13 @@ def shards_of(
 
 def summary(shards: Sequence[Shard]) -> Json:
     """Return the counts that `_cluster/health` shows for some shards."""
-    states = [replica.state for it in shards for replica in it.replicas]
+    states = [replica.state for shard in shards for replica in shard.replicas]
     return {
         "status": worst(shards),
-        "active_primary_shards": sum(it.colour != "red" for it in shards),
+        "active_primary_shards": sum(shard.colour != "red" for shard in shards),
         "active_shards": states.count("STARTED"),
-        "relocating_shards": sum(it.is_moving for it in shards),
+        "relocating_shards": sum(shard.is_moving for shard in shards),
         "initializing_shards": states.count("INITIALIZING"),
         "unassigned_shards": states.count("UNASSIGNED"),
-        "unassigned_primary_shards": sum(it.colour == "red" for it in shards),
+        "unassigned_primary_shards": sum(shard.colour == "red" for shard in shards),
     }

@@ -40,9 +40,11 @@ def probe_depth(search: Search, indexes: Sequence[Index]) -> int:
     if len(indexes) < _INDEXES_MIN or not search.size:
         return 0
     end = search.skip + search.size
-    fields = (it.definition.fields.get(key.name) for key in search.order.keys[:1] for it in indexes)
+    fields = (
+        index.definition.fields.get(key.name) for key in search.order.keys[:1] for index in indexes
+    )
     # Daily indexes hardly overlap in time, so a few of them fill a page that is sorted by it.
-    is_by_time = any(it and it.type == "date" for it in fields)
+    is_by_time = any(field and field.type == "date" for field in fields)
     depth = 1 if is_by_time else 2 * end // len(indexes) + _SPARE_HITS
     return depth if len(indexes) * (end - depth) >= _HITS_MIN else 0
 
@@ -75,13 +77,13 @@ async def run_pruned(
             wave_size *= 2
         elif names := await rounds.fetch(candidates[:end], search.skip):
             await rounds.search(names, with_documents=True)
-            # Their former hits may have pushed those of other indexes out of the candidates.
+            # Their former hits may have pushed other indexes' hits out of the candidates.
             names |= searched
-            wave = [it for it in rounds.outcomes.values() if it.index in names]
+            wave = [outcome for outcome in rounds.outcomes.values() if outcome.index in names]
         else:
             return list(rounds.outcomes.values())
         searched |= names
-        candidates = [it for it in candidates if it.index_name not in names]
+        candidates = [candidate for candidate in candidates if candidate.index_name not in names]
         candidates += await page_of(wave, end)
 
 
@@ -93,16 +95,21 @@ class _Rounds:
     ) -> None:
         self._executor = executor
         self._deadline = deadline
-        self.outcomes = {it: it for it in calls}
+        self.outcomes = {call: call for call in calls}
         #: The indexes whose hits need documents, and have come without.
-        self._lacking = {it.index for it in calls if it.request["source"] or "inner" in it.request}
+        self._lacking = {
+            call.index for call in calls if call.request["source"] or "inner" in call.request
+        }
         #: The index and the key of each such hit that has got its document since.
         self._fetched: set[tuple[str, str]] = set()
 
     async def probe(self, depth: int) -> list[ShardCall]:
         """Ask all shards for the keys of so many hits."""
         self.outcomes = await self._run(
-            {it: _ONLY_KEYS | {"size": min(it.request["size"], depth)} for it in self.outcomes}
+            {
+                outcome: _ONLY_KEYS | {"size": min(outcome.request["size"], depth)}
+                for outcome in self.outcomes
+            }
         )
         return list(self.outcomes.values())
 
@@ -111,21 +118,23 @@ class _Rounds:
         parts = {} if with_documents else _ONLY_KEYS
         found = await self._run(dict.fromkeys(self._answered(names), parts))
         self.outcomes |= found
-        self._fetched = {it for it in self._fetched if it[0] not in names}
+        self._fetched = {key for key in self._fetched if key[0] not in names}
         if with_documents:
             self._lacking -= names
         return list(found.values())
 
     async def fetch(self, first: Sequence[Hit], skip: int) -> set[str]:
         """Add the documents of the hits behind `skip`. Returns the indexes that lack any."""
-        wanted = {(it.index_name, it.key) for it in first[skip:] if it.index_name in self._lacking}
+        wanted = {
+            (hit.index_name, hit.key) for hit in first[skip:] if hit.index_name in self._lacking
+        }
         wanted -= self._fetched
         if not wanted:
             return set()
-        counts = Counter(it.index_name for it in first)
+        counts = Counter(hit.index_name for hit in first)
         calls = self._answered({name for name, _ in wanted})
-        found = await self._run({it: {"size": counts[it.index], "aggs": []} for it in calls})
-        fetched = {(it.index, hit.key): hit for it in found.values() for hit in _hits_of(it)}
+        found = await self._run({call: {"size": counts[call.index], "aggs": []} for call in calls})
+        fetched = {(call.index, hit.key): hit for call in found.values() for hit in _hits_of(call)}
 
         pacer = Pacer()
         for call in calls:
@@ -139,11 +148,12 @@ class _Rounds:
         return {name for name, _ in wanted - self._fetched}
 
     def _answered(self, names: set[str]) -> list[ShardCall]:
-        return [it for it, last in self.outcomes.items() if it.index in names and last.reply]
+        return [call for call, last in self.outcomes.items() if call.index in names and last.reply]
 
     async def _run(self, changes: Mapping[ShardCall, Json]) -> dict[ShardCall, ShardCall]:
         variants = {
-            it: replace(it, request=it.request | parts, history={}) for it, parts in changes.items()
+            call: replace(call, request=call.request | parts, history={})
+            for call, parts in changes.items()
         }
         now = trio.current_time()
         await self._executor.run([*variants.values()], now + _ROUND_SHARE * (self._deadline - now))

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import illegal, unsupported
-from phantomdb.server.search.query.compiler import Ranked
+from phantomdb.server.search.query.compiler import RankedDocuments
 from phantomdb.server.search.query.fusion import QUERIES_MAX, RANK_CONSTANT, Fusion
 from phantomdb.server.search.query.pages import WINDOW_MAX
 from phantomdb.server.search.query.request import Search
@@ -38,7 +38,7 @@ class Retrieval:
         if search.retriever is not None:
             return await self._retrieve(search.retriever, [])
         query = await self._hybrid() if search.is_hybrid else search.query
-        nearest = [await self._retrieve({"knn": it}, []) for it in search.knn]
+        nearest = [await self._retrieve({"knn": knn}, []) for knn in search.knn]
         return {"bool": {"should": [query, *nearest]}}
 
     async def _retrieve(self, given: object, filters: list[object]) -> object:
@@ -73,13 +73,15 @@ class Retrieval:
             staleness_ms=search.staleness_ms,
             is_delete=search.is_delete,
         )
-        return {(it.index_name, it.key): it.score or 0.0 for it in await self._run(own)}
+        return {(hit.index_name, hit.key): hit.score or 0.0 for hit in await self._run(own)}
 
     async def _nearest(self, body: Json) -> object:
         values.required(body, "field", "knn")
         count = values.integer(body.get("k", self._search.size or 10), "k", 1, NEAREST_MAX)
         query = {"knn": body | {"k": count}}
-        return query if self._shard_count <= 1 else Ranked.of(await self._best(query, count))
+        return (
+            query if self._shard_count <= 1 else RankedDocuments.of(await self._best(query, count))
+        )
 
     def _window(self, body: Json, key: str, least: int = 1) -> int:
         """Return how many hits of each query are combined."""
@@ -90,7 +92,7 @@ class Retrieval:
         window = self._window(body, "rank_window_size", 10)
         constant = values.integer(body.get("rank_constant", RANK_CONSTANT), "rank_constant", 1)
         given = _queries(body, "retrievers", "rrf", RETRIEVERS_MAX)
-        queries = [await self._retrieve(it, filters) for it in given]
+        queries = [await self._retrieve(retriever, filters) for retriever in given]
         return await self._fused(queries, window, Fusion(rank_constant=constant))
 
     async def _hybrid(self) -> object:
@@ -107,9 +109,9 @@ class Retrieval:
 
     async def _fused(self, queries: list[object], window: int, fusion: Fusion) -> object:
         """Matches beyond the window have the score 0. They count for totals and aggregations."""
-        rankings = [await self._best(it, window, self._search.post_filter) for it in queries]
+        rankings = [await self._best(query, window, self._search.post_filter) for query in queries]
         matches = {"bool": {"should": queries, "boost": 0}}
-        return {"bool": {"should": [Ranked.of(fusion.combine(rankings)), matches]}}
+        return {"bool": {"should": [RankedDocuments.of(fusion.combine(rankings)), matches]}}
 
 
 def _queries(body: Json, key: str, what: str, most: int) -> list[object]:

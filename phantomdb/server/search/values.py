@@ -207,7 +207,7 @@ def half_precision(value: float) -> float:
 def shortest_single(value: float) -> float:
     """Return the number with the fewest digits that rounds to a 32-bit float."""
     numbers = (float(f"{value:.{digits}g}") for digits in range(6, 18))
-    return next((it for it in numbers if single_precision(it) == value), value)
+    return next((number for number in numbers if single_precision(number) == value), value)
 
 
 def java_double(value: float) -> str:
@@ -215,7 +215,7 @@ def java_double(value: float) -> str:
     if value == 0 or 1e-3 <= abs(value) < 1e7:  # noqa: PLR2004
         return repr(float(value))
     texts = (f"{value:.{digits}e}" for digits in range(1, 17))
-    mantissa, exponent = next(it for it in texts if float(it) == value).split("e")
+    mantissa, exponent = next(text for text in texts if float(text) == value).split("e")
     return f"{mantissa}E{int(exponent)}"
 
 
@@ -230,7 +230,7 @@ def select(patterns: Iterable[str], names: Collection[str]) -> list[str]:
     for given in patterns:
         pattern = "*" if given == "_all" else given.removeprefix("-")
         candidates = names if "*" in pattern else [pattern] * (pattern in names)
-        matches = {it for it in candidates if is_match(pattern, it)}
+        matches = {candidate for candidate in candidates if is_match(pattern, candidate)}
         found = found - matches if given.startswith("-") else found | matches
     return sorted(found)
 

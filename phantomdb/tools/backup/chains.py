@@ -21,10 +21,10 @@ _MICROSECOND = timedelta(microseconds=1)
 _RATE_MIN = 0.9
 
 #: A time to restore to: a time of the wall clock, or a timestamp of the cluster.
-type Target = datetime | int
+type RestoreTarget = datetime | int
 
 
-def parse_target(text: str) -> Target:
+def parse_target(text: str) -> RestoreTarget:
     """Read ISO 8601, which is local time unless it has a zone, or a timestamp of the feed."""
     if re.fullmatch(r"[0-9]{17,19}", text):
         return int(text)
@@ -35,13 +35,13 @@ def parse_target(text: str) -> Target:
         raise UsageError(f"{text!r} is not a valid time", hint=hint) from error
 
 
-def shown(moment: Moment) -> str:
+def format_moment(moment: Moment) -> str:
     """Return a moment's time, exactly and as `parse_target` reads it."""
     time = _EPOCH + moment.time_us * _MICROSECOND
     return time.isoformat(timespec="microseconds").replace("+00:00", "Z")
 
 
-def _interpolate(start: Moment, end: Moment, target: Target) -> Moment:
+def _interpolate(start: Moment, end: Moment, target: RestoreTarget) -> Moment:
     span_ms = timestamp_ms(end.ts) - timestamp_ms(start.ts)
     rate = span_ms * 1_000 / max(1, end.time_us - start.time_us)
     rate = rate if rate >= _RATE_MIN else 1.0
@@ -54,7 +54,7 @@ def _interpolate(start: Moment, end: Moment, target: Target) -> Moment:
     return Moment(min((ms + 1 << COUNTER_BITS) - 1, end.ts), time_us)
 
 
-def _compare(moment: Moment, target: Target) -> int:
+def _compare(moment: Moment, target: RestoreTarget) -> int:
     """Return a number with the sign of `moment` minus `target`."""
     if isinstance(target, int):
         return moment.ts - target
@@ -88,7 +88,7 @@ class Chain:
         """The latest moment that it can be restored to."""
         return self.pieces[-1].end
 
-    def cut(self, target: Target) -> tuple[Chain, Moment] | None:
+    def cut(self, target: RestoreTarget) -> tuple[Chain, Moment] | None:
         """Return the part of the chain that `target` needs, and its moment; `None` if outside."""
         if _compare(self.full.end, target) > 0:
             return None
@@ -102,7 +102,7 @@ class Chain:
 
 
 @dataclass(frozen=True, slots=True)
-class Contents:
+class FolderContents:
     """The pieces of a folder whose manifests are whole, and the errors of the others."""
 
     folder: Folder
@@ -121,17 +121,17 @@ class Contents:
         full, changes = ([*folder.pieces(index, kind).values()] for kind in ("full", "changes"))
         return cls(
             folder,
-            [it for it in full if isinstance(it, Piece)],
-            [it for it in changes if isinstance(it, Piece)],
-            [it for it in full + changes if isinstance(it, Corrupted)],
-            any(isinstance(it, Corrupted) for it in full[-1:] + changes[-1:]),
+            [piece for piece in full if isinstance(piece, Piece)],
+            [change for change in changes if isinstance(change, Piece)],
+            [error for error in full + changes if isinstance(error, Corrupted)],
+            any(isinstance(piece, Corrupted) for piece in full[-1:] + changes[-1:]),
         )
 
     def chains(self) -> list[Chain]:
         """Return a chain for each full backup, oldest first."""
         return [Chain.of(full, self.changes) for full in self.full]
 
-    def choices(self, target: Target | None) -> list[tuple[Chain, Moment]]:
+    def choices(self, target: RestoreTarget | None) -> list[tuple[Chain, Moment]]:
         """Return the chains to `target`, shortest first, each with its moment. Never empty.
 
         The default target is the latest time. An earlier time is never chosen in its place.
@@ -143,13 +143,15 @@ class Contents:
             found = []
         else:
             ends = self.full + self.changes if self.errors else chains
-            latest = max(it.end.ts for it in ends)
+            latest = max(end.end.ts for end in ends)
             found = [(chain, chain.end) for chain in reversed(chains) if chain.end.ts == latest]
         if found:
             return found
-        starts = {it.end: it.full.end for it in reversed(chains)}
+        starts = {chain.end: chain.full.end for chain in reversed(chains)}
         spans = [
-            shown(end) if start == end else f"{shown(start)} to {shown(end)}"
+            format_moment(end)
+            if start == end
+            else f"{format_moment(start)} to {format_moment(end)}"
             for end, start in reversed(starts.items())
         ]
         hint = f"--at can be {'; or '.join(spans)}." if spans else ""

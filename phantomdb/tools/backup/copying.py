@@ -65,7 +65,8 @@ class _Copy:
             pool = stack.enter_context(ThreadPoolExecutor(jobs))
             stack.callback(self.stop.set)
             copies = [
-                pool.submit(self._copy_part, it, writers[n % count]) for n, it in enumerate(parts)
+                pool.submit(self._copy_part, part, writers[n % count])
+                for n, part in enumerate(parts)
             ]
             pending = set(copies)
             while pending:
@@ -73,7 +74,9 @@ class _Copy:
                 for copy in done:
                     copy.result()
                 on_tick()
-            written = [writers[0].finish()] if self.piece.start else [it.result() for it in copies]
+            written = (
+                [writers[0].finish()] if self.piece.start else [copy.result() for copy in copies]
+            )
         return tuple(file for files in written for file in files)
 
 
@@ -106,7 +109,7 @@ class Copier:
         self._source = source
         self._folder = folder
         self._jobs = jobs
-        #: The name of the hold of `follow`. That of a full backup has its number appended.
+        #: The name of the hold of `follow`. A full backup's hold has its number appended.
         self.hold_name = f"backup-{folder.index().id}"
         folder.check_cluster(source.cluster_id())
         folder.require_key()
@@ -125,8 +128,10 @@ class Copier:
                 raise
         # The backup is whole by now, and the hold expires by itself.
         try:
-            follower = [it for it in source.holds() if it.name == self.hold_name]
-            if hold_s and not any(it.expires_in_s > 0 and it.age_s < _RENEW_S for it in follower):
+            follower = [hold for hold in source.holds() if hold.name == self.hold_name]
+            if hold_s and not any(
+                hold.expires_in_s > 0 and hold.age_s < _RENEW_S for hold in follower
+            ):
                 self._hold(name, piece.end.ts, hold_s)
             else:
                 source.release(name)
@@ -176,7 +181,7 @@ class Copier:
         return self._take("changes", last, renew, lambda _done, _total: None)
 
     def _advance_holds(self, last: Piece) -> None:
-        """Move the hold to a piece's end, and release those of the full backups that it passed."""
+        """Move the hold to a piece's end, and release the holds of full backups before that."""
         self._hold(self.hold_name, last.end.ts)
         finished = {f"{self.hold_name}-{number}" for number in self._folder.index().full}
         for hold in self._source.holds():

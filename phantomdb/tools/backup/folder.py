@@ -26,13 +26,13 @@ from phantomdb.base.errors import Corrupted, InUse, PhantomError, Refused, Usage
 from phantomdb.tools.backup import files
 from phantomdb.tools.backup.encryption import Key
 from phantomdb.tools.backup.files import DataFile, DataWriter, damaged
-from phantomdb.tools.backup.storage import Directory, Locked, Missing, Storage
+from phantomdb.tools.backup.storage import Directory, LockHeld, MissingFile, Storage
 lazy from phantomdb.tools.backup.s3 import Bucket
 
 type PieceKind = Literal["full", "changes"]
 INDEX, MANIFEST = "backup.json", "manifest.json"
 _PIECE = re.compile(r"(full|changes)-([0-9]{8,})")
-#: What a folder without backups may contain.
+#: The files that a folder without backups may contain.
 _HARMLESS = {"lost+found", "backup.tmp", "index.lock", "full.lock", "changes.lock"}
 
 
@@ -155,7 +155,7 @@ class Folder:
         try:
             index = self._read_index()
         except Corrupted as error:
-            if isinstance(error, Missing) and not _has_backups(self.storage.names()):
+            if isinstance(error, MissingFile) and not _has_backups(self.storage.names()):
                 raise no_backup(self.path) from None
             raise Corrupted(error.message, hint="`phantomdb backup reindex` rebuilds it.") from None
         self._check_key(index)
@@ -195,9 +195,9 @@ class Folder:
             if cluster and index.cluster not in ("", cluster):
                 raise Refused(f"{self.path} has backups of cluster {index.cluster}, not {cluster}")
             found = self._read_all(lambda name: self.piece(index, *_parse(name)), names)
-            pieces = [it for it in found if isinstance(it, Piece)]
-            full = sorted(it.number for it in pieces if it.kind == "full")
-            changes = [it.number for it in pieces if it.kind == "changes"]
+            pieces = [piece for piece in found if isinstance(piece, Piece)]
+            full = sorted(piece.number for piece in pieces if piece.kind == "full")
+            changes = [piece.number for piece in pieces if piece.kind == "changes"]
             if not full:
                 raise Corrupted(f"{self.path} has no full backup with an intact manifest")
             index = replace(
@@ -207,7 +207,7 @@ class Folder:
                 changes=range(min(changes, default=1), max(changes, default=0) + 1),
             )
             self._write_index(index)
-        return index, [it for it in found if isinstance(it, Corrupted)]
+        return index, [error for error in found if isinstance(error, Corrupted)]
 
     def _identify(self, pieces: list[str]) -> Index:
         """Return the index if it is whole, else an empty one with most manifests' identity."""
@@ -215,19 +215,21 @@ class Folder:
             return self._read_index()
         names = (f"{name}/{MANIFEST}" for name in pieces)
         found = self._read_all(lambda name: files.read_document(self.storage, name), names)
-        whole = [it for it in found if isinstance(it, dict) and "id" in it]
+        whole = [manifest for manifest in found if isinstance(manifest, dict) and "id" in manifest]
         if not whole:
             raise Corrupted(f"{self.path} has no intact manifest")
-        [(folder_id, _)] = Counter(it["id"] for it in whole).most_common(1)
-        own = [it for it in whole if it["id"] == folder_id]
-        return Index(folder_id, max(it.get("cluster", "") for it in own), key=own[0].get("key"))
+        [(folder_id, _)] = Counter(manifest["id"] for manifest in whole).most_common(1)
+        own = [manifest for manifest in whole if manifest["id"] == folder_id]
+        return Index(
+            folder_id, max(manifest.get("cluster", "") for manifest in own), key=own[0].get("key")
+        )
 
     def piece(self, index: Index, kind: PieceKind, number: int) -> Piece:
         """Read a piece's manifest."""
         name = f"{piece_name(kind, number)}/{MANIFEST}"
         fields = files.read_document(self.storage, name)
         signature = str(fields.pop("hmac", "")).encode()
-        if [fields.get(it) for it in ("id", "kind", "number")] != [index.id, kind, number]:
+        if [fields.get(field) for field in ("id", "kind", "number")] != [index.id, kind, number]:
             raise damaged(self.storage.path(name), "belongs to another backup")
         if self._key and not hmac.compare_digest(
             signature, self._key.sign(files.encode(fields)).encode()
@@ -279,7 +281,7 @@ class Folder:
         with ExitStack() as stack:
             try:
                 stack.enter_context(self.storage.locked(f"{what}.lock", wait=what == "index"))
-            except Locked:
+            except LockHeld:
                 command = "create" if what == "full" else "follow"
                 raise InUse(f"another `backup {command}` is writing to {self.path}") from None
             yield

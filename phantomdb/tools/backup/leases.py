@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 from typing import NamedTuple, Protocol
 
 from phantomdb.base.errors import InUse, NotSupported, PhantomError
-from phantomdb.tools.backup.storage import Locked
+from phantomdb.tools.backup.storage import LockHeld
 
 #: How long the lock of a dead process lasts, in seconds.
 LEASE_S = 30.0
@@ -24,20 +24,20 @@ RENEW_S, POLL_S = 5.0, 0.5
 _REFUSALS_MAX = 10
 
 
-class Version(NamedTuple):
+class ObjectVersion(NamedTuple):
     """The content of a small object, and its ETag."""
 
     data: bytes
     tag: str
 
 
-class Objects(Protocol):
+class ObjectStore(Protocol):
     """The requests that a lease needs."""
 
     def path(self, name: str = "") -> str:
         """Return an object's URL."""
 
-    def read(self, name: str) -> Version | None:
+    def read(self, name: str) -> ObjectVersion | None:
         """Return an object, or `None` if it does not exist."""
 
     def swap(self, name: str, tag: str | None, data: bytes) -> str | None:
@@ -47,7 +47,7 @@ class Objects(Protocol):
 class Lease:
     """One process's claim to a lock. Threads may share it."""
 
-    def __init__(self, objects: Objects, name: str) -> None:
+    def __init__(self, objects: ObjectStore, name: str) -> None:
         self._objects = objects
         self._name = name
         self._owner = secrets.token_hex(16).encode()
@@ -58,7 +58,7 @@ class Lease:
 
     @contextmanager
     def held(self, *, wait: bool) -> Iterator[None]:
-        """Hold the lock. Unless told to `wait`, raises `Locked` once its holder proves alive."""
+        """Hold the lock. Unless told to `wait`, raises `LockHeld` once its holder proves alive."""
         self._acquire(wait=wait)
         ended = threading.Event()
         renewing = threading.Thread(target=self._renew, args=(ended,), daemon=True)
@@ -102,7 +102,7 @@ class Lease:
             found = self._objects.read(self._name)
             if found and found.data and found.tag != watched:
                 if watched is not None and not wait:
-                    raise Locked
+                    raise LockHeld
                 watched, since = found.tag, _now()
             if not found or not found.data or _now() - since >= LEASE_S:
                 self._tag = found.tag if found else None

@@ -1,4 +1,4 @@
-"""What the old cluster had at the restored moment, and the new one lacks.
+"""The objects that the old cluster had at the restored moment, and that the new cluster lacks.
 
 A backup copies the whole system group, so these come from its rows and need no record of their own.
 That also makes them exact for any time, and for the backups of earlier releases.
@@ -40,7 +40,7 @@ def find(rows: Rows) -> list[Omission]:
 def removals(rows: Rows) -> list[RowWrite]:
     """Return the writes that delete the rows of `RELATIONS`."""
     found: list[tuple[int, keys.Key]] = [(keys.REBALANCING, [0]), (keys.SCALING, [0])]
-    found = [it for it in found if rows(it[0])]
+    found = [omission for omission in found if rows(omission[0])]
     for entries in filter(None, map(prepared.decode, rows(prepared.RELATION))):
         found.append((prepared.RELATION, prepared.key_of(entries[0].name)))
     for link in map(json.loads, rows(keys.LINK_REPORTS)):
@@ -49,8 +49,13 @@ def removals(rows: Rows) -> list[RowWrite]:
 
 
 def _transactions(rows: Rows) -> Iterator[Omission]:
-    entries = (it for row in rows(prepared.RELATION) for it in prepared.decode(row) if it.is_listed)
-    for entry in sorted(entries, key=lambda it: it.name):
+    entries = (
+        entry
+        for row in rows(prepared.RELATION)
+        for entry in prepared.decode(row)
+        if entry.is_listed
+    )
+    for entry in sorted(entries, key=lambda entry: entry.name):
         detail = "its writes are lost, and it cannot be committed; tell its transaction manager"
         if entry.stage is Stage.COMMITTING:
             detail = "it was committing: check whether its writes are there, all or none"

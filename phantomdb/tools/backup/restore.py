@@ -61,7 +61,7 @@ _MOUNT_POINT_FILES = {"lost+found"}
 def check_empty(directory: Path) -> None:
     """Raise `UsageError` unless a directory is absent or empty."""
     with file_errors(directory):
-        names = {it.name for it in directory.iterdir()} if exists(directory) else set()
+        names = {path.name for path in directory.iterdir()} if exists(directory) else set()
     if names := names - _MOUNT_POINT_FILES:
         hint = "Delete what an interrupted restore has left." if _MARKER in names else ""
         message = f"{directory} is not empty: it has {min(names)}"
@@ -158,7 +158,7 @@ def finish(
     The old cluster has issued no timestamp above `newest`. The added rows get the timestamp
     `written_at`, by default the present.
     """
-    added = [it.value for it in writes if it.relation == keys.SHARD_RANGES and it.value]
+    added = [write.value for write in writes if write.relation == keys.SHARD_RANGES and write.value]
     families = {
         group: first + 1
         for first, count, *_ in map(cbor2.loads, [*new.rows(keys.SHARD_RANGES), *added])
@@ -181,7 +181,8 @@ def _system_rows(
     """
     writes = omissions.removals(new.rows)
     stored = {
-        it.group: it for it in map(Placement.from_wire, map(cbor2.loads, new.rows(keys.PLACEMENTS)))
+        placement.group: placement
+        for placement in map(Placement.from_wire, map(cbor2.loads, new.rows(keys.PLACEMENTS)))
     }
     for group in stored.keys() | families.keys():
         nodes = [new.node_of(group)]
@@ -191,7 +192,9 @@ def _system_rows(
         value = cbor2.dumps(placed.to_wire()) if old.is_shard else None
         writes.append(RowWrite(keys.PLACEMENTS, [group], value, None))
     for row in new.rows(keys.CONFIGURATION):
-        settings = {name: it for name, it in json.loads(row).items() if name in _KEPT_SETTINGS}
+        settings = {
+            name: value for name, value in json.loads(row).items() if name in _KEPT_SETTINGS
+        }
         writes.append(RowWrite(keys.CONFIGURATION, [0], json.dumps(settings).encode(), None))
     return writes
 
@@ -223,7 +226,7 @@ def _new_directory(directory: Path, name_prefix: bytes) -> Iterator[None]:
 
 def _empty(directory: Path) -> None:
     with file_errors(directory):
-        for path in sorted(directory.iterdir(), key=lambda it: it.name == _MARKER):
+        for path in sorted(directory.iterdir(), key=lambda path: path.name == _MARKER):
             if not is_dir(path):
                 path.unlink()
             elif path.name not in _MOUNT_POINT_FILES:

@@ -19,8 +19,8 @@ from botocore.config import Config
 
 from phantomdb.base.errors import PhantomError, UsageError, by_sqlstate
 from phantomdb.base.prefixes import common_prefix
-from phantomdb.tools.backup.leases import Lease, Version
-from phantomdb.tools.backup.storage import Missing, Upload
+from phantomdb.tools.backup.leases import Lease, ObjectVersion
+from phantomdb.tools.backup.storage import MissingFile, Upload
 
 #: The size of a range, and of an upload's parts. Some servers require parts of equal size.
 PART_BYTES = 8 << 20
@@ -45,7 +45,7 @@ class Bucket:
         if not (parts := _URL.fullmatch(url)):
             raise UsageError(f"{url!r} is not a valid URL", hint="Write it as s3://BUCKET/PREFIX.")
         self._bucket = parts[1]
-        self._prefix = "".join(f"{it}/" for it in (parts[2] or "").split("/") if it)
+        self._prefix = "".join(f"{segment}/" for segment in (parts[2] or "").split("/") if segment)
         self._leases: list[Lease] = []
         #: Whether `If-Match` carries an ETag in quotes. Some versions of Ceph match only bare ones.
         self._quotes_tags = True
@@ -80,8 +80,8 @@ class Bucket:
         """List the prefix up to the next slash."""
         found = set[str]()
         for page in self._pages("list_objects_v2", "", Delimiter="/"):
-            found.update(it["Key"] for it in page.get("Contents", ()))
-            found.update(it["Prefix"] for it in page.get("CommonPrefixes", ()))
+            found.update(entry["Key"] for entry in page.get("Contents", ()))
+            found.update(entry["Prefix"] for entry in page.get("CommonPrefixes", ()))
         return {self._top(key) for key in found} - {""}
 
     @contextmanager
@@ -103,9 +103,9 @@ class Bucket:
         """Delete the objects below some names, and abort the uploads there."""
         if not directories:
             return
-        shared = common_prefix([f"{it}/" for it in directories])
+        shared = common_prefix([f"{directory}/" for directory in directories])
         for page in self._pages("list_objects_v2", shared):
-            keys = (it["Key"] for it in page.get("Contents", ()))
+            keys = (entry["Key"] for entry in page.get("Contents", ()))
             if doomed := [{"Key": key} for key in keys if self._top(key) in directories]:
                 self._delete(doomed)
         # The parts of a killed upload are in no listing of objects, but take up space.
@@ -128,12 +128,12 @@ class Bucket:
             finally:
                 self._leases.remove(lease)
 
-    def read(self, name: str) -> Version | None:
+    def read(self, name: str) -> ObjectVersion | None:
         """Return a lock's object, or `None` if it does not exist."""
-        with suppress(Missing), self._errors(name):
+        with suppress(MissingFile), self._errors(name):
             reply = self._client.get_object(Bucket=self._bucket, Key=self._prefix + name)
             with reply["Body"] as body:
-                return Version(body.read(_LOCK_BYTES_MAX), _tag(reply))
+                return ObjectVersion(body.read(_LOCK_BYTES_MAX), _tag(reply))
         return None
 
     def swap(self, name: str, tag: str | None, data: bytes) -> str | None:
@@ -229,7 +229,7 @@ class Bucket:
         except exceptions.ClientError as error:
             code, status = _code(error), error.response["ResponseMetadata"]["HTTPStatusCode"]
             if code == "NoSuchKey":
-                raise Missing(path) from None
+                raise MissingFile(path) from None
             if code == "NoSuchBucket":
                 message = f"bucket {self._bucket!r} does not exist"
                 raise UsageError(message, hint=f"Create it first. {_SETTINGS_HINT}") from None

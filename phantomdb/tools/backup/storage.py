@@ -50,7 +50,7 @@ class Storage(Protocol):
         """Return the names of the files and directories at the top of the folder."""
 
     def open(self, name: str) -> AbstractContextManager[tuple[BinaryIO, int]]:
-        """Open a file for reading, with its size. Raises `Missing`."""
+        """Open a file for reading, with its size. Raises `MissingFile`."""
 
     def replace(self, name: str, data: bytes) -> None:
         """Write a small file atomically and durably."""
@@ -62,17 +62,17 @@ class Storage(Protocol):
         """Delete directories with their files, finished or not. They need not exist."""
 
     def locked(self, name: str, *, wait: bool) -> AbstractContextManager[None]:
-        """Hold a lock that a process's death frees. Raises `Locked` unless told to `wait`."""
+        """Hold a lock that a process's death frees. Raises `LockHeld` unless told to `wait`."""
 
 
-class Missing(Corrupted):
+class MissingFile(Corrupted):
     """A file of a backup folder does not exist."""
 
     def __init__(self, path: str) -> None:
         super().__init__(f"{path} is missing")
 
 
-class Locked(Exception):
+class LockHeld(Exception):
     """Another process holds the lock."""
 
 
@@ -161,7 +161,7 @@ class Directory:
     def names(self) -> set[str]:
         """Return the directory's entries; none if it is absent."""
         with file_errors(self._root):
-            return {it.name for it in self._root.iterdir()} if is_dir(self._root) else set()
+            return {path.name for path in self._root.iterdir()} if is_dir(self._root) else set()
 
     @contextmanager
     def open(self, name: str) -> Iterator[tuple[BinaryIO, int]]:
@@ -171,7 +171,7 @@ class Directory:
             try:
                 file = path.open("rb")
             except FileNotFoundError, NotADirectoryError:
-                raise Missing(str(path)) from None
+                raise MissingFile(str(path)) from None
             with file:
                 yield file, os.fstat(file.fileno()).st_size
 
@@ -197,7 +197,7 @@ class Directory:
         return _File(self._root / name)
 
     def remove(self, directories: Collection[str]) -> None:
-        """Delete those of the directories that exist."""
+        """Delete the named directories, if they exist."""
         with file_errors(self._root):
             for name in directories:
                 if exists(self._root / name):
@@ -214,5 +214,5 @@ class Directory:
                 try:
                     fcntl.flock(file, fcntl.LOCK_EX | (0 if wait else fcntl.LOCK_NB))
                 except BlockingIOError:
-                    raise Locked from None
+                    raise LockHeld from None
             yield

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from phantomdb.base.errors import Corrupted
-from phantomdb.tools.backup.chains import Contents
+from phantomdb.tools.backup.chains import FolderContents
 from phantomdb.tools.backup.folder import Folder, Index, Piece, no_backup
 
 #: Receives the bytes read so far, and their total.
@@ -24,7 +24,7 @@ def find_damage(folder: Folder, pieces: Sequence[Piece], progress: Progress) -> 
                 yield error
 
 
-def verify(contents: Contents, progress: Progress) -> list[Corrupted]:
+def verify(contents: FolderContents, progress: Progress) -> list[Corrupted]:
     """Return an error for each file of a folder that is missing, cut or changed."""
     pieces = contents.full + contents.changes
     return [*contents.errors, *find_damage(contents.folder, pieces, progress)]
@@ -43,7 +43,8 @@ def prune(folder: Folder, keep: int, progress: Progress, *, is_dry: bool = False
     changes = list(_changes_begun_by(folder, index, base.end.ts))
     # A piece that begins before the oldest kept backup supersedes all earlier ones, damaged or not.
     first = max(
-        (it.number + (it.end.ts <= base.end.ts) for it in changes), default=index.changes.start
+        (change.number + (change.end.ts <= base.end.ts) for change in changes),
+        default=index.changes.start,
     )
     if first > index.changes.start or keep < len(index.full):
         for error in find_damage(folder, [base], progress):
@@ -52,8 +53,8 @@ def prune(folder: Folder, keep: int, progress: Progress, *, is_dry: bool = False
     older = folder.pieces(replace(index, full=index.full[:-keep]), "full").values()
     if not is_dry:
         folder.remove_before(base.number, first)
-    return [it for it in older if isinstance(it, Piece)] + [
-        it for it in changes if it.number < first
+    return [piece for piece in older if isinstance(piece, Piece)] + [
+        change for change in changes if change.number < first
     ]
 
 

@@ -14,28 +14,28 @@ import os
 from pathlib import Path
 
 from phantomdb.base.errors import Refused, UsageError
-from phantomdb.tools.certificates.signing import Signed
+from phantomdb.tools.certificates.signing import SignedCertificate
 
 AUTHORITY_CERTIFICATE, AUTHORITY_KEY = "ca.crt", "ca.key"
 
 
-def write_authority(folder: Path, signed: Signed) -> None:
+def write_authority(folder: Path, signed: SignedCertificate) -> None:
     """Write an authority's files. Raises `Refused` if they exist or cannot be written."""
     _write(folder, {AUTHORITY_KEY: signed.key, AUTHORITY_CERTIFICATE: signed.certificate})
 
 
-def read_authority(folder: Path) -> Signed:
+def read_authority(folder: Path) -> SignedCertificate:
     """Read an authority's files; raises `Refused` if there is none."""
-    return Signed(_read(folder / AUTHORITY_CERTIFICATE), _read(folder / AUTHORITY_KEY))
+    return SignedCertificate(_read(folder / AUTHORITY_CERTIFICATE), _read(folder / AUTHORITY_KEY))
 
 
-def write_node(folder: Path, signed: Signed, authority: bytes) -> None:
+def write_node(folder: Path, signed: SignedCertificate, authority: bytes) -> None:
     """Write a node's files; raises as `write_authority` does."""
     files = {"node.key": signed.key, "node.crt": signed.certificate}
     _write(folder, files | {AUTHORITY_CERTIFICATE: authority})
 
 
-def write_client(folder: Path, signed: Signed, authority: bytes) -> None:
+def write_client(folder: Path, signed: SignedCertificate, authority: bytes) -> None:
     """Write a client's files; raises as `write_authority` does."""
     files = {"client.key": signed.key, "client.crt": signed.certificate}
     _write(folder, files | {AUTHORITY_CERTIFICATE: authority})

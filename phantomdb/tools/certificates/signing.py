@@ -31,7 +31,7 @@ _HOST = re.compile(r"(\*\.)?([A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?\.?)+")
 
 
 @dataclass(frozen=True, slots=True)
-class Signed:
+class SignedCertificate:
     """A certificate and its key, as PEM."""
 
     certificate: bytes
@@ -61,7 +61,7 @@ class Authority:
         return cls(builder.sign(key, hashes.SHA256()), key)
 
     @classmethod
-    def read(cls, signed: Signed) -> Self:
+    def read(cls, signed: SignedCertificate) -> Self:
         """Load an authority from its PEM data. Raises `Refused` if that is invalid."""
         try:
             certificate = x509.load_pem_x509_certificate(signed.certificate)
@@ -87,11 +87,13 @@ class Authority:
         return str(name.value)
 
     @property
-    def files(self) -> Signed:
+    def files(self) -> SignedCertificate:
         """The authority's certificate and key, as PEM."""
         return _signed(self._certificate, self._key)
 
-    def sign_node(self, name: str, hosts: list[str], *, now: datetime, days: int) -> Signed:
+    def sign_node(
+        self, name: str, hosts: list[str], *, now: datetime, days: int
+    ) -> SignedCertificate:
         """Return a node certificate for these host names and IP addresses.
 
         Raises `UsageError` for an invalid name or host, and `Refused` if the certificate would
@@ -110,7 +112,7 @@ class Authority:
         usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
         return self._sign(name, usages, [_host(host) for host in hosts], now=now, days=days)
 
-    def sign_client(self, role: str, *, now: datetime, days: int) -> Signed:
+    def sign_client(self, role: str, *, now: datetime, days: int) -> SignedCertificate:
         """Return a client's certificate for a role; raises as `sign_node` does."""
         check_name(role, "role")
         return self._sign(role, [ExtendedKeyUsageOID.CLIENT_AUTH], [], now=now, days=days)
@@ -123,7 +125,7 @@ class Authority:
         *,
         now: datetime,
         days: int,
-    ) -> Signed:
+    ) -> SignedCertificate:
         end = now + timedelta(days=days)
         last = self._certificate.not_valid_after_utc
         if end > last:
@@ -206,8 +208,8 @@ def _key_usage(*, signs_certificates: bool) -> x509.KeyUsage:
     )
 
 
-def _signed(certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> Signed:
-    return Signed(
+def _signed(certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> SignedCertificate:
+    return SignedCertificate(
         certificate.public_bytes(serialization.Encoding.PEM),
         key.private_bytes(
             serialization.Encoding.PEM,

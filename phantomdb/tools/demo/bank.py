@@ -18,7 +18,7 @@ from phantomdb.client.admin import Admin
 from phantomdb.client.transport import Unreachable
 from phantomdb.tools import haproxy
 from phantomdb.tools.demo.check import Checks
-from phantomdb.tools.demo.sessions import Connection, Outcome, connect, explain, outcome
+from phantomdb.tools.demo.sessions import Connection, StatementOutcome, connect, explain, outcome
 from phantomdb.tools.demo.trouble import AGAIN_S, LOOK_S, RECOVER_S, NoRecovery
 from phantomdb.tools.processes import Cluster, Deadline, NodeProcess, free_ports
 
@@ -64,7 +64,7 @@ class Teller:
         except psycopg.Error as error:
             if error.sqlstate == _COMMITTED_BEFORE:
                 return
-            if outcome(error, self._connection) is Outcome.REFUSED:
+            if outcome(error, self._connection) is StatementOutcome.REFUSED:
                 raise
             self.close()
             self._addresses.append(self._addresses.pop(0))
@@ -77,12 +77,14 @@ class Teller:
         self._connection = None
 
 
-def line(times_ns: Sequence[int]) -> str:
+def rate_chart(times_ns: Sequence[int]) -> str:
     """Draw a chart of transfers per 50 ms. A blank means none."""
     counts = [0] * ((times_ns[-1] - times_ns[0]) // CELL_NS + 1)
     for time_ns in times_ns:
         counts[(time_ns - times_ns[0]) // CELL_NS] += 1
-    return "".join(_BARS[(len(_BARS) * it - 1) // max(counts)] if it else " " for it in counts)
+    return "".join(
+        _BARS[(len(_BARS) * count - 1) // max(counts)] if count else " " for count in counts
+    )
 
 
 def run(cluster: Cluster, checks: Checks, clock: Clock, random: Random, *, fails: bool) -> None:
@@ -97,8 +99,8 @@ def run(cluster: Cluster, checks: Checks, clock: Clock, random: Random, *, fails
     # Book transfers through each fault, and measure the longest gap.
     troubles: dict[str, Callable[[NodeProcess], object]] = {
         "kill -9 of": NodeProcess.kill_soon,
-        "switchover from": lambda it: Admin(it.admin).ask(
-            "POST", "/switchover", {"leader": it.name}
+        "switchover from": lambda node: Admin(node.admin).ask(
+            "POST", "/switchover", {"leader": node.name}
         ),
         "SIGTERM to": NodeProcess.ask_to_stop,
     }
@@ -119,7 +121,7 @@ def run(cluster: Cluster, checks: Checks, clock: Clock, random: Random, *, fails
             output.say(
                 f"{what} {primary.name}: {len(times):,} booked, longest gap {gap_ms:,.0f} ms"
             )
-            output.say(f"|{line(times)}|")
+            output.say(f"|{rate_chart(times)}|")
             if not primary.is_wanted:
                 primary.wait_stopped()
                 primary.start()
@@ -146,7 +148,7 @@ def _addresses(cluster: Cluster, clock: Clock, random: Random) -> Iterator[list[
         yield [node.pg for node in cluster.nodes]
         return
     _wait(cluster, clock, partial(_settled_primary, cluster))
-    fronts = haproxy.Fronts(*(Address("127.0.0.1", port) for port in free_ports(4, random)))
+    fronts = haproxy.Frontends(*(Address("127.0.0.1", port) for port in free_ports(4, random)))
     file = cluster.directory / "haproxy.cfg"
     file.write_text(haproxy.configuration(view.ask(cluster.nodes[0].admin, LOOK_S).members, fronts))
 
@@ -163,7 +165,9 @@ def _settled_primary(cluster: Cluster) -> str | None:
     """Return the primary's name, once every node sees all members as healthy."""
     views = [view.ask(node.admin, LOOK_S) for node in cluster.nodes]
     is_well = all(
-        it.host and it.lag is not None and not it.trouble() for seen in views for it in seen.members
+        member.host and member.lag is not None and not member.trouble()
+        for seen in views
+        for member in seen.members
     )
     return views[0].primary.name if is_well and views[0].primary else None
 

@@ -30,7 +30,7 @@ class _Redis:
         self._socket.close()
 
     def call(self, *words: str) -> str | None:
-        parts = (b"$%d\r\n%b\r\n" % (len(it), it) for it in map(str.encode, words))
+        parts = (b"$%d\r\n%b\r\n" % (len(word), word) for word in map(str.encode, words))
         self._socket.sendall(b"*%d\r\n%b" % (len(words), b"".join(parts)))
         line = self._input.readline().decode().rstrip()
         if line[:1] not in ("+", "$"):

@@ -20,7 +20,7 @@ from phantomdb.tools.demo.check import Checks
 from phantomdb.tools.demo.flights import Row, Table
 from phantomdb.tools.demo.oracle import Oracle
 from phantomdb.tools.demo.output import Output
-from phantomdb.tools.demo.sessions import Connection, Outcome, connect, explain, outcome
+from phantomdb.tools.demo.sessions import Connection, StatementOutcome, connect, explain, outcome
 from phantomdb.tools.processes import Cluster, Deadline, NodeProcess
 
 #: Rows of one INSERT.
@@ -128,10 +128,10 @@ class BatchWriter:
                 raise LoadFailed(self._describe(error)) from error
         except psycopg.Error as error:
             result = outcome(error, self._connection)
-            self._may_have_committed |= result is Outcome.UNKNOWN
+            self._may_have_committed |= result is StatementOutcome.UNKNOWN
             if self._connection is not None and self._connection.closed:
                 self.close()
-            failure = LoadFailed if result is Outcome.REFUSED else _Interrupted
+            failure = LoadFailed if result is StatementOutcome.REFUSED else _Interrupted
             raise failure(self._describe(error)) from error
 
     def close(self) -> None:

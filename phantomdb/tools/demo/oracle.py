@@ -82,7 +82,7 @@ def differences(
 
 
 def _equal(left: Value, right: Value) -> bool:
-    left, right = _plain(left), _plain(right)
+    left, right = _as_sqlite_value(left), _as_sqlite_value(right)
     if isinstance(left, float) or isinstance(right, float):
         return (
             isinstance(left, int | float)
@@ -92,7 +92,7 @@ def _equal(left: Value, right: Value) -> bool:
     return type(left) is type(right) and left == right
 
 
-def _plain(value: Value) -> int | float | str | None:
+def _as_sqlite_value(value: Value) -> int | float | str | None:
     """Return a value in the class that SQLite would give it."""
     match value:
         case None | float() | str():

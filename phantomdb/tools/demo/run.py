@@ -39,7 +39,7 @@ KEEP_LOOK_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class DemoOptions:
     """The demo's options. `rows_max` bounds each table, `directory` is kept if it is given."""
 
     nodes: int
@@ -61,7 +61,7 @@ class DemoFailed(PhantomError):
 class Demo:
     """One run."""
 
-    def __init__(self, plan: Plan, output: Output, clock: Clock, random: Random) -> None:
+    def __init__(self, plan: DemoOptions, output: Output, clock: Clock, random: Random) -> None:
         self._plan = plan
         self._output = output
         self._clock = clock

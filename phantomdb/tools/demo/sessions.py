@@ -30,7 +30,7 @@ _UNKNOWN_STATES = UNKNOWN_OUTCOME | SESSION_ENDED | CONNECTION_FAILED
 _RETRY_STATES = CONFLICT | NO_QUORUM
 
 
-class Outcome(Enum):
+class StatementOutcome(Enum):
     """The known effect of a failed statement."""
 
     REFUSED = "nothing was done"
@@ -53,17 +53,17 @@ def connect(address: Address, *, statement_timeout_s: int = STATEMENT_TIMEOUT_S)
     )
 
 
-def outcome(error: psycopg.Error, connection: Connection | None) -> Outcome:
+def outcome(error: psycopg.Error, connection: Connection | None) -> StatementOutcome:
     """Classify a failed statement, or a failed connection attempt if `connection` is `None`.
 
     The outcome is unknown if the error has no SQLSTATE, or if the connection was lost.
     """
     if connection is None:
-        return Outcome.RETRY
+        return StatementOutcome.RETRY
     state = error.sqlstate
     if state is None or state in _UNKNOWN_STATES or connection.closed:
-        return Outcome.UNKNOWN
-    return Outcome.RETRY if state in _RETRY_STATES else Outcome.REFUSED
+        return StatementOutcome.UNKNOWN
+    return StatementOutcome.RETRY if state in _RETRY_STATES else StatementOutcome.REFUSED
 
 
 def explain(error: psycopg.Error) -> str:

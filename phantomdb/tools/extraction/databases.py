@@ -17,8 +17,8 @@ from phantomdb.tools.extraction.transfer import (
     Transfer,
     check_name,
     discarded_on_failure,
+    name_taken_error,
     remove_prefixes,
-    taken,
 )
 
 #: The database that has the keys of Redis and the search documents.
@@ -43,7 +43,7 @@ class DatabaseRestore:
         check_name(self.old)
         check_name(self.new)
         if self.target.has_database(self.new):
-            raise taken(f'database "{self.new}"')
+            raise name_taken_error(f'database "{self.new}"')
 
     def run(self, transfer: Transfer) -> list[str]:
         """Restore the database, and return warnings."""
@@ -120,7 +120,7 @@ class DatabaseRestore:
         default_items = ["=Tc/", f"{quote_identifier(owner)}=CTc/"]
         granted = grants.parse(default_items if items is None else items)
         statements.append(t"REVOKE ALL ON {database:q} FROM CURRENT_USER, {owner:i}")
-        return t"{owner:i}", statements + grants.granting(granted, database)
+        return t"{owner:i}", statements + grants.grant_statements(granted, database)
 
 
 def setting_statement(subject: Template, setting: str) -> Template:

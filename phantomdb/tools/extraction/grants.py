@@ -51,7 +51,7 @@ def parse(items: Iterable[str]) -> Grants:
     return grants
 
 
-def of_others(rows: Iterable[tuple[str, ...]]) -> Grants:
+def parse_without_owner(rows: Iterable[tuple[str, ...]]) -> Grants:
     """Return the rights in rows of an `aclitem` and the object's owner, except for the owner's."""
     return {
         grant
@@ -62,14 +62,14 @@ def of_others(rows: Iterable[tuple[str, ...]]) -> Grants:
 
 
 def read(db: Connection, relation: str) -> Grants:
-    """Return the rights on a table or sequence, except for those of its owner."""
+    """Return the rights that other roles than the owner have on a table or sequence."""
     query = t"""
         SELECT item::text, pg_get_userbyid(relowner)::text
         FROM pg_class, unnest(relacl) item WHERE oid = to_regclass({relation})"""
-    return of_others(db.execute(query))
+    return parse_without_owner(db.execute(query))
 
 
-def granting(grants: Grants, on: Template) -> list[Template]:
+def grant_statements(grants: Grants, on: Template) -> list[Template]:
     """Return the statements that grant rights. `on` is an object's kind and name."""
     return [
         t"GRANT {Template(privilege):q} ON {on:q} TO {Template(grantee):q}"
@@ -78,7 +78,7 @@ def granting(grants: Grants, on: Template) -> list[Template]:
     ]
 
 
-def revoking(grants: Grants, on: Template) -> list[Template]:
+def revoke_statements(grants: Grants, on: Template) -> list[Template]:
     """Return the statements that revoke rights. `on` is an object's kind and name."""
     return [
         (t"REVOKE GRANT OPTION FOR " if is_option else t"REVOKE ")

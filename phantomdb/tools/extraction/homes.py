@@ -20,7 +20,7 @@ def follow_their_schemas(db: Connection, oids: Sequence[int]) -> bool:
     return not db.execute(t"SELECT 1 FROM pg_seclabel WHERE objoid = ANY({oids}::oid[])").fetchall()
 
 
-def joining(db: Connection, schema: str, table: str, unused_name: str) -> list[Template]:
+def move_statements(db: Connection, schema: str, table: str, unused_name: str) -> list[Template]:
     """Return the statements that move a table into its schema's home, if that has one."""
     has_home = t"""
         SELECT 1 FROM pg_seclabel JOIN pg_namespace n ON n.oid = objoid WHERE nspname = {schema}"""

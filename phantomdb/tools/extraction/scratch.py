@@ -37,7 +37,9 @@ def serving(data: Path, now: datetime, clock: Clock, random: Random) -> Iterator
     node = NodeProcess(_NAME, data, pg=pg, peer=peer, admin=admin, join=[], clock=clock)
     # These variables belong to a real node, and could make this one listen or join elsewhere.
     foreign = ("PHANTOMDB_", "NOTIFY_SOCKET")
-    environment = {name: it for name, it in os.environ.items() if not name.startswith(foreign)}
+    environment = {
+        name: value for name, value in os.environ.items() if not name.startswith(foreign)
+    }
     try:
         node.start(f"--certs={own}", "--auto-analyze-s=0", environment=environment)
         node.wait_ready(_START_S)

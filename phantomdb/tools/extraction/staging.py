@@ -50,17 +50,17 @@ class Staging:
 
     def prepare(self, source: Connection, relations: Sequence[Relation]) -> None:
         """Move the tables of the temporary node into the private schemas, before their dump."""
-        for number, schema in enumerate(sorted({it.schema for it in relations})):
+        for number, schema in enumerate(sorted({relation.schema for relation in relations})):
             self._schemas[schema] = f"{self.prefix}_{number}"
             source.execute(t"CREATE SCHEMA {self._schemas[schema]:i}")
-        for table in (it for it in relations if it.kind == "TABLE"):
+        for table in (relation for relation in relations if relation.kind == "TABLE"):
             [(owner,)] = source.execute(
                 t"SELECT pg_get_userbyid(relowner)::text FROM pg_class WHERE oid = {table.oid}::oid"
             )
             self._owners.add(owner)
             staged = self._schemas[table.schema]
             source.execute(t"ALTER TABLE {table.schema:i}.{table.name:i} SET SCHEMA {staged:i}")
-        for relation in (it for it in relations if it.kind != "INDEX"):
+        for relation in (relation for relation in relations if relation.kind != "INDEX"):
             self._granted[relation] = grants.read(source, self._staged_name(relation))
 
     def load(self, transfer: Transfer, moves: Sequence[Template]) -> None:
@@ -86,7 +86,9 @@ class Staging:
                 items = db.execute(t"""
                     SELECT item::text, pg_get_userbyid(nspowner)::text
                     FROM pg_namespace, unnest(nspacl) item WHERE nspname = {schema}""")
-                for revoke in grants.revoking(grants.of_others(items), t"SCHEMA {schema:i}"):
+                for revoke in grants.revoke_statements(
+                    grants.parse_without_owner(items), t"SCHEMA {schema:i}"
+                ):
                     db.execute(revoke)
                 # Only a superuser can give a table to a role that lacks this right.
                 db.execute(t"GRANT CREATE ON SCHEMA {schema:i} TO {identifiers(self._owners):q}")
@@ -97,7 +99,7 @@ class Staging:
         for relation, granted in self._granted.items():
             name = self._staged_name(relation)
             subject = t"{Template(relation.kind):q} {Template(name):q}"
-            revokes += grants.revoking(grants.read(db, name) - granted, subject)
+            revokes += grants.revoke_statements(grants.read(db, name) - granted, subject)
             if relation.kind == "TABLE":  # Its indexes and sequences move with it.
                 moves.append(t"ALTER {subject:q} SET SCHEMA {relation.schema:i}")
         return revokes + moves

@@ -25,10 +25,10 @@ from phantomdb.tools.extraction.transfer import (
     Connection,
     Server,
     Transfer,
-    absent,
     check_name,
+    name_taken_error,
+    not_in_backup_error,
     remove_prefixes,
-    taken,
 )
 
 _PART = r'"(?:[^"]|"")+"|[^\s".]+'
@@ -54,11 +54,11 @@ class RelationName(NamedTuple):
 
     @property
     def sql(self) -> Template:
-        """It as a fragment of a statement."""
+        """The name as a fragment of a statement."""
         return t"{self.schema:i}.{self.name:i}"
 
     def __str__(self) -> str:
-        """Return it quoted, for `to_regclass` and for the patterns of `pg_dump`."""
+        """Return the quoted name, for `to_regclass` and for the patterns of `pg_dump`."""
         return quote_identifier(*self)
 
 
@@ -90,7 +90,7 @@ class TableRestore:
                 hint = "Create it, or name another one in --as."
                 raise UsageError(f'schema "{schema}" does not exist', hint=hint)
             if self.new.name in _names(db, schema):
-                raise taken(str(self.new))
+                raise name_taken_error(str(self.new))
 
     def run(self, transfer: Transfer) -> list[str]:
         """Restore the table, and return warnings."""
@@ -111,21 +111,21 @@ class TableRestore:
             if staging:
                 staging.prepare(db, _relations(db, oids))
             names = [
-                RelationName(it.schema, it.name)
-                for it in _relations(db, oids)
-                if it.kind == "TABLE"
+                RelationName(relation.schema, relation.name)
+                for relation in _relations(db, oids)
+                if relation.kind == "TABLE"
             ]
 
         # A table that has left its schema's home gets a label, which would ask for another shard.
         labels = ["--no-security-labels"] if follows_schema else []
-        transfer.dump(database, ["--strict-names", *labels, *(f"--table={it}" for it in names)])
+        transfer.dump(database, ["--strict-names", *labels, *(f"--table={name}" for name in names)])
         if staging:
             with self.target.session() as db:
-                moves = homes.joining(db, *self.new, self.staging) if follows_schema else []
+                moves = homes.move_statements(db, *self.new, self.staging) if follows_schema else []
             staging.load(transfer, moves)
         else:
             transfer.load(self.target, "--single-transaction")
-        return warnings + [it for create in creates if (it := self._add_tie(create))]
+        return warnings + [warning for create in creates if (warning := self._add_tie(create))]
 
     def _detach(self, db: Connection, oid: int) -> list[str]:
         """Keep the table out of live parents. Returns warnings."""
@@ -176,9 +176,11 @@ class TableRestore:
         relations = _relations(db, oids)
         schemas = {self.new.schema, *(schema for _, schema, _, _ in relations)}
         with self.target.session() as live:
-            in_target = {RelationName(it, name) for it in schemas for name in _names(live, it)}
-        used = {self.new.name}.union(*(_names(db, it) for it in schemas))
-        used |= {it.name for it in in_target}
+            in_target = {
+                RelationName(schema, name) for schema in schemas for name in _names(live, schema)
+            }
+        used = {self.new.name}.union(*(_names(db, schema) for schema in schemas))
+        used |= {relation.name for relation in in_target}
 
         # The parts follow the table's name: `orders_pkey` becomes `copy_pkey`.
         tables = {}
@@ -220,7 +222,7 @@ def _table_and_partitions(db: Connection, table: RelationName) -> list[int]:
         t"SELECT oid FROM pg_class WHERE oid = to_regclass({str(table)}) AND relkind IN ('r', 'p')"
     )
     if (found := db.execute(query).fetchone()) is None:
-        raise absent(f"table {table}")
+        raise not_in_backup_error(f"table {table}")
     query = t"SELECT relid::oid FROM pg_partition_tree({found[0]}::oid::regclass) WHERE level > 0"
     return [found[0], *(oid for (oid,) in db.execute(query))]
 
@@ -302,7 +304,10 @@ def _claim(wanted: str, used: set[str]) -> str:
     """Add a name like `wanted` to `used`, cut and numbered if necessary, and return it."""
     suffixes = (str(number or "") for number in count())
     encoded = wanted.encode()
-    names = (encoded[: NAME_BYTES_MAX - len(it)].decode(errors="ignore") + it for it in suffixes)
-    name = next(it for it in names if it not in used)
+    names = (
+        encoded[: NAME_BYTES_MAX - len(suffix)].decode(errors="ignore") + suffix
+        for suffix in suffixes
+    )
+    name = next(name for name in names if name not in used)
     used.add(name)
     return name

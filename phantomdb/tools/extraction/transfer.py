@@ -37,7 +37,7 @@ class Server:
     """The libpq parameters of one database of a cluster."""
 
     parameters: Mapping[str, str]
-    #: Startup options, which follow those of the user.
+    #: Startup options, which are appended to the user's.
     options: str = _OPTIONS
 
     @classmethod
@@ -47,7 +47,7 @@ class Server:
             found = conninfo_to_dict(conninfo(*parse(dsn, {})))
         except ValueError as error:
             raise UsageError(str(error)) from None
-        return cls({"dbname": "postgres"} | {name: str(it) for name, it in found.items()})
+        return cls({"dbname": "postgres"} | {name: str(value) for name, value in found.items()})
 
     def database(self, name: str) -> Server:
         """Return another database of the same cluster."""
@@ -111,7 +111,7 @@ class Transfer:
     def require_database(self, name: str) -> None:
         """Raise `UsageError` unless the backup has a database."""
         if not self.source.has_database(name):
-            raise absent(f'database "{name}"')
+            raise not_in_backup_error(f'database "{name}"')
 
     def dump(self, database: str, options: Sequence[str] = ()) -> None:
         """Write the file."""
@@ -168,13 +168,13 @@ def check_name(name: str) -> None:
         )
 
 
-def absent(what: str) -> UsageError:
+def not_in_backup_error(what: str) -> UsageError:
     """Return the error for an object that the backup lacks."""
     hint = "If it was dropped or renamed, pass an earlier time as --at."
     return UsageError(f"the backup has no {what} at that time", hint=hint)
 
 
-def taken(what: str) -> UsageError:
+def name_taken_error(what: str) -> UsageError:
     """Return the error for a name that is in use in the running cluster."""
     hint = "A restore replaces nothing. Choose another name with --as."
     return UsageError(f"{what} already exists", hint=hint)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from itertools import dropwhile, islice
 from pathlib import Path
 
-from phantomdb.tools.importing.options import BadFile, Options
+from phantomdb.tools.importing.options import BadFile, ImportOptions
 from phantomdb.tools.importing.source import (
     COPY_END,
     COPY_NULL,
@@ -16,7 +16,7 @@ from phantomdb.tools.importing.source import (
     SAMPLE_ROWS,
     SEPARATOR_LINE,
     Row,
-    Source,
+    SourceFile,
 )
 
 _DELIMITERS = ",;\t|"
@@ -38,16 +38,16 @@ _SPACED = re.compile(r'"[^"]*" ["\w-]')
 _BARE_WORD = re.compile(r"\b(?!(?:NA|NaN|Inf|TRUE|FALSE)\b)[^\W\d_]")
 
 #: A line and a value in it.
-type Place = tuple[int, str]
+type ValueAtLine = tuple[int, str]
 
 
-def open_source(path: Path, options: Options, known: Callable[[Row], int]) -> Source:
+def open_source(path: Path, options: ImportOptions, known: Callable[[Row], int]) -> SourceFile:
     """Find how a file is cut. `known` counts a row's cells that name columns of the table.
 
     Raises `BadFile` if the file is empty, is no text, or has two readings.
     """
     _check_is_text(path)
-    source = Source(path, options.encoding)
+    source = SourceFile(path, options.encoding)
     start = list(islice(filter(str.strip, source.lines()), SAMPLE_ROWS))
     if not start:
         raise BadFile("the file has no rows")
@@ -74,7 +74,7 @@ def _check_is_text(path: Path) -> None:
 
 
 def _evident_delimiter(start: list[str]) -> str | None:
-    """Return the separator that Excel names, or that of `write.table` or of COPY."""
+    """Return the separator that Excel names, or that `write.table` or COPY has used."""
     if named := SEPARATOR_LINE.fullmatch(start[0]):
         return named[1]
     has_names = re.fullmatch(r'(?:"[^"]*" )*"[^"]*"\s*', start[0])
@@ -85,7 +85,7 @@ def _evident_delimiter(start: list[str]) -> str | None:
     return None
 
 
-def _delimiter(source: Source, known: Callable[[Row], int]) -> str:
+def _delimiter(source: SourceFile, known: Callable[[Row], int]) -> str:
     """Choose the separator that shows the table's column names, or else the most even rows."""
     scores: dict[str, tuple[int, int]] = {}
     samples: dict[str, list[Row]] = {}
@@ -101,8 +101,10 @@ def _delimiter(source: Source, known: Callable[[Row], int]) -> str:
     winners = [delimiter for delimiter, score in scores.items() if score == best]
     if not best[1]:
         # One column: take a separator that splits nothing.
-        whole = [it for it in winners if all(len(row.cells) == 1 for row in samples[it])]
-        is_split = [it for it in winners if it not in whole and not best[0]]
+        whole = [
+            winner for winner in winners if all(len(row.cells) == 1 for row in samples[winner])
+        ]
+        is_split = [winner for winner in winners if winner not in whole and not best[0]]
         return next(iter(is_split + whole), ",")
     if len(winners) > 1:
         line = next(row.line for row in samples[winners[0]] if len(row.cells) > 1)
@@ -113,7 +115,7 @@ def _delimiter(source: Source, known: Callable[[Row], int]) -> str:
     return winners[0]
 
 
-def _with_habits_of_r(source: Source, start: list[str]) -> Source:
+def _with_habits_of_r(source: SourceFile, start: list[str]) -> SourceFile:
     """R quotes all names and texts, so a bare NA is NULL. `write.table` has two more habits."""
     separator = re.escape(source.delimiter)
     all_quoted = re.compile(rf"(?:{_QUOTED}{separator})*{_QUOTED}\s*")
@@ -138,10 +140,10 @@ def _with_habits_of_r(source: Source, start: list[str]) -> Source:
     return source if _has_bare_word(source) else replace(source, bare_nulls=frozenset([R_NULL]))
 
 
-def _has_bare_word(source: Source) -> bool:
+def _has_bare_word(source: SourceFile) -> bool:
     """Whether a text below the titles has no quotes, so that R has not written the file."""
     is_inside = False
-    for line in dropwhile(lambda it: not it.startswith('"'), source.lines()):
+    for line in dropwhile(lambda line: not line.startswith('"'), source.lines()):
         parts = (line.replace('\\"', "") if source.has_escaped_quotes else line).split('"')
         if _BARE_WORD.search(" ".join(parts[is_inside::2])):
             return True
@@ -153,12 +155,12 @@ def _has_bare_word(source: Source) -> bool:
 class _Backslashes:
     """The first fields of a file that speak for or against COPY's text format."""
 
-    null: Place | None = None
+    null: ValueAtLine | None = None
     #: A field with backslashes, and one whose backslashes cannot be COPY's.
-    escape: Place | None = None
-    literal: Place | None = None
+    escape: ValueAtLine | None = None
+    literal: ValueAtLine | None = None
     #: A field with a backslash that is not doubled, and so may be part of its value.
-    single: Place | None = None
+    single: ValueAtLine | None = None
     #: Whether a backslash inside a field is doubled. At its start, that may name a file server.
     has_doubled: bool = False
 
@@ -174,7 +176,7 @@ class _Backslashes:
             self.has_doubled |= "\\\\" in field.lstrip('"\\')
 
 
-def _with_habits_of_copy(source: Source) -> Source:
+def _with_habits_of_copy(source: SourceFile) -> SourceFile:
     r"""Decide from the whole file what `\N` and other backslashes mean. Raises `BadFile`."""
     found, has_tabs = _Backslashes(), source.delimiter == "\t"
     for number, line in enumerate(source.lines(), start=1):
@@ -199,7 +201,7 @@ def _with_habits_of_copy(source: Source) -> Source:
     return source
 
 
-def _first_quoted(source: Source) -> Place | None:
+def _first_quoted(source: SourceFile) -> ValueAtLine | None:
     """Return the first field between tabs from which CSV would remove quotes."""
     quoted = re.compile(_QUOTED)
     for number, line in enumerate(source.lines(), start=1):

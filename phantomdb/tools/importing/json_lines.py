@@ -17,10 +17,10 @@ from phantomdb.tools.importing.layout import (
     column_for,
     ignored_names,
 )
-from phantomdb.tools.importing.new_types import Moments
-from phantomdb.tools.importing.options import BadFile, Options
-from phantomdb.tools.importing.plan import Convert, Plan, converter
-from phantomdb.tools.importing.source import NULL, Row, Source
+from phantomdb.tools.importing.new_types import TimeGuess
+from phantomdb.tools.importing.options import BadFile, ImportOptions
+from phantomdb.tools.importing.plan import Convert, ImportPlan, converter
+from phantomdb.tools.importing.source import NULL, Row, SourceFile
 from phantomdb.tools.importing.surveys import Survey
 from phantomdb.tools.importing.values import INTEGERS, KINDS, MISSING, NUMBER
 
@@ -52,7 +52,7 @@ _DECODER = json.JSONDecoder(
 )
 
 
-def _objects(source: Source) -> Iterator[tuple[int, dict[str, _Json]]]:
+def _objects(source: SourceFile) -> Iterator[tuple[int, dict[str, _Json]]]:
     """Yield each line's number and its object. Raises `BadFile`."""
     hint = "JSON Lines has one whole object on each line. `jq -c '.[]'` makes that of an array."
     for number, line in enumerate(source.lines(), start=1):
@@ -89,7 +89,7 @@ def _json_text(value: _Json) -> str:
         case list():
             return "[" + ", ".join(map(_json_text, value)) + "]"
         case dict():
-            members = (f"{_json_text(key)}: {_json_text(it)}" for key, it in value.items())
+            members = (f"{_json_text(key)}: {_json_text(member)}" for key, member in value.items())
             return "{" + ", ".join(members) + "}"
         case _:
             return json.dumps(value, ensure_ascii=False)
@@ -100,7 +100,7 @@ def _array_text(value: _Json, *, holds_json: bool) -> str:
     if value is None:
         return "NULL"
     if isinstance(value, list) and not holds_json:
-        return "{" + ",".join(_array_text(it, holds_json=False) for it in value) + "}"
+        return "{" + ",".join(_array_text(element, holds_json=False) for element in value) + "}"
     text = value if isinstance(value, str) and not holds_json else _json_text(value)
     return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
@@ -108,7 +108,7 @@ def _array_text(value: _Json, *, holds_json: bool) -> str:
 class _Field:
     """The values of one key."""
 
-    def __init__(self, column: Column, options: Options) -> None:
+    def __init__(self, column: Column, options: ImportOptions) -> None:
         self.column = column
         self._nulls = frozenset((NULL, *options.nulls))
         self._kinds: set[type] = set()
@@ -116,7 +116,7 @@ class _Field:
         #: Settles the spelling of the strings in a column of numbers, dates or truth values.
         self.survey: Survey | None = None
         if not column.type_name:
-            self.survey = Moments(column, options)
+            self.survey = TimeGuess(column, options)
         elif kind := KINDS.get(column.type_name):
             self.survey = Survey(column, kind, options)
 
@@ -138,7 +138,7 @@ class _Field:
 
     def settle(self, surveys: Sequence[Survey]) -> Convert:
         """Give a new column its type, and return the reader of the cells."""
-        if isinstance(self.survey, Moments):
+        if isinstance(self.survey, TimeGuess):
             if not self.survey.fits:
                 self.survey = None
             elif doubt := self.survey.doubt():
@@ -165,7 +165,7 @@ class _Field:
             return "bool"
         if not self._kinds <= {str}:
             return "jsonb"  # It also keeps 7 and "7" apart.
-        return self.survey.type_name(convention) if isinstance(self.survey, Moments) else "text"
+        return self.survey.type_name(convention) if isinstance(self.survey, TimeGuess) else "text"
 
     def cell(self, value: _Json) -> str:
         """Return a value as the text that its settled column takes."""
@@ -174,15 +174,22 @@ class _Field:
             return NULL
         if isinstance(value, list) and type_name.startswith("_"):
             holds_json = type_name[1:] in _JSON_TYPES
-            return "{" + ",".join(_array_text(it, holds_json=holds_json) for it in value) + "}"
+            return (
+                "{"
+                + ",".join(_array_text(element, holds_json=holds_json) for element in value)
+                + "}"
+            )
         return (
             value if isinstance(value, str) and type_name not in _JSON_TYPES else _json_text(value)
         )
 
 
 def make_plan(
-    source: Source, table: Sequence[Column] | None, options: Options, on_row: Callable[[], None]
-) -> Plan:
+    source: SourceFile,
+    table: Sequence[Column] | None,
+    options: ImportOptions,
+    on_row: Callable[[], None],
+) -> ImportPlan:
     """Read all objects. A key that an object lacks is NULL. Raises `BadFile`."""
     if options.columns or options.header_line or options.skip_last:
         raise BadFile("--columns, --header-line and --skip-last do not apply to JSON Lines")
@@ -197,7 +204,7 @@ def make_plan(
             if key not in by_key:
                 column = None if key in ignored else column_for(key, table, options, line)
                 by_key[key] = _Field(column, options) if column else None
-                check_distinct([it.column for it in by_key.values() if it], line)
+                check_distinct([field.column for field in by_key.values() if field], line)
             if field := by_key[key]:
                 field.take(line, value)
 
@@ -205,13 +212,15 @@ def make_plan(
     if not fields:
         raise BadFile("no column of the file is left to import")
     if table is None:
-        check_typed([it.column for it in fields.values()], options)
-    surveys = [it.survey for it in fields.values() if it.survey]
-    readers = [it.settle(surveys) for it in fields.values()]
+        check_typed([field.column for field in fields.values()], options)
+    surveys = [field.survey for field in fields.values() if field.survey]
+    readers = [field.settle(surveys) for field in fields.values()]
 
     def read() -> Iterator[Row]:
         for line, members in _objects(source):
             yield Row(line, [field.cell(members.get(key)) for key, field in fields.items()])
 
-    columns = (it.column for it in fields.values())
-    return Plan(source, read, tuple(zip(range(len(fields)), columns, readers, strict=True)), count)
+    columns = (field.column for field in fields.values())
+    return ImportPlan(
+        source, read, tuple(zip(range(len(fields)), columns, readers, strict=True)), count
+    )

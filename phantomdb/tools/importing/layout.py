@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from difflib import get_close_matches
 
-from phantomdb.tools.importing.options import BadFile, Options
-from phantomdb.tools.importing.source import EMPTY, NULL, R_NULL, Row, Source
+from phantomdb.tools.importing.options import BadFile, ImportOptions
+from phantomdb.tools.importing.source import EMPTY, NULL, R_NULL, Row, SourceFile
 from phantomdb.tools.importing.values import KINDS, is_value
 
 #: PostgreSQL's bound of a name, in bytes.
@@ -56,11 +56,11 @@ def known_names(row: Row, table: Sequence[Column]) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Layout:
+class FileLayout:
     """A file with the line where its data begin. `columns` has `None` for a cell that is unused."""
 
-    source: Source
-    options: Options
+    source: SourceFile
+    options: ImportOptions
     header: Row | None
     first_line: int
     columns: tuple[Column | None, ...]
@@ -83,7 +83,9 @@ class Layout:
 
     def _below_header(self) -> Iterator[Row]:
         rows = self.source.rows()
-        return (it for it in rows if it.line >= self.first_line and not self._repeats_header(it))
+        return (
+            row for row in rows if row.line >= self.first_line and not self._repeats_header(row)
+        )
 
     def _without_layout(self, on_empty: Callable[[], None]) -> Iterator[Row]:
         """Leave out blank rows, unless a `""` shows that the file's writer tells it from NULL."""
@@ -93,7 +95,7 @@ class Layout:
                 yield row
             elif len(row.cells) == len(self.columns):
                 if keeps_empty is None:
-                    cells = (cell for it in self._below_header() for cell in it.cells)
+                    cells = (cell for row in self._below_header() for cell in row.cells)
                     keeps_empty = any(cell is EMPTY for cell in cells)
                 if keeps_empty:
                     yield row
@@ -165,7 +167,9 @@ def _only_numbered(rows: Iterator[Row]) -> Iterator[Row]:
         yield row
 
 
-def find_layout(source: Source, table: Sequence[Column] | None, options: Options) -> Layout:
+def find_layout(
+    source: SourceFile, table: Sequence[Column] | None, options: ImportOptions
+) -> FileLayout:
     """Find a file's header, and match it to a table or, with `None`, make columns of it.
 
     Raises `BadFile` if the header is in doubt or does not fit.
@@ -183,7 +187,7 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
     if (
         not is_copy
         and len(first.cells) > 1
-        and all(it != it.strip() for it in first.cells[1:] if it)
+        and all(cell != cell.strip() for cell in first.cells[1:] if cell)
     ):
         source = replace(source, is_padded=any(first.cells[1:]))
         first = next(row for row in source.sample() if row.line == first.line)
@@ -205,8 +209,8 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
 
     # Match each name to a different column.
     columns = tuple(
-        column_for(it, table, options, first.line) if it and it not in ignored else None
-        for it in names
+        column_for(name, table, options, first.line) if name and name not in ignored else None
+        for name in names
     )
     used = [column for column in columns if column]
     check_distinct(used, first.line)
@@ -217,7 +221,7 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
 
     first_line = header.line + 1 if header else _first_line_of_data(sample, first, options)
     titles = tuple(row.line for row in sample if row.line < min(first.line, first_line))
-    return Layout(
+    return FileLayout(
         source,
         options,
         header,
@@ -231,7 +235,7 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
 
 
 def _usual_mark(
-    source: Source, sample: Sequence[Row], first_line: int, *, has_row_names: bool
+    source: SourceFile, sample: Sequence[Row], first_line: int, *, has_row_names: bool
 ) -> str | None:
     """Return the decimal mark of the program that wrote a file, or `None` if a person may have.
 
@@ -249,7 +253,7 @@ def _usual_mark(
 
 
 def _names(
-    header: Row | None, first: Row, table: Sequence[Column] | None, options: Options
+    header: Row | None, first: Row, table: Sequence[Column] | None, options: ImportOptions
 ) -> list[str]:
     """Return the names of the fields, from the first source that has them."""
     if options.columns:
@@ -264,16 +268,20 @@ def _names(
 def _has_row_names(header: Row, sample: Sequence[Row]) -> bool:
     """Whether a header lacks a name above a first column that has a value in each row."""
     below = [row for row in sample if row.line > header.line and row.cells != header.cells]
-    return not header.cells[0].strip() and bool(below) and all(it.cells[0].strip() for it in below)
+    return (
+        not header.cells[0].strip() and bool(below) and all(row.cells[0].strip() for row in below)
+    )
 
 
-def ignored_names(names: Collection[str], options: Options) -> set[str]:
+def ignored_names(names: Collection[str], options: ImportOptions) -> set[str]:
     """Return the names that `--ignore-column` means: an exact one, or else all similar ones."""
-    loose = {_key(it) for it in options.ignored_columns if it not in names}
-    return {it for it in names if it in options.ignored_columns or _key(it) in loose}
+    loose = {_key(column) for column in options.ignored_columns if column not in names}
+    return {name for name in names if name in options.ignored_columns or _key(name) in loose}
 
 
-def column_for(name: str, table: Sequence[Column] | None, options: Options, line: int) -> Column:
+def column_for(
+    name: str, table: Sequence[Column] | None, options: ImportOptions, line: int
+) -> Column:
     """Return the column for a name in a file. Raises `BadFile`."""
     column = _column(name, table, line)
     types = {_key(typed): type_name for typed, type_name in options.types if table is None}
@@ -291,7 +299,7 @@ def check_distinct(columns: Sequence[Column], line: int) -> None:
             )
 
 
-def check_typed(columns: Sequence[Column], options: Options) -> None:
+def check_typed(columns: Sequence[Column], options: ImportOptions) -> None:
     """Raise `BadFile` if `--type` names none of the new columns."""
     for name, _ in options.types:
         if not _is_in(name, columns):
@@ -304,12 +312,14 @@ def _column(name: str, table: Sequence[Column] | None, line: int) -> Column:
     if table is None:
         cut = (plain_name(name) or name).encode()[:_NAME_BYTES_MAX].decode(errors="ignore")
         return Column(f"{cut}_" if cut in _SYSTEM_COLUMNS else cut)
-    found = [it for it in table if it.name == name] or [
-        it for it in table if _key(it.name) == _key(name)
+    found = [column for column in table if column.name == name] or [
+        column for column in table if _key(column.name) == _key(name)
     ]
     if len(found) == 1:
         return found[0]
-    close = [it.name for it in found] or get_close_matches(name, [it.name for it in table], n=1)
+    close = [column.name for column in found] or get_close_matches(
+        name, [column.name for column in table], n=1
+    )
     suggestion = f'Is it "{close[0]}"? ' if close else ""
     raise BadFile(
         f'line {line} names a column "{name}", which the table does not have',
@@ -323,7 +333,7 @@ def _first_of_data(sample: Sequence[Row]) -> Row:
     return next(row for row in sample if len(row.cells) > 1 or width == 1)
 
 
-def _first_line_of_data(sample: Sequence[Row], first: Row, options: Options) -> int:
+def _first_line_of_data(sample: Sequence[Row], first: Row, options: ImportOptions) -> int:
     """Return where a file without a header begins. A short row of data is no title."""
     above = (row for row in sample if row.line < first.line)
     short = (row for row in above if options.fills_short_rows or is_value(row.cells[0]))
@@ -351,7 +361,7 @@ def _check_short_header(sample: Sequence[Row], header: Row) -> None:
     at = sample.index(header)
     if at == 0:
         return
-    above, below = sample[at - 1], [it for it in sample[at + 1 :] if it.cells != header.cells]
+    above, below = sample[at - 1], [row for row in sample[at + 1 :] if row.cells != header.cells]
     # An empty row proves nothing in a file that has one below every row.
     spacing = below[0].line - header.line if below else 1
     if header.line - above.line - "".join(above.cells).count("\n") > spacing:
@@ -369,14 +379,14 @@ def _names_values(header: Row, below: Sequence[Row]) -> bool:
     """Whether a row has a text above a column of numbers or dates."""
     for column, name in enumerate(header.cells):
         cells = [row.cells[column] for row in below if column < len(row.cells)]
-        filled = [it for it in cells if not _NO_VALUE.fullmatch(it)]
+        filled = [cell for cell in cells if not _NO_VALUE.fullmatch(cell)]
         if filled and all(map(is_value, filled)) and not _NO_VALUE.fullmatch(name):
             return True
     return False
 
 
 def _header(
-    sample: Sequence[Row], table: Sequence[Column] | None, options: Options, *, is_copy: bool
+    sample: Sequence[Row], table: Sequence[Column] | None, options: ImportOptions, *, is_copy: bool
 ) -> Row | None:
     if options.header_line == 0:
         return None
@@ -394,7 +404,9 @@ def _header(
     if known > 1 or (2 * known >= best.filled and not any(map(is_value, best.cells))):
         return best
     first = _first_of_data(sample)
-    named = [_column(it, table, first.line) for it in options.columns if _is_in(it, table)]
+    named = [
+        _column(column, table, first.line) for column in options.columns if _is_in(column, table)
+    ]
     pairs = zip(first.cells, named or table, strict=False)
     if any(column.type_name in KINDS and is_value(cell) for cell, column in pairs):
         return None

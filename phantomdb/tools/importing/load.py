@@ -14,7 +14,7 @@ from psycopg import sql
 from phantomdb.base.sql_templates import identifiers, join
 from phantomdb.tools.importing.layout import Column
 from phantomdb.tools.importing.options import BadFile
-from phantomdb.tools.importing.plan import Plan
+from phantomdb.tools.importing.plan import ImportPlan
 
 #: A name in SQL: quoted, or else folded to lower case.
 _NAME = re.compile(r'"((?:[^"]|"")+)"|([^."]+)')
@@ -26,26 +26,29 @@ _PLACE = re.compile(r"\blines? (\d+)(?: to (\d+))?(?:, column ([^:]+))?")
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class TargetTable:
     """A table, and its columns if it exists."""
 
     name: sql.Identifier
     columns: list[Column] | None
 
 
-def find_target(connection: psycopg.Connection, name: str) -> Target:
+def find_target(connection: psycopg.Connection, name: str) -> TargetTable:
     """Look a table up by its name as it would stand in SQL."""
     parts = [quoted.replace('""', '"') or bare.lower() for quoted, bare in _NAME.findall(name)]
     identifier = sql.Identifier(*parts or [name])
     text = identifier.as_string(connection)
     [(oid,)] = connection.execute(t"SELECT to_regclass({text})::oid").fetchall()
     if oid is None:
-        return Target(identifier, None)
-    return Target(identifier, [Column(*row) for row in connection.execute(_COLUMNS, [oid])])
+        return TargetTable(identifier, None)
+    return TargetTable(identifier, [Column(*row) for row in connection.execute(_COLUMNS, [oid])])
 
 
 def load(
-    connection: psycopg.Connection, target: Target, plan: Plan, on_row: Callable[[], None]
+    connection: psycopg.Connection,
+    target: TargetTable,
+    plan: ImportPlan,
+    on_row: Callable[[], None],
 ) -> None:
     """Write the rows, into a new table if `target` has no columns. The caller commits.
 
@@ -66,7 +69,7 @@ def load(
         raise BadFile(message, hint=error.diag.message_detail or "") from None
 
 
-def _place(context: str, plan: Plan) -> str:
+def _place(context: str, plan: ImportPlan) -> str:
     """Turn the place of an error among the copied rows into lines of the file."""
     found = _PLACE.search(context)
     if found is None:

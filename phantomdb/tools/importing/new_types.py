@@ -9,9 +9,9 @@ import re
 from typing import override
 
 from phantomdb.tools.importing.layout import Column
-from phantomdb.tools.importing.options import BadFile, Options
+from phantomdb.tools.importing.options import BadFile, ImportOptions
 from phantomdb.tools.importing.surveys import Survey
-from phantomdb.tools.importing.values import MOMENT, NUMBER, TRUTH, Kind
+from phantomdb.tools.importing.values import MOMENT, NUMBER, TRUTH, ValueKind
 
 _BIGINT_DIGITS = 18
 _NUMERIC_CHARS_MAX = 1_000
@@ -45,12 +45,12 @@ _EXACT_TIME = re.compile(
 )
 
 
-class Guess(Survey):
+class TypeGuess(Survey):
     """A kind that a new column may get."""
 
-    KIND: Kind
+    KIND: ValueKind
 
-    def __init__(self, column: Column, options: Options) -> None:
+    def __init__(self, column: Column, options: ImportOptions) -> None:
         super().__init__(column, self.KIND, options)
 
     @property
@@ -68,19 +68,21 @@ class Guess(Survey):
 
     def _or_text(self, line: int, text: str, type_name: str) -> BadFile:
         name = self.column.name
-        read = " or ".join(dict.fromkeys(f"{self.kind.read(text, it)}" for it in self.conventions))
+        read = " or ".join(
+            dict.fromkeys(f"{self.kind.read(text, convention)}" for convention in self.conventions)
+        )
         return BadFile(
             f'line {line}: {text!r} in column "{name}" can be {read}, or a text',
             hint=f"Decide with --type {name}={type_name} or --type {name}=text.",
         )
 
 
-class Numbers(Guess):
+class NumberGuess(TypeGuess):
     """`bigint` or `numeric`, which keeps all digits."""
 
     KIND = NUMBER
 
-    def __init__(self, column: Column, options: Options, delimiter: str) -> None:
+    def __init__(self, column: Column, options: ImportOptions, delimiter: str) -> None:
         super().__init__(column, options)
         #: Where commas separate no cells, they usually are decimal marks, and otherwise lists.
         self._expects_comma = self.is_decided or delimiter == ";"
@@ -169,12 +171,12 @@ class Numbers(Guess):
         return "numeric" if convention in self._wide else "int8"
 
 
-class Moments(Guess):
+class TimeGuess(TypeGuess):
     """`date`, `timestamp` or `timestamptz`."""
 
     KIND = MOMENT
 
-    def __init__(self, column: Column, options: Options) -> None:
+    def __init__(self, column: Column, options: ImportOptions) -> None:
         super().__init__(column, options)
         self._types: set[str] = set()
         self._unsure: tuple[int, str] | None = None
@@ -199,7 +201,7 @@ class Moments(Guess):
     @override
     def fits(self) -> bool:
         """Whether the column has dates, and either all or none of them have zones."""
-        # Among times with zones, one without would get that of the session.
+        # Among times with zones, a time without a zone would get the session's.
         return len(self._types) == 1 or self._types == {"date", "timestamp"}
 
     @override
@@ -215,7 +217,7 @@ class Moments(Guess):
         return max(self._types, key=len)
 
 
-class Truths(Guess):
+class BooleanGuess(TypeGuess):
     """`boolean`. `N` and `on` are texts."""
 
     KIND = TRUTH

@@ -14,7 +14,7 @@ class BadFile(PhantomError, sqlstate="22P04"):
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class ImportOptions:
     """The options of `phantomdb import`. `None` means that the value is detected."""
 
     encoding: str = "utf-8"

@@ -4,10 +4,10 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from phantomdb.tools.importing.layout import Column, Layout, find_layout
-from phantomdb.tools.importing.new_types import Guess, Moments, Numbers, Truths
-from phantomdb.tools.importing.options import Options
-from phantomdb.tools.importing.source import EMPTY, NULL, Row, Source
+from phantomdb.tools.importing.layout import Column, FileLayout, find_layout
+from phantomdb.tools.importing.new_types import BooleanGuess, NumberGuess, TimeGuess, TypeGuess
+from phantomdb.tools.importing.options import ImportOptions
+from phantomdb.tools.importing.source import EMPTY, NULL, Row, SourceFile
 from phantomdb.tools.importing.surveys import Survey
 from phantomdb.tools.importing.values import INTEGERS, KINDS, MISSING, TEXTS
 
@@ -15,10 +15,10 @@ type Convert = Callable[[str], str | None]
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class ImportPlan:
     """A file that has one reading. Each field has its place in a row, its column and its reader."""
 
-    source: Source
+    source: SourceFile
     #: Reads the file's rows of data again.
     read: Callable[[], Iterator[Row]]
     fields: tuple[tuple[int, Column, Convert], ...]
@@ -42,8 +42,11 @@ class Plan:
 
 
 def make_plan(
-    source: Source, table: Sequence[Column] | None, options: Options, on_row: Callable[[], None]
-) -> Plan:
+    source: SourceFile,
+    table: Sequence[Column] | None,
+    options: ImportOptions,
+    on_row: Callable[[], None],
+) -> ImportPlan:
     """Read all rows. Raises `BadFile` for the first value that is unreadable or ambiguous."""
     layout = find_layout(source, table, options)
     columns = {at: column for at, column in enumerate(layout.columns) if column is not None}
@@ -71,7 +74,9 @@ def make_plan(
             if text.lower() in missing[at]:
                 continue
             if len(candidates) > 1 or not text:
-                candidates[:] = [it for it in candidates if text and it.accepts(line, text)]
+                candidates[:] = [
+                    candidate for candidate in candidates if text and candidate.accepts(line, text)
+                ]
             elif not candidates[0].accepts(line, text):
                 if columns[at].type_name:
                     raise candidates[0].unreadable(line, text)
@@ -83,12 +88,12 @@ def make_plan(
     for at, column in columns.items():
         survey = chosen.get(at)
         convention = survey.convention(chosen.values(), layout.usual_mark) if survey else ""
-        new_type = survey.type_name(convention) if isinstance(survey, Guess) else "text"
+        new_type = survey.type_name(convention) if isinstance(survey, TypeGuess) else "text"
         typed = replace(column, type_name=column.type_name or new_type)
         keeps_empty = layout.source.format == "text" or not column.is_nullable
         fields.append((at, typed, converter(typed, convention, nulls, keeps_empty=keeps_empty)))
     header_line = layout.header.line if layout.header else 0
-    return Plan(
+    return ImportPlan(
         layout.source,
         layout.rows,
         tuple(fields),
@@ -99,19 +104,19 @@ def make_plan(
     )
 
 
-def _candidates(column: Column, layout: Layout) -> list[Survey]:
+def _candidates(column: Column, layout: FileLayout) -> list[Survey]:
     options = layout.options
     if column.type_name:
         kind = KINDS.get(column.type_name)
         return [Survey(column, kind, options)] if kind else []
-    numbers = Numbers(column, options, layout.source.delimiter)
-    return [numbers, Moments(column, options), Truths(column, options)]
+    numbers = NumberGuess(column, options, layout.source.delimiter)
+    return [numbers, TimeGuess(column, options), BooleanGuess(column, options)]
 
 
-def _choose(candidates: list[Survey], layout: Layout) -> Survey | None:
+def _choose(candidates: list[Survey], layout: FileLayout) -> Survey | None:
     """Return the survey of a column's kind, or `None` for texts. Raises `BadFile` for a doubt."""
     for survey in candidates:
-        if not isinstance(survey, Guess):
+        if not isinstance(survey, TypeGuess):
             return survey
         if not survey.fits:
             continue

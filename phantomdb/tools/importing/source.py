@@ -49,7 +49,7 @@ class Row(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Source:
+class SourceFile:
     """A file, and how it is cut into rows."""
 
     path: Path
@@ -101,7 +101,7 @@ class Source:
     def _csv_rows(self, *, is_strict: bool) -> Iterator[Row]:
         lines, record = self.lines(), list[str]()
         if self.has_escaped_quotes:
-            lines = (it.replace('\\"', '""') for it in lines)
+            lines = (line.replace('\\"', '""') for line in lines)
         lines = _recorded(lines, record)
         csv.field_size_limit(VALUE_CHARS_MAX)
         reader = csv.reader(
@@ -130,7 +130,7 @@ class Source:
 
     def _marked(self, cells: list[str], record: str) -> list[str]:
         """Return the cells with `NULL` and `EMPTY`. Only their record shows which had quotes."""
-        marked = [it.strip() for it in cells] if self.is_padded else cells
+        marked = [cell.strip() for cell in cells] if self.is_padded else cells
         has_nulls = self.bare_nulls and not self.bare_nulls.isdisjoint(map(str.strip, cells))
         if not (has_nulls or '""' in record):
             return marked
@@ -157,7 +157,9 @@ class Source:
                 has_one_column = self.delimiter not in text
             if "\\" in text:
                 cells = field.findall(text + self.delimiter)
-                yield Row(line, [self._unescaped(it, line) if "\\" in it else it for it in cells])
+                yield Row(
+                    line, [self._unescaped(cell, line) if "\\" in cell else cell for cell in cells]
+                )
             elif has_one_column or text.strip(" "):
                 yield Row(line, text.split(self.delimiter))
 
@@ -166,7 +168,7 @@ class Source:
 
         The first row shows how rows end. Any other CR is part of a value, as MySQL writes it.
         """
-        newline = "\n" if any(it.endswith("\n") for it in self.lines()) else "\r"
+        newline = "\n" if any(line.endswith("\n") for line in self.lines()) else "\r"
         begun: list[str] = []
         number, end = 0, ""
         for number, line in enumerate(self.lines(newline), start=1):

@@ -8,8 +8,8 @@ import re
 from collections.abc import Collection, Sequence
 
 from phantomdb.tools.importing.layout import Column
-from phantomdb.tools.importing.options import BadFile, Options
-from phantomdb.tools.importing.values import INTEGERS, NUMBER, Kind
+from phantomdb.tools.importing.options import BadFile, ImportOptions
+from phantomdb.tools.importing.values import INTEGERS, NUMBER, ValueKind
 
 #: A date whose order is a convention. Its separator and the length of its last part are its form.
 _ORDERED = re.compile(r"\d\d?([-/.])\d\d?[-/.](\d{4}|\d\d)(?!\d)")
@@ -18,13 +18,17 @@ _ORDERED = re.compile(r"\d\d?([-/.])\d\d?[-/.](\d{4}|\d\d)(?!\d)")
 class Survey:
     """The conventions in which the values of one column can be of one kind."""
 
-    def __init__(self, column: Column, kind: Kind, options: Options) -> None:
+    def __init__(self, column: Column, kind: ValueKind, options: ImportOptions) -> None:
         self.column = column
         self.kind = kind
         given = options.decimal if kind is NUMBER else options.date_order
         #: Whether an option has named the convention.
         self.is_decided = given in kind.conventions
-        self.conventions = [it for it in kind.conventions if it == given or not self.is_decided]
+        self.conventions = [
+            convention
+            for convention in kind.conventions
+            if convention == given or not self.is_decided
+        ]
         #: The first line and value of each form of dates.
         self.forms: dict[tuple[str, int], tuple[int, str]] = {}
         #: For each pair of conventions, the first line and value that they read differently.
@@ -37,7 +41,11 @@ class Survey:
 
     def _readings(self, line: int, text: str) -> dict[str, str]:
         """Take a value, and return its reading in each convention that remains."""
-        readings = {it: read for it in self.conventions if (read := self.kind.read(text, it))}
+        readings = {
+            convention: read
+            for convention in self.conventions
+            if (read := self.kind.read(text, convention))
+        }
         if readings and self.kind is not NUMBER and (found := _ORDERED.match(text)):
             self.forms.setdefault((found[1], len(found[2])), (line, text))
         if 0 < len(readings) < len(self.conventions):
@@ -52,7 +60,7 @@ class Survey:
     def unreadable(self, line: int, text: str) -> BadFile:
         """Return the error for a value that `accepts` has refused."""
         kind, place = self.kind, f'line {line}: {text!r} in column "{self.column.name}"'
-        if not any(kind.read(text, it) for it in kind.conventions):
+        if not any(kind.read(text, convention) for convention in kind.conventions):
             hint = "If it means NULL, pass it to --null."
             return BadFile(f"{place} is not a {kind.name}", hint=hint)
         against = kind.option if self.is_decided else "the lines before it"
@@ -63,14 +71,18 @@ class Survey:
 
         `usual_mark` is the decimal mark of the program that wrote the file, if that is known.
         """
-        peers = [it.conventions for it in surveys if self._is_peer(it)]
+        peers = [survey.conventions for survey in surveys if self._is_peer(survey)]
         if usual_mark and self.kind is NUMBER:
             peers.append([usual_mark])
-        agreed = [it for it in self.conventions if all(it in own for own in peers)]
+        agreed = [
+            convention for convention in self.conventions if all(convention in own for own in peers)
+        ]
         left = agreed if agreed and not self._would_group(agreed) else self.conventions
         for (one, other), (line, text) in self._doubts.items():
             if one in left and other in left:
-                readings = " or ".join(f"{self.kind.read(text, it)}" for it in (one, other))
+                readings = " or ".join(
+                    f"{self.kind.read(text, convention)}" for convention in (one, other)
+                )
                 hint = f"Decide with {self.kind.option} '{one}' or {self.kind.option} '{other}'."
                 if not self.column.type_name:
                     hint += f" --type {self.column.name}=text keeps the values as they are."

@@ -109,7 +109,7 @@ def read_truth(text: str, _: str) -> str | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class ValueKind:
     """A kind of value whose spelling varies. `option` chooses among its conventions."""
 
     name: str
@@ -119,10 +119,10 @@ class Kind:
 
 
 _ORDERS = ("dmy", "mdy", "ymd")
-NUMBER = Kind("number", read_number, (".", ","), "--decimal")
-DATE = Kind("date", read_date, _ORDERS, "--date-order")
-MOMENT = Kind("timestamp", read_moment, _ORDERS, "--date-order")
-TRUTH = Kind("truth value", read_truth, ("",), "")
+NUMBER = ValueKind("number", read_number, (".", ","), "--decimal")
+DATE = ValueKind("date", read_date, _ORDERS, "--date-order")
+MOMENT = ValueKind("timestamp", read_moment, _ORDERS, "--date-order")
+TRUTH = ValueKind("truth value", read_truth, ("",), "")
 #: The kinds of PostgreSQL's types. Values of other types are sent as they are.
 KINDS = {
     **dict.fromkeys(("int2", "int4", "int8", "numeric", "float4", "float8"), NUMBER),
@@ -135,5 +135,7 @@ KINDS = {
 def is_value(text: str) -> bool:
     """Return whether a text is a number or a date in some convention, and so hardly a name."""
     text = text.strip()
-    readings = (kind.read(text, it) for kind in (NUMBER, MOMENT) for it in kind.conventions)
+    readings = (
+        kind.read(text, convention) for kind in (NUMBER, MOMENT) for convention in kind.conventions
+    )
     return any(character.isdigit() for character in text) and any(readings)

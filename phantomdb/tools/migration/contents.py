@@ -14,7 +14,7 @@ from string.templatelib import Template
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.sql_templates import join
 from phantomdb.tools.migration.endpoints import FORMATS, Endpoint
-from phantomdb.tools.migration.findings import Finding, Progress, differs, refused
+from phantomdb.tools.migration.findings import Finding, ProgressDisplay, differs, refused
 from phantomdb.tools.migration.inventory import KIND, NAME, RELATIONS, Sequences, Table
 
 _POPULATED = t"""SELECT {NAME:q} FROM {RELATIONS:q}
@@ -67,7 +67,7 @@ def digests(source: Endpoint, target: Endpoint, table: Table) -> tuple[Digest, D
 
 
 def compare(
-    source: Endpoint, target: Endpoint, tables: Sequence[Table], progress: Progress
+    source: Endpoint, target: Endpoint, tables: Sequence[Table], progress: ProgressDisplay
 ) -> tuple[dict[str, Digest], list[Finding]]:
     """Return the digests of the source's tables, and their differences from the target's."""
     found = {}
@@ -122,7 +122,9 @@ def copy_sequences(target: Endpoint, sequences: Sequences) -> Iterator[Finding]:
             yield differs(f"sequence {name}", f"the {target.label} lacks it")
 
 
-def refresh_views(source: Endpoint, target: Endpoint, progress: Progress) -> Iterator[Finding]:
+def refresh_views(
+    source: Endpoint, target: Endpoint, progress: ProgressDisplay
+) -> Iterator[Finding]:
     """Fill the materialised views that are filled at the source.
 
     A view may read another through a routine, which no catalog shows. So all are emptied, and a
@@ -150,7 +152,7 @@ def refresh_views(source: Endpoint, target: Endpoint, progress: Progress) -> Ite
             views = list(failed)
 
 
-def check_foreign_keys(target: Endpoint, progress: Progress) -> Iterator[Finding]:
+def check_foreign_keys(target: Endpoint, progress: ProgressDisplay) -> Iterator[Finding]:
     """Check the keys, which were off for the stream, by adding each again and rolling back."""
     keys = target.read(_FOREIGN_KEYS)
     with progress.gauge("foreign keys") as show:

@@ -236,12 +236,14 @@ class Endpoint:
         if used.get("sslcertmode") == "allow":
             del used["sslcertmode"]  # It is the default, and PostgreSQL 15 does not know it.
         login = {"user": info.user, "password": info.password}
-        security = {name: it for name, it in used.items() if name.startswith(_SECURITY_PREFIXES)}
+        security = {
+            name: value for name, value in used.items() if name.startswith(_SECURITY_PREFIXES)
+        }
         place = {"host": info.host, "port": str(info.port)} | dict(self.server.parameters)
         found = login | security | dict(overrides.parameters if overrides else place)
         found["dbname"] = info.dbname
-        kept = {name: it for name, it in found.items() if name not in ("service", "passfile")}
-        return make_conninfo("", **{name: it for name, it in kept.items() if it})
+        kept = {name: value for name, value in found.items() if name not in ("service", "passfile")}
+        return make_conninfo("", **{name: value for name, value in kept.items() if value})
 
     def _session(self) -> Connection:
         if self._db is None:

@@ -18,7 +18,7 @@ class Finding:
     hint: str = ""
 
 
-class Blocked(Refused):
+class MoveBlocked(Refused):
     """A command cannot go on, for the reasons in `findings`."""
 
     def __init__(self, message: str, findings: list[Finding], *, hint: str = "") -> None:
@@ -26,7 +26,7 @@ class Blocked(Refused):
         self.findings = findings
 
 
-class Progress(Protocol):
+class ProgressDisplay(Protocol):
     """The display of long steps."""
 
     def gauge(self, unit: str) -> AbstractContextManager[Callable[[int, int, str], None]]:
@@ -45,4 +45,4 @@ def differs(subject: str, message: str, hint: str = "") -> Finding:
 
 def has_refusal(findings: Iterable[Finding]) -> bool:
     """Whether any finding stops a move."""
-    return any(it.kind == "refused" for it in findings)
+    return any(finding.kind == "refused" for finding in findings)

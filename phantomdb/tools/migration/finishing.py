@@ -24,15 +24,15 @@ from phantomdb.tools.migration import (
 from phantomdb.tools.migration.contents import Digest
 from phantomdb.tools.migration.endpoints import Endpoint
 from phantomdb.tools.migration.findings import (
-    Blocked,
     Finding,
-    Progress,
+    MoveBlocked,
+    ProgressDisplay,
     differs,
     has_refusal,
     refused,
 )
 from phantomdb.tools.migration.inventory import Table
-from phantomdb.tools.migration.quiescence import Watch, require_no_writers, written
+from phantomdb.tools.migration.quiescence import WriteWatch, require_no_writers, still_written_error
 from phantomdb.tools.migration.record import Move
 from phantomdb.tools.migration.suspended import resume
 
@@ -41,7 +41,7 @@ _POLL_S = 0.5
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class FinishedMove:
     """A finished move: the row count of each table, and the differences that remain."""
 
     tables: dict[str, int]
@@ -52,7 +52,12 @@ class CutOver:
     """One run of `finish`."""
 
     def __init__(
-        self, source: Endpoint, target: Endpoint, progress: Progress, *, accepts_changes: bool
+        self,
+        source: Endpoint,
+        target: Endpoint,
+        progress: ProgressDisplay,
+        *,
+        accepts_changes: bool,
     ) -> None:
         record.lock(source, target)
         self._source = source
@@ -63,7 +68,7 @@ class CutOver:
         self._tables: list[Table] = []
         self._digests: dict[str, Digest] = {}
 
-    def run(self, timeout_s: float, way_back: str | None = None) -> Outcome:
+    def run(self, timeout_s: float, way_back: str | None = None) -> FinishedMove:
         """Verify the copy and remove the stream. `timeout_s` limits the wait for the marker.
 
         With `way_back`, the source then follows the cluster, through that connection string.
@@ -80,7 +85,7 @@ class CutOver:
         findings = self._verify(timeout_s) if move.phase == "rows" else self._verify_again()
         # Changes to roles refuse nothing, since they are a usual way to stop writes.
         changed = script.changes(move.roles, roles.statements(self._source, self._target.database))
-        findings += (differs(*it) for it in changed)
+        findings += (differs(*change) for change in changed)
 
         move.phase = "finishing"
         try:
@@ -92,7 +97,7 @@ class CutOver:
                 "The copy is verified, but the cleanup may be incomplete. Run finish again."
             )
             raise
-        return Outcome({name: it.rows for name, it in self._digests.items()}, findings)
+        return FinishedMove({name: digest.rows for name, digest in self._digests.items()}, findings)
 
     def _verify(self, timeout_s: float) -> list[Finding]:
         source = self._source
@@ -104,37 +109,37 @@ class CutOver:
             hint = "phantomdb migrate start waits for it."
             raise Refused("the first copy is not complete", hint=hint)
 
-        watch = Watch(source, self._move.name, self._tables)
+        watch = WriteWatch(source, self._move.name, self._tables)
         watch.require_quiet()
         self._wait_for(watch.marker, timeout_s)
         watch.require_quiet()
 
         published = stream.published(source, self._move.name)
-        unpublished = [it for it in self._tables if it.oid not in published]
+        unpublished = [table for table in self._tables if table.oid not in published]
         self._copy(unpublished)
         findings = [
             *contents.copy_sequences(target, watch.sequences),
             *contents.refresh_views(source, target, self._progress),
             *contents.check_foreign_keys(target, self._progress),
             *self._compare(),
-            *readiness.of_large_objects(source, are_skipped=self._move.skips_large_objects),
+            *readiness.check_large_objects(source, are_skipped=self._move.skips_large_objects),
         ]
 
         # A late write explains a difference, so it is reported first.
         for name, _ in script.changes(fingerprints, script.dump(source)):
-            raise written(f"the definition of {name} has changed since finish began")
+            raise still_written_error(f"the definition of {name} has changed since finish began")
         self._require_unchanged(unpublished)
         watch.require_quiet()
         if has_refusal(findings):
             hint = "The move goes on. Keep the application on the source."
-            raise Blocked("the copy failed verification", findings, hint=hint)
+            raise MoveBlocked("the copy failed verification", findings, hint=hint)
         return findings
 
     def _verify_again(self) -> list[Finding]:
         """An earlier run was interrupted after its proof. Either database may be in use since."""
         self._check_schema()
         if findings := self._compare():
-            raise Blocked(
+            raise MoveBlocked(
                 "an interrupted finish ended the stream, and the databases have diverged since",
                 findings,
                 hint="phantomdb migrate abandon completes the cleanup, and keeps both databases.",
@@ -148,7 +153,7 @@ class CutOver:
         require_no_writers(self._source, tables)
         for table in tables:
             if contents.digest(self._source, table) != self._digests[table.name]:
-                raise written(f"table {table.name} has changed since finish began")
+                raise still_written_error(f"table {table.name} has changed since finish began")
 
     def _check_schema(self) -> dict[str, str]:
         """Refuse a schema that has changed, and return the present fingerprints."""
@@ -159,10 +164,10 @@ class CutOver:
             target = self._target
             findings = target.retried(lambda: list(schema.check_columns(target, self._tables)))
         else:
-            findings = [refused(*it) for it in script.changes(self._move.objects, dumped)]
+            findings = [refused(*change) for change in script.changes(self._move.objects, dumped)]
         if findings:
             hint = "Make the same changes in the cluster, and pass --accept-schema-changes."
-            raise Blocked("the source's schema has changed", findings, hint=hint)
+            raise MoveBlocked("the source's schema has changed", findings, hint=hint)
         return script.fingerprints(dumped)
 
     def _wait_for(self, marker: str, timeout_s: float) -> None:
@@ -217,7 +222,9 @@ def abandon(source: Endpoint | None, target: Endpoint) -> list[Finding]:
     return findings
 
 
-def go_back(source: Endpoint, target: Endpoint, progress: Progress, timeout_s: float) -> Outcome:
+def go_back(
+    source: Endpoint, target: Endpoint, progress: ProgressDisplay, timeout_s: float
+) -> FinishedMove:
     """Verify that the source has all of the cluster's changes, and remove the way back."""
     record.lock(source, target)
     move = record.require(target, source)
@@ -228,7 +235,7 @@ def go_back(source: Endpoint, target: Endpoint, progress: Progress, timeout_s: f
         raise Refused("this move has no way back", hint=hint)
     tables, findings = returning.verify(source, target, move, progress, timeout_s)
     move.phase = "abandoning"
-    return Outcome(tables, findings + _dismantle(source, target, move))
+    return FinishedMove(tables, findings + _dismantle(source, target, move))
 
 
 def _dismantle(

@@ -65,7 +65,7 @@ class Table:
 
 
 def tables(source: Endpoint, skipped: Sequence[int]) -> list[Table]:
-    """Return the tables, without those in `skipped` and their partitions."""
+    """Return the tables, except for `skipped` and their partitions."""
     oids = t"{list(skipped)}::oid[]"
     query = t"""
         SELECT c.oid, {NAME:q},
@@ -82,7 +82,7 @@ def tables(source: Endpoint, skipped: Sequence[int]) -> list[Table]:
         ORDER BY 2"""
     found = [Table(*row) for row in source.run(query)]
     if source.is_phantomdb:  # A cluster logs every table, and can publish it by name.
-        return [replace(it, is_unlogged=False) for it in found]
+        return [replace(table, is_unlogged=False) for table in found]
     return found
 
 

@@ -29,7 +29,7 @@ _CHANGED = """
     WHERE substr(data, 1, 1) = 'R' LIMIT 1"""
 
 
-def written(evidence: str) -> Refused:
+def still_written_error(evidence: str) -> Refused:
     """Return the error for a source that is still in use."""
     hint = "Stop the application's writes, and run finish again."
     return Refused(f"the source is still being written: {evidence}", hint=hint)
@@ -37,12 +37,12 @@ def written(evidence: str) -> Refused:
 
 def require_no_writers(source: Endpoint, tables: Sequence[Table]) -> None:
     """Raise `Refused` if one of the tables has uncommitted changes."""
-    for table, process in source.run(_WRITERS, [it.oid for it in tables]):
+    for table, process in source.run(_WRITERS, [table.oid for table in tables]):
         writer = f"process {process}" if process else "a prepared transaction"
-        raise written(f"{writer} has uncommitted changes in table {table}")
+        raise still_written_error(f"{writer} has uncommitted changes in table {table}")
 
 
-class Watch:
+class WriteWatch:
     """Watches the source from now until its session ends. `stream` names the move's slot."""
 
     def __init__(self, source: Endpoint, stream: str, tables: Sequence[Table]) -> None:
@@ -64,10 +64,10 @@ class Watch:
         require_no_writers(self._source, self._tables)
         self._mark()
         for (table,) in self._source.run(_CHANGED, self._slot, self._stream):
-            raise written(f"table {table} has changed since finish began")
+            raise still_written_error(f"table {table} has changed since finish began")
         for name, value in inventory.sequences(self._source).items():
             if self.sequences.get(name) != value:
-                raise written(f"sequence {name} has changed since finish began")
+                raise still_written_error(f"sequence {name} has changed since finish began")
 
     def _mark(self) -> str:
         """Write a marker. Its commit also flushes earlier asynchronous commits for the decoder."""

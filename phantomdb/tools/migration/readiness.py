@@ -107,7 +107,7 @@ def require_postgres(source: Endpoint) -> None:
         )
 
 
-def of_server(source: Endpoint) -> Iterator[Finding]:
+def check_server(source: Endpoint) -> Iterator[Finding]:
     """Check the source's configuration, and the rights of its role."""
     for query, (finding, message, hint) in _SERVER.items():
         for (subject,) in source.run(query):
@@ -133,7 +133,7 @@ def locale_options(source: Endpoint) -> Template:
     return t"" if collation in _BYTE_ORDERS else t"LOCALE {collation:i}"
 
 
-def of_collation(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
+def check_collation(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
     """Compare the default collations of the two databases."""
     [(_, collation, _, _)] = source.run(_LOCALE)
     hint = "Review ORDER BY and comparisons of text."
@@ -144,7 +144,7 @@ def of_collation(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
         yield differs(f"collation {collation}", message, hint)
 
 
-def of_defaults(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
+def check_defaults(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
     """Compare the servers' default settings, since postgresql.conf is not copied."""
     ours: dict[str, str] = dict(target.run(_DEFAULTS))
     for name, value in source.run(_DEFAULTS):
@@ -153,7 +153,7 @@ def of_defaults(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
             yield differs(f"setting {name}", message, "Keep it with ALTER DATABASE .. SET.")
 
 
-def of_tables(
+def check_tables(
     source: Endpoint, tables: Sequence[Table], *, sets_identity: bool
 ) -> Iterator[Finding]:
     """Check that each table can be read and published."""
@@ -188,7 +188,7 @@ def of_tables(
             )
 
 
-def of_large_objects(source: Endpoint, *, are_skipped: bool) -> Iterator[Finding]:
+def check_large_objects(source: Endpoint, *, are_skipped: bool) -> Iterator[Finding]:
     """Report large objects, which a migration does not move."""
     [(count,)] = source.run("SELECT count(*) FROM pg_largeobject_metadata")
     message = f"they are not copied, and the source has {count:,}"

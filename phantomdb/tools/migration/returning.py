@@ -11,7 +11,13 @@ from string.templatelib import Template
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.tools.migration import contents, inventory, schema, stream
 from phantomdb.tools.migration.endpoints import PAUSE_S, Endpoint
-from phantomdb.tools.migration.findings import Blocked, Finding, Progress, differs, has_refusal
+from phantomdb.tools.migration.findings import (
+    Finding,
+    MoveBlocked,
+    ProgressDisplay,
+    differs,
+    has_refusal,
+)
 from phantomdb.tools.migration.inventory import Table
 from phantomdb.tools.migration.record import Move
 from phantomdb.tools.migration.suspended import resume, suspend
@@ -58,22 +64,23 @@ def check_route(source: Endpoint, move: Move, conninfo: str) -> None:
 def _tables(source: Endpoint, target: Endpoint, move: Move) -> list[Table]:
     """Return the cluster's tables, without PhantomDB's own and those that the move has skipped."""
     known, moved = (
-        {it.name for it in inventory.tables(source, of)} for of in ((), move.skipped_tables)
+        {table.name for table in inventory.tables(source, skipped)}
+        for skipped in ((), move.skipped_tables)
     )
     return [
-        it
-        for it in target.retried(lambda: inventory.tables(target, ()))
-        if it.name in moved or not (it.name in known or it.name.startswith("phantom_"))
+        table
+        for table in target.retried(lambda: inventory.tables(target, ()))
+        if table.name in moved or not (table.name in known or table.name.startswith("phantom_"))
     ]
 
 
-def unstreamed(source: Endpoint, target: Endpoint, move: Move) -> list[Finding]:
+def check_unstreamed_tables(source: Endpoint, target: Endpoint, move: Move) -> list[Finding]:
     """Return a finding for each table or partition that the source does not follow."""
     published = target.retried(lambda: stream.published(target, move.back_name))
     return [
-        differs(f"table {it.name}", "it is not streamed, so only migrate back copies it")
-        for it in _tables(source, target, move)
-        if it.oid not in published
+        differs(f"table {table.name}", "it is not streamed, so only migrate back copies it")
+        for table in _tables(source, target, move)
+        if table.oid not in published
     ]
 
 
@@ -102,9 +109,9 @@ def turn_around(source: Endpoint, target: Endpoint, move: Move, conninfo: str) -
             streamed.append(table)
 
     # Record each change before it is made.
-    keyless = [it for it in streamed if it.needs_identity]
+    keyless = [table for table in streamed if table.needs_identity]
     move.has_way_back = True
-    move.back_identities = {str(it.oid): it.identity_clause for it in keyless}
+    move.back_identities = {str(table.oid): table.identity_clause for table in keyless}
     with source.transaction():
         move.back_suspended = suspend(source)
         target.retried(lambda: move.save(target))
@@ -117,8 +124,8 @@ def turn_around(source: Endpoint, target: Endpoint, move: Move, conninfo: str) -
         target.run(t"SELECT pg_create_logical_replication_slot({name}, 'pgoutput')")
 
     target.retried(publish)
-    restricted = source.run(_RESTRICTED_OWNERS, [it.name for it in streamed])
-    findings += (differs(f"table {it}", _AS_SUPERUSER) for (it,) in restricted)
+    restricted = source.run(_RESTRICTED_OWNERS, [table.name for table in streamed])
+    findings += (differs(f"table {table}", _AS_SUPERUSER) for (table,) in restricted)
     _subscribe(source, name, conninfo, t"run_as_owner = true" if restricted else t"enabled = true")
     move.phase = "reversed"
     target.retried(lambda: move.save(target))
@@ -143,13 +150,13 @@ def dismantle(source: Endpoint | None, target: Endpoint, move: Move) -> list[Fin
 
 
 def verify(
-    source: Endpoint, target: Endpoint, move: Move, progress: Progress, timeout_s: float
+    source: Endpoint, target: Endpoint, move: Move, progress: ProgressDisplay, timeout_s: float
 ) -> tuple[dict[str, int], list[Finding]]:
     """Bring the source up to date. Returns each table's row count, and the differences."""
     tables = _tables(source, target, move)
     if findings := list(schema.check_columns(source, tables)):
         hint = "Make the same changes at the source."
-        raise Blocked("the cluster's schema has changed", findings, hint=hint)
+        raise MoveBlocked("the cluster's schema has changed", findings, hint=hint)
     _require_no_writers(target, tables)
     sequences = target.retried(lambda: inventory.sequences(target))
     _wait_for_last_commit(target, move.back_name, timeout_s)
@@ -163,28 +170,28 @@ def verify(
     digests, differences = contents.compare(source, target, tables, progress)
     findings += differences
     if has_refusal(findings):
-        raise Blocked("the source failed verification", findings, hint=_STAY)
+        raise MoveBlocked("the source failed verification", findings, hint=_STAY)
 
     # A write during the comparison shows in a second reading.
     _require_no_writers(target, tables)
     for table in tables:
         if target.retried(partial(contents.digest, target, table)) != digests[table.name]:
-            raise _written(f"table {table.name} has changed")
+            raise _still_written_error(f"table {table.name} has changed")
     if target.retried(lambda: inventory.sequences(target)) != sequences:
         raise Refused(
             "a sequence has changed: the cluster is still being written, or its leader has changed",
             hint=_STOP_WRITES,
         )
-    return {name: it.rows for name, it in digests.items()}, findings
+    return {name: digest.rows for name, digest in digests.items()}, findings
 
 
-def _written(evidence: str) -> Refused:
+def _still_written_error(evidence: str) -> Refused:
     return Refused(f"the cluster is still being written: {evidence}", hint=_STOP_WRITES)
 
 
 def _require_no_writers(target: Endpoint, tables: Sequence[Table]) -> None:
-    for (table,) in target.read(_WRITERS, [it.oid for it in tables]):
-        raise _written(f"table {table} has uncommitted changes")
+    for (table,) in target.read(_WRITERS, [table.oid for table in tables]):
+        raise _still_written_error(f"table {table} has uncommitted changes")
 
 
 def _wait_for_last_commit(target: Endpoint, name: str, timeout_s: float) -> None:

@@ -68,7 +68,7 @@ def definitions(
 
 def statements(source: Endpoint, database: str) -> list[Statement]:
     """Return all statements, as for a target without roles."""
-    return [it for it in definitions(source, database, {}) if isinstance(it, Statement)]
+    return [item for item in definitions(source, database, {}) if isinstance(item, Statement)]
 
 
 def _statement(subject: str, template: Template) -> Statement:
@@ -135,7 +135,7 @@ def _database(source: Endpoint, name: str) -> Iterator[Statement | Finding]:
     templates = [t"ALTER {database:q} OWNER TO {owner:i}"]
     if items is not None:
         templates.append(t"REVOKE ALL ON {database:q} FROM PUBLIC, {owner:i}")
-        templates += grants.granting(grants.parse(items), database)
+        templates += grants.grant_statements(grants.parse(items), database)
     if comment is not None:
         templates.append(t"COMMENT ON {database:q} IS {comment:l}")
     yield from (_statement(subject, template) for template in templates)

@@ -6,7 +6,7 @@ from string.templatelib import Template
 
 from phantomdb.tools.migration import roles, script
 from phantomdb.tools.migration.endpoints import Endpoint
-from phantomdb.tools.migration.findings import Finding, Progress, differs, refused
+from phantomdb.tools.migration.findings import Finding, ProgressDisplay, differs, refused
 from phantomdb.tools.migration.inventory import KIND, Table
 from phantomdb.tools.migration.script import Statement
 
@@ -31,11 +31,11 @@ def create_roles(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
             yield differs(item.object, f"it is not copied: {error.message}")
         elif error:
             yield refused(item.object, error.message, error.hint)
-        yield from (differs(item.object, it) for it in target.warnings)
+        yield from (differs(item.object, warning) for warning in target.warnings)
 
 
 def create_objects(
-    target: Endpoint, statements: Sequence[Statement], progress: Progress
+    target: Endpoint, statements: Sequence[Statement], progress: ProgressDisplay
 ) -> Iterator[Finding]:
     """Run a dump, whose settings stay in the session. Reports each object's first error."""
     failed: set[str] = set()
@@ -52,8 +52,8 @@ def create_objects(
                 yield differs(subject, "the privilege MAINTAIN is not copied")
 
             target.warnings.clear()
-            error = target.attempt("\n;".join(it.text for it in script.adapted(statement)))
-            yield from (differs(subject, it) for it in target.warnings)
+            error = target.attempt("\n;".join(part.text for part in script.adapted(statement)))
+            yield from (differs(subject, warning) for warning in target.warnings)
             if error is None:
                 continue
 
@@ -69,7 +69,9 @@ def create_objects(
 
     if dependents:
         yield refused("dependent objects", f"{dependents:,} need an object that was refused")
-    yield from _check_bodies(target, [it for it in statements if it.object not in failed])
+    yield from _check_bodies(
+        target, [statement for statement in statements if statement.object not in failed]
+    )
 
 
 def _check_bodies(target: Endpoint, statements: Sequence[Statement]) -> Iterator[Finding]:
@@ -92,7 +94,11 @@ def check_columns(target: Endpoint, tables: Sequence[Table]) -> Iterator[Finding
             yield refused(subject, message)
             continue
         # The servers' versions have different keywords, and so quote different names.
-        present = {it for name, quoted in target.run(_COLUMNS, table.name) for it in (name, quoted)}
+        present = {
+            spelling
+            for name, quoted in target.run(_COLUMNS, table.name)
+            for spelling in (name, quoted)
+        }
         for column in table.columns:
             if not {column, column.strip('"')} & present:
                 yield refused(subject, f"{place} lacks its column {column}")

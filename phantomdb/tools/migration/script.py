@@ -167,7 +167,7 @@ def adapted(statement: Statement) -> list[Statement]:
     if statement.outline.startswith("SET transaction_timeout "):
         return []
     if found := _MAINTAIN.search(statement.outline):
-        others = [it for it in found[1].split(",") if it != "MAINTAIN"]
+        others = [privilege for privilege in found[1].split(",") if privilege != "MAINTAIN"]
         return [statement.spliced(*found.span(1), ",".join(others))] if others else []
 
     # NOT NULL on an inherited column is written as a constraint of the table.

@@ -15,7 +15,13 @@ from phantomdb.base.errors import NotSupported, PhantomError, Refused, UsageErro
 from phantomdb.tools.extraction.transfer import Server
 from phantomdb.tools.migration import inventory, readiness, record, roles, schema, script, stream
 from phantomdb.tools.migration.endpoints import Endpoint
-from phantomdb.tools.migration.findings import Blocked, Finding, Progress, has_refusal, refused
+from phantomdb.tools.migration.findings import (
+    Finding,
+    MoveBlocked,
+    ProgressDisplay,
+    has_refusal,
+    refused,
+)
 from phantomdb.tools.migration.record import Move
 from phantomdb.tools.migration.suspended import suspend
 
@@ -28,7 +34,7 @@ _ANY_RELATION = t"""
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class MoveOptions:
     """The options that `check` and `start` share."""
 
     schema_file: Path | None = None
@@ -37,18 +43,20 @@ class Options:
     sets_identity: bool = False
 
 
-def check(source: Endpoint, scratch: Server, options: Options, progress: Progress) -> list[Finding]:
+def check(
+    source: Endpoint, scratch: Server, options: MoveOptions, progress: ProgressDisplay
+) -> list[Finding]:
     """Return what `start` would find. `scratch` is an empty node."""
     with closing(Endpoint("temporary node", scratch.database(source.database))) as target:
         _create_database(source, target)
         try:
             return _create_schema(source, target, options, progress)
-        except Blocked as error:
+        except MoveBlocked as error:
             return error.findings
 
 
 def copy_schema(
-    source: Endpoint, target: Endpoint, options: Options, progress: Progress
+    source: Endpoint, target: Endpoint, options: MoveOptions, progress: ProgressDisplay
 ) -> list[Finding]:
     """Copy the roles and the schema, unless that is done. Returns the differences."""
     record.lock(source, target)
@@ -95,7 +103,7 @@ def _create_database(source: Endpoint, target: Endpoint) -> None:
 
 
 def _create_schema(
-    source: Endpoint, target: Endpoint, options: Options, progress: Progress
+    source: Endpoint, target: Endpoint, options: MoveOptions, progress: ProgressDisplay
 ) -> list[Finding]:
     for (name,) in target.run(_ANY_RELATION):
         message = f'database "{target.database}" of the cluster is not empty: it has {name}'
@@ -104,17 +112,17 @@ def _create_schema(
     skipped = inventory.table_oids(source, options.skipped_tables)
     tables = inventory.tables(source, skipped)
     findings = [
-        *readiness.of_server(source),
-        *readiness.of_collation(source, target),
-        *readiness.of_defaults(source, target),
-        *readiness.of_tables(source, tables, sets_identity=options.sets_identity),
-        *readiness.of_large_objects(source, are_skipped=options.skips_large_objects),
+        *readiness.check_server(source),
+        *readiness.check_collation(source, target),
+        *readiness.check_defaults(source, target),
+        *readiness.check_tables(source, tables, sets_identity=options.sets_identity),
+        *readiness.check_large_objects(source, are_skipped=options.skips_large_objects),
     ]
     try:
         dumped = script.dump(source)
     except Refused as error:
         findings.append(refused("schema", error.message, error.hint))
-        raise Blocked("the move was not started", findings) from None
+        raise MoveBlocked("the move was not started", findings) from None
     statements = script.read(options.schema_file) if options.schema_file else dumped
 
     move = Move(
@@ -135,10 +143,10 @@ def _create_schema(
         findings += of_schema
         if has_refusal(of_schema):
             hint = "Change the source, or pass an edited dump as --schema-file."
-            raise Blocked("the move was not started", findings, hint=hint)
+            raise MoveBlocked("the move was not started", findings, hint=hint)
         findings += schema.check_columns(target, tables)
         if has_refusal(findings):
-            raise Blocked("the move was not started", findings)
+            raise MoveBlocked("the move was not started", findings)
     return findings
 
 
@@ -161,18 +169,22 @@ def _publish(source: Endpoint, target: Endpoint, move: Move) -> None:
     tables = inventory.tables(source, move.skipped_tables)
     findings = target.retried(lambda: list(schema.check_columns(target, tables)))
     if not findings:
-        filled = (it for it in tables if target.read(t"SELECT 1 FROM ONLY {it.sql:q} LIMIT 1"))
-        findings += (refused(f"table {it.name}", "it has rows in the cluster") for it in filled)
-    findings += readiness.of_tables(source, tables, sets_identity=move.sets_identity)
+        filled = (
+            table for table in tables if target.read(t"SELECT 1 FROM ONLY {table.sql:q} LIMIT 1")
+        )
+        findings += (
+            refused(f"table {table.name}", "it has rows in the cluster") for table in filled
+        )
+    findings += readiness.check_tables(source, tables, sets_identity=move.sets_identity)
     if has_refusal(findings):
-        raise Blocked("no rows were copied", findings)
+        raise MoveBlocked("no rows were copied", findings)
 
-    keyless = [it for it in tables if it.needs_identity]
-    move.identities |= {str(it.oid): it.identity_clause for it in keyless}
+    keyless = [table for table in tables if table.needs_identity]
+    move.identities |= {str(table.oid): table.identity_clause for table in keyless}
     target.retried(lambda: move.save(target))
     for table in keyless:
         stream.set_identity(source, table.name, "FULL")
-    stream.publish(source, move.name, [it for it in tables if not it.obstacle])
+    stream.publish(source, move.name, [table for table in tables if not table.obstacle])
 
 
 def _suspend(target: Endpoint) -> None:
@@ -182,12 +194,12 @@ def _suspend(target: Endpoint) -> None:
             move.save(target)
 
 
-def wait_for_copy(source: Endpoint, target: Endpoint, progress: Progress) -> None:
+def wait_for_copy(source: Endpoint, target: Endpoint, progress: ProgressDisplay) -> None:
     """Show the first copy until it is complete. The cluster needs no client to go on."""
     source.close()  # Releases the lock, so that the move can be abandoned.
     move = record.require(target, source)
     tables = inventory.tables(source, move.skipped_tables)
-    estimate = sum(it.estimated_rows for it in tables if not it.obstacle)
+    estimate = sum(table.estimated_rows for table in tables if not table.obstacle)
     with progress.gauge("rows") as show:
         while True:
             now = source.retried(lambda: stream.status(source, target, move.name))
@@ -199,11 +211,11 @@ def wait_for_copy(source: Endpoint, target: Endpoint, progress: Progress) -> Non
             time.sleep(_POLL_S)
 
 
-def status(source: Endpoint, target: Endpoint) -> stream.Status:
+def status(source: Endpoint, target: Endpoint) -> stream.StreamStatus:
     """Return the state of a move."""
     move = record.require(target, source)
     if move.phase == "rows":
         return stream.status(source, target, move.name)
     if move.phase == "reversed":
         return stream.status_back(target, move.back_name)
-    return stream.Status(move.name, move.phase)
+    return stream.StreamStatus(move.name, move.phase)

@@ -44,7 +44,7 @@ START_OVER = "Run phantomdb migrate abandon, drop the cluster's copy, and start 
 
 
 @dataclass(frozen=True, slots=True)
-class Status:
+class StreamStatus:
     """The progress of a stream."""
 
     subscription: str
@@ -80,26 +80,26 @@ class Status:
             raise Refused(f"the stream is {self.state}{cause}", hint=self.remedy)
 
 
-def status(publisher: Endpoint, subscriber: Endpoint, name: str) -> Status:
+def status(publisher: Endpoint, subscriber: Endpoint, name: str) -> StreamStatus:
     """Ask both servers."""
     subscription = subscriber.read(_SUBSCRIPTION, name)
     slot = publisher.run(_LAG, name)
     if not subscription:
-        return Status(name, "lost", "its subscription was dropped")
+        return StreamStatus(name, "lost", "its subscription was dropped")
     if not slot:
-        return Status(name, "lost", "the source has dropped or invalidated its slot")
-    return Status(name, *subscription[0], *slot[0])
+        return StreamStatus(name, "lost", "the source has dropped or invalidated its slot")
+    return StreamStatus(name, *subscription[0], *slot[0])
 
 
-def status_back(cluster: Endpoint, name: str) -> Status:
+def status_back(cluster: Endpoint, name: str) -> StreamStatus:
     """Ask the cluster about the way back."""
     if not (slot := cluster.read(_LAG, name)):
-        return Status(name, "broken", "the cluster has dropped or invalidated its slot")
+        return StreamStatus(name, "broken", "the cluster has dropped or invalidated its slot")
     [(lag, retained)] = slot
     if cluster.read(t"SELECT 1 {_from_slot(name):q} AND active"):
-        return Status(name, "reversed", lag_bytes=lag, retained_bytes=retained)
+        return StreamStatus(name, "reversed", lag_bytes=lag, retained_bytes=retained)
     error = "the source is not reading the cluster's changes; its log has the reason"
-    return Status(name, "stalled", error, lag_bytes=lag, retained_bytes=retained)
+    return StreamStatus(name, "stalled", error, lag_bytes=lag, retained_bytes=retained)
 
 
 def has_confirmed(publisher: Endpoint, name: str, position: str) -> bool:

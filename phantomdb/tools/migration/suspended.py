@@ -42,5 +42,7 @@ def suspend(target: Endpoint) -> list[str]:
 
 def resume(target: Endpoint, restoring: Sequence[str]) -> list[Finding]:
     """Run the result of `suspend`. The user may have dropped or renamed an object since."""
-    errors = ((it, target.attempt(it)) for it in restoring)
-    return [differs(it, f"it failed: {error.message}") for it, error in errors if error]
+    errors = ((statement, target.attempt(statement)) for statement in restoring)
+    return [
+        differs(statement, f"it failed: {error.message}") for statement, error in errors if error
+    ]

@@ -50,9 +50,11 @@ class Catalog:
                 units.append(Namespace.decode(encoded))
             elif kind == DATABASE:
                 units.append(Database.decode(encoded))
-        homes = frozenset(it.home + 1 for it in units if it.home)
-        databases = (it for it in units if isinstance(it, Database))
-        key_homes = frozenset(it.first_home + 1 for it in databases if it.first_home)
+        homes = frozenset(unit.home + 1 for unit in units if unit.home)
+        databases = (unit for unit in units if isinstance(unit, Database))
+        key_homes = frozenset(
+            database.first_home + 1 for database in databases if database.first_home
+        )
         return cls(found[TABLE], found[SEQUENCE], homes, key_homes)
 
     def shards(self) -> dict[int, list[Table]]:
@@ -75,10 +77,12 @@ class Catalog:
             for key, row, _ in survivor.rows(keys.sequences(group))
         }
         writes = []
-        for it in self.sequences:
-            assert it.sequence is not None, "the descriptor matches its kind"
-            if row := _advanced(it.sequence, stored.get(it.storage_id)):
-                writes.append(RowWrite(keys.sequences(it.groups[0]), [it.storage_id], row, None))
+        for sequence in self.sequences:
+            assert sequence.sequence is not None, "the descriptor matches its kind"
+            if row := _advanced(sequence.sequence, stored.get(sequence.storage_id)):
+                writes.append(
+                    RowWrite(keys.sequences(sequence.groups[0]), [sequence.storage_id], row, None)
+                )
         return writes
 
 
@@ -86,7 +90,7 @@ def _advanced(sequence: SequenceOptions, row: bytes | None) -> bytes | None:
     """Return the row with a sequence's new position."""
     first = sequence.start if sequence.restart is None else sequence.restart
     value = int.from_bytes(row[:8], "big", signed=True) if row else first
-    # A ninth byte marks a value that the sequence has yet to give.
+    # A ninth byte marks a value that the sequence has not returned yet.
     last = value if row and not row[8:] else value - sequence.increment
     limit = sequence.maximum if sequence.increment > 0 else sequence.minimum
     steps = min(SKIPPED_VALUES, (limit - last) // sequence.increment // 10)

@@ -17,14 +17,18 @@ type Replicas = Mapping[int, Sequence[Replica]]
 
 def longest(replicas: Sequence[Replica]) -> Replica:
     """Return the replica whose log would win an election."""
-    return max(replicas, key=lambda it: it.last)
+    return max(replicas, key=lambda replica: replica.last)
 
 
 def find_cut(replicas: Replicas, groups_at: Callable[[int], Collection[int]]) -> int:
     """Return the cut. `groups_at` gives the groups that tables use at a timestamp."""
 
     def least(groups: Collection[int]) -> int:
-        return min(max(it.frontier for it in replicas[of]) for of in groups if of in replicas)
+        return min(
+            max(replica.frontier for replica in replicas[participant])
+            for participant in groups
+            if participant in replicas
+        )
 
     cut = least([SYSTEM_GROUP, ROWS_GROUP])
     # An earlier cut may have tables that were dropped later.
@@ -35,12 +39,14 @@ def find_cut(replicas: Replicas, groups_at: Callable[[int], Collection[int]]) ->
 
 def source_at(replicas: Sequence[Replica], cut: int) -> Replica | None:
     """Return a replica that has all commits up to the cut, and still has its versions there."""
-    fit = [it for it in replicas if it.frontier >= cut and it.has_versions_at(cut)]
+    fit = [
+        replica for replica in replicas if replica.frontier >= cut and replica.has_versions_at(cut)
+    ]
     return longest(fit) if fit else None
 
 
 @dataclass(frozen=True, slots=True)
-class Decision:
+class CommitDecision:
     """The outcome of a commit across groups of which some part is unfinished or unknown."""
 
     transaction: bytes
@@ -53,7 +59,7 @@ class Decision:
     silent: tuple[int, ...]
 
 
-def decide(sources: Mapping[int, Replica]) -> list[Decision]:
+def decide(sources: Mapping[int, Replica]) -> list[CommitDecision]:
     """Decide the transactions that are not known to have finished in all of their groups.
 
     One commits if a participant has committed it, or if all have voted for it.
@@ -65,11 +71,11 @@ def decide(sources: Mapping[int, Replica]) -> list[Decision]:
     decisions = []
     for transaction, parts in found.items():
         participants = next(iter(parts.values())).participants
-        prepared = tuple(sorted(group for group, it in parts.items() if it.is_prepared))
-        silent = tuple(it for it in participants if it not in parts)
-        has_all_votes = not silent and not any(it.is_held for it in parts.values())
-        commits = [it.ts for it in parts.values() if not it.is_prepared or has_all_votes]
+        prepared = tuple(sorted(group for group, part in parts.items() if part.is_prepared))
+        silent = tuple(participant for participant in participants if participant not in parts)
+        has_all_votes = not silent and not any(part.is_held for part in parts.values())
+        commits = [part.ts for part in parts.values() if not part.is_prepared or has_all_votes]
         if prepared or silent:
             commit = max(commits, default=None)
-            decisions.append(Decision(transaction, participants, commit, prepared, silent))
+            decisions.append(CommitDecision(transaction, participants, commit, prepared, silent))
     return decisions

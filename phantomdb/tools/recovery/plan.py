@@ -20,7 +20,7 @@ _LATEST = "--latest keeps all that the survivors have, but can tear transactions
 
 
 @dataclass(frozen=True)
-class Plan:
+class RecoveryPlan:
     """A recovery. Shard groups without a source are written empty."""
 
     #: By node.
@@ -31,7 +31,7 @@ class Plan:
     sources: Mapping[int, Replica]
     catalog: Catalog
     #: The commits across groups that the recovery decides. A cut needs none.
-    decisions: Sequence[cutting.Decision] = ()
+    decisions: Sequence[cutting.CommitDecision] = ()
 
     def survivor_of(self, group: int) -> Survivor:
         """Return the survivor from which a group is read."""
@@ -45,7 +45,9 @@ class Plan:
     def emptied(self) -> dict[int, list[Table]]:
         """The tables of each group that loses its rows."""
         return {
-            group: it for group, it in self.catalog.shards().items() if group not in self.sources
+            group: tables
+            for group, tables in self.catalog.shards().items()
+            if group not in self.sources
         }
 
     @property
@@ -56,30 +58,34 @@ class Plan:
     def prepared_names(self) -> list[str]:
         """Return the names of clients' prepared transactions, which the new cluster lacks."""
         rows = self.survivor_of(SYSTEM_GROUP).rows(store.RELATION)
-        return sorted(it.name for _, row, _ in rows for it in store.decode(row) if it.is_listed)
+        return sorted(
+            entry.name for _, row, _ in rows for entry in store.decode(row) if entry.is_listed
+        )
 
     def discarded(self) -> Counter[str]:
         """Count the rows of each table that the sources have written after the cut."""
-        names = {it.storage_id: label(it) for it in self.catalog.tables}
+        names = {table.storage_id: label(table) for table in self.catalog.tables}
         names[keys.TABLES & 0xFFFF_FFFF] = "the catalog"
         counts: Counter[str] = Counter()
         for group in self.sources.keys() - {SYSTEM_GROUP} if self.cut is not None else ():
             found = self.survivor_of(group).count_after(group, self.read_ts(group))
-            counts.update({names[it]: count for it, count in found.items() if it in names})
+            counts.update({names[table]: count for table, count in found.items() if table in names})
         return counts
 
 
-def make_plan(survivors: Sequence[Survivor], *, latest: bool, empty: Collection[int]) -> Plan:
+def make_plan(
+    survivors: Sequence[Survivor], *, latest: bool, empty: Collection[int]
+) -> RecoveryPlan:
     """Plan a recovery that leaves the groups `empty` without rows. Raises `Refused`.
 
     Prepared parts that are to commit are written to the survivors' copies.
     """
-    by_node = {it.node: it for it in survivors}
+    by_node = {survivor.node: survivor for survivor in survivors}
     replicas: defaultdict[int, list[Replica]] = defaultdict(list)
-    for replica in (it for survivor in survivors for it in survivor.replicas):
+    for replica in (replica for survivor in survivors for replica in survivor.replicas):
         if replica.group not in empty:
             replicas[replica.group].append(replica)
-    if missing := [it for it in (SYSTEM_GROUP, ROWS_GROUP) if it not in replicas]:
+    if missing := [group for group in (SYSTEM_GROUP, ROWS_GROUP) if group not in replicas]:
         what = "the cluster's metadata" if missing[0] == SYSTEM_GROUP else "the catalog"
         hint = "Name the directory of another node too, or restore a backup."
         raise Refused(f"no survivor has a complete copy of {what}", hint=hint)
@@ -93,7 +99,9 @@ def make_plan(survivors: Sequence[Survivor], *, latest: bool, empty: Collection[
     return plan
 
 
-def _keeping_everything(survivors: Mapping[int, Survivor], replicas: cutting.Replicas) -> Plan:
+def _keeping_everything(
+    survivors: Mapping[int, Survivor], replicas: cutting.Replicas
+) -> RecoveryPlan:
     sources = {group: cutting.longest(found) for group, found in replicas.items()}
     decisions = cutting.decide(sources)
     for decision in decisions:
@@ -101,11 +109,11 @@ def _keeping_everything(survivors: Mapping[int, Survivor], replicas: cutting.Rep
             survivors[sources[group].node].commit(group, decision.transaction, decision.commit or 0)
     catalog = Catalog.read(survivors[sources[ROWS_GROUP].node], NEWEST)
     used = {SYSTEM_GROUP, ROWS_GROUP, *catalog.shards()}
-    sources = {group: it for group, it in sorted(sources.items()) if group in used}
-    return Plan(survivors, None, sources, catalog, decisions)
+    sources = {group: source for group, source in sorted(sources.items()) if group in used}
+    return RecoveryPlan(survivors, None, sources, catalog, decisions)
 
 
-def _at_the_cut(survivors: Mapping[int, Survivor], replicas: cutting.Replicas) -> Plan:
+def _at_the_cut(survivors: Mapping[int, Survivor], replicas: cutting.Replicas) -> RecoveryPlan:
     system = cutting.longest(replicas[SYSTEM_GROUP])
     # A new group has no frontier yet, and no commit from before it was allocated.
     allocated: dict[int, int] = {}
@@ -113,7 +121,10 @@ def _at_the_cut(survivors: Mapping[int, Survivor], replicas: cutting.Replicas) -
         first, count, *_ = cbor2.loads(row)
         allocated |= dict.fromkeys(range(first + 1, first + 1 + count), version)
     replicas = {
-        group: [replace(it, frontier=max(it.frontier, allocated.get(group, 0))) for it in found]
+        group: [
+            replace(replica, frontier=max(replica.frontier, allocated.get(group, 0)))
+            for replica in found
+        ]
         for group, found in replicas.items()
     }
 
@@ -132,20 +143,23 @@ def _at_the_cut(survivors: Mapping[int, Survivor], replicas: cutting.Replicas) -
 
     cut = cutting.find_cut(replicas, lambda cut: catalog_at(cut).shards())
     catalog = catalog_at(cut)
-    groups = [it for it in (ROWS_GROUP, *catalog.shards()) if it in replicas]
-    return Plan(
-        survivors, cut, {SYSTEM_GROUP: system} | {it: source(it, cut) for it in groups}, catalog
+    groups = [group for group in (ROWS_GROUP, *catalog.shards()) if group in replicas]
+    return RecoveryPlan(
+        survivors,
+        cut,
+        {SYSTEM_GROUP: system} | {group: source(group, cut) for group in groups},
+        catalog,
     )
 
 
-def _check_shards(plan: Plan, empty: Collection[int]) -> None:
+def _check_shards(plan: RecoveryPlan, empty: Collection[int]) -> None:
     """Refuse a plan that loses a shard which the user has not given up."""
     shards = plan.catalog.shards()
     if unused := sorted(set(empty) - shards.keys()):
         raise UsageError(f"--empty-shard {unused[0]}: no table has a shard in that group")
     options = "--empty-shard " + ",".join(map(str, plan.emptied))
-    if lacking := [it for it in plan.emptied if it not in empty]:
-        tables = sorted({label(table) for it in lacking for table in shards[it]})
+    if lacking := [group for group in plan.emptied if group not in empty]:
+        tables = sorted({label(table) for group in lacking for table in shards[group]})
         tables = tables or ["a database's idempotency keys"]
         raise Refused(
             f"no survivor has the shards in {_groups(lacking)}, of {', '.join(tables)}",
@@ -154,7 +168,7 @@ def _check_shards(plan: Plan, empty: Collection[int]) -> None:
         )
     for group in shards.keys() - plan.emptied.keys() if plan.cut is None else ():
         found = plan.survivor_of(group).rows(keys.schema_keys(group))
-        if {row for _, row, _ in found} != {it.schema_key_value for it in shards[group]}:
+        if {row for _, row, _ in found} != {table.schema_key_value for table in shards[group]}:
             raise Refused(
                 f"group {group} and the catalog are on different sides of a schema change",
                 hint=f"Recover without --latest, or give up its rows with --empty-shard {group}.",

@@ -111,7 +111,7 @@ class LocalProvider:
             for record in records:
                 self._start(record, members)
             deadline = Deadline(self._clock, self._timeout_s)
-            for record in (it for it in records if not it.is_among(members)):
+            for record in (record for record in records if not record.is_among(members)):
                 while deadline.left_s and not view.is_ready(Address(_HOST, record.admin), _CHECK_S):
                     if not self._is_running(record.name):
                         raise ProviderFailed(
@@ -122,7 +122,7 @@ class LocalProvider:
     def victim(self, candidates: Sequence[str], members: Members) -> str | None:
         """Return the newest of the nodes that were started here."""
         with _failing():
-            own = [it.name for it in self._records(members) if it.is_among(members)]
+            own = [record.name for record in self._records(members) if record.is_among(members)]
         return next((name for name in reversed(own) if name in candidates), None)
 
     def release(self, name: str, members: Members) -> None:
@@ -155,12 +155,16 @@ class LocalProvider:
                 raise ProviderFailed(f"{path} is damaged") from error
             if record.cluster == members.cluster and record.name == path.stem:
                 records.append(record)
-        return sorted(records, key=lambda it: (len(it.name), it.name))
+        return sorted(records, key=lambda record: (len(record.name), record.name))
 
     def _current(self, members: Members) -> list[_Record]:
         """Leave out the nodes that failed to join, or that an operator has removed."""
         records = self._records(members)
-        return [it for it in records if it.is_among(members) or self._is_running(it.name)]
+        return [
+            record
+            for record in records
+            if record.is_among(members) or self._is_running(record.name)
+        ]
 
     def _create(self, members: Members) -> _Record:
         # Logs stay, so a name is not used twice.
@@ -169,8 +173,14 @@ class LocalProvider:
         }
         name = next(name for n in numbers(1) if (name := f"{_PREFIX}{n}") not in used)
         # The ports of a node that is starting or stopped look free.
-        taken = {port for it in self._records(members) for port in (it.pg, it.peer, it.admin)}
-        free = [it for it in processes.free_ports(3 + len(taken), self._random) if it not in taken]
+        taken = {
+            port
+            for record in self._records(members)
+            for port in (record.pg, record.peer, record.admin)
+        }
+        free = [
+            port for port in processes.free_ports(3 + len(taken), self._random) if port not in taken
+        ]
         record = _Record(name, members.cluster, *free[:3])
         with self._file(name, "new").open("w") as file:
             json.dump(asdict(record), file)
@@ -192,7 +202,9 @@ class LocalProvider:
         ]
         # The runner's login and its service manager are not the node's.
         hidden = "PHANTOMDB_", "NOTIFY_SOCKET"
-        environment = {key: it for key, it in os.environ.items() if not key.startswith(hidden)}
+        environment = {
+            key: value for key, value in os.environ.items() if not key.startswith(hidden)
+        }
         with pid_file.open("ab") as lock, self._file(name, "log").open("ab") as log:
             if _try_lock(lock):
                 lock.truncate(0)

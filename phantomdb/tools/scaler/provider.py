@@ -28,7 +28,7 @@ class Provider(Protocol):
     """
 
     def restore(self, members: Members) -> None:
-        """Start those of its members again that have stopped, unless another system does that."""
+        """Restart its stopped members, unless another system does that."""
         ...
 
     def nodes(self, members: Members) -> Sequence[str]:

@@ -128,7 +128,7 @@ class Runner:
             self._report(action, "failed", message=error.message)
 
     def _advance(self, action: _Action, plan: _ScalePlan, members: Members) -> None:
-        up = [it.name for it in plan.members if it.membership == "up"]
+        up = [member.name for member in plan.members if member.membership == "up"]
         match action.state:
             case "decided" if action.after > action.before:
                 self._report(action, "begun")
@@ -171,9 +171,13 @@ class Runner:
             return
         # An absolute count, since an earlier run may have added some of the machines.
         own = set(self._provider.nodes(members))
-        foreign = [it for it in plan.members if it.name not in own]
-        drained = {it.name for it in plan.members if it.membership == "draining"}
-        count = action.after - sum(it.name not in drained for it in foreign) + len(own & drained)
+        foreign = [member for member in plan.members if member.name not in own]
+        drained = {member.name for member in plan.members if member.membership == "draining"}
+        count = (
+            action.after
+            - sum(member.name not in drained for member in foreign)
+            + len(own & drained)
+        )
         self._say(f"Asking the provider for machines, {count} in all.")
         self._provider.grow(count, members)
         self._begin_wait(action, self._join_s)
@@ -190,7 +194,7 @@ class Runner:
 
     def _note_members(self, plan: _ScalePlan) -> Members:
         """Return the plan's members, and learn their admin addresses if they have changed."""
-        members = Members(plan.cluster, {it.name: it.peer for it in plan.members})
+        members = Members(plan.cluster, {member.name: member.peer for member in plan.members})
         known = self._members
         if known and known.cluster != members.cluster:
             raise NotANode(f"{self._admin.address} now belongs to another cluster")
@@ -210,7 +214,7 @@ class Runner:
         return members
 
     def _try_next_node(self) -> None:
-        admins = [self._given, *(it for it in self._others if it != self._given)]
+        admins = [self._given, *(other for other in self._others if other != self._given)]
         at = 0
         with suppress(ValueError):
             at = admins.index(self._admin) + 1

@@ -224,7 +224,10 @@ class _Claims:
                     raise
                 # Earlier manifests grant only `scale`, and have Kubernetes delete the claims.
                 return []
-        names = [f"{it.metadata.name}-{pod}" for it in found.spec.volume_claim_templates or ()]
+        names = [
+            f"{template.metadata.name}-{pod}"
+            for template in found.spec.volume_claim_templates or ()
+        ]
         return [claim for name in names if (claim := self._read(name))]
 
     def check_absent(self, pod: str) -> None:
@@ -300,16 +303,16 @@ def _state_of(pod: Any, owner: Any) -> Pod:
     is_observed = owner.status.observed_generation == owner.metadata.generation
     revision = pod.metadata.labels["controller-revision-hash"]
     ready_s = [
-        time.time() - it.last_transition_time.timestamp()
-        for it in pod.status.conditions or ()
-        if (it.type, it.status) == ("Ready", "True")
+        time.time() - condition.last_transition_time.timestamp()
+        for condition in pod.status.conditions or ()
+        if (condition.type, condition.status) == ("Ready", "True")
     ]
     return Pod(
         pod.metadata.name,
         pod.metadata.uid,
         is_outdated=is_observed and revision != owner.status.update_revision,
-        is_running=any(it.state.running for it in pod.status.container_statuses or ()),
-        is_available=any(it >= (owner.spec.min_ready_seconds or 0) for it in ready_s),
+        is_running=any(status.state.running for status in pod.status.container_statuses or ()),
+        is_available=any(seconds >= (owner.spec.min_ready_seconds or 0) for seconds in ready_s),
     )
 
 

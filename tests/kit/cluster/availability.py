@@ -87,20 +87,20 @@ def command(node: NodeProcess, *words: str, **variables: str) -> subprocess.Comp
 
 
 @contextmanager
-def balanced(cluster: Cluster) -> Iterator[haproxy.Fronts]:
+def balanced(cluster: Cluster) -> Iterator[haproxy.Frontends]:
     """Run HAProxy with the file of `phantomdb proxy haproxy`."""
     ports = free_ports(4, RealWorld.make().random)
     made = command(settled(cluster.nodes)[0], "proxy", "haproxy", "--ports", *map(str, ports))
     assert made.returncode == 0, made.stderr
     file = cluster.directory / "haproxy.cfg"
     file.write_text(made.stdout)
-    fronts = haproxy.Fronts(*(Address("127.0.0.1", port) for port in ports))
+    fronts = haproxy.Frontends(*(Address("127.0.0.1", port) for port in ports))
     with haproxy.running(file):
         routed(cluster, fronts)
         yield fronts
 
 
-def routed(cluster: Cluster, fronts: haproxy.Fronts) -> list[NodeProcess]:
+def routed(cluster: Cluster, fronts: haproxy.Frontends) -> list[NodeProcess]:
     """Wait until HAProxy knows what all nodes are; the primary is the first."""
     found: list[NodeProcess] = []
 

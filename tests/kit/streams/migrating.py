@@ -94,7 +94,7 @@ class Pair:
     def start(self):
         """Start the move in this process, where a test can intervene."""
         with self.endpoints() as both:
-            starting.copy_schema(*both, starting.Options(sets_identity=True), progress())
+            starting.copy_schema(*both, starting.MoveOptions(sets_identity=True), progress())
             starting.start_stream(*both, None)
             starting.wait_for_copy(*both, progress())
 

@@ -16,7 +16,7 @@ from uuid import uuid4
 import psycopg
 
 from phantomdb.base.world import Address
-from phantomdb.tools.demo.sessions import Connection, Outcome, connect, outcome
+from phantomdb.tools.demo.sessions import Connection, StatementOutcome, connect, outcome
 
 #: How long acknowledgements may take to come, in seconds: Patroni needs most of a minute.
 PATIENCE_S = 120.0
@@ -57,7 +57,7 @@ class Writer:
         except psycopg.Error as error:
             if error.sqlstate == "PH010":
                 return True
-            if outcome(error, self._db) is Outcome.UNKNOWN:
+            if outcome(error, self._db) is StatementOutcome.UNKNOWN:
                 self.unknown.add(number)
             if self._db is not None:
                 self._db.close()

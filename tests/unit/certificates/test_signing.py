@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from phantomdb.base.errors import Refused, UsageError
-from phantomdb.tools.certificates.signing import Authority, Signed
+from phantomdb.tools.certificates.signing import Authority, SignedCertificate
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 
@@ -21,7 +21,7 @@ def authority() -> Authority:
     return Authority.make("bank", now=NOW, days=3_650)
 
 
-def read(signed: Signed) -> x509.Certificate:
+def read(signed: SignedCertificate) -> x509.Certificate:
     return x509.load_pem_x509_certificate(signed.certificate)
 
 
@@ -110,7 +110,7 @@ def test_invalid_authority_files_are_refused(authority: Authority):
         (*of_another_kind(None, ec.generate_private_key(ec.SECP256R1())), "names no cluster"),
     ]:
         with pytest.raises(Refused, match=why):
-            Authority.read(Signed(certificate, key))
+            Authority.read(SignedCertificate(certificate, key))
 
 
 def of_another_kind(

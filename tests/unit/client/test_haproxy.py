@@ -5,9 +5,9 @@ import pytest
 from phantomdb.base.errors import Refused
 from phantomdb.base.world import Address
 from phantomdb.client.view import Member
-from phantomdb.tools.haproxy import Fronts, configuration
+from phantomdb.tools.haproxy import Frontends, configuration
 
-FRONTS = Fronts(*(Address("127.0.0.1", port) for port in (5000, 5001, 5002, 7000)))
+FRONTS = Frontends(*(Address("127.0.0.1", port) for port in (5000, 5001, 5002, 7000)))
 
 
 def member(name: str, host: str, admin: str) -> Member:

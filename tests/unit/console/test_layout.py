@@ -16,10 +16,10 @@ def counters(fast, slow, slowest, errors):
 
 
 def test_a_sample_covers_only_its_interval():
-    sample = samples.between(counters(1_000, 0, 0, 7), counters(1_000, 100, 0, 9), 50, 2)
+    sample = samples.sample_between(counters(1_000, 0, 0, 7), counters(1_000, 100, 0, 9), 50, 2)
     assert sample == Sample(50, 50, 1, pytest.approx(0.0015), pytest.approx(0.00199))
-    assert samples.between(counters(5, 0, 0, 0), counters(5, 0, 0, 0), 50, 2).p50_s is None
-    assert samples.between(counters(0, 0, 0, 0), counters(0, 0, 4, 0), 50, 2).p99_s == 0.002
+    assert samples.sample_between(counters(5, 0, 0, 0), counters(5, 0, 0, 0), 50, 2).p50_s is None
+    assert samples.sample_between(counters(0, 0, 0, 0), counters(0, 0, 4, 0), 50, 2).p99_s == 0.002
 
 
 def test_a_chart_has_a_round_top_and_a_gap_where_nothing_ran():

@@ -7,7 +7,7 @@ import pytest
 from phantomdb.tools.demo import load, trouble
 from phantomdb.tools.demo.flights import Table
 from phantomdb.tools.demo.load import BatchWriter, LoadFailed
-from phantomdb.tools.demo.sessions import Connection, Outcome, explain, outcome
+from phantomdb.tools.demo.sessions import Connection, StatementOutcome, explain, outcome
 from phantomdb.tools.demo.trouble import NoRecovery, Writer, Writes
 from phantomdb.tools.processes import NodeProcess
 
@@ -83,26 +83,26 @@ def error_of(state: str) -> psycopg.Error:
 @pytest.mark.parametrize(
     ("state", "expected"),
     [
-        ("40003", Outcome.UNKNOWN),
-        ("57P01", Outcome.UNKNOWN),
-        ("08006", Outcome.UNKNOWN),
-        ("40001", Outcome.RETRY),
-        ("57P03", Outcome.RETRY),
-        ("25006", Outcome.RETRY),
-        ("23505", Outcome.REFUSED),
-        ("42P01", Outcome.REFUSED),
+        ("40003", StatementOutcome.UNKNOWN),
+        ("57P01", StatementOutcome.UNKNOWN),
+        ("08006", StatementOutcome.UNKNOWN),
+        ("40001", StatementOutcome.RETRY),
+        ("57P03", StatementOutcome.RETRY),
+        ("25006", StatementOutcome.RETRY),
+        ("23505", StatementOutcome.REFUSED),
+        ("42P01", StatementOutcome.REFUSED),
     ],
 )
-def test_the_sqlstate_says_what_became_of_a_statement(state: str, expected: Outcome):
+def test_the_sqlstate_says_what_became_of_a_statement(state: str, expected: StatementOutcome):
     open_connection = cast("Connection", SimpleNamespace(closed=False))
     assert outcome(error_of(state), open_connection) is expected
     closed = cast("Connection", SimpleNamespace(closed=True))
-    assert outcome(error_of(state), closed) is Outcome.UNKNOWN
+    assert outcome(error_of(state), closed) is StatementOutcome.UNKNOWN
 
 
 def test_without_a_sqlstate_the_outcome_is_unknown():
     connection = cast("Connection", SimpleNamespace(closed=False))
-    assert outcome(psycopg.OperationalError("gone"), connection) is Outcome.UNKNOWN
+    assert outcome(psycopg.OperationalError("gone"), connection) is StatementOutcome.UNKNOWN
 
 
 def test_an_error_is_explained_in_one_line():

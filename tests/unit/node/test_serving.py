@@ -19,7 +19,7 @@ from phantomdb.server.console.service import PAGE_NAMES
 from phantomdb.server.node.serving.counts import Counts, Report
 from phantomdb.server.node.serving.timer import StretchTimer
 from phantomdb.server.search.node import is_read
-from phantomdb.server.search.shards.layout import GroupLayout, Layout, LayoutCopy
+from phantomdb.server.search.shards.layout import ClusterLayout, GroupLayout, LayoutCopy
 
 
 def verdicts(state, cpu_s, count):
@@ -233,7 +233,7 @@ async def test_the_layout_is_fetched_when_it_is_old_or_lacks_a_group(mock_clock)
         asked.append(known)
         version = [len(groups)]
         members = {1: ("a", ""), 2: ("b", "")}
-        return Layout(members, {}, {}, 500, version, None if known == version else groups)
+        return ClusterLayout(members, {}, {}, 500, version, None if known == version else groups)
 
     copy = LayoutCopy(fetch)
     assert copy.group(3).holders == [1]

@@ -5,7 +5,7 @@ import trio
 from phantomdb.server.redis.store.bindings import Bindings
 from phantomdb.server.redis.tracking import invalidator
 from phantomdb.server.redis.tracking.invalidator import Invalidator
-from phantomdb.server.redis.tracking.tracker import Options
+from phantomdb.server.redis.tracking.tracker import TrackingOptions
 
 
 class NoChanges:
@@ -39,7 +39,7 @@ async def test_clients_share_rounds_and_a_node_without_them_reads_nothing(autoju
     clients = [Client() for _ in range(100)]
     async with trio.open_nursery() as nursery:
         for client in clients:
-            nursery.start_soon(own.start, client, Options())
+            nursery.start_soon(own.start, client, TrackingOptions())
     for client in clients:
         own.stop(client)
     with trio.move_on_after(60):
@@ -53,14 +53,14 @@ async def test_the_largest_tracker_gives_way_at_the_limit(monkeypatch):
     own = invalidator_of(NoChanges())
     large, small = Client(), Client()
     for client, size_bytes in ((large, 8_000), (small, 3_000)):
-        await own.start(client, Options())
+        await own.start(client, TrackingOptions())
         own.remember(client.tracker, [(0, bytes(size_bytes))] * 2)
     assert (large.tracker.take_unsent(), small.tracker.take_unsent()) == ([None], [])
 
 
 async def test_a_plain_write_invalidates_its_keys_without_a_round():
     own = invalidator_of(NoChanges())
-    await own.start(client := Client(), Options())
+    await own.start(client := Client(), TrackingOptions())
     own.remember(client.tracker, [(0, b"a"), (0, b"b")])
     own.on_own_write(client.tracker, [(0, b"a"), (0, b"c")])
     assert (client.tracker.take_unsent(), client.tracker.needs_round) == ([[b"a"]], False)

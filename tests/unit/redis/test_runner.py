@@ -8,7 +8,7 @@ import trio
 from phantomdb.base.budget import OverBudget
 from phantomdb.base.errors import by_sqlstate
 from phantomdb.server.redis.store.job import FunctionJob
-from phantomdb.server.redis.store.keyspace import Counts
+from phantomdb.server.redis.store.keyspace import CommandCounts
 from phantomdb.server.redis.store.runner import Runner
 from phantomdb.server.redis.store.transaction import Access
 
@@ -25,7 +25,9 @@ class Database:
         random = SimpleNamespace(random=lambda: 0)
         self.runner = Runner(
             self,
-            SimpleNamespace(bindings=bindings, counts=Counts(), random=random, draw=int),
+            SimpleNamespace(
+                bindings=bindings, counts=CommandCounts(), random=random, new_version=int
+            ),
             waiters=(),
         )
 

@@ -2,25 +2,33 @@
 
 import pytest
 
-from phantomdb.regions.recopy import Outcome, Version, choose
+from phantomdb.regions.recopy import MergeOutcome, RowVersion, choose
 
-MIRRORED = {Outcome.FIRST: Outcome.SECOND, Outcome.SECOND: Outcome.FIRST}
+MIRRORED = {MergeOutcome.FIRST: MergeOutcome.SECOND, MergeOutcome.SECOND: MergeOutcome.FIRST}
 
 
 @pytest.mark.parametrize(
     ("first", "second", "outcome"),
     [
-        (Version("new", 1, is_written=True), Version("old", 9), Outcome.FIRST),
-        (Version(None, 1, is_written=True), Version("old", 9), Outcome.FIRST),
-        (Version("new", 1, is_written=True), Version("cast", 9, is_rewritten=True), Outcome.FIRST),
-        (Version("cast", 1, is_rewritten=True), Version("old", 9), Outcome.FIRST),
-        (Version("old", 1), Version(), Outcome.FIRST),
-        (Version("a", is_written=True), Version("a", is_written=True), Outcome.BOTH),
-        (Version("a", is_written=True), Version(is_written=True), Outcome.BOTH),
-        (Version(is_written=True), Version(is_written=True), Outcome.NEITHER),
-        (Version("a", is_written=True), Version("a"), Outcome.NEITHER),
-        (Version("a", 1), Version("b", 9), Outcome.UNDECIDED),
-        (Version("a", is_rewritten=True), Version("b", is_rewritten=True), Outcome.UNDECIDED),
+        (RowVersion("new", 1, is_written=True), RowVersion("old", 9), MergeOutcome.FIRST),
+        (RowVersion(None, 1, is_written=True), RowVersion("old", 9), MergeOutcome.FIRST),
+        (
+            RowVersion("new", 1, is_written=True),
+            RowVersion("cast", 9, is_rewritten=True),
+            MergeOutcome.FIRST,
+        ),
+        (RowVersion("cast", 1, is_rewritten=True), RowVersion("old", 9), MergeOutcome.FIRST),
+        (RowVersion("old", 1), RowVersion(), MergeOutcome.FIRST),
+        (RowVersion("a", is_written=True), RowVersion("a", is_written=True), MergeOutcome.BOTH),
+        (RowVersion("a", is_written=True), RowVersion(is_written=True), MergeOutcome.BOTH),
+        (RowVersion(is_written=True), RowVersion(is_written=True), MergeOutcome.NEITHER),
+        (RowVersion("a", is_written=True), RowVersion("a"), MergeOutcome.NEITHER),
+        (RowVersion("a", 1), RowVersion("b", 9), MergeOutcome.UNDECIDED),
+        (
+            RowVersion("a", is_rewritten=True),
+            RowVersion("b", is_rewritten=True),
+            MergeOutcome.UNDECIDED,
+        ),
     ],
 )
 def test_the_history_decides_and_never_the_timestamps_of_rows(first, second, outcome):

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from phantomdb.regions.resolution import Action, Change, Turn, decide, is_remote_later
+from phantomdb.regions.resolution import Change, RowAction, Turn, decide, is_remote_later
 
 
 @dataclass
@@ -32,9 +32,9 @@ def run_round(sides, draw, write, merge):
         pending = side.unsent[-1] if side.unsent else None
         turn = Turn(uptos[own], own == 0, merge is not None)
         action = decide(remote, side.row, pending, turn)
-        if action in (Action.APPLY, Action.KEEP_REMOTE):
+        if action in (RowAction.APPLY, RowAction.KEEP_REMOTE):
             side.row = remote.after
-        elif action is Action.MERGE:
+        elif action is RowAction.MERGE:
             versions = [side.row, remote.after][
                 :: 1 if is_remote_later(remote, pending, turn) else -1
             ]

@@ -8,7 +8,7 @@ import trio
 from phantomdb.base.errors import NoLeader
 from phantomdb.server.search.errors import SearchError
 from phantomdb.server.search.indexes.catalog import Catalog
-from phantomdb.server.search.indexes.expressions import Options
+from phantomdb.server.search.indexes.expressions import IndicesOptions
 
 
 class FakeNode:
@@ -36,11 +36,13 @@ class FakeNode:
 async def test_a_name_that_may_be_an_alias_waits_for_the_leader(autojump_clock):
     node = FakeNode()
     catalog, node.has_leader = Catalog(node), False
-    assert await catalog.resolve(["logs-*"], Options()) == []
-    assert await catalog.resolve(["live"], Options(skips_missing=True), may_be_stale=True) == []
+    assert await catalog.resolve(["logs-*"], IndicesOptions()) == []
+    assert (
+        await catalog.resolve(["live"], IndicesOptions(skips_missing=True), may_be_stale=True) == []
+    )
     assert autojump_clock.current_time() == 0
     with pytest.raises(SearchError) as refused:
-        await catalog.resolve(["live"], Options(skips_missing=True))
+        await catalog.resolve(["live"], IndicesOptions(skips_missing=True))
     assert (refused.value.status, autojump_clock.current_time()) == (503, 10)
 
 

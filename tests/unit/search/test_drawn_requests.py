@@ -157,10 +157,10 @@ def test_a_damaged_definition_is_applied_or_refused():
             if kind == "aliases":
                 listed = values.array(body["actions"], "actions", 9)
                 aliases.apply(
-                    [aliases.Action.read(it) for it in listed],
+                    [aliases.AliasAction.read(it) for it in listed],
                     dict.fromkeys(("v1", "v2"), DEFINITION),
                 )
-            elif kind in base.of:
+            elif kind in base.by_kind:
                 base.with_template(kind, "new", templates.read_template(kind, body)).define(
                     "t-1", {}
                 )

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from phantomdb.server.search.coordinator import Pin, Result, shard_calls
+from phantomdb.server.search.coordinator import Pin, SearchResult, shard_calls
 from phantomdb.server.search.cursors import PointInTime
 from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.indexes.mapping import Definition
@@ -37,7 +37,7 @@ def test_a_year_of_daily_indexes_spreads_evenly_over_few_groups(shards):
 def test_an_id_keeps_the_node_of_each_shard(group):
     nodes = {(3, 7): 1, (group, 8): 2}
     indexes = [Index(str(oid), oid, 1, range(it, it + 1), defined(1), None) for it, oid in nodes]
-    text = PointInTime.opened(Pin("pin", 1), indexes, Result({}, [], nodes)).encode()
+    text = PointInTime.opened(Pin("pin", 1), indexes, SearchResult({}, [], nodes)).encode()
     pin = PointInTime.decode(text).pin
     assert [call.node for it in indexes for call in shard_calls(it, {}, pin=pin)] == [1, 2]
 

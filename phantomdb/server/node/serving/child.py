@@ -35,7 +35,7 @@ from phantomdb.server.node.serving.calls import REPORT_S, Calls, Setup, encode_n
 from phantomdb.server.node.serving.counts import Report
 from phantomdb.server.node.serving.timer import TICK_S, StretchTimer
 from phantomdb.server.node.world import RealWorld
-from phantomdb.server.search.shards.layout import Layout, LayoutCopy
+from phantomdb.server.search.shards.layout import ClusterLayout, LayoutCopy
 from phantomdb.server.search.shards.peers import Peers, least_token
 from phantomdb.server.search.shards.replicas import Replicas
 from phantomdb.server.search.shards.topology import Topology
@@ -115,7 +115,7 @@ class Child:
         """`ask_node` blocks until the control plane has answered."""
         world = self._world = RealWorld.make()
         self._setup, self._calls, self._timer, self._nursery = setup, calls, timer, nursery
-        self._layout = layout = LayoutCopy(lambda known: Layout(*ask_node("layout", known)))
+        self._layout = layout = LayoutCopy(lambda known: ClusterLayout(*ask_node("layout", known)))
         self._reactor = reactor = RemoteReactor(connection, world, setup.number)
         node = self._node = RemoteNode(
             reactor, setup.identity, lambda: layout.get().members, world.clock.wall_ns

@@ -6,11 +6,11 @@ from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.cluster.availability.roster import Roster
 from phantomdb.control.cluster.reports import REPORT_S
 from phantomdb.control.sharding.rebalancing.survey import Survey
-from phantomdb.server.search.shards.layout import GroupLayout, Layout
+from phantomdb.server.search.shards.layout import ClusterLayout, GroupLayout
 
 
 class Layouts:
-    """The source of `Layout`s."""
+    """The source of `ClusterLayout`s."""
 
     def __init__(self, survey: Survey, roster: Roster) -> None:
         self._survey = survey
@@ -21,7 +21,7 @@ class Layouts:
         lag = self._roster.own.lag
         return math.inf if lag is None else lag.ms + 1_000 * REPORT_S
 
-    def current(self, known: list[int]) -> Layout:
+    def current(self, known: list[int]) -> ClusterLayout:
         """Return the view, without its groups if they still have the version `known`."""
         survey = self._survey
         store, members = survey.store, survey.node.members
@@ -31,7 +31,7 @@ class Layouts:
             numbers = {SYSTEM_GROUP, ROWS_GROUP, *store.placements, *survey.reports.groups}
             groups = {number: self._group(number) for number in sorted(numbers)}
         names = {it.id: it.name for it in survey.membership.nodes.entries}
-        return Layout(members, names, survey.leaders(), self.lag_ms(), version, groups)
+        return ClusterLayout(members, names, survey.leaders(), self.lag_ms(), version, groups)
 
     def _group(self, number: int) -> GroupLayout:
         survey = self._survey

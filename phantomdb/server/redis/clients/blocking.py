@@ -24,7 +24,7 @@ from phantomdb.server.redis.commands.table import READ, Args, Command
 from phantomdb.server.redis.replies import NULL_ARRAY, NullArray, Reply, ReplyError
 from phantomdb.server.redis.store.job import Job
 from phantomdb.server.redis.store.keyspace import Databases, Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 from phantomdb.server.redis.store.waiters import Waiter
 
 #: Returns a reply, or a missing one to wait on.
@@ -89,7 +89,7 @@ async def _pop(client: Client, command: Command[Keyspace], words: Args) -> Reply
     except ReplyError:
         return await run_alone(client, pop)  # The command knows which error comes first.
 
-    kind = Kind.LIST if command.group == "list" else Kind.ZSET
+    kind = KeyKind.LIST if command.group == "list" else KeyKind.ZSET
 
     async def pop_from(databases: Databases, key: bytes) -> Reply:
         """Pass over a key that has got another type while the client was waiting."""
@@ -141,14 +141,14 @@ async def _read_streams(client: Client, command: Command[Keyspace], words: Args)
                     return None
             except ReplyError as error:
                 return error
-        elif db[key].kind is not Kind.STREAM:
+        elif db[key].kind is not KeyKind.STREAM:
             return None
         narrowed = [*words[: -2 * count], key, words[reading.keys.index(key) - count]]
         return _unless_missing(
             await CommandJob(client, command, narrowed, db.number).run(databases)
         )
 
-    line = reading.member[0] if command.writes else client
+    line = reading.group if command.writes else client
     waiter = Waiter(client.role, read.keys, line, read_from)
 
     async def attempt() -> Reply:

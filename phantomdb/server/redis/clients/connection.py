@@ -9,7 +9,7 @@ from phantomdb.server.redis.clients.logins import OPERATORS
 from phantomdb.server.redis.clients.state import REDIS_VERSION, Client
 from phantomdb.server.redis.commands.arguments import database, integer, syntax_error
 from phantomdb.server.redis.commands.table import NO_KEY, Args, Table, wrong_arity
-from phantomdb.server.redis.replies import OK, RESP2, RESP3, Reply, ReplyError, Verbatim, shown
+from phantomdb.server.redis.replies import OK, RESP2, RESP3, Reply, ReplyError, Verbatim, printable
 
 TABLE = Table[Client]("connection", NO_KEY)
 #: The command is allowed before a login.
@@ -76,7 +76,7 @@ async def _hello(client: Client, args: Args) -> Reply:
         elif rest[0].lower() == b"setname" and rest[1:]:
             name, rest = _label(rest[1], "Client names"), rest[2:]
         else:
-            raise ReplyError(f"ERR Syntax error in HELLO option '{shown(rest[0])}'")
+            raise ReplyError(f"ERR Syntax error in HELLO option '{printable(rest[0])}'")
     if credentials:
         await _auth(client, credentials)
     if client.login is None:
@@ -125,9 +125,9 @@ async def _getname(client: Client, _args: Args) -> Reply:
 
 @TABLE.add("client|setinfo", 4)
 async def _setinfo(client: Client, args: Args) -> Reply:
-    attribute = shown(args[1]).lower()
+    attribute = printable(args[1]).lower()
     if attribute not in ("lib-name", "lib-ver"):
-        raise ReplyError(f"ERR Unrecognized option '{shown(args[1])}'")
+        raise ReplyError(f"ERR Unrecognized option '{printable(args[1])}'")
     client.labels[attribute] = _label(args[2], attribute)
     return OK
 
@@ -189,12 +189,14 @@ def visible_clients(client: Client) -> list[Client]:
     """Return the connections to this node that a client may see and close."""
     sees_all = client.login is not None and client.login.is_member(*OPERATORS)
     others = client.server.clients.values()
-    return [it for it in others if sees_all or (it.login and it.login.role == client.role)]
+    return [
+        other for other in others if sees_all or (other.login and other.login.role == client.role)
+    ]
 
 
 def _client_type(word: bytes) -> bytes:
     if word.lower() not in (b"normal", b"pubsub", b"master", b"replica", b"slave"):
-        raise ReplyError(f"ERR Unknown client type '{shown(word)}'")
+        raise ReplyError(f"ERR Unknown client type '{printable(word)}'")
     return word.lower()
 
 
@@ -209,13 +211,15 @@ async def _client_list(client: Client, args: Args) -> Reply:
     match [word.lower() for word in args[1:]]:
         case [b"type", name]:
             wanted = _client_type(name)
-            clients = [it for it in clients if _type(it) == wanted]
+            clients = [client for client in clients if _type(client) == wanted]
         case [b"id", _, *_]:
             numbers = {integer(word, "Invalid client ID") for word in args[2:]}
-            clients = [it for it in clients if it.number in numbers]
+            clients = [client for client in clients if client.number in numbers]
         case [_, *_]:
             raise syntax_error()
-    return Verbatim("".join([_described(it) async for some in Slices(clients, 256) for it in some]))
+    return Verbatim(
+        "".join([_described(other) async for some in Slices(clients, 256) for other in some])
+    )
 
 
 @TABLE.add("client|kill", -3)

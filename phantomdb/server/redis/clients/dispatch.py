@@ -17,7 +17,7 @@ from phantomdb.server.redis.clients.state import Client, Server
 from phantomdb.server.redis.commands.execute import out_of_memory
 from phantomdb.server.redis.commands.table import Args, Command, wrong_arity
 from phantomdb.server.redis.limits import ARGUMENTS_MAX
-from phantomdb.server.redis.replies import RESP2, Reply, ReplyError, shown
+from phantomdb.server.redis.replies import RESP2, Reply, ReplyError, printable
 from phantomdb.server.redis.store.job import Job
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.lanes import BATCH_MAX
@@ -109,7 +109,7 @@ async def _dispatch(client: Client, words: Args, jobs: list[Job]) -> None:
     if on_keys is not None:
         reply = await run_blocking(client, on_keys, words)
         if client.tracker and on_keys.writes:
-            keys = [(client.database, it) for it in on_keys.keys(words)]
+            keys = [(client.database, key) for key in on_keys.keys(words)]
             client.server.invalidator.on_own_write(client.tracker, keys)
     else:
         reply = await multi.run_command(
@@ -149,14 +149,14 @@ def _look_up(services: Server, words: Args) -> Command[Keyspace] | Command[Clien
         if not words[1:]:
             raise wrong_arity(first.decode())
         hint = f"Try {first.decode().upper()} HELP."
-        raise ReplyError(f"ERR unknown subcommand '{shown(words[1])}'. {hint}")
+        raise ReplyError(f"ERR unknown subcommand '{printable(words[1])}'. {hint}")
     if command is None:
         echoed = ""
         for word in words[1:_ECHOED_MAX]:
             if len(echoed) < _ECHOED_MAX:
-                echoed += f"'{shown(word, _ECHOED_MAX - len(echoed))}' "
+                echoed += f"'{printable(word, _ECHOED_MAX - len(echoed))}' "
         raise ReplyError(
-            f"ERR unknown command '{shown(words[0])}', with args beginning with: {echoed}"
+            f"ERR unknown command '{printable(words[0])}', with args beginning with: {echoed}"
         )
     if not command.accepts(words):
         raise wrong_arity(command.name)

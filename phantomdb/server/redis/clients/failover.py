@@ -74,7 +74,11 @@ async def _replicas(client: Client, args: Args) -> Reply:
 async def _sentinels(client: Client, args: Args) -> Reply:
     _check_master(client, args[1])
     topology = client.server.topology
-    return [_instance(it.name, it, b"sentinel") for it in topology.live() if it != topology.own]
+    return [
+        _instance(listener.name, listener, b"sentinel")
+        for listener in topology.live()
+        if listener != topology.own
+    ]
 
 
 @TABLE.add("sentinel|myid", 2)
@@ -97,7 +101,9 @@ def _nodes(client: Client) -> list[Listener]:
 
 @TABLE.add("cluster|slots", 2)
 async def _slots(client: Client, _args: Args) -> Reply:
-    nodes: list[Reply] = [[it.host, it.port, it.name, {}] for it in _nodes(client)]
+    nodes: list[Reply] = [
+        [listener.host, listener.port, listener.name, {}] for listener in _nodes(client)
+    ]
     return [[0, _SLOTS - 1, *nodes]]
 
 
@@ -105,15 +111,15 @@ async def _slots(client: Client, _args: Args) -> Reply:
 async def _shards(client: Client, _args: Args) -> Reply:
     nodes: list[Reply] = [
         {
-            b"id": it.name,
-            b"port": it.port,
-            b"ip": it.host,
-            b"endpoint": it.host,
+            b"id": listener.name,
+            b"port": listener.port,
+            b"ip": listener.host,
+            b"endpoint": listener.host,
             b"role": b"replica" if at else b"master",
             b"replication-offset": 0,
             b"health": b"online",
         }
-        for at, it in enumerate(_nodes(client))
+        for at, listener in enumerate(_nodes(client))
     ]
     return [{b"slots": [0, _SLOTS - 1], b"nodes": nodes}]
 
@@ -121,11 +127,11 @@ async def _shards(client: Client, _args: Args) -> Reply:
 @TABLE.add("cluster|nodes", 2)
 async def _node_lines(client: Client, _args: Args) -> Reply:
     nodes, lines = _nodes(client), []
-    for at, it in enumerate(nodes):
-        own = b"myself," * (it == client.server.topology.own)
+    for at, listener in enumerate(nodes):
+        own = b"myself," * (listener == client.server.topology.own)
         role = b"slave " + nodes[0].name if at else b"master -"
         slots = b"" if at else b" 0-%d" % (_SLOTS - 1)
-        address = b"%b %b:%d@0" % (it.name, it.host, it.port)
+        address = b"%b %b:%d@0" % (listener.name, listener.host, listener.port)
         lines.append(b"%b %b%b 0 0 1 connected%b\n" % (address, own, role, slots))
     return Verbatim(b"".join(lines).decode())
 

@@ -10,7 +10,7 @@ from phantomdb.server.redis.clients.state import Client
 from phantomdb.server.redis.commands.dumps.payload import Body, sealed, string
 from phantomdb.server.redis.commands.table import NO_KEY, Args, Table, bad_subcommand
 from phantomdb.server.redis.patterns import matcher
-from phantomdb.server.redis.replies import OK, Members, Reply, ReplyError, shown
+from phantomdb.server.redis.replies import OK, Members, Reply, ReplyError, printable
 from phantomdb.server.redis.scripts.registry import FunctionLibrary
 
 TABLE = Table[Client]("scripting", NO_KEY)
@@ -23,7 +23,7 @@ async def _load(client: Client, args: Args) -> Reply:
     _, *options, code = args
     for option in options:
         if option.lower() != b"replace":
-            raise ReplyError(f"ERR Unknown option given: {shown(option)}")
+            raise ReplyError(f"ERR Unknown option given: {printable(option)}")
     registry = client.server.scripts.registry
     library = await registry.compile(code)
     await registry.store([library], replaces=bool(options))
@@ -49,8 +49,12 @@ async def _flush(client: Client, args: Args) -> Reply:
 
 def _described(library: FunctionLibrary, *, has_code: bool) -> Reply:
     functions: list[Reply] = [
-        {b"name": it.name, b"description": it.description, b"flags": Members(it.flags)}
-        for it in library.functions
+        {
+            b"name": function.name,
+            b"description": function.description,
+            b"flags": Members(function.flags),
+        }
+        for function in library.functions
     ]
     code = {b"library_code": library.code} if has_code else {}
     return {b"library_name": library.name, b"engine": b"LUA", b"functions": functions, **code}
@@ -64,20 +68,22 @@ async def _list(client: Client, args: Args) -> Reply:
         if word.lower() == b"withcode" and not has_code:
             has_code = True
         elif word.lower() != b"libraryname" or pattern is not None:
-            raise ReplyError(f"ERR Unknown argument {shown(word)}")
+            raise ReplyError(f"ERR Unknown argument {printable(word)}")
         elif (pattern := next(rest, None)) is None:
             raise ReplyError("ERR library name argument was not given")
     matches = matcher(b"*" if pattern is None else pattern.lower())
     libraries = Slices(await client.server.scripts.registry.all(), 1)
     return [
-        _described(it, has_code=has_code) async for [it] in libraries if matches(it.name.lower())
+        _described(library, has_code=has_code)
+        async for [library] in libraries
+        if matches(library.name.lower())
     ]
 
 
 @TABLE.add("function|dump", 2)
 async def _dump(client: Client, _args: Args) -> Reply:
     libraries = await client.server.scripts.registry.all()
-    return await sealed(b"".join(_LIBRARY + string(it.code) for it in libraries))
+    return await sealed(b"".join(_LIBRARY + string(library.code) for library in libraries))
 
 
 @TABLE.add("function|restore", -3, ADMIN)

@@ -46,7 +46,7 @@ class Login:
     def is_member(self, *roles: str) -> bool:
         """Whether the role has the rights of one of `roles`, as of the last look."""
         known = self.known
-        return known is None or known.is_superuser or any(it in known.acts_for for it in roles)
+        return known is None or known.is_superuser or any(role in known.acts_for for role in roles)
 
 
 class Logins:

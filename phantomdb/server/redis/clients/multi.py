@@ -142,7 +142,7 @@ async def _exec(client: Client, _args: Args) -> Reply:
     if queue.has_failed:
         raise ReplyError("EXECABORT Transaction discarded because of previous errors.")
     # A right may have been revoked since its command was queued.
-    for command in {it.name: it for it, _ in queue.commands}.values():
+    for command in {command.name: command for command, _ in queue.commands}.values():
         if roles := roles_for(command.group, command.flags):
             await client.require(command.name, *roles)
     jobs = await _jobs(client, queue)

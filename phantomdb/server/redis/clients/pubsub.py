@@ -50,7 +50,7 @@ async def _subscribe(client: Client, args: Args, *, prefix: bytes) -> Reply:
     if is_pattern and len(topics.subscribers.keys() | args) > PATTERNS_MAX:
         raise ReplyError(f"ERR a node may have at most {PATTERNS_MAX} patterns")
     distinct = Slices(dict.fromkeys(args if is_pattern else ()), 1)
-    matchers = {it: (matcher(it), cost_of(it)) async for [it] in distinct}
+    matchers = {pattern: (matcher(pattern), cost_of(pattern)) async for [pattern] in distinct}
     costs = topics.costs | {name: cost for name, (_, cost) in matchers.items()}
     if sum(costs.values()) > PATTERNS_COST_MAX:
         raise ReplyError(

@@ -15,9 +15,9 @@ from phantomdb.server.redis.clients.logins import ADMIN
 from phantomdb.server.redis.clients.state import REDIS_VERSION, Client, Server
 from phantomdb.server.redis.commands.arguments import integer, syntax_error
 from phantomdb.server.redis.commands.table import NO_KEY, Args, Command, Table
-from phantomdb.server.redis.limits import DATABASES, SCRIPT_STRETCH_S_MAX, STRING_BYTES_MAX
+from phantomdb.server.redis.limits import DATABASES, SCRIPT_CPU_S_MAX, STRING_BYTES_MAX
 from phantomdb.server.redis.patterns import matcher
-from phantomdb.server.redis.replies import OK, Members, Reply, ReplyError, Verbatim, shown
+from phantomdb.server.redis.replies import OK, Members, Reply, ReplyError, Verbatim, printable
 from phantomdb.server.redis.space.settings import PARSERS
 from phantomdb.server.redis.space.usage import Usage, measure
 from phantomdb.server.redis.store.keyspace import Keyspace
@@ -30,7 +30,7 @@ _FIXED = {
     "appendfsync": "always",
     "appendonly": "yes",
     "databases": str(DATABASES),
-    "lua-time-limit": str(round(SCRIPT_STRETCH_S_MAX * 1_000)),
+    "lua-time-limit": str(round(SCRIPT_CPU_S_MAX * 1_000)),
     "proto-max-bulk-len": str(STRING_BYTES_MAX),
     "save": "",
     "timeout": "0",
@@ -54,7 +54,7 @@ _STATS = {
 
 
 async def totals(server: Server) -> Mapping[str, int]:
-    """Return this node's counts since its start, with those of the core's shortcut."""
+    """Return this node's counts since its start, including the commands that the core served."""
     summed = Counter(await server.secondary_counts() if server.secondary_counts else {})
     summed.update(asdict(server.store.counts))
     summed.update(server.node.resp.counters())
@@ -104,7 +104,10 @@ async def _sections(
         },
         "Persistence": {"loading": 0, "aof_enabled": 1},
         "Stats": {
-            **{name: counts[it] - server.baseline.get(it, 0) for name, it in _STATS.items()},
+            **{
+                name: counts[counter] - server.baseline.get(counter, 0)
+                for name, counter in _STATS.items()
+            },
             "pubsub_channels": len(server.broker.channels.subscribers),
             "pubsub_patterns": len(server.broker.patterns.subscribers),
             "pubsubshard_channels": len(server.shard_broker.channels.subscribers),
@@ -112,16 +115,17 @@ async def _sections(
         "Replication": {"role": "master", "connected_slaves": 0},
         "Cluster": {"cluster_enabled": int(settings.is_cluster)},
         "Keyspace": {
-            f"db{number}": f"keys={it.keys},expires={it.expiring},avg_ttl={it.average_ttl_ms}"
-            for number, it in (usages or {}).items()
-            if it.keys
+            f"db{number}": f"keys={usage.keys},expires={usage.expiring},"
+            f"avg_ttl={usage.average_ttl_ms}"
+            for number, usage in (usages or {}).items()
+            if usage.keys
         },
     }
 
 
 @TABLE.add("info", -1)
 async def _info(client: Client, args: Args) -> Reply:
-    wanted = {shown(word).lower() for word in args}
+    wanted = {printable(word).lower() for word in args}
     wants_all = not wanted or bool(wanted & {"all", "default", "everything"})
     usages = await _usages(client.server) if wants_all or wanted & {"memory", "keyspace"} else None
     sections = await _sections(client.server, usages)
@@ -160,7 +164,7 @@ async def _config_get(client: Client, args: Args) -> Reply:
     found: dict[bytes, bytes] = {}
     async for [pattern] in Slices(args[1:], 1):
         matches = matcher(pattern.lower())
-        found |= {it.encode(): values[it].encode() for it in values if matches(it.encode())}
+        found |= {name.encode(): values[name].encode() for name in values if matches(name.encode())}
     return found
 
 
@@ -169,7 +173,7 @@ async def _config_set(client: Client, args: Args) -> Reply:
     if len(args) % 2 == 0:
         raise syntax_error()
     values: dict[str, str] = {}
-    for given, value in zip(map(shown, args[1::2]), map(shown, args[2::2]), strict=True):
+    for given, value in zip(map(printable, args[1::2]), map(printable, args[2::2]), strict=True):
         name = given.lower()
         if name not in PARSERS and name not in _FIXED:
             raise ReplyError(
@@ -190,12 +194,14 @@ async def _config_set(client: Client, args: Args) -> Reply:
 
 async def _check_events(server: Server, flags: str) -> None:
     """Refuse keyspace notifications that some node would not publish."""
-    # An open connection cannot be taken off the shortcut. Later ones never get it.
+    # The core serves DEL without an event on connections that already use its shortcut. It cannot
+    # be turned off for them. Connections that open after the change do not get the shortcut.
     is_new = "del" in events.enabled_by(flags) - server.store.published_events
     if is_new and (count := await server.maintenance.shortcut_users.count_in_cluster()):
         raise ReplyError(
-            f"ERR the events g and A would miss the deletes of {count} open connection(s); "
-            "close those first, or start every node with --no-resp-shortcut"
+            f"ERR cannot enable the events g or A: {count} open connection(s) use the shortcut, "
+            "which publishes no event for DEL; close them first, or start every node with "
+            "--no-resp-shortcut"
         )
 
 
@@ -215,20 +221,24 @@ def _top_names(server: Server) -> list[bytes]:
 
 def _command_info(server: Server, name: bytes) -> Reply:
     commands = _commands(server)
-    children = [_command_info(server, it) for it in commands if it.startswith(name + b"|")]
-    none = Members([])
+    children = [
+        _command_info(server, command) for command in commands if command.startswith(name + b"|")
+    ]
+    # The fields: name, arity, flags, first key, last key, step, categories, tips, key
+    # specifications and subcommands. An arity of -2 means at least two words.
+    empty = Members([])
     if (command := commands.get(name)) is None:
-        return [name, -2, none, 0, 0, 0, none, none, none, children] if children else None
+        return [name, -2, empty, 0, 0, 0, empty, empty, empty, children] if children else None
     flags = Members(sorted(command.flags) + ["movablekeys"] * command.has_movable_keys)
     categories = Members([f"@{command.group}"])
-    return [name, command.arity, flags, *command.positions, categories, none, none, children]
+    return [name, command.arity, flags, *command.positions, categories, empty, empty, children]
 
 
 @TABLE.add("command", -1)
 @TABLE.add("command|info", -2)
 async def _command(client: Client, args: Args) -> Reply:
     names = [word.lower() for word in args[1:]] or _top_names(client.server)
-    return [_command_info(client.server, it) async for some in Slices(names, 32) for it in some]
+    return [_command_info(client.server, name) async for some in Slices(names, 32) for name in some]
 
 
 @TABLE.add("command|count", 2)
@@ -244,7 +254,9 @@ async def _command_list(client: Client, _args: Args) -> Reply:
 @TABLE.add("command|docs", -2)
 async def _command_docs(client: Client, args: Args) -> Reply:
     """Name each command's group. Redis's own documentation describes the commands."""
-    groups = {name.partition(b"|")[0]: it.group for name, it in _commands(client.server).items()}
+    groups = {
+        name.partition(b"|")[0]: command.group for name, command in _commands(client.server).items()
+    }
     names = [word.lower() for word in args[1:]] or sorted(groups)
     return {name: {b"group": groups[name].encode()} for name in names if name in groups}
 
@@ -271,7 +283,9 @@ async def _script_load(client: Client, args: Args) -> Reply:
 async def _script_exists(client: Client, args: Args) -> Reply:
     scripts = client.server.scripts
     return [
-        int(await scripts.find(it) is not None) async for some in Slices(args[1:]) for it in some
+        int(await scripts.find(digest) is not None)
+        async for some in Slices(args[1:])
+        for digest in some
     ]
 
 

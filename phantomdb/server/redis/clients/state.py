@@ -180,7 +180,7 @@ class Client:
             raise from_sql(error, command) from error
 
     def has_lost_channels(self) -> bool:
-        """Whether it has subscriptions, or tracks keys, and its role no longer allows that."""
+        """Whether the client subscribes or tracks keys, although its role has lost that right."""
         is_listening = self.subscriptions or self.tracker
         return bool(is_listening and self.login and not self.login.is_member(KEYS_ROLE))
 

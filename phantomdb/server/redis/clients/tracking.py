@@ -8,9 +8,9 @@ from phantomdb.server.redis.clients.state import Client
 from phantomdb.server.redis.commands.arguments import check_names, integer, syntax_error
 from phantomdb.server.redis.commands.table import NO_KEY, Args, Table
 from phantomdb.server.redis.limits import TRACKED_PREFIXES_MAX
-from phantomdb.server.redis.replies import OK, Members, Reply, ReplyError, shown
+from phantomdb.server.redis.replies import OK, Members, Reply, ReplyError, printable
 from phantomdb.server.redis.store.tables import KEYS_ROLE
-from phantomdb.server.redis.tracking.tracker import Options, overlap
+from phantomdb.server.redis.tracking.tracker import TrackingOptions, overlap
 
 TABLE = Table[Client]("connection", NO_KEY)
 #: By mode, the argument that CLIENT CACHING takes.
@@ -20,7 +20,7 @@ _SWITCH_HINT = (
 )
 
 
-def _parse(client: Client, words: Args) -> tuple[set[bytes], Options]:
+def _parse(client: Client, words: Args) -> tuple[set[bytes], TrackingOptions]:
     """Return the modes that the words name, and the other options."""
     modes: set[bytes] = set()
     prefixes: Args = []
@@ -38,12 +38,14 @@ def _parse(client: Client, words: Args) -> tuple[set[bytes], Options]:
             prefixes.append(argument)
         elif redirect is not None:
             raise ReplyError("ERR A client can only redirect to a single other client")
-        elif (redirect := integer(argument)) not in (it.number for it in visible_clients(client)):
+        elif (redirect := integer(argument)) not in (
+            other.number for other in visible_clients(client)
+        ):
             raise ReplyError("ERR The client ID you want redirect to does not exist")
-    return modes, Options(redirect=redirect, prefixes=tuple(prefixes))
+    return modes, TrackingOptions(redirect=redirect, prefixes=tuple(prefixes))
 
 
-def _only_mode(modes: set[bytes], old: Options | None) -> bytes:
+def _only_mode(modes: set[bytes], old: TrackingOptions | None) -> bytes:
     if old and (old.mode == b"bcast") != (b"bcast" in modes):
         raise ReplyError(f"ERR You can't switch BCAST mode on/off {_SWITCH_HINT}")
     if len(modes) > 1 and b"bcast" in modes:
@@ -64,8 +66,8 @@ def _joined(old: tuple[bytes, ...], new: tuple[bytes, ...]) -> tuple[bytes, ...]
             for other in others:
                 if overlap(prefix, other):
                     raise ReplyError(
-                        f"ERR Prefix '{shown(prefix)}' overlaps with {kind} prefix "
-                        f"'{shown(other)}'. Prefixes for a single client must not overlap."
+                        f"ERR Prefix '{printable(prefix)}' overlaps with {kind} prefix "
+                        f"'{printable(other)}'. Prefixes for a single client must not overlap."
                     )
     return tuple(sorted({*old, *(new or [b""])}))
 
@@ -104,7 +106,7 @@ async def _caching(client: Client, args: Args) -> Reply:
             "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN "
             "or OPTOUT mode enabled"
         )
-    mode = next((mode for mode, it in _EXCEPTIONS.items() if it == args[1].lower()), None)
+    mode = next((mode for mode, word in _EXCEPTIONS.items() if word == args[1].lower()), None)
     if mode is None:
         raise syntax_error()
     if mode != client.tracker.options.mode:

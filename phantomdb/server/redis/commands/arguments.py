@@ -48,7 +48,7 @@ def integer(text: bytes, message: str = NOT_INTEGER, *, least: int = INT_MIN) ->
     raise ReplyError(f"ERR {message}")
 
 
-def added(number: int, increment: int) -> int:
+def checked_sum(number: int, increment: int) -> int:
     """Add 64-bit integers."""
     if not INT_MIN <= number + increment <= INT_MAX:
         raise ReplyError("ERR increment or decrement would overflow")

@@ -12,7 +12,7 @@ from phantomdb.server.redis.commands.table import GROW, READ, Args, Table
 from phantomdb.server.redis.limits import STRING_BYTES_MAX
 from phantomdb.server.redis.replies import Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 TABLE = Table[Keyspace]("bitmap")
 _BAD_OFFSET = "bit offset is not an integer or out of range"
@@ -144,7 +144,7 @@ async def _bitop(db: Keyspace, args: Args) -> Reply:
             result = operation(result, int.from_bytes(value, "little"))
     charge(length)
     if length:
-        db[target].reset(Kind.STRING, result.to_bytes(length, "little"))
+        db[target].reset(KeyKind.STRING, result.to_bytes(length, "little"))
         db.notify("set", target)
     else:
         db.delete(target)
@@ -207,13 +207,15 @@ async def _bitfield(db: Keyspace, args: Args, *, may_write: bool) -> Reply:
         elif (overflow := words[1].lower()) not in (b"wrap", b"sat", b"fail"):
             raise ReplyError("ERR Invalid OVERFLOW type specified")
         at += size
-    written_bits = max((it.bits.stop for it in accesses if it.verb != b"get"), default=0)
+    written_bits = max(
+        (access.bits.stop for access in accesses if access.verb != b"get"), default=0
+    )
     if written_bits and not may_write:
         raise ReplyError("ERR BITFIELD_RO only supports the GET subcommand")
     value = _padded(db, args[0], written_bits)
-    replies = [it.run(value) async for some in Slices(accesses) for it in some]
+    replies = [access.run(value) async for some in Slices(accesses) for access in some]
     results = zip(accesses, replies, strict=True)
-    if any(it.verb != b"get" and reply is not None for it, reply in results):
+    if any(access.verb != b"get" and reply is not None for access, reply in results):
         _store(db, args[0], bytes(value))
     elif written_bits:
         update(db, args[0], bytes(value))  # Writes that overflow still lengthen the value.

@@ -26,9 +26,9 @@ _MODULES = (
     *(members, ranges, algebra, entries, groups, pending, reading),
     *(places, nearby, values),
 )
-COMMANDS = {name: it for module in _MODULES for name, it in module.TABLE.commands.items()}
+COMMANDS = {name: command for module in _MODULES for name, command in module.TABLE.commands.items()}
 _ONE_WORD: dict[bytes, Command[Keyspace]] = {
-    name: it for name, it in COMMANDS.items() if b"|" not in name
+    name: command for name, command in COMMANDS.items() if b"|" not in name
 }
 
 #: Commands that treat each of their keys alike, so that bound and other keys can be mixed.
@@ -98,7 +98,7 @@ async def _on_keys(db: Keyspace, command: Command[Keyspace], named: Args, args: 
 
 
 def _followed(db: Keyspace, named: Args) -> Args:
-    return [it for it in named if db.store.bindings.is_followed(db.number, it)]
+    return [key for key in named if db.store.bindings.is_followed(db.number, key)]
 
 
 async def _with_rows(db: Keyspace, command: Command[Keyspace], words: Args) -> Reply:
@@ -117,10 +117,10 @@ async def _with_rows(db: Keyspace, command: Command[Keyspace], words: Args) -> R
     # After these two, the other keys cannot fail any more.
     await db.load(call[0] for call in others)
     check_string(max(map(len, args)))
-    of_rows = await rows.run(db, name, [it for it, b in zip(calls, is_bound, strict=True) if b])
+    of_rows = await rows.run(db, name, [call for call, b in zip(calls, is_bound, strict=True) if b])
     of_others = [await _on_keys(db, command, call[:1], call) for call in others]
     if name == "mget":
-        rest = (it[0] for it in of_others if isinstance(it, list))
+        rest = (other[0] for other in of_others if isinstance(other, list))
         of_row = iter(of_rows)
         return [next(of_row if bound else rest) for bound in is_bound]
     return OK if name == "mset" else (of_rows + of_others).count(1)

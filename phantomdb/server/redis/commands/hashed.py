@@ -17,7 +17,7 @@ from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.store.entry import END, Items
 from phantomdb.server.redis.store.item_rows import Item
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 #: A sample is drawn from at least this many neighbours, which evens out the gaps between hashes.
 _NEIGHBOURS = 32
@@ -58,7 +58,7 @@ async def page[T](
 
 
 async def scan(
-    db: Keyspace, args: list[bytes], kind: Kind, prefix: bytes = b""
+    db: Keyspace, args: list[bytes], kind: KeyKind, prefix: bytes = b""
 ) -> tuple[bytes, list[Item]]:
     """Run HSCAN or a relative. Return the next cursor, and names with their values."""
     start = prefix + parse_cursor(args[1])
@@ -67,7 +67,7 @@ async def scan(
         return b"0", []
     options = ScanOptions.parse(args[2:])
     if items.is_inline:
-        cursor, found = b"0", [it for it in await items.all() if it[0].startswith(prefix)]
+        cursor, found = b"0", [item for item in await items.all() if item[0].startswith(prefix)]
     else:
         cursor, found = await page(
             lambda limit: items.scan(start, prefix + END, limit=limit),
@@ -98,7 +98,9 @@ async def sample(items: Items, count: int, random: Random, prefix: bytes = b"") 
     if not found:
         return []
     if count < 0:
-        if -count * sum(len(field) + len(it) for field, it in found) > READ_BYTES_MAX * len(found):
+        if -count * sum(len(field) + len(value) for field, value in found) > READ_BYTES_MAX * len(
+            found
+        ):
             raise ReplyError("ERR value is out of range")
         slices = Slices(range(-count))
         return [found[int(random.random() * len(found))] async for some in slices for _ in some]

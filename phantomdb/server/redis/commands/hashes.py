@@ -5,10 +5,10 @@ from operator import add
 from phantomdb.core.pacing import SLICE, Slices
 from phantomdb.server.redis.commands import hashed
 from phantomdb.server.redis.commands.arguments import (
-    added,
     check_fields,
     check_length,
     check_values,
+    checked_sum,
     integer,
     long_double,
     long_double_sum,
@@ -18,13 +18,13 @@ from phantomdb.server.redis.commands.table import GROW, READ, WRITE, Args, Table
 from phantomdb.server.redis.limits import KEY_BYTES_MAX
 from phantomdb.server.redis.replies import OK, Pairs, Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 TABLE = Table[Keyspace]("hash")
 
 
 async def _value(db: Keyspace, key: bytes, name: bytes) -> bytes | None:
-    return await db.items(key, Kind.HASH).get(field_of(name))
+    return await db.items(key, KeyKind.HASH).get(field_of(name))
 
 
 @TABLE.add("hset", -4, GROW)
@@ -33,14 +33,14 @@ async def _hset(db: Keyspace, args: Args, *, command: str = "hset", event: str =
     key, names, values = args[0], args[1::2], args[2::2]
     if len(names) != len(values):
         raise wrong_arity(command)
-    items = db.items(key, Kind.HASH)
+    items = db.items(key, KeyKind.HASH)
     if len(names) <= SLICE and sum(map(len, args)) <= KEY_BYTES_MAX:  # No limit can apply.
         fields = list(map(field_of, names))
         if not items.is_inline:
             await items.get_many(fields)
-        added = sum(map(items.put, fields, values, strict=True))
+        checked_sum = sum(map(items.put, fields, values, strict=True))
         db.notify(event, key)
-        return added if command == "hset" else OK
+        return checked_sum if command == "hset" else OK
     check_fields(names)
     check_values(values)
     if max(map(len, names)) > KEY_BYTES_MAX:
@@ -67,7 +67,7 @@ async def _hget(db: Keyspace, args: Args) -> Reply:
 
 @TABLE.add("hmget", -3, READ)
 async def _hmget(db: Keyspace, args: Args) -> Reply:
-    return await db.items(args[0], Kind.HASH).get_many(await fields_of(args[1:]))
+    return await db.items(args[0], KeyKind.HASH).get_many(await fields_of(args[1:]))
 
 
 @TABLE.add("hexists", 3, READ)
@@ -82,32 +82,34 @@ async def _hstrlen(db: Keyspace, args: Args) -> Reply:
 
 @TABLE.add("hlen", 2, READ)
 async def _hlen(db: Keyspace, args: Args) -> Reply:
-    return len(db.items(args[0], Kind.HASH))
+    return len(db.items(args[0], KeyKind.HASH))
 
 
 @TABLE.add("hdel", -3, WRITE)
 async def _hdel(db: Keyspace, args: Args) -> Reply:
-    if count := await hashed.remove(db.items(args[0], Kind.HASH), args[1:]):
+    if count := await hashed.remove(db.items(args[0], KeyKind.HASH), args[1:]):
         db.notify_removal("hdel", args[0])
     return count
 
 
 @TABLE.add("hgetall", 2, READ)
 async def _hgetall(db: Keyspace, args: Args) -> Reply:
-    return dict(await named(await db.items(args[0], Kind.HASH).all()))
+    return dict(await named(await db.items(args[0], KeyKind.HASH).all()))
 
 
 @TABLE.add("hkeys", 2, READ, part=0)
 @TABLE.add("hvals", 2, READ, part=1)
 async def _hkeys(db: Keyspace, args: Args, *, part: int) -> Reply:
-    return [item[part] for item in await named(await db.items(args[0], Kind.HASH).all())]
+    return [item[part] for item in await named(await db.items(args[0], KeyKind.HASH).all())]
 
 
 @TABLE.add("hincrby", 4, GROW)
 async def _hincrby(db: Keyspace, args: Args) -> Reply:
     key, name, increment = args[0], args[1], integer(args[2])
     old = await _value(db, key, name)
-    number = added(0 if old is None else integer(old, "hash value is not an integer"), increment)
+    number = checked_sum(
+        0 if old is None else integer(old, "hash value is not an integer"), increment
+    )
     await _hset(db, [key, name, b"%d" % number], event="hincrby")
     return number
 
@@ -127,7 +129,7 @@ async def _hincrbyfloat(db: Keyspace, args: Args) -> Reply:
 @TABLE.add("hrandfield", -2, READ)
 async def _hrandfield(db: Keyspace, args: Args) -> Reply:
     count, has_values = hashed.sample_options(args[1:] or [b"1"], b"withvalues")
-    items = db.items(args[0], Kind.HASH)
+    items = db.items(args[0], KeyKind.HASH)
     found = await named(await hashed.sample(items, count, db.store.random))
     if len(args) == 1:
         return found[0][0] if found else None
@@ -136,5 +138,5 @@ async def _hrandfield(db: Keyspace, args: Args) -> Reply:
 
 @TABLE.add("hscan", -3, READ)
 async def _hscan(db: Keyspace, args: Args) -> Reply:
-    cursor, found = await hashed.scan(db, args, Kind.HASH)
+    cursor, found = await hashed.scan(db, args, KeyKind.HASH)
     return [cursor, [part for item in found for part in item]]

@@ -23,7 +23,7 @@ _INDEX_BITS = 14
 _REGISTERS = 1 << _INDEX_BITS
 _RANK_BITS = 64 - _INDEX_BITS
 #: The last bit says that the header holds no cached count.
-_DENSE, _SPARSE = (b"HYLL%c" % it + bytes(10) + b"\x80" for it in (0, 1))
+_DENSE, _SPARSE = (b"HYLL%c" % encoding + bytes(10) + b"\x80" for encoding in (0, 1))
 _HEADER_BYTES, _KIND_BYTES = 16, 5
 _DENSE_BYTES = _HEADER_BYTES + _REGISTERS * 6 // 8
 #: A sparse value has at most this many bytes, and no greater register.

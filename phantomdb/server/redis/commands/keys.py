@@ -28,9 +28,9 @@ from phantomdb.server.redis.commands.table import (
 )
 from phantomdb.server.redis.limits import INT_MAX, INT_MIN, KEYS_MAX
 from phantomdb.server.redis.patterns import matcher
-from phantomdb.server.redis.replies import OK, Reply, ReplyError, shown
+from phantomdb.server.redis.replies import OK, Reply, ReplyError, printable
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, PAGE_ROWS, Kind, keys_table
+from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, PAGE_ROWS, KeyKind, keys_table
 from phantomdb.server.redis.store.transaction import Access
 
 TABLE = Table[Keyspace]("keyspace")
@@ -39,11 +39,11 @@ type _Listed = list[tuple[bytes, int]]
 _SECOND_KEY = (2, 2, 1)
 #: Redis's encodings of a small and of a large collection.
 _ENCODINGS = {
-    Kind.HASH: (b"listpack", b"hashtable"),
-    Kind.LIST: (b"quicklist", b"quicklist"),
-    Kind.SET: (b"hashtable", b"hashtable"),
-    Kind.ZSET: (b"listpack", b"skiplist"),
-    Kind.STREAM: (b"stream", b"stream"),
+    KeyKind.HASH: (b"listpack", b"hashtable"),
+    KeyKind.LIST: (b"quicklist", b"quicklist"),
+    KeyKind.SET: (b"hashtable", b"hashtable"),
+    KeyKind.ZSET: (b"listpack", b"skiplist"),
+    KeyKind.STREAM: (b"stream", b"stream"),
 }
 _EMBEDDED_BYTES_MAX = 44
 
@@ -108,7 +108,7 @@ def _expire_after_commit(db: Keyspace, key: bytes, ttl_ms: int) -> Reply:
 def _expire_options(words: Args) -> set[bytes]:
     for word in words:
         if word.lower() not in (b"nx", b"xx", b"gt", b"lt"):
-            raise ReplyError(f"ERR Unsupported option {shown(word)}")
+            raise ReplyError(f"ERR Unsupported option {printable(word)}")
     options = {word.lower() for word in words}
     if b"nx" in options and len(options) > 1:
         raise ReplyError("ERR NX and XX, GT or LT options at the same time are not compatible")
@@ -141,12 +141,12 @@ async def _persist(db: Keyspace, args: Args) -> Reply:
 async def _copy_entry(db: Keyspace, key: bytes, to_db: Keyspace, to_key: bytes) -> None:
     source = db[key]
     to_db.notify("new", to_key)
-    if source.kind is Kind.STRING:
+    if source.kind is KeyKind.STRING:
         charge(len(source.value))
-        to_db[to_key].reset(Kind.STRING, source.value)
+        to_db[to_key].reset(KeyKind.STRING, source.value)
     else:
         await to_db.replace(to_key, source.kind).copy_from(db.items(key, source.kind))
-    if source.kind is Kind.STREAM:
+    if source.kind is KeyKind.STREAM:
         to_db.wake_readers(to_key)
     to_db[to_key].expire(source.expires)
 
@@ -210,7 +210,7 @@ async def _move(db: Keyspace, args: Args) -> Reply:
 @TABLE.add("object|encoding", 3, READ, _SECOND_KEY)
 async def _encoding(db: Keyspace, args: Args) -> Reply:
     entry = db[args[1]]
-    if entry.kind is not Kind.STRING:
+    if entry.kind is not KeyKind.STRING:
         return _ENCODINGS[entry.kind][entry.generation is not None] if entry.exists else None
     try:
         integer(entry.value)
@@ -235,7 +235,7 @@ def _select_page(number: int) -> Template:
     return t"SELECT id, kind FROM {table:q} WHERE id >= $1 AND {LIVE:q} ORDER BY id LIMIT $2"
 
 
-async def _listed(db: Keyspace, start: bytes, limit: int) -> _Listed:
+async def _read_page(db: Keyspace, start: bytes, limit: int) -> _Listed:
     await db.sync()
     return cast("_Listed", (await db.transaction.query(_select_page(db.number), start, limit)).rows)
 
@@ -246,10 +246,10 @@ async def _visible(db: Keyspace, rows: _Listed, options: ScanOptions) -> Args:
     async for some in Slices(rows, MATCHED_AT_ONCE):
         for row_id, kind in some:
             key = row_id[HASH_BYTES:]
-            name = Kind.STRING.name if kind == Kind.FOLLOWER else Kind(kind).name
+            name = KeyKind.STRING.name if kind == KeyKind.FOLLOWER else KeyKind(kind).name
             if options.type_name not in (None, name.lower().encode()) or not options.matches(key):
                 continue
-            if kind == Kind.FOLLOWER or bindings.is_followed(db.number, key):
+            if kind == KeyKind.FOLLOWER or bindings.is_followed(db.number, key):
                 await db.load([key])
                 if not db[key].exists:
                     continue
@@ -262,7 +262,7 @@ async def _visible(db: Keyspace, rows: _Listed, options: ScanOptions) -> Args:
 async def _scan(db: Keyspace, args: Args) -> Reply:
     start, options = cursor(args[0]), ScanOptions.parse(args[1:], has_type=True)
     following, rows = await page(
-        lambda limit: _listed(db, start, limit), lambda row: row[0][:CURSOR_BYTES], options.count
+        lambda limit: _read_page(db, start, limit), lambda row: row[0][:CURSOR_BYTES], options.count
     )
     return [following, await _visible(db, rows, options)]
 
@@ -272,7 +272,7 @@ async def _keys(db: Keyspace, args: Args) -> Reply:
     options, start = ScanOptions(matches=matcher(args[0])), b""
     keys: Args = []
     while True:
-        rows = await _listed(db, start, PAGE_ROWS)
+        rows = await _read_page(db, start, PAGE_ROWS)
         found = await _visible(db, rows, options)
         charge(sum(map(len, found)))
         keys += found
@@ -287,7 +287,7 @@ async def _keys(db: Keyspace, args: Args) -> Reply:
 async def _randomkey(db: Keyspace, _args: Args) -> Reply:
     random = db.store.random
     for start in (random.randbytes(HASH_BYTES), b""):
-        if keys := await _visible(db, await _listed(db, start, 16), ScanOptions()):
+        if keys := await _visible(db, await _read_page(db, start, 16), ScanOptions()):
             return keys[int(random.random() * len(keys))]
     return None
 

@@ -29,7 +29,7 @@ from phantomdb.server.redis.replies import NULL_ARRAY, OK, Reply, ReplyError
 from phantomdb.server.redis.store.entry import Entry
 from phantomdb.server.redis.store.item_rows import POINTS_MAX
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 TABLE = Table[Keyspace]("list")
 _ENDS = (b"left", b"right")
@@ -48,7 +48,7 @@ class Elements:
     """A list, by index."""
 
     def __init__(self, db: Keyspace, key: bytes) -> None:
-        self._items = db.items(key, Kind.LIST)
+        self._items = db.items(key, KeyKind.LIST)
         self._entry = db[key]
 
     def __len__(self) -> int:
@@ -119,7 +119,7 @@ def _is_left(word: bytes) -> bool:
     return word.lower() == b"left"
 
 
-async def _take(db: Keyspace, key: bytes, count: int, *, left: bool) -> Args:
+async def _pop_elements(db: Keyspace, key: bytes, count: int, *, left: bool) -> Args:
     if values := await Elements(db, key).pop(count, left=left):
         db.notify_removal("lpop" if left else "rpop", key)
     return values
@@ -147,7 +147,7 @@ async def _pop(db: Keyspace, args: Args, *, left: bool) -> Reply:
     elements = Elements(db, args[0])
     if not elements:
         return NULL_ARRAY if args[1:] else None
-    values = await _take(db, args[0], count, left=left)
+    values = await _pop_elements(db, args[0], count, left=left)
     return values if args[1:] else values[0]
 
 
@@ -157,7 +157,7 @@ async def _blocking_pop(db: Keyspace, args: Args, *, left: bool) -> Reply:
     timeout_s(args[-1])
     for key in args[:-1]:
         if Elements(db, key):
-            return [key, *await _take(db, key, 1, left=left)]
+            return [key, *await _pop_elements(db, key, 1, left=left)]
     return NULL_ARRAY
 
 
@@ -169,7 +169,7 @@ async def _lmpop(db: Keyspace, args: Args, *, blocks: bool) -> Reply:
         timeout_s(args[0])
     for key in keys:
         if Elements(db, key):
-            return [key, await _take(db, key, count, left=end == b"left")]
+            return [key, await _pop_elements(db, key, count, left=end == b"left")]
     return NULL_ARRAY
 
 
@@ -274,7 +274,9 @@ async def _lrem(db: Keyspace, args: Args) -> Reply:
     found = await elements.find(args[2], abs(count), reverse=count < 0)
     if found:
         changed = range(min(found), max(found) + 1)
-        await elements.splice(changed, [it for it in await elements.read(changed) if it != args[2]])
+        await elements.splice(
+            changed, [element for element in await elements.read(changed) if element != args[2]]
+        )
         db.notify_removal("lrem", args[0])
     return len(found)
 

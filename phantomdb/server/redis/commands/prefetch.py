@@ -7,7 +7,7 @@ from phantomdb.server.redis.commands.streams.model import HEADER
 from phantomdb.server.redis.commands.table import Args
 from phantomdb.server.redis.store.entry import Entry
 from phantomdb.server.redis.store.item_rows import POINTS_MAX
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 #: The words that name a field or member.
 _NAMES = {
@@ -24,7 +24,7 @@ def expected_fields(name: str, words: Args, entry: Entry, earlier: int) -> list[
         return [field_at(entry, earlier)]
     if name in ("rpop", "brpop"):
         return [field_at(entry, entry.count - 1 - earlier)]
-    if entry.kind is Kind.STREAM:
+    if entry.kind is KeyKind.STREAM:
         return [HEADER]
     return fields_named(entry, member_names(name, words))
 
@@ -36,5 +36,5 @@ def member_names(name: str, words: Args) -> Args:
 
 def fields_named(entry: Entry, names: Args) -> list[bytes]:
     """Return the fields under which a hash, a set or a sorted set stores some names."""
-    prefix = BY_NAME if entry.kind is Kind.ZSET else b""
-    return [prefix + field_of(it) for it in names]
+    prefix = BY_NAME if entry.kind is KeyKind.ZSET else b""
+    return [prefix + field_of(name) for name in names]

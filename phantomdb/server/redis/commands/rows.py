@@ -17,15 +17,20 @@ from phantomdb.core.resp import Binding
 from phantomdb.server.redis.commands.arguments import check_values, integer
 from phantomdb.server.redis.commands.strings import parse_options
 from phantomdb.server.redis.commands.table import Args, wrong_arity
-from phantomdb.server.redis.replies import OK, Reply, ReplyError, from_sql, shown
-from phantomdb.server.redis.store.bindings import as_text, from_row, select_json, table_of
+from phantomdb.server.redis.replies import OK, Reply, ReplyError, from_sql, printable
+from phantomdb.server.redis.store.bindings import (
+    INVALID_DATA,
+    as_text,
+    from_row,
+    select_json,
+    table_of,
+)
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.transaction import Access, Restart, is_own_fault
 
 type _Json = str | bool | list[_Json] | dict[str, _Json] | None
 type _Texts = list[str | None]
 
-_INVALID_DATA = "22"
 _JSON_TYPES = ("json", "jsonb")
 
 
@@ -140,13 +145,15 @@ class Row:
         """Return a column's name. Raises an error if the table has no such column."""
         text = name if isinstance(name, str) else as_text(name)
         if text is None or text not in self._types:
-            given = shown(name.encode(errors="replace") if isinstance(name, str) else name)
+            given = printable(name.encode(errors="replace") if isinstance(name, str) else name)
             raise ReplyError(f'ERR column "{given}" of table "{self._binding.name}" does not exist')
         return text
 
     async def with_json_nulls(self, values: dict[str, str | None]) -> dict[str, str | None]:
         """Keep JSON's null in the columns that hold it. A row's JSON shows it like SQL's NULL."""
-        nulls = [it for it in values if values[it] is None and self._types[it] in _JSON_TYPES]
+        nulls = [
+            name for name in values if values[name] is None and self._types[name] in _JSON_TYPES
+        ]
         if not nulls:
             return values
         text = _test_json_nulls(self._binding, *nulls)
@@ -159,7 +166,9 @@ class Row:
         try:
             parsed = json.loads(value.decode(), parse_int=_Number, parse_float=_Number)
             if isinstance(parsed, dict):
-                texts = {it: _sql_text(parsed[it], self._types[self.column(it)]) for it in parsed}
+                texts = {
+                    name: _sql_text(parsed[name], self._types[self.column(name)]) for name in parsed
+                }
                 "".join(filter(None, texts.values())).encode()  # Refuses lone surrogates.
                 return texts
         except ValueError, RecursionError:
@@ -184,7 +193,7 @@ class Row:
     async def _query(self, text: str, *values: str | None) -> _Texts:
         result = await self._transaction.query(text, self._key, *values)
         row = cast("_Texts", result.rows[0]) if result.rows else []
-        charge(sum(len(it) for it in row if isinstance(it, str)))
+        charge(sum(len(text) for text in row if isinstance(text, str)))
         return row
 
     async def _if_valid_key(self, run: Callable[[str], Awaitable[_Texts]], text: str) -> _Texts:
@@ -193,7 +202,7 @@ class Row:
             async with self._transaction.savepoint():
                 return await run(text)
         except PhantomError as error:
-            if error.sqlstate.startswith(_INVALID_DATA):
+            if error.sqlstate.startswith(INVALID_DATA):
                 return []
             raise
 
@@ -261,7 +270,7 @@ async def _read_string(row: Row, name: str, _args: Args) -> Reply:
         case "type":
             return "string" if value else "none"
         case "ttl" | "pttl":
-            return -1 if value else -2
+            return -1 if value else -2  # Redis's codes for a key without expiry, and for no key.
         case _:
             return value
 

@@ -25,7 +25,7 @@ from phantomdb.server.redis.replies import Members, Reply, ReplyError
 from phantomdb.server.redis.store.entry import Items
 from phantomdb.server.redis.store.item_rows import Item
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 TABLE = Table[Keyspace]("set")
 
@@ -41,11 +41,11 @@ async def _put(items: Items, fields: Sequence[bytes]) -> int:
 
 @TABLE.add("sadd", -3, GROW)
 async def _sadd(db: Keyspace, args: Args) -> Reply:
-    items = db.items(args[0], Kind.SET)
+    items = db.items(args[0], KeyKind.SET)
     check_fields(args[1:])
     fields = await fields_of(args[1:])
     found = await items.get_many(fields)
-    missing = [it for it, old in zip(fields, found, strict=True) if old is None]
+    missing = [field for field, old in zip(fields, found, strict=True) if old is None]
     if missing:
         db.notify("sadd", args[0])
     return await _put(items, missing)
@@ -53,30 +53,30 @@ async def _sadd(db: Keyspace, args: Args) -> Reply:
 
 @TABLE.add("srem", -3, WRITE)
 async def _srem(db: Keyspace, args: Args) -> Reply:
-    if count := await hashed.remove(db.items(args[0], Kind.SET), args[1:]):
+    if count := await hashed.remove(db.items(args[0], KeyKind.SET), args[1:]):
         db.notify_removal("srem", args[0])
     return count
 
 
 @TABLE.add("smembers", 2, READ)
 async def _smembers(db: Keyspace, args: Args) -> Reply:
-    return Members(await members_of(await db.items(args[0], Kind.SET).all()))
+    return Members(await members_of(await db.items(args[0], KeyKind.SET).all()))
 
 
 @TABLE.add("sismember", 3, READ)
 async def _sismember(db: Keyspace, args: Args) -> Reply:
-    return int(await db.items(args[0], Kind.SET).get(field_of(args[1])) is not None)
+    return int(await db.items(args[0], KeyKind.SET).get(field_of(args[1])) is not None)
 
 
 @TABLE.add("smismember", -3, READ)
 async def _smismember(db: Keyspace, args: Args) -> Reply:
-    found = await db.items(args[0], Kind.SET).get_many(await fields_of(args[1:]))
+    found = await db.items(args[0], KeyKind.SET).get_many(await fields_of(args[1:]))
     return [int(value is not None) for value in found]
 
 
 @TABLE.add("scard", 2, READ)
 async def _scard(db: Keyspace, args: Args) -> Reply:
-    return len(db.items(args[0], Kind.SET))
+    return len(db.items(args[0], KeyKind.SET))
 
 
 @TABLE.add("smove", 4, WRITE, TWO_KEYS)
@@ -84,8 +84,8 @@ async def _smove(db: Keyspace, args: Args) -> Reply:
     key, to_key, member = args
     if not db[key].exists:
         return 0
-    source = db.items(key, Kind.SET)
-    db.items(to_key, Kind.SET)
+    source = db.items(key, KeyKind.SET)
+    db.items(to_key, KeyKind.SET)
     if await source.get(field_of(member)) is None:
         return 0
     if key != to_key:
@@ -100,7 +100,7 @@ async def _spop(db: Keyspace, args: Args) -> Reply:
     if args[2:]:
         raise syntax_error()
     count = integer(args[1], NOT_POSITIVE, least=0) if args[1:] else 1
-    items = db.items(args[0], Kind.SET)
+    items = db.items(args[0], KeyKind.SET)
     members = await members_of(await hashed.sample(items, count, db.store.random))
     if await hashed.remove(items, members):
         db.notify_removal("spop", args[0])
@@ -112,20 +112,20 @@ async def _srandmember(db: Keyspace, args: Args) -> Reply:
     if args[2:]:
         raise syntax_error()
     count, _ = hashed.sample_options(args[1:] or [b"1"], None)
-    items = db.items(args[0], Kind.SET)
+    items = db.items(args[0], KeyKind.SET)
     members = await members_of(await hashed.sample(items, count, db.store.random))
     return members if args[1:] else next(iter(members), None)
 
 
 @TABLE.add("sscan", -3, READ)
 async def _sscan(db: Keyspace, args: Args) -> Reply:
-    cursor, found = await hashed.scan(db, args, Kind.SET)
+    cursor, found = await hashed.scan(db, args, KeyKind.SET)
     return [cursor, [name for name, _ in found]]
 
 
 async def _combined(db: Keyspace, keys: Args, operation: str) -> list[Item]:
     """Return the items of a union, an intersection or a difference."""
-    sets = [db.items(key, Kind.SET) for key in keys]
+    sets = [db.items(key, KeyKind.SET) for key in keys]
     if operation == "inter":
         sets.sort(key=len)
     result = dict(await sets[0].all())
@@ -158,7 +158,7 @@ async def _combine(db: Keyspace, args: Args, *, operation: str) -> Reply:
 async def _combine_and_store(db: Keyspace, args: Args, *, operation: str) -> Reply:
     result = await _combined(db, args[1:], operation)
     check_fields(await members_of(result))
-    items = db.replace_with_result(args[0], Kind.SET, len(result), f"s{operation}store")
+    items = db.replace_with_result(args[0], KeyKind.SET, len(result), f"s{operation}store")
     return await _put(items, [field for field, _ in result])
 
 

@@ -13,7 +13,7 @@ from phantomdb.server.redis.commands.table import GROW, READ, Args, Table
 from phantomdb.server.redis.limits import ELEMENT_BYTES, KEY_BYTES_MAX
 from phantomdb.server.redis.replies import Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 from phantomdb.server.redis.store.transaction import Access, Restart
 
 TABLE = Table[Keyspace]("sort")
@@ -79,17 +79,19 @@ async def _look_up(db: Keyspace, pattern: bytes, elements: Args) -> list[bytes |
     suffix = suffix if name else after
     values: list[bytes | None] = []
     async for some in Slices(elements, 512):
-        keys = [before + it + suffix if len(it) <= KEY_BYTES_MAX else None for it in some]
-        stored = [it for it in keys if it is not None and len(it) <= KEY_BYTES_MAX]
-        if any(db.store.bindings.is_bound(db.number, it) for it in stored):
+        keys = [
+            before + element + suffix if len(element) <= KEY_BYTES_MAX else None for element in some
+        ]
+        stored = [key for key in keys if key is not None and len(key) <= KEY_BYTES_MAX]
+        if any(db.store.bindings.is_bound(db.number, key) for key in stored):
             raise ReplyError("ERR a pattern of SORT cannot name keys that are bound to a table")
         await db.load(stored)
         for key in keys:
             entry = None if key is None else db.entries.get(key)
-            if entry is None or entry.kind is not (Kind.HASH if name else Kind.STRING):
+            if entry is None or entry.kind is not (KeyKind.HASH if name else KeyKind.STRING):
                 values.append(None)
             elif name:
-                values.append(await db.items(entry.key, Kind.HASH).get(field_of(name)))
+                values.append(await db.items(entry.key, KeyKind.HASH).get(field_of(name)))
             else:
                 values.append(entry.value)
     return values
@@ -97,11 +99,13 @@ async def _look_up(db: Keyspace, pattern: bytes, elements: Args) -> list[bytes |
 
 async def _elements(db: Keyspace, key: bytes, window: _Window, *, reverse: bool) -> Args:
     """Return a part of a collection, in its own order or backwards."""
-    if db[key].kind is Kind.SET:
-        return (await members_of(await db.items(key, Kind.SET).all()))[window]
-    if db[key].kind is Kind.ZSET:
+    if db[key].kind is KeyKind.SET:
+        return (await members_of(await db.items(key, KeyKind.SET).all()))[window]
+    if db[key].kind is KeyKind.ZSET:
         members = SortedSet(db, key)
-        return [it for it, _ in await members.at(range(len(members))[window], reverse=reverse)]
+        return [
+            member for member, _ in await members.at(range(len(members))[window], reverse=reverse)
+        ]
     elements, step = Elements(db, key), -1 if reverse else 1
     return (await elements.read(range(len(elements))[::step][window][::step]))[::step]
 
@@ -109,35 +113,45 @@ async def _elements(db: Keyspace, key: bytes, window: _Window, *, reverse: bool)
 async def _sorted(db: Keyspace, elements: Args, sort: _Sort) -> Args:
     weights = Slices(zip(await _look_up(db, sort.by, elements), elements, strict=True))
     if sort.is_alpha:
-        by_text = [(it is not None, it or b"", own) async for some in weights for it, own in some]
-        return [it[-1] for it in sorted(by_text, reverse=sort.is_descending)[sort.window]]
+        by_text = [
+            (weight is not None, weight or b"", own)
+            async for some in weights
+            for weight, own in some
+        ]
+        return [row[-1] for row in sorted(by_text, reverse=sort.is_descending)[sort.window]]
     by_number = [
-        (double(it.lstrip() or it, _NOT_NUMBERS) if it else 0.0, own)
+        (double(weight.lstrip() or weight, _NOT_NUMBERS) if weight else 0.0, own)
         async for some in weights
-        for it, own in some
+        for weight, own in some
     ]
-    return [it[-1] for it in sorted(by_number, reverse=sort.is_descending)[sort.window]]
+    return [row[-1] for row in sorted(by_number, reverse=sort.is_descending)[sort.window]]
 
 
 @TABLE.add("sort", -2, GROW, find_keys=_keys, may_store=True)
 @TABLE.add("sort_ro", -2, READ, may_store=False)
 async def _sort(db: Keyspace, args: Args, *, may_store: bool) -> Reply:
     key, sort = args[0], _Sort.parse(args[1:], may_store=may_store)
-    if db.transaction.access is Access.READ and any(b"*" in it for it in (sort.by, *sort.gets)):
+    if db.transaction.access is Access.READ and any(
+        b"*" in pattern for pattern in (sort.by, *sort.gets)
+    ):
         raise Restart(Access.SNAPSHOT)
-    if sort.keeps_order and db[key].kind is Kind.SET:
+    if sort.keeps_order and db[key].kind is KeyKind.SET:
         # A set has no order, and its pages must not depend on how it is stored.
         sort.by, sort.is_alpha, sort.keeps_order = b"#", True, False
     if sort.keeps_order:
         elements = await _elements(db, key, sort.window, reverse=sort.is_descending)
     else:
         elements = await _sorted(db, await _elements(db, key, slice(0, None), reverse=False), sort)
-    columns = [await _look_up(db, it, elements) async for [it] in Slices(sort.gets or [b"#"], 1)]
-    values = [it async for rows in Slices(zip(*columns, strict=True)) for row in rows for it in row]
+    columns = [
+        await _look_up(db, pattern, elements) async for [pattern] in Slices(sort.gets or [b"#"], 1)
+    ]
+    values = [
+        value async for rows in Slices(zip(*columns, strict=True)) for row in rows for value in row
+    ]
     if sort.target is None:
         return values
-    stored = [it or b"" for it in values]
+    stored = [value or b"" for value in values]
     check_values(stored)  # GET reads strings, which may be longer than elements.
-    db.replace_with_result(sort.target, Kind.LIST, len(values), "sortstore")
+    db.replace_with_result(sort.target, KeyKind.LIST, len(values), "sortstore")
     await Elements(db, sort.target).push(stored, left=False)
     return len(values)

@@ -3,8 +3,8 @@
 from phantomdb.base.budget import charge
 from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands.arguments import (
-    added,
     check_string,
+    checked_sum,
     integer,
     long_double,
     long_double_sum,
@@ -22,7 +22,7 @@ from phantomdb.server.redis.commands.table import (
 from phantomdb.server.redis.limits import INT_MAX, INT_MIN
 from phantomdb.server.redis.replies import OK, Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 TABLE = Table[Keyspace]("string")
 _TIMES = (b"ex", b"px", b"exat", b"pxat")
@@ -30,7 +30,7 @@ _CONDITIONS = (b"nx", b"xx")
 
 
 def parse_options(words: Args, allowed: tuple[bytes, ...]) -> dict[bytes, bytes]:
-    """Parse the options of SET or GETEX. Those of expiry map to their argument."""
+    """Parse the options of SET or GETEX. An expiry option maps to its argument."""
     options: dict[bytes, bytes] = {}
     rest = iter(words)
     for word in map(bytes.lower, rest):
@@ -67,14 +67,14 @@ def _store(
         db.notify("expired", key)
     else:
         charge(max(0, len(value) - len(db[key].value)))
-        db[key].reset(Kind.STRING, value, expires)
+        db[key].reset(KeyKind.STRING, value, expires)
 
 
 def update(db: Keyspace, key: bytes, value: bytes) -> None:
     """Change a value, and keep everything else about its key."""
     entry = db[key]
     charge(max(0, len(value) - len(entry.value)))
-    entry.kind, entry.value, entry.is_changed = Kind.STRING, value, True
+    entry.kind, entry.value, entry.is_changed = KeyKind.STRING, value, True
 
 
 @TABLE.add("get", 2, READ)
@@ -84,7 +84,7 @@ async def _get(db: Keyspace, args: Args) -> Reply:
 
 @TABLE.add("mget", -2, READ, ALL_KEYS)
 async def _mget(db: Keyspace, args: Args) -> Reply:
-    return [db[key].value if db[key].kind is Kind.STRING else None for key in args]
+    return [db[key].value if db[key].kind is KeyKind.STRING else None for key in args]
 
 
 @TABLE.add("set", -3, GROW)
@@ -205,7 +205,7 @@ async def _incr(db: Keyspace, args: Args, *, sign: int) -> Reply:
     if sign < 0 and increment == INT_MIN:
         raise ReplyError("ERR decrement would overflow")
     old = db.string(args[0])
-    number = added(0 if old is None else integer(old), sign * increment)
+    number = checked_sum(0 if old is None else integer(old), sign * increment)
     update(db, args[0], b"%d" % number)
     db.notify("incrby", args[0])
     return number

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Concatenate
 
-from phantomdb.server.redis.replies import Reply, ReplyError, shown
+from phantomdb.server.redis.replies import Reply, ReplyError, printable
 
 type Args = list[bytes]
 #: The first key, the last (negative from the end) and the step. The command's name is at 0.
@@ -29,7 +29,7 @@ def wrong_arity(name: str) -> ReplyError:
 def bad_subcommand(container: str, name: bytes) -> ReplyError:
     """Return the error for a subcommand with wrong options."""
     return ReplyError(
-        f"ERR unknown subcommand or wrong number of arguments for '{shown(name)}'. "
+        f"ERR unknown subcommand or wrong number of arguments for '{printable(name)}'. "
         f"Try {container} HELP."
     )
 

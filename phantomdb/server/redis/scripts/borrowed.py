@@ -21,7 +21,7 @@ from phantomdb.server.redis.scripts.messages import (
 from phantomdb.server.redis.store.bindings import Bindings
 from phantomdb.server.redis.store.entry import Entry
 from phantomdb.server.redis.store.keyspace import (
-    Counts,
+    CommandCounts,
     Databases,
     Key,
     Keyspace,
@@ -60,7 +60,7 @@ class _BorrowedStore(Store):
         self.bindings = _NoBindings()
         self.random = random
         self.touch = touched.extend if conditions.tracks_uses else None
-        self.counts = Counts()
+        self.counts = CommandCounts()
         self.is_full = conditions.is_full
         self.published_events = conditions.published_events
 
@@ -95,7 +95,7 @@ class BorrowedDatabases(Databases):
     @property
     def has_filled_awaited_key(self) -> bool:
         """Whether a blocked client may have to be served before the next script."""
-        return any(it in self.filled for it in self._awaited)
+        return any(key in self.filled for key in self._awaited)
 
     def belongs_to_table(self, number: int, key: bytes) -> bool:
         """Whether a key is a table's row, or follows one."""
@@ -136,5 +136,5 @@ class BorrowedDatabases(Databases):
             db.entries.clear()
         self._touched.clear()
         self.filled = {}
-        self.store.counts = Counts()
+        self.store.counts = CommandCounts()
         return changes

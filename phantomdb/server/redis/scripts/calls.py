@@ -11,7 +11,7 @@ from phantomdb.server.redis.commands.arguments import check_names, check_values,
 from phantomdb.server.redis.commands.execute import command_of, execute, out_of_memory
 from phantomdb.server.redis.commands.streams.reading import would_block
 from phantomdb.server.redis.commands.table import NO_KEY, Args, Command
-from phantomdb.server.redis.replies import OK, RESP2, RESP3, Reply, ReplyError, shown
+from phantomdb.server.redis.replies import OK, RESP2, RESP3, Reply, ReplyError, printable
 from phantomdb.server.redis.scripts.borrowed import BorrowedDatabases
 from phantomdb.server.redis.scripts.functions import compute
 from phantomdb.server.redis.scripts.interpreter import Interpreter, ScriptError, Value
@@ -79,7 +79,9 @@ class ScriptRun:
     def call(self, arguments: tuple[Value, ...]) -> Value:
         """Run a command. Raises `ReplyError`."""
         self._on_command()
-        reply = self._reply_to([it if type(it) is bytes else word(it) for it in arguments])
+        reply = self._reply_to(
+            [argument if type(argument) is bytes else word(argument) for argument in arguments]
+        )
         if type(reply) is bytes or type(reply) is int:
             return reply
         if isinstance(reply, ReplyError):
@@ -99,7 +101,7 @@ class ScriptRun:
                     text = b" ".join(map(word, arguments[1:9]))
                 except ReplyError as error:
                     raise ScriptError("wrong number or type of arguments") from error
-                self._databases.ask(Log(level, shown(text, 1_024)))
+                self._databases.ask(Log(level, printable(text, 1_024)))
             case _:
                 return compute(library, name, arguments)
         return []
@@ -168,7 +170,7 @@ class ScriptRun:
             raise ReplyError(_WRONG_COUNT)
         match name:
             case b"time":
-                return [b"%d" % it for it in divmod(self._wall_ns() // 1_000, 1_000_000)]
+                return [b"%d" % part for part in divmod(self._wall_ns() // 1_000, 1_000_000)]
             case b"select":
                 self._db = self._databases[database(args[0])]
                 return OK

@@ -21,9 +21,9 @@ from phantomdb.core import pacing
 from phantomdb.server.children.confinement import confine
 from phantomdb.server.children.frames import Frames
 from phantomdb.server.redis.limits import (
+    SCRIPT_CPU_S_MAX,
     SCRIPT_PROCESS_BYTES_MAX,
     SCRIPT_S_MAX,
-    SCRIPT_STRETCH_S_MAX,
     ScriptOverrun,
 )
 from phantomdb.server.redis.replies import Reply, ReplyError
@@ -80,7 +80,7 @@ class _Child:
         now = time.monotonic()
         if now >= self._ticked_at + _TICK_S:
             self._ticked_at = now
-            signal.setitimer(signal.ITIMER_PROF, SCRIPT_STRETCH_S_MAX + _TICK_S)
+            signal.setitimer(signal.ITIMER_PROF, SCRIPT_CPU_S_MAX + _TICK_S)
             if now > self._deadline:
                 raise ScriptOverrun(f"script exceeded {SCRIPT_S_MAX:g} seconds")
             if now > self._received_at + _PROGRESS_S:

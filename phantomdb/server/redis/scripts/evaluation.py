@@ -159,7 +159,9 @@ class Evaluator:
         declared: dict[int, Args] = {}
         for script in scripts.values():
             declared.setdefault(script.database, []).extend(script.keys)
-        loans = [await lend(databases[it], declared[it], self._awaited) for it in declared]
+        loans = [
+            await lend(databases[number], declared[number], self._awaited) for number in declared
+        ]
         run = Run(list(scripts.values()), conditions_of(databases), loans)
 
         jobs = list(scripts)
@@ -204,7 +206,7 @@ class Evaluator:
                 await databases[number].load(keys)
                 return tuple(await lend(databases[number], keys, self._awaited))
             case Query(statements):
-                return [it.rows for it in await databases.transaction.run(statements)]
+                return [result.rows for result in await databases.transaction.run(statements)]
             case Delegate(number, words, changes):
                 await take_back(databases, changes)
                 return await _run_delegated(databases[number], words)

@@ -75,10 +75,10 @@ def _is_small_table(reply: Value) -> bool:
     if type(elements) is not list or len(elements) > _DIRECT_VALUES_MAX:
         return False
     size_bytes = 0
-    for it in elements:
-        if type(it) is bytes:
-            size_bytes += len(it)
-        elif type(it) not in _SCALARS:
+    for element in elements:
+        if type(element) is bytes:
+            size_bytes += len(element)
+        elif type(element) not in _SCALARS:
             return False
     return size_bytes <= _DIRECT_BYTES_MAX
 
@@ -106,7 +106,7 @@ class Interpreter:
         execute = self._lua.execute
         binary = execute(_source("binary"))
         written = {
-            it.encode(): execute(_source(it), binary) for it in ("bit", "struct", "cmsgpack")
+            name.encode(): execute(_source(name), binary) for name in ("bit", "struct", "cmsgpack")
         }
         self._sandbox = execute(
             _source("sandbox"), self._lua.table_from(written), self._call, self._compute
@@ -143,7 +143,7 @@ class Interpreter:
         host: Host,
         function: bytes | None,
     ) -> tuple[Value, int | None]:
-        """Return a script's result and `None`, or its error and the line of that.
+        """Return a script's result and `None`, or its error and the error's line.
 
         With a `function`, the body is a library. For an empty name, the result is its functions.
         Raises `ScriptOverrun`, `ReplyError` for a syntax error, or an error of the host.
@@ -194,7 +194,7 @@ class Interpreter:
             self._lua.set_max_memory(0)
             self._renew_budget()
             try:
-                given = [self._from_lua(it, 1) for it in arguments]
+                given = [self._from_lua(argument, 1) for argument in arguments]
                 results = self._host.compute(library, name, given)
             except ScriptError as error:
                 return self._copied([str(error).encode(errors="replace")]), _FAILED
@@ -247,11 +247,13 @@ class Interpreter:
         return self._null if isinstance(value, Opaque) else value
 
     def _elements_to_lua(self, values: list[Value], depth: int) -> Sequence[object]:
-        lengths = [len(it) for it in values if type(it) is bytes]
+        lengths = [len(value) for value in values if type(value) is bytes]
         self._count(len(values), sum(lengths), depth)
         if len(lengths) == len(values):
             return values
-        return [it if type(it) in _PLAIN else self._to_lua(it, depth + 1) for it in values]
+        return [
+            value if type(value) in _PLAIN else self._to_lua(value, depth + 1) for value in values
+        ]
 
     def _from_lua(self, value: Any, depth: int) -> Value:
         if type(value) is bytes:

@@ -39,7 +39,7 @@ async def take_back(databases: Databases, changes: Changes) -> None:
             entry.restore(state)
             entry.is_changed = True
     for text, parameters in changes.statements:
-        size_bytes = sum(len(it) for it in parameters if isinstance(it, bytes))
+        size_bytes = sum(len(parameter) for parameter in parameters if isinstance(parameter, bytes))
         await databases.transaction.write(text, parameters, size_bytes)
     databases.filled |= changes.filled
     databases.events += changes.events

@@ -33,10 +33,10 @@ def functions_of(interpreter: Interpreter, code: bytes) -> list[Function]:
     if len(registered) > FUNCTIONS_MAX or interpreter.copied_bytes > 4 * SCRIPT_BYTES_MAX:
         raise ReplyError(f"ERR a library may register {FUNCTIONS_MAX} functions, with short texts")
     functions = []
-    for name, it in registered.items():
-        flags = it[b"flags"].decode(errors="replace").lower().split()
+    for name, function in registered.items():
+        flags = function[b"flags"].decode(errors="replace").lower().split()
         if not set(flags) <= set(FLAGS):
             raise ReplyError(_FAILED + b"ERR unknown flag given")
         ordered = [flag for flag in FLAGS if flag in flags]
-        functions.append(Function(name, it.get(b"description"), ordered))
+        functions.append(Function(name, function.get(b"description"), ordered))
     return functions

@@ -49,7 +49,7 @@ class Loan(NamedTuple):
     database: int
     now_ms: int
     entries: list[EntryState]
-    #: Those of the keys that blocked clients wait for.
+    #: The lent keys for which blocked clients wait.
     awaited: list[bytes]
 
 

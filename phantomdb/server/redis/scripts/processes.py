@@ -19,7 +19,7 @@ import trio
 from phantomdb.base.budget import REQUEST_S, OverBudget
 from phantomdb.base.errors import Conflict, PhantomError, by_sqlstate
 from phantomdb.server.children.process import Process
-from phantomdb.server.redis.limits import SCRIPT_STRETCH_S_MAX, ScriptOverrun
+from phantomdb.server.redis.limits import SCRIPT_CPU_S_MAX, ScriptOverrun
 from phantomdb.server.redis.scripts import messages
 from phantomdb.server.redis.scripts.messages import (
     POSITION,
@@ -131,7 +131,7 @@ class LuaProcess:
 def _reason(status: int) -> OverBudget | PhantomError:
     """Return the error for a script during whose step the process has ended."""
     if status == -signal.SIGPROF:
-        limit = f"{SCRIPT_STRETCH_S_MAX:g} s of processor time between two commands"
+        limit = f"{SCRIPT_CPU_S_MAX:g} s of processor time between two commands"
         return ScriptOverrun(f"script exceeded {limit}")
     if -status in _FROM_OUTSIDE:
         return _lost()

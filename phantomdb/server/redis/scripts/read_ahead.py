@@ -25,7 +25,7 @@ from phantomdb.server.redis.replies import Members, Reply
 from phantomdb.server.redis.scripts.borrowed import BorrowedDatabases
 from phantomdb.server.redis.scripts.messages import Script
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 #: The commands whose reply may be an ID.
 ID_SOURCES = frozenset({"incr", "lpop", "rpop", "rpoplpush", "lmove"})
@@ -77,7 +77,7 @@ class ReadAhead:
         match reply:
             case Members(elements) | [bytes(), list() as elements] | (list() as elements):
                 if len(elements) >= _LENGTH_MIN:
-                    self._listed = [it for it in elements if isinstance(it, bytes)]
+                    self._listed = [element for element in elements if isinstance(element, bytes)]
                     self._positions, self._window = None, 1
 
     def note_id(self, command: str, words: Args, reply: Reply) -> None:
@@ -92,37 +92,48 @@ class ReadAhead:
             return
         likely = self._next_listed(key) or self._around_ids(db, key)
         wanted = [
-            it
-            for it in dict.fromkeys([key, *likely])
-            if len(it) <= KEY_BYTES_MAX
-            and it not in db.entries
-            and not self._databases.belongs_to_table(db.number, it)
+            candidate
+            for candidate in dict.fromkeys([key, *likely])
+            if len(candidate) <= KEY_BYTES_MAX
+            and candidate not in db.entries
+            and not self._databases.belongs_to_table(db.number, candidate)
         ]
         self._databases.borrow(db.number, wanted)
 
     def load_members(self, db: Keyspace, key: bytes, command: str, words: Args) -> None:
-        """Read a command's members of a large collection, with those of the later scripts."""
+        """Read the members that a command names, and the ones that later scripts may name."""
         if not self._following or not (names := member_names(command, words)):
             return
         entry = db[key]
-        if entry.kind not in (Kind.SET, Kind.ZSET) and entry.items_bytes > _HASH_BYTES_MAX:
+        if entry.kind not in (KeyKind.SET, KeyKind.ZSET) and entry.items_bytes > _HASH_BYTES_MAX:
             return
         items, own = db.items(key, entry.kind), fields_named(entry, names)
         if not items.unread(own):
             return
 
         script, drawn = self._script, self._drawn
-        later = [it.arguments for it in self._later() if key in it.keys or key not in script.keys]
-        places = [at for at, it in enumerate(script.arguments[:_DECLARED_MAX]) if it in names]
-        likely = [it[at] for at in places[: len(names)] for it in later if at < len(it)]
+        later = [
+            run.arguments for run in self._later() if key in run.keys or key not in script.keys
+        ]
+        places = [
+            at for at, argument in enumerate(script.arguments[:_DECLARED_MAX]) if argument in names
+        ]
+        likely = [
+            arguments[at]
+            for at in places[: len(names)]
+            for arguments in later
+            if at < len(arguments)
+        ]
         if drawn and drawn.id in names:
             likely += _next_ids(db, drawn, len(later))
-        if likely := [it for it in dict.fromkeys(likely) if len(it) <= KEY_BYTES_MAX]:
+        if likely := [
+            candidate for candidate in dict.fromkeys(likely) if len(candidate) <= KEY_BYTES_MAX
+        ]:
             run_blocking(items.get_many([*dict.fromkeys(own + fields_named(entry, likely))]))
 
     def _later(self) -> list[Script]:
         """Return the batch's later calls of the same script."""
-        return [it for it in self._following if it.name == self._script.name]
+        return [later for later in self._following if later.name == self._script.name]
 
     def _next_listed(self, key: bytes) -> Args:
         if self._positions is None:
@@ -135,7 +146,7 @@ class ReadAhead:
     def _around_ids(self, db: Keyspace, key: bytes) -> Args:
         script, drawn = self._script, self._drawn
         later = self._later()
-        stems = [it for it in script.keys[:_DECLARED_MAX] if key.startswith(it)]
+        stems = [declared for declared in script.keys[:_DECLARED_MAX] if key.startswith(declared)]
         if drawn and drawn.id in key:
             start, _, ending = key.rpartition(drawn.id)
             ids = [drawn.id, *_next_ids(db, drawn, len(later))]
@@ -143,22 +154,31 @@ class ReadAhead:
         elif stems:
             at = script.keys.index(max(stems, key=len))
             start, ending = b"", key.removeprefix(script.keys[at])
-            ids = [it.keys[at] for it in (script, *later) if at < len(it.keys)]
+            ids = [run.keys[at] for run in (script, *later) if at < len(run.keys)]
             endings = _endings_of(script.name, at)
         else:
             return []
         if len(endings) > _ENDINGS_MAX:
             return []
         endings[ending] = None
-        return [start + it + end for it in ids if len(it) <= KEY_BYTES_MAX for end in endings]
+        return [
+            start + identifier + end
+            for identifier in ids
+            if len(identifier) <= KEY_BYTES_MAX
+            for end in endings
+        ]
 
 
 def _next_ids(db: Keyspace, drawn: _Drawn, count: int) -> Args:
     """Return the replies that a command would get if it were repeated."""
     if drawn.command == "incr":
-        return [b"%d" % (int(drawn.id) + 1 + it) for it in range(count)]
+        return [b"%d" % (int(drawn.id) + 1 + offset) for offset in range(count)]
     entry = db.entries.get(drawn.words[1])
-    if not entry or entry.kind is not Kind.LIST or entry.items_bytes > KEY_BYTES_MAX * entry.count:
+    if (
+        not entry
+        or entry.kind is not KeyKind.LIST
+        or entry.items_bytes > KEY_BYTES_MAX * entry.count
+    ):
         return []
     end = drawn.words[3].lower() if drawn.command == "lmove" else drawn.command.encode()
     count = min(count, entry.count)

@@ -11,7 +11,7 @@ from phantomdb.base.sql_templates import Statement
 from phantomdb.core.sql import SqlSession
 from phantomdb.core.sql.pool import Pool
 from phantomdb.server.redis.limits import SCRIPT_BYTES_MAX
-from phantomdb.server.redis.replies import ReplyError, shown
+from phantomdb.server.redis.replies import ReplyError, printable
 from phantomdb.server.redis.scripts.messages import Compile, Compiled, Function
 from phantomdb.server.redis.scripts.processes import LuaProcesses
 from phantomdb.server.redis.store.tables import Tables
@@ -95,7 +95,7 @@ class Registry:
             "SELECT library, name, description, flags FROM kv.functions ORDER BY folded_name",
             "COMMIT",
         )
-        _, libraries, functions, _ = await self._pool.run([(it, ()) for it in texts])
+        _, libraries, functions, _ = await self._pool.run([(text, ()) for text in texts])
         found = {name: FunctionLibrary(name, code, []) for name, code in libraries.rows}
         for library, name, description, flags in functions.rows:
             found[library].functions.append(Function(name, description, flags.split()))
@@ -112,12 +112,12 @@ def _deleting(name: bytes) -> list[Statement]:
 async def _insert(session: SqlSession, library: FunctionLibrary) -> None:
     text = "INSERT INTO kv.libraries VALUES ($1, $2) ON CONFLICT DO NOTHING"
     if not (await session.execute(text, library.name, library.code)).count:
-        raise ReplyError(f"ERR Library '{shown(library.name)}' already exists")
+        raise ReplyError(f"ERR Library '{printable(library.name)}' already exists")
     text = "INSERT INTO kv.functions VALUES ($1, $2, $3, $4, $5) ON CONFLICT DO NOTHING"
     for name, description, flags in library.functions:
         row = name.lower(), name, library.name, description, " ".join(flags)
         if not (await session.execute(text, *row)).count:
-            raise ReplyError(f"ERR Function {shown(name)} already exists")
+            raise ReplyError(f"ERR Function {printable(name)} already exists")
 
 
 def _name_in(code: bytes) -> bytes:
@@ -130,7 +130,7 @@ def _name_in(code: bytes) -> bytes:
     engine, *options = line.split()
     for at, option in enumerate(options):
         if not option.lower().startswith(b"name="):
-            raise ReplyError(f"ERR Invalid metadata value given: {shown(option)}")
+            raise ReplyError(f"ERR Invalid metadata value given: {printable(option)}")
         if at:
             raise ReplyError("ERR Invalid metadata value, name argument was given multiple times")
     if not options:
@@ -141,5 +141,5 @@ def _name_in(code: bytes) -> bytes:
             "least one character long"
         )
     if engine.lower() != b"#!lua":
-        raise ReplyError(f"ERR Engine '{shown(engine[2:])}' not found")
+        raise ReplyError(f"ERR Engine '{printable(engine[2:])}' not found")
     return name

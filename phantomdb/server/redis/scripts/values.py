@@ -8,7 +8,7 @@ from itertools import count, takewhile
 from phantomdb.server.redis.limits import INT_MAX, INT_MIN, SCRIPT_VALUES_MAX, ScriptOverrun
 from phantomdb.server.redis.replies import (
     RESP3,
-    Keyed,
+    MapOrPairs,
     Members,
     NullArray,
     Pairs,
@@ -49,7 +49,10 @@ def to_lua(reply: Reply, protocol: int) -> Value:
             return None if is_resp3 else False
         case [*_]:
             _check_length(len(reply))
-            return [it if type(it) is bytes else to_lua(it, protocol) for it in reply]
+            return [
+                element if type(element) is bytes else to_lua(element, protocol)
+                for element in reply
+            ]
         case bytes() | int():
             return reply
         case str():
@@ -59,12 +62,14 @@ def to_lua(reply: Reply, protocol: int) -> Value:
         case ReplyError():
             return {b"err": reply.text}
         case Members(members) if is_resp3:
-            return {b"set": {it: True for it in members if isinstance(it, bytes)}}
+            return {b"set": {member: True for member in members if isinstance(member, bytes)}}
         case Members(members):
             return to_lua(members, protocol)
         case Pairs(pairs):
-            return to_lua(pairs if is_resp3 else [it for pair in pairs for it in pair], protocol)
-        case Keyed(pairs):
+            return to_lua(
+                pairs if is_resp3 else [part for pair in pairs for part in pair], protocol
+            )
+        case MapOrPairs(pairs):
             return to_lua(dict(pairs) if is_resp3 else pairs, protocol)
         case Mapping() if is_resp3:
             return {b"map": {key: to_lua(reply[key], protocol) for key in reply}}
@@ -94,7 +99,10 @@ def to_reply(value: Value) -> Reply:
         case {b"set": dict() as table}:
             return Members([to_reply(key) for key in table])
         case dict():
-            return [it if type(it) is bytes else to_reply(it) for it in elements(value)]
+            return [
+                element if type(element) is bytes else to_reply(element)
+                for element in elements(value)
+            ]
         case _:
             return None
 
@@ -167,7 +175,10 @@ def _from_json(value: object) -> Value:
         case list():
             return [_from_json(element) for element in value]
         case dict():
-            return {k.encode(errors="surrogateescape"): _from_json(it) for k, it in value.items()}
+            return {
+                k.encode(errors="surrogateescape"): _from_json(member)
+                for k, member in value.items()
+            }
         case bool() | float():
             return value
         case _:

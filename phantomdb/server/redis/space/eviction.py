@@ -38,10 +38,10 @@ class Candidate:
 def victims(sample: Sequence[Candidate], limit: MemoryLimit, excess_bytes: int) -> list[Candidate]:
     """Return the worst keys of a sample, and no more than cover the excess."""
     badness: Callable[[Candidate], tuple[int, ...]] = {
-        "lru": lambda it: (-it.idle_ms,),
-        "lfu": lambda it: (it.frequency, -it.idle_ms),
-        "ttl": lambda it: (it.expires or 0,),
-        "random": lambda it: (it.version,),
+        "lru": lambda key: (-key.idle_ms,),
+        "lfu": lambda key: (key.frequency, -key.idle_ms),
+        "ttl": lambda key: (key.expires or 0,),
+        "random": lambda key: (key.version,),
     }[limit.policy.partition("-")[2]]
     # Far beyond the limit, catching up with the writers matters more than the best choice.
     samples = min(limit.samples, 2) if excess_bytes > limit.size_bytes else limit.samples
@@ -118,7 +118,7 @@ class Evictor:
                     wanted -= len(found)
         if not policy.endswith(("lru", "lfu")):
             return [Candidate(*row) for row in rows]
-        uses = await self._uses([row[1] for row in rows])
+        uses = await self._uses([row_id for _, row_id, *_ in rows])
         return [Candidate(*row, *use) for row, use in zip(rows, uses, strict=True)]
 
     async def _evict(self, chosen: Sequence[Candidate]) -> int:
@@ -134,7 +134,7 @@ class Evictor:
             )
             self._store.counts.evicted += deleted.count
             rows = cast("list[tuple[bytes, int, int | None]]", deleted.rows)
-            self._store.on_event(number, "evicted", [row[0][HASH_BYTES:] for row in rows])
+            self._store.on_event(number, "evicted", [row_id[HASH_BYTES:] for row_id, *_ in rows])
             for _, size_bytes, generation in rows:
                 freed_bytes += size_bytes
                 if generation is not None and number in self._large_bytes:

@@ -103,7 +103,7 @@ class Settings:
     def limit(self) -> MemoryLimit:
         """The settings of eviction."""
         size, policy, samples = (
-            self.values[f"maxmemory{it}"] for it in ("", "-policy", "-samples")
+            self.values[f"maxmemory{suffix}"] for suffix in ("", "-policy", "-samples")
         )
         return MemoryLimit(int(size), policy, int(samples))
 

@@ -36,7 +36,7 @@ class Sweeper:
         self.large_bytes: dict[int, int] = {}
 
     async def sweep_keys(self, number: int, *, is_awaited: bool) -> None:
-        """Delete a database's expired keys; sooner if clients await notifications of that."""
+        """Delete a database's expired keys; sooner if clients subscribe to `expired` events."""
         start: bytes | None = b""
         while start is not None:
             began = trio.current_time()
@@ -46,7 +46,7 @@ class Sweeper:
                 AND expires <= phantom.clock() RETURNING id"""
             deleted = byte_rows(await self._pool.query(delete))
             self._store.counts.expired += len(deleted)
-            self._store.on_event(number, "expired", [it[HASH_BYTES:] for [it] in deleted])
+            self._store.on_event(number, "expired", [row_id[HASH_BYTES:] for [row_id] in deleted])
             is_busy = len(deleted) > STEP_ROWS // 10
             await _rest(began, 1 if is_busy else AWAITED_REST_FACTOR if is_awaited else REST_FACTOR)
             start = end

@@ -11,7 +11,7 @@ from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, ROW_BYTES, key
 
 #: A database with up to this many rows is measured exactly. The error beyond is about 1 %.
 EXACT_ROWS_MAX = 10_000
-#: What a row counts towards `maxmemory`; the same as `Entry.size_bytes`.
+#: A row's share of `maxmemory`; the same as `Entry.size_bytes`.
 SIZE = t"({ROW_BYTES:l} + length(id) + coalesce(bytes, length(value), 0))::int8"
 #: Only a large collection has items in rows of their own, and a generation that names them.
 _IS_LARGE_COLLECTION = t"generation IS NOT NULL"

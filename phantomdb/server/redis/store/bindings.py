@@ -28,6 +28,8 @@ from phantomdb.server.redis.store.entry import Entry
 #: How long a miss is remembered.
 FILL_S = 10.0
 MISSES_MAX = 200_000
+#: The class of SQLSTATEs for a text that is no value of its type.
+INVALID_DATA = "22"
 
 #: A row's version and its `phantom.lock_token()`; `None` for a missing or a locked row.
 type RowState = tuple[int, int] | None
@@ -98,15 +100,15 @@ class Misses:
             self._unknown_until = now + FILL_S
             return
         # The newest other state blocks fills for as long as all older ones would.
-        others = [(at, it) for it, at in seen.pop(key, {}).items() if it != state]
+        others = [(at, other) for other, at in seen.pop(key, {}).items() if other != state]
         latest = sorted(others, key=lambda other: other[0])[-1:]
-        seen[key] = {it: at for at, it in latest} | {state: now}
+        seen[key] = {other: at for at, other in latest} | {state: now}
 
     def allows_fill(self, connection: int, key: bytes, state: RowState, now: float) -> bool:
         """Whether a connection has just missed a key, and all recent misses saw `state`."""
         if now > self._own.get((connection, key), -math.inf) + FILL_S:
             return False
-        recent = [it for it, at in self._seen.get(key, {}).items() if now <= at + FILL_S]
+        recent = [seen for seen, at in self._seen.get(key, {}).items() if now <= at + FILL_S]
         # A missing row has no version, so it could have existed in between.
         return state is not None and recent == [state] and now >= self._unknown_until
 
@@ -123,8 +125,12 @@ class Bindings:
 
     def replace(self, bindings: Sequence[Binding]) -> None:
         """Adopt the catalog's bindings."""
-        self.bound = {it.key_prefix.encode(): it for it in bindings if it.key_prefix}
-        self.followed = {it.follow_prefix.encode(): it for it in bindings if it.follow_prefix}
+        self.bound = {
+            binding.key_prefix.encode(): binding for binding in bindings if binding.key_prefix
+        }
+        self.followed = {
+            binding.follow_prefix.encode(): binding for binding in bindings if binding.follow_prefix
+        }
         self._bound_prefixes = tuple(self.bound)
 
     def is_bound(self, number: int, key: bytes) -> bool:
@@ -181,7 +187,7 @@ class Bindings:
         try:
             rows = await self._select(key, "row_version")
         except PhantomError as error:
-            if error.sqlstate.startswith("22"):
+            if error.sqlstate.startswith(INVALID_DATA):
                 return None  # The rest of the key is no value of the column's type.
             raise
         return rows[0][0] if rows else None

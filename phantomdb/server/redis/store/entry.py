@@ -24,7 +24,7 @@ from phantomdb.server.redis.limits import (
 from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.store.item_rows import RUN_ROWS_MAX, Item, ItemRows
 from phantomdb.server.redis.store.ranks import BUCKET_ROWS_MAX, ORDER, Ranks
-from phantomdb.server.redis.store.tables import PAGE_ROWS, ROW_BYTES, Kind
+from phantomdb.server.redis.store.tables import PAGE_ROWS, ROW_BYTES, KeyKind
 from phantomdb.server.redis.store.transaction import Transaction
 
 #: A collection with more items or bytes leaves its key's row.
@@ -39,8 +39,8 @@ _RUN_BYTES = 32 << 20
 #: The most that a field adds to its name: a letter and a score.
 _FIELD_HEAD_BYTES = 9
 #: By number. Calling an enum is slow, and so is looking up one of its members.
-KINDS = {it.value: it for it in Kind}
-_NONE, _STRING = Kind.NONE, Kind.STRING
+KINDS = {kind.value: kind for kind in KeyKind}
+_NONE, _STRING = KeyKind.NONE, KeyKind.STRING
 
 #: An entry's key and then its row, in a form that is quick to pickle.
 type EntryState = tuple[bytes, bytes, int, bytes, int | None, int, int | None, int, int, int]
@@ -110,11 +110,13 @@ class Entry:
 
     @property
     def size_bytes(self) -> int:
-        """What the key counts towards `maxmemory`."""
+        """The key's share of `maxmemory`."""
         content = len(self.value) if self.kind is _STRING else self.items_bytes
         return ROW_BYTES + len(self.id) + content
 
-    def reset(self, kind: Kind = Kind.NONE, value: bytes = b"", expires: int | None = None) -> None:
+    def reset(
+        self, kind: KeyKind = KeyKind.NONE, value: bytes = b"", expires: int | None = None
+    ) -> None:
         """Replace the value; by default, delete the key."""
         self.is_changed |= self.exists or kind is not _NONE
         self.kind, self.value, self.expires = kind, value, expires
@@ -137,13 +139,13 @@ class Items:
     """The items of one collection."""
 
     def __init__(
-        self, entry: Entry, transaction: Transaction, number: int, draw: Callable[[], int]
+        self, entry: Entry, transaction: Transaction, number: int, new_generation: Callable[[], int]
     ) -> None:
-        """`number` is the database, and `draw` returns a generation if the items move."""
+        """`number` is the database, and `new_generation` is called if the items move to rows."""
         self.entry = entry
         self._transaction = transaction
         self._number = number
-        self._draw = draw
+        self._new_generation = new_generation
         #: `None` for a small collection.
         self.rows: ItemRows | None = None
         #: `None` except for a large sorted set.
@@ -195,7 +197,7 @@ class Items:
 
     def unread(self, fields: Sequence[bytes]) -> list[bytes]:
         """Return those fields of a large collection whose values would take a statement."""
-        return [it for it in fields if it not in self._known and it not in self._sought]
+        return [field for field in fields if field not in self._known and field not in self._sought]
 
     def put(self, field: bytes, value: bytes) -> bool:
         """Set a field, which must have been read or be new. Return whether it is new."""
@@ -267,8 +269,8 @@ class Items:
         """Return the values of a list, whose fields are consecutive numbers of eight bytes."""
         await self._flush_if_large()
         if self.rows is None:
-            held = [self._known.get(it.to_bytes(8)) for it in positions]
-            return [it for it in held if it is not None]
+            held = [self._known.get(position.to_bytes(8)) for position in positions]
+            return [value for value in held if value is not None]
         if self._transaction.writes or self.entry.items_bytes > _RUN_BYTES:
             found = await self.scan(positions.start.to_bytes(8), positions.stop.to_bytes(8))
             return [value for _, value in found]
@@ -302,7 +304,7 @@ class Items:
             self._known = dict(await source.all())
             return
         self._uncharged_bytes = original.items_bytes + ELEMENT_BYTES * original.count
-        entry.generation, entry.value = self._draw(), original.value
+        entry.generation, entry.value = self._new_generation(), original.value
         await self._open_rows(entry.generation).copy_from(source.rows)
 
     async def flush(self) -> None:
@@ -312,7 +314,7 @@ class Items:
             if self._fits_inline():
                 entry.value = cbor2.dumps(known) if known else b""
                 return
-            entry.value, entry.generation = b"", self._draw()
+            entry.value, entry.generation = b"", self._new_generation()
             rows, self._changed = self._open_rows(entry.generation), dict.fromkeys(known, False)
         changed, self._changed = self._changed, {}
         if not changed:
@@ -325,8 +327,10 @@ class Items:
             await rows.delete([field for field, had_row in some if had_row and field not in known])
             await rows.put([(field, known[field]) for field, _ in some if field in known])
             if self._ranks and self._ranks.has_root:
-                changes = ((it, (it in known) - had_row) for it, had_row in some)
-                ranked += [(rows.stored(it), by) for it, by in changes if by and it[:1] == ORDER]
+                changes = ((field, (field in known) - had_row) for field, had_row in some)
+                ranked += [
+                    (rows.stored(field), by) for field, by in changes if by and field[:1] == ORDER
+                ]
         members = entry.count // 2
         needs_root = members > BUCKET_ROWS_MAX
         if self._ranks and (ranked if self._ranks.has_root else needs_root):
@@ -335,11 +339,13 @@ class Items:
     def _open_rows(self, generation: int) -> ItemRows:
         entry = self.entry
         rows = ItemRows(self._transaction, self._number, (entry.id, generation), entry.version)
-        rows.prefix_bytes = 0 if entry.kind is Kind.LIST else entry.head
+        rows.prefix_bytes = 0 if entry.kind is KeyKind.LIST else entry.head
         self.rows = rows
         self._ranks = None
-        if entry.kind is Kind.ZSET:
-            self._ranks = Ranks(rows, entry.value, self._draw() if self._transaction.writes else 0)
+        if entry.kind is KeyKind.ZSET:
+            self._ranks = Ranks(
+                rows, entry.value, self._new_generation() if self._transaction.writes else 0
+            )
         return rows
 
     def _has_long(self, fields: dict[bytes, bool]) -> bool:

@@ -46,7 +46,7 @@ class Handoff:
         while filled := databases.filled:  # A move fills another key.
             databases.filled = {}
             self._filled |= filled
-            for key in [it for it in filled if it in self._waiters]:
+            for key in [key for key in filled if key in self._waiters]:
                 self._unserved[key] = set()
                 for line in self._waiters.lines_of(key):
                     await self._serve_line(key, line)
@@ -76,7 +76,7 @@ class Handoff:
 
     async def _serve_line(self, key: Key, line: dict[Waiter, None]) -> None:
         while len(self._claimed) < SERVED_MAX:
-            waiter = next((it for it in line if it.is_available), None)
+            waiter = next((waiter for waiter in line if waiter.is_available), None)
             if waiter is None:
                 return
             waiter.claim = trio.Event()

@@ -28,7 +28,7 @@ SEPARATOR = b"\xf7\x01\xd3\x9a\xc0\x1e"
 RUN_ROWS_MAX = 1 << 16
 
 #: Those bytes, for two runs.
-_HIGH_BYTES = b"".join(bytes([it]) * 256 for it in range(256)) * 2
+_HIGH_BYTES = b"".join(bytes([byte]) * 256 for byte in range(256)) * 2
 _LOW_BYTES = bytes(range(256)) * 512
 #: The prefix length, unless longer fields are already stored in full.
 _PREFIX_BYTES = 1_024
@@ -119,7 +119,7 @@ class ItemRows:
 
     async def get(self, fields: Sequence[bytes]) -> list[Item]:
         """Return the items that exist of some fields."""
-        stored = [it for it in map(self.stored, fields) if len(it) <= _ROW_KEY_BYTES_MAX]
+        stored = [field for field in map(self.stored, fields) if len(field) <= _ROW_KEY_BYTES_MAX]
         results = await self._read(self._by_field(self._sql.get_one, self._sql.get_many, stored))
         return self._expanded([row for result in results for row in byte_rows(result)])
 
@@ -133,7 +133,7 @@ class ItemRows:
 
     async def delete(self, fields: Sequence[bytes]) -> None:
         """Queue the deletion of fields."""
-        stored = [it for it in map(self.stored, fields) if len(it) <= _ROW_KEY_BYTES_MAX]
+        stored = [field for field in map(self.stored, fields) if len(field) <= _ROW_KEY_BYTES_MAX]
         for text, parameters in self._by_field(self._sql.delete_one, self._sql.delete_many, stored):
             await self._transaction.write(text, parameters)
 
@@ -171,7 +171,7 @@ class ItemRows:
                     rows += await self._select_all(edge, page_size)
             page = self._expanded(rows)
             if self.prefix_bytes:
-                page = sorted((it for it in page if start <= it[0] < stop), reverse=reverse)
+                page = sorted((item for item in page if start <= item[0] < stop), reverse=reverse)
             on_page(page)
             items += page
             if is_last:
@@ -186,7 +186,7 @@ class ItemRows:
         """
         parameters = (*self.owner, positions.start.to_bytes(8), positions.stop.to_bytes(8))
         [result] = await self._read([(self._sql.joined_values, (*parameters, SEPARATOR))])
-        fields, values = (it or b"" for it in byte_rows(result)[0])
+        fields, values = (joined or b"" for joined in byte_rows(result)[0])
         counted = slice(first := positions.start % RUN_ROWS_MAX, first + len(positions))
         is_ordered = fields[6::8] == _HIGH_BYTES[counted] and fields[7::8] == _LOW_BYTES[counted]
         if is_ordered and len(found := values.split(SEPARATOR, len(positions))) == len(positions):

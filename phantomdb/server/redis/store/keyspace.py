@@ -31,7 +31,7 @@ from phantomdb.server.redis.store.entry import KINDS, Entry, EntryState, Items
 from phantomdb.server.redis.store.tables import (
     HASH_BYTES,
     LIVE,
-    Kind,
+    KeyKind,
     Tables,
     in_bounded_chunks,
     in_chunks,
@@ -57,7 +57,7 @@ _READ = t"id, {join(', ', _STORED):q}, phantom.clock()"
 #: How long the commands of one transaction, which may need no I/O, run without a pause.
 _SLICE_S = 0.02
 #: The kinds for whose first element a client may wait.
-_AWAITED = (Kind.LIST, Kind.ZSET)
+_AWAITED = (KeyKind.LIST, KeyKind.ZSET)
 
 
 def wrong_type() -> ReplyError:
@@ -143,7 +143,7 @@ def _conditional_write(number: int, *, is_update: bool) -> Template:
 
 
 @dataclass(slots=True)
-class Counts:
+class CommandCounts:
     """Totals of the commands that Python has served on this node."""
 
     commands: int = 0
@@ -163,23 +163,23 @@ class Counts:
 
 @dataclass(slots=True)
 class Store:
-    """What all transactions of a node share."""
+    """The state that all transactions of a node share."""
 
     tables: Tables
     bindings: Bindings
     random: Random
     #: Publishes a keyspace notification, given the database, its name and keys.
     on_event: Callable[[int, str, list[bytes]], None]
-    #: Records the use of keys, by their IDs, while the policy of eviction needs that.
+    #: Records the use of keys by their IDs; set only under an LRU or LFU policy.
     touch: Callable[[list[bytes]], None] | None = None
-    counts: Counts = field(default_factory=Counts)
+    counts: CommandCounts = field(default_factory=CommandCounts)
     #: Whether `maxmemory` is exceeded, and nothing can be evicted.
     is_full: bool = False
     #: The names of the keyspace notifications that are enabled.
     published_events: frozenset[str] = frozenset()
 
-    def draw(self) -> int:
-        """Return a new version or generation."""
+    def new_version(self) -> int:
+        """Return a random version or generation: positive as an int8, and never 0."""
         return int.from_bytes(self.random.randbytes(8)) >> 1 | 1
 
 
@@ -236,7 +236,9 @@ class Databases:
             await next(iter(keyspaces)).commit_if_unchanged()
         # A failover drops locks, and only a commit notices that. One key needs no lock to be read.
         elif transaction.writes and (
-            transaction.has_changes or len(entries) > 1 or any(it.is_changed for it in entries)
+            transaction.has_changes
+            or len(entries) > 1
+            or any(entry.is_changed for entry in entries)
         ):
             for keyspace in keyspaces:
                 await keyspace.flush(is_final=True)
@@ -316,7 +318,7 @@ class Keyspace:
         for result in await self.transaction.run(self._loading(some)):
             for row in cast("list[_Row]", result.rows):
                 self._fill(entries[row[0]], row)
-        charge(sum(len(it.id) + len(it.value) + ELEMENT_BYTES for it in entries.values()))
+        charge(sum(len(entry.id) + len(entry.value) + ELEMENT_BYTES for entry in entries.values()))
         for entry in entries.values():
             if self.number == 0 and (bindings.followed or entry.follows is not None):
                 await bindings.validate(entry)
@@ -334,26 +336,26 @@ class Keyspace:
     def string(self, key: bytes) -> bytes | None:
         """Return a string's value. Raises WRONGTYPE for a collection."""
         entry = self.entries[key]
-        if entry.kind is Kind.STRING:
+        if entry.kind is KeyKind.STRING:
             return entry.value
         if entry.exists:
             raise wrong_type()
         return None
 
-    def items(self, key: bytes, kind: Kind) -> Items:
+    def items(self, key: bytes, kind: KeyKind) -> Items:
         """Return a collection, which is empty for a missing key. Raises WRONGTYPE for another."""
         entry = self.entries[key]
         if entry.kind is not kind and entry.exists:
             raise wrong_type()
         entry.kind = kind
         if entry.items is None:
-            entry.items = Items(entry, self.transaction, self.number, self.store.draw)
+            entry.items = Items(entry, self.transaction, self.number, self.store.new_version)
         if not entry.count and self.transaction.writes and kind in _AWAITED:
             self.databases.filled.setdefault((self.number, key), False)
         self._opened.append(entry.items)
         return entry.items
 
-    def replace(self, key: bytes, kind: Kind) -> Items:
+    def replace(self, key: bytes, kind: KeyKind) -> Items:
         """Delete a key, and return an empty collection in its place."""
         self.entries[key].reset()
         return self.items(key, kind)
@@ -362,9 +364,9 @@ class Keyspace:
         """Delete a key, and return whether it existed."""
         entry = self.entries[key]
         # A missing collection has a kind while a command has it open.
-        existed = entry.kind is Kind.STRING or entry.count > 0
+        existed = entry.kind is KeyKind.STRING or entry.count > 0
         if existed:
-            if entry.kind is Kind.STREAM:
+            if entry.kind is KeyKind.STREAM:
                 self.wake_readers(key)
             entry.reset()
             self.notify("del", key)
@@ -386,7 +388,7 @@ class Keyspace:
         if not self.entries[key].count:
             self.notify("del", key)
 
-    def replace_with_result(self, key: bytes, kind: Kind, size: int, event: str) -> Items:
+    def replace_with_result(self, key: bytes, kind: KeyKind, size: int, event: str) -> Items:
         """Return the empty collection in which a command stores `size` elements, and notify."""
         if size:
             self.notify(event, key)
@@ -402,7 +404,7 @@ class Keyspace:
         """Delete the collections that a command has left empty."""
         if self.absent:
             for key in sorted(self.absent):
-                if self.entries[key].kind is Kind.STRING or self.entries[key].count:
+                if self.entries[key].kind is KeyKind.STRING or self.entries[key].count:
                     self.notify("new", key)  # It was created without an event of its own.
             self.absent.clear()
         opened, self._opened = self._opened, []
@@ -436,14 +438,16 @@ class Keyspace:
 
     async def flush(self, *, is_final: bool) -> None:
         """Queue the writes of changed entries. The final flush deletes the rows of missing keys."""
-        version, write = self.store.draw(), self.transaction.write
+        version, write = self.store.new_version(), self.transaction.write
         if is_final and self._expired:
             self.store.counts.expired += len(self._expired)
             notify = partial(self.store.on_event, self.number, "expired", self._expired)
             self.transaction.on_commit.insert(0, [notify])
         async for entries in Slices(self.entries.values()):
-            changed = [it for it in entries if it.is_changed and (it.exists or not is_final)]
-            for chunk in in_bounded_chunks(changed, lambda it: len(it.value)):
+            changed = [
+                entry for entry in entries if entry.is_changed and (entry.exists or not is_final)
+            ]
+            for chunk in in_bounded_chunks(changed, lambda entry: len(entry.value)):
                 values: list[Parameter] = []
                 for entry in chunk:
                     values += await self._row(entry, version)
@@ -481,7 +485,7 @@ class Keyspace:
                 (_conditional_delete(self.number), (entry.id, *assumed))
             )
         else:
-            row = await self._row(entry, self.store.draw())
+            row = await self._row(entry, self.store.new_version())
             text = _conditional_write(self.number, is_update=bool(assumed))
             result = await self.transaction.commit_if((text, (*row, entry.ttl_ms, *assumed)))
             if result is None:
@@ -508,15 +512,15 @@ class Keyspace:
         entry.kind, entry.value, entry.expires = KINDS[kind], value or b"", expires
         entry.version, entry.generation = version, generation
         entry.count, entry.items_bytes, entry.head = count or 0, size_bytes or 0, head or 0
-        if kind == Kind.FOLLOWER:
-            entry.kind, entry.follows = Kind.STRING, head
+        if kind == KeyKind.FOLLOWER:
+            entry.kind, entry.follows = KeyKind.STRING, head
 
     async def _row(self, entry: Entry, version: int) -> tuple[Parameter, ...]:
         counts, items = self.store.counts, entry.items
         entry.is_changed, entry.version = False, version
-        if entry.kind is Kind.STRING:
+        if entry.kind is KeyKind.STRING:
             counts.bytes_written += entry.size_bytes
-            kind = Kind.STRING if entry.follows is None else Kind.FOLLOWER
+            kind = KeyKind.STRING if entry.follows is None else KeyKind.FOLLOWER
             rest: tuple[Parameter, ...] = (None, None, None, entry.follows)
             return (entry.id, int(kind), entry.value, entry.expires, version, *rest)
         if items is not None:

@@ -59,7 +59,7 @@ class Ranks:
         node, low, rank = self._root, ORDER, 0
         while node:
             at = _child_at(node, bound)
-            low, rank = node[at][0] if at else low, rank + sum(it[1] for it in node[:at])
+            low, rank = node[at][0] if at else low, rank + sum(count for _, count, _ in node[:at])
             node = await self._children(node[at])
         return rank + await self._rows.count(low, bound)
 
@@ -87,9 +87,13 @@ class Ranks:
             root = self._nodes.pop(root[0][2])
         self._root, nodes = root, self._nodes
         changed, self._changed = self._changed, {}
-        await self._rows.delete([_field(it) for it in changed if it not in nodes])
+        await self._rows.delete([_field(node_id) for node_id in changed if node_id not in nodes])
         await self._rows.put(
-            [(_field(it), cbor2.dumps(nodes[it])) for it in changed if it in nodes]
+            [
+                (_field(node_id), cbor2.dumps(nodes[node_id]))
+                for node_id in changed
+                if node_id in nodes
+            ]
         )
         return cbor2.dumps(root) if root else b""
 
@@ -110,7 +114,7 @@ class Ranks:
                     children[0] = (start, *children[0][1:])
                 updated += self._as_nodes(number, children, NODE_CHILDREN_MAX)
             else:
-                updated += await self._split(start, size + sum(it for _, it in by_child[at]))
+                updated += await self._split(start, size + sum(count for _, count in by_child[at]))
         return updated
 
     async def _split(self, low: bytes, size: int) -> list[_Child]:
@@ -139,7 +143,7 @@ class Ranks:
             own = next(self._numbers) if at else number
             node = self._nodes[own] = children[at : at + step]
             self._changed[own] = None
-            parents.append((node[0][0], sum(it[1] for it in node), own))
+            parents.append((node[0][0], sum(count for _, count, _ in node), own))
         return parents
 
     async def _children(self, child: _Child) -> list[_Child]:
@@ -147,7 +151,7 @@ class Ranks:
         return self._nodes[child[2]] if child[2] else []
 
     async def _load(self, numbers: Iterable[int]) -> None:
-        missing = [_field(it) for it in numbers if it and it not in self._nodes]
+        missing = [_field(number) for number in numbers if number and number not in self._nodes]
         for field, value in await self._rows.get(missing):
             self._nodes[int.from_bytes(field[1:])] = _decode(value)
 

@@ -33,7 +33,7 @@ from phantomdb.server.redis.store.lanes import Lanes
 from phantomdb.server.redis.store.recent import RecentRows
 from phantomdb.server.redis.store.transaction import (
     Access,
-    Outdated,
+    OutdatedRow,
     Restart,
     Transaction,
     is_own_fault,
@@ -53,6 +53,7 @@ _REMEMBERED_MAX = 16
 #: How long conflicts are retried.
 RETRY_S = 10.0
 #: A table or the schema was dropped.
+#: A table or its schema does not exist.
 _DROPPED = ("42P01", "3F000")
 _IN_DOUBT = ReplyError("UNKNOWN outcome of the transaction that served this blocked command")
 
@@ -193,7 +194,7 @@ class Runner:
             job.reply = from_sql(error, job.name)
 
     async def _retry(self, route: _Route, jobs: Sequence[Job]) -> None:
-        deadline, has_looked = trio.current_time() + RETRY_S, False
+        deadline, has_forgotten_tables = trio.current_time() + RETRY_S, False
         pauses = backoff(self._store.random)
         access, is_contended = route.access, False
         row = self._remembered_row(route, jobs)
@@ -206,11 +207,11 @@ class Runner:
                 continue
             except Restart as restart:
                 access = access if assumed else restart.access
-                is_contended |= isinstance(restart, Outdated)
+                is_contended |= isinstance(restart, OutdatedRow)
             except PhantomError as error:
                 has_yielded = error.sqlstate in LOCK_TIMEOUT and not route.is_shared
-                if error.sqlstate in _DROPPED and not has_looked:
-                    has_looked = True
+                if error.sqlstate in _DROPPED and not has_forgotten_tables:
+                    has_forgotten_tables = True
                     self._store.tables.forget()
                 elif (has_yielded or error.sqlstate in CONFLICT) and trio.current_time() < deadline:
                     await trio.sleep(next(pauses))
@@ -228,7 +229,7 @@ class Runner:
         if not route.is_shared or route.has_scripts or route.access is not Access.WRITE:
             return None
         key = jobs[0].keys[0]
-        if any(it != key for job in jobs for it in job.keys):
+        if any(other != key for job in jobs for other in job.keys):
             return None
         return None if self._store.bindings.is_followed(*key) else self._recent.take(key)
 
@@ -244,7 +245,7 @@ class Runner:
         self, session: SqlSession, access: Access, jobs: Sequence[Job], assumed: EntryState | None
     ) -> Databases:
         transaction = Transaction(session, Access.OPTIMISTIC if assumed else access)
-        spent = [(it.budget, it.budget.charged_bytes, it.budget.reply_bytes) for it in jobs]
+        spent = [(job.budget, job.budget.charged_bytes, job.budget.reply_bytes) for job in jobs]
         databases = Databases(self._store, transaction)
         if assumed:
             databases[jobs[0].keys[0][0]].assume(assumed)
@@ -341,4 +342,4 @@ async def _prefetch(databases: Databases, jobs: Sequence[Job]) -> None:
                 earlier.append(job.expected_fields(entry, len(earlier)))
     for (number, key), fields in expected.items():
         db = databases[number]
-        await db.items(key, db[key].kind).get_many([it for of_job in fields for it in of_job])
+        await db.items(key, db[key].kind).get_many([field for of_job in fields for field in of_job])

@@ -33,7 +33,7 @@ PAGE_ROWS = 1_000
 HASH_BYTES = 8
 #: The condition for a row that commands see.
 LIVE = t"kind <> 0 AND (expires IS NULL OR expires > phantom.clock())"
-#: What a key costs towards `maxmemory` beyond its name and content.
+#: A key's share of `maxmemory` beyond its name and content.
 ROW_BYTES = 48
 
 #: The values of a statement with several rows. Keys and small collections come on top.
@@ -73,7 +73,7 @@ _FUNCTIONS = (
 )
 
 
-class Kind(IntEnum):
+class KeyKind(IntEnum):
     """The column `kind`."""
 
     #: A missing key. A transaction locks one with such a row, and deletes that before it commits.
@@ -95,7 +95,7 @@ class Tables:
         self._pool = pool
         self._known: set[str] = set()
         self._creating = trio.Lock()
-        #: The least hash of each shard but the first, by table, as of the last look.
+        #: The least hash of each shard but the first, by table, as of the last `read_shards`.
         self._bounds: dict[str, list[int]] = {}
         #: Whether a table had several shards then.
         self.has_shards = False
@@ -106,7 +106,7 @@ class Tables:
 
     async def databases(self) -> list[int]:
         """Return the numbers of the databases that have tables."""
-        await self._look()
+        await self._find_tables()
         return [number for number in range(DATABASES) if f"keys{number}" in self._known]
 
     async def ensure_shared(self) -> None:
@@ -132,7 +132,7 @@ class Tables:
 
     async def is_open_to(self, number: int, role: str) -> bool:
         """Whether a role may read and write a database, and all roles see the same rows of it."""
-        checks = [(_OPEN_TABLES, (f"kv.{it}{number}", role)) for it in ("keys", "items")]
+        checks = [(_OPEN_TABLES, (f"kv.{table}{number}", role)) for table in ("keys", "items")]
         return all(result.rows for result in await self._pool.run(checks))
 
     async def read_shards(self) -> None:
@@ -156,7 +156,7 @@ class Tables:
             reason = f'role "{role}" is not a member of {KEYS_ROLE}'
             raise by_sqlstate("42501", f"permission denied for database {number}: {reason}")
 
-    async def _look(self) -> None:
+    async def _find_tables(self) -> None:
         """Find the tables. Raises `Refused` if the schema or a part of it is a user's."""
         found = {name for [name] in text_rows(await self._pool.query(_EXISTING))}
         if not found or found != self._known:
@@ -167,12 +167,12 @@ class Tables:
         async with self._creating:
             async for attempt in retrying(_RACES, attempts=_ATTEMPTS, pause_s=_PAUSE_S):
                 if table not in self._known:
-                    await self._look()
+                    await self._find_tables()
                 if table in self._known:
                     return
                 with attempt:
                     await self._run_with_roles(statements)
-            await self._look()
+            await self._find_tables()
 
     async def _run_with_roles(self, statements: Sequence[Template]) -> None:
         query = t"SELECT rolname::text FROM pg_roles WHERE rolname IN ({KEYS_ROLE}, {SCRIPTS_ROLE})"

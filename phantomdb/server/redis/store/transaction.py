@@ -49,7 +49,7 @@ class Restart(Exception):
         self.access = access
 
 
-class Outdated(Restart):
+class OutdatedRow(Restart):
     """The row of an optimistic transaction is no longer the stored one."""
 
 
@@ -151,14 +151,14 @@ class Transaction:
                 raise
             return None  # The condition held: a statement that writes no row commits nothing.
         if not result.count:
-            raise Outdated(Access.WRITE)
+            raise OutdatedRow(Access.WRITE)
         return result
 
     async def confirm(self, statement: Statement, rows: list[list[int]]) -> None:
         """End an optimistic transaction without a write if a query has some rows, or restart."""
         [result] = await self._session.execute_many([statement])
         if result.rows != rows:
-            raise Outdated(Access.WRITE)
+            raise OutdatedRow(Access.WRITE)
 
     async def _end_with(self, statements: list[Statement]) -> list[Result]:
         try:

@@ -34,7 +34,7 @@ class Waiter:
     is_blocked: bool = False
     #: Whether a write of its own is running.
     is_writing: bool = False
-    #: Whether writers skip it, because its client has left or its command has failed one of them.
+    #: Whether writers skip the waiter: its client has left, or its command has failed a writer.
     is_excluded: bool = False
     #: Present while an open transaction has run its command. It must await the outcome.
     claim: trio.Event | None = None
@@ -76,7 +76,7 @@ class Waiters:
     @property
     def count(self) -> int:
         """The number of clients that are blocked."""
-        return sum(it.is_blocked for it in self._all)
+        return sum(waiter.is_blocked for waiter in self._all)
 
     def lines_of(self, key: Key) -> list[dict[Waiter, None]]:
         """Return the lines of a key, each in the order of arrival."""

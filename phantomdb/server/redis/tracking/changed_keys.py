@@ -42,7 +42,7 @@ def is_canonical(binding: Binding, primary_key: bytes) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Source:
+class KeyTable:
     """A table behind keys."""
 
     oid: int
@@ -66,29 +66,29 @@ class ChangedKeys:
         self._bindings = bindings
         self._read = read
         self._position: int | None = None
-        self._sources: list[Source] = []
+        self._sources: list[KeyTable] = []
         #: The catalog's version at which the next two were read.
         self._catalog_version = -1
         self._database = 0
-        self._key_tables: list[Source] = []
+        self._key_tables: list[KeyTable] = []
 
     def forget_position(self) -> None:
         """Let the next read start at the present."""
         self._position = None
         self._catalog_version = -1
 
-    async def read(self) -> dict[Source, set[bytes]] | None:
+    async def read(self) -> dict[KeyTable, set[bytes]] | None:
         """Return the keys that have changed since the last call, or `None` if any may have."""
         sources = await self._find_sources()
         after = self._position if sources == self._sources else None
-        names = {it.oid: it.name for it in sources}
+        names = {source.oid: source.name for source in sources}
         window = RecentChanges._make(await self._read(self._database, names, after))
         self._position = window.upto
         self._sources = sources
         if after is None or window.pages is None:
             return None
 
-        changed: dict[Source, set[bytes]] = {}
+        changed: dict[KeyTable, set[bytes]] = {}
         async for [page] in Slices(window.pages, 1):
             at, rows = json.loads(page)
             for _ts, _row_id, old, new in rows:
@@ -97,23 +97,27 @@ class ChangedKeys:
                     changed.setdefault(sources[at], set()).update(keys)
         return changed
 
-    async def readable_by(self, role: str, sources: Collection[Source]) -> set[Source]:
+    async def readable_by(self, role: str, sources: Collection[KeyTable]) -> set[KeyTable]:
         """Return the tables of which a role may read every row."""
         if role == SUPERUSER or not sources:
             return set(sources)
-        results = await self._pool.run([(_READS_ALL_ROWS, (it.oid, role)) for it in sources])
-        return {source for source, it in zip(sources, results, strict=True) if it.rows}
+        results = await self._pool.run(
+            [(_READS_ALL_ROWS, (source.oid, role)) for source in sources]
+        )
+        return {source for source, result in zip(sources, results, strict=True) if result.rows}
 
-    async def _find_sources(self) -> list[Source]:
+    async def _find_sources(self) -> list[KeyTable]:
         if (version := self._node.stats()["catalog_version"]) != self._catalog_version:
             database, tables = await self._pool.run([(_DATABASE, ()), (_KEY_TABLES, ())])
             [[self._database]] = database.rows
-            self._key_tables = [Source(oid, name) for oid, name in tables.rows]
+            self._key_tables = [KeyTable(oid, name) for oid, name in tables.rows]
             self._catalog_version = version
 
         sources = list(self._key_tables)
         bindings = (self._bindings.bound | self._bindings.followed).values()
-        for binding in {it.table: it for it in bindings}.values():
-            prefixes = (it.encode() for it in (binding.key_prefix, binding.follow_prefix) if it)
-            sources.append(Source(binding.table, binding.name, tuple(prefixes)))
+        for binding in {binding.table: binding for binding in bindings}.values():
+            prefixes = (
+                prefix.encode() for prefix in (binding.key_prefix, binding.follow_prefix) if prefix
+            )
+            sources.append(KeyTable(binding.table, binding.name, tuple(prefixes)))
         return sources

@@ -16,8 +16,13 @@ from phantomdb.server.redis.limits import TRACKED_BYTES_MAX
 from phantomdb.server.redis.replies import RESP3, Push, ReplySequence, encode
 from phantomdb.server.redis.store.bindings import Bindings
 from phantomdb.server.redis.store.keyspace import Key
-from phantomdb.server.redis.tracking.changed_keys import ChangedKeys, Source, is_canonical
-from phantomdb.server.redis.tracking.tracker import Memory, Options, Scope, Tracker
+from phantomdb.server.redis.tracking.changed_keys import ChangedKeys, KeyTable, is_canonical
+from phantomdb.server.redis.tracking.tracker import (
+    KeyScope,
+    TrackedMemory,
+    Tracker,
+    TrackingOptions,
+)
 
 logger = logging.getLogger("phantomdb.caching.service")
 
@@ -67,7 +72,7 @@ class Invalidator:
         self._find = find
         self._push = push
         self.trackers: dict[Connection, Tracker] = {}
-        self._memory = Memory()
+        self._memory = TrackedMemory()
         self._started = trio.Event()
         self._running = trio.Lock()
         self._round_count = 0
@@ -75,7 +80,7 @@ class Invalidator:
         #: The failure of the last round.
         self._error: PhantomError | None = None
 
-    async def start(self, client: Connection, options: Options) -> None:
+    async def start(self, client: Connection, options: TrackingOptions) -> None:
         """Give a client a tracker. Raises `PhantomError` if the changes cannot be read."""
         await self.catch_up()
         if self._error is not None:
@@ -95,14 +100,14 @@ class Invalidator:
         for number, key in keys:
             tracker.remember(self._scope_of(number, key), key)
         while self._memory.size_bytes > TRACKED_BYTES_MAX:
-            max(self.trackers.values(), key=lambda it: it.size_bytes).invalidate_all()
+            max(self.trackers.values(), key=lambda other: other.size_bytes).invalidate_all()
 
     def on_own_write(self, tracker: Tracker, keys: Sequence[Key]) -> None:
         """Invalidate the keys that a tracking client writes. None at all stands for any.
 
         A round reads all recent versions, so a write waits for one only if its keys do not suffice.
         """
-        if keys and not any(self._scope_of(*it).prefix for it in keys):
+        if keys and not any(self._scope_of(*key).prefix for key in keys):
             tracker.on_change((b"",), {key for _, key in keys})
         else:
             tracker.needs_round = True
@@ -149,19 +154,21 @@ class Invalidator:
             head = [b"message", _CHANNEL]
         else:
             return b""  # RESP2 has no other place for a message.
-        messages = encode(ReplySequence([Push([*head, it]) for it in unsent]), receiver.protocol)
+        messages = encode(
+            ReplySequence([Push([*head, keys]) for keys in unsent]), receiver.protocol
+        )
         if receiver is client:
             return messages
         self._push([receiver.number], messages)
         return b""
 
-    def _scope_of(self, number: int, key: bytes) -> Scope:
+    def _scope_of(self, number: int, key: bytes) -> KeyScope:
         if number == 0:
             for prefixes in (self._bindings.bound, self._bindings.followed):
                 for prefix, binding in prefixes.items():
                     if key.startswith(prefix):
-                        return Scope(prefix, is_canonical(binding, key.removeprefix(prefix)))
-        return Scope()
+                        return KeyScope(prefix, is_canonical(binding, key.removeprefix(prefix)))
+        return KeyScope()
 
     async def _run_round(self) -> None:
         began = trio.current_time()
@@ -184,7 +191,7 @@ class Invalidator:
 
     async def _read_or_give_up(
         self,
-    ) -> tuple[dict[Source, set[bytes]] | None, dict[str, set[Source]]]:
+    ) -> tuple[dict[KeyTable, set[bytes]] | None, dict[str, set[KeyTable]]]:
         """Return the result of `ChangedKeys.read`, and by role the tables whose keys it may see."""
         if self._error or not self.trackers:
             self._changes.forget_position()
@@ -192,8 +199,10 @@ class Invalidator:
         try:
             with trio.move_on_after(ROUND_S_MAX):
                 changed = await self._changes.read()
-                roles = sorted({it.role for it in self.trackers})
-                readable = {it: await self._changes.readable_by(it, changed or ()) for it in roles}
+                roles = sorted({tracker.role for tracker in self.trackers})
+                readable = {
+                    role: await self._changes.readable_by(role, changed or ()) for role in roles
+                }
                 self._error = None
                 return changed, readable
         except PhantomError as error:

@@ -9,12 +9,12 @@ from typing import NamedTuple
 
 from phantomdb.server.redis.limits import INVALIDATIONS_MAX
 
-#: What a key costs in a set, beyond its bytes.
+#: The memory of a key in a set, beyond its bytes.
 _KEY_BYTES = 100
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class TrackingOptions:
     """The options of CLIENT TRACKING."""
 
     #: `bcast`, `optin`, `optout`, or empty.
@@ -25,8 +25,8 @@ class Options:
     prefixes: tuple[bytes, ...] = ()
 
 
-class Scope(NamedTuple):
-    """A class of keys: ordinary ones, or those with a table's prefix."""
+class KeyScope(NamedTuple):
+    """A class of keys: the ordinary keys, or the keys with one table's prefix."""
 
     prefix: bytes = b""
     #: Whether changes name them as they are spelled. If not, any change of the table counts.
@@ -34,7 +34,7 @@ class Scope(NamedTuple):
 
 
 @dataclass(slots=True)
-class Memory:
+class TrackedMemory:
     """The size of the keys of all trackers of a node."""
 
     size_bytes: int = 0
@@ -43,7 +43,7 @@ class Memory:
 class Tracker:
     """The state of one connection."""
 
-    def __init__(self, options: Options, memory: Memory) -> None:
+    def __init__(self, options: TrackingOptions, memory: TrackedMemory) -> None:
         self.options = options
         #: Whether CLIENT CACHING has made an exception for the next command.
         self.has_exception = False
@@ -52,7 +52,7 @@ class Tracker:
         self.needs_round = False
         self.size_bytes = 0
         self._memory = memory
-        self._keys: dict[Scope, set[bytes]] = {}
+        self._keys: dict[KeyScope, set[bytes]] = {}
         #: `None` stands for all keys.
         self._unsent: set[bytes] | None = set()
 
@@ -62,7 +62,7 @@ class Tracker:
         mode = self.options.mode
         return mode != b"bcast" and self.has_exception == (mode == b"optin")
 
-    def remember(self, scope: Scope, key: bytes) -> None:
+    def remember(self, scope: KeyScope, key: bytes) -> None:
         """Track a key. This must precede its read, or a change could come between the two."""
         keys = self._keys.setdefault(scope, set())
         if key not in keys:
@@ -73,7 +73,7 @@ class Tracker:
         """Invalidate the changed keys of a table with these prefixes. `None` withholds which."""
         if wanted := self.options.prefixes:
             if changed is not None:
-                self._add_unsent([it for it in changed if it.startswith(wanted)])
+                self._add_unsent([key for key in changed if key.startswith(wanted)])
             elif any(overlap(own, other) for own in wanted for other in prefixes):
                 self.invalidate_all()
 
@@ -88,7 +88,7 @@ class Tracker:
                 self.invalidate_all()
                 return
             self._add_unsent(stale)
-            self._grow(-sum(len(it) + _KEY_BYTES for it in stale))
+            self._grow(-sum(len(key) + _KEY_BYTES for key in stale))
             keys.difference_update(stale)
 
     def invalidate_all(self) -> None:

@@ -1,4 +1,4 @@
-"""What all aggregations share: their interface, and the state of one reduction.
+"""The interface of all aggregations, and the state of one reduction.
 
 A shard returns one state for each aggregation, and each bucket holds the states of its children.
 States are reduced from the top down, so only buckets that are shown have their children reduced.
@@ -32,7 +32,7 @@ BUCKETS_MAX = 65_535
 MEMBER_BYTES = 60
 OBJECT_BYTES = 200
 #: A state, with the name of the index whose shard has sent it.
-type Part = tuple[str, Any]
+type PartialResult = tuple[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,17 +68,21 @@ class Round:
         """Return the conditions on the documents of the bucket that is being reduced."""
         return tuple(partial(owner.query_of, key) for owner, key in self.path)
 
-    def key_of(self, it: Aggregation) -> str:
+    def key_of(self, aggregation: Aggregation) -> str:
         """Return the key of an aggregation's result."""
-        return f"{it.type_name}#{it.name}" if self.has_typed_keys else it.name
+        return (
+            f"{aggregation.type_name}#{aggregation.name}"
+            if self.has_typed_keys
+            else aggregation.name
+        )
 
-    def count_buckets(self, count: int, of: Aggregation) -> None:
+    def count_buckets(self, count: int, aggregation: Aggregation) -> None:
         """Count buckets before they are made. Raises a 400 beyond the limit, or `OverBudget`."""
         self.buckets += count
         if self.buckets > BUCKETS_MAX:
             reason = f"Trying to create too many buckets. Must be at most [{BUCKETS_MAX}]."
             raise SearchError(400, "too_many_buckets_exception", reason, max_buckets=BUCKETS_MAX)
-        charge(count * of.bucket_bytes)
+        charge(count * aggregation.bucket_bytes)
 
 
 class Aggregation(ABC):
@@ -125,7 +129,7 @@ class Aggregation(ABC):
         return result
 
     @abstractmethod
-    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], round_: Round) -> Json:
         """Merge states into the reply. No parts give the empty answer."""
 
     @property
@@ -134,7 +138,7 @@ class Aggregation(ABC):
         return self.kind
 
     def result_bytes(self) -> int:
-        """Estimate the memory of one result, without that of its buckets.
+        """Estimate the memory of one result, without its buckets.
 
         This includes the text of the request that it repeats, which is copied when it is encoded.
         """
@@ -149,7 +153,9 @@ class Aggregation(ABC):
         """Return the core's form of the children."""
         return compile_all(self.children, compiler, round_)
 
-    async def reduce_children(self, key: Any, parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce_children(
+        self, key: Any, parts: Sequence[PartialResult], round_: Round
+    ) -> Json:
         """Return the results of the children in the bucket with a key."""
         if not self.children:
             await round_.pacer.pause()
@@ -164,7 +170,7 @@ class Pipeline(Aggregation):
     """An aggregation that computes from the results of others."""
 
     is_collected = False
-    #: Whether it reads and changes its parent's buckets, and not those of a sibling.
+    #: Whether it works on its parent's buckets, instead of a sibling's.
     is_of_parent: ClassVar[bool] = False
     members: tuple[str, ...] = ("value",)
     #: The siblings whose results it reads.
@@ -178,12 +184,12 @@ class Pipeline(Aggregation):
     async def apply(self, results: Json, round_: Round) -> None:
         """Change its parent's result, or add to the results of its siblings."""
 
-    async def reduce(self, _parts: Sequence[Part], _round: Round) -> Json:
+    async def reduce(self, _parts: Sequence[PartialResult], _round: Round) -> Json:
         """It has no state to reduce."""
         raise NotImplementedError
 
     def put(self, results: Json, own: Json, round_: Round) -> None:
-        """Add a result of its own to those of its siblings."""
+        """Add its own result to its siblings' results."""
         results[round_.key_of(self)] = own if self.meta is None else own | {"meta": self.meta}
 
 
@@ -260,7 +266,7 @@ class OfField(Aggregation):
     def state_of_constant(self, value: Any, count: int, children: list[Any]) -> Any:
         """Return the state of `count` documents that all have one value."""
 
-    def states(self, parts: Sequence[Part]) -> Sequence[Part]:
+    def states(self, parts: Sequence[PartialResult]) -> Sequence[PartialResult]:
         """Return the parts, with real states for the indexes that lack the field."""
         if not self._unmapped:
             return parts
@@ -270,23 +276,23 @@ class OfField(Aggregation):
                 found.append((index, state))
             else:
                 found += [
-                    (index, self.state_of_constant(self.missing_value(), *it[1:]))
-                    for it in state["buckets"]
+                    (index, self.state_of_constant(self.missing_value(), *bucket[1:]))
+                    for bucket in state["buckets"]
                 ]
         return found
 
     def query_between(self, low: float, high: float, compiler: Compiler) -> Json:
         """Return the query for the documents with a number from `low` to just below `high`."""
         field, compiled = compiler.fields.get(self.field_name), NONE
-        ends = {key: it for key, it in (("gte", low), ("lt", high)) if math.isfinite(it)}
+        ends = {key: bound for key, bound in (("gte", low), ("lt", high)) if math.isfinite(bound)}
         if field and field.is_real and ends:
             compiled = {"type": "range", "field": field.position, **ends}
         elif field and field.type != "boolean":
-            whole = {key: math.ceil(it) for key, it in ends.items()}
+            whole = {key: math.ceil(bound) for key, bound in ends.items()}
             compiled = compiler.between(self.field_name, whole, {"format": "epoch_millis"})
         elif field:
             compiled = compiler.any_of(
-                self.field_name, [it for it in (False, True) if low <= it < high]
+                self.field_name, [value for value in (False, True) if low <= value < high]
             )
         has_missing = self.missing is not None and low <= self.missing_value() < high
         return self.or_missing(compiled, compiler) if has_missing else compiled
@@ -296,7 +302,7 @@ class OfField(Aggregation):
         return either([query, negated(compiler.exists(self.field_name))])
 
     def real(self, number: float) -> float:
-        """Return a number of the request. It has double precision, whatever that of the field."""
+        """Return a number of the request, in double precision whatever the field's type."""
         return float(number)
 
     def missing_value(self) -> Any:
@@ -318,12 +324,12 @@ class Bucket:
     """
 
     count: int = 0
-    parts: list[Part] = field(default_factory=list)
+    parts: list[PartialResult] = field(default_factory=list)
     #: The sum of the cut-offs of the shards that have sent it.
     cutoffs: int = 0
 
 
-async def merge_buckets(parts: Sequence[Part], round_: Round) -> dict[Any, Bucket]:
+async def merge_buckets(parts: Sequence[PartialResult], round_: Round) -> dict[Any, Bucket]:
     """Join the shards' buckets by key."""
     merged: dict[Any, Bucket] = {}
     for index, state in parts:
@@ -346,24 +352,30 @@ def compile_all(
     aggregations: Sequence[Aggregation], compiler: Compiler, round_: Round
 ) -> list[Json]:
     """Return the core's form of the sibling aggregations that shards collect."""
-    return [it.compile(compiler, round_) for it in aggregations if it.is_collected]
+    return [
+        aggregation.compile(compiler, round_)
+        for aggregation in aggregations
+        if aggregation.is_collected
+    ]
 
 
 async def reduce_all(
-    aggregations: Sequence[Aggregation], parts: Sequence[Part], round_: Round
+    aggregations: Sequence[Aggregation], parts: Sequence[PartialResult], round_: Round
 ) -> Json:
     """Reduce sibling aggregations, from parts that each hold one state for each of them."""
     results: Json = {}
-    for at, it in enumerate(aggregations):
-        if isinstance(it, Pipeline):
-            if not it.is_of_parent:
-                await it.apply(results, round_)
+    for at, aggregation in enumerate(aggregations):
+        if isinstance(aggregation, Pipeline):
+            if not aggregation.is_of_parent:
+                await aggregation.apply(results, round_)
             continue
-        own = [(index, states[at]) for index, states in parts] if it.is_collected else parts
-        result = results[round_.key_of(it)] = await it.reduce(own, round_)
-        if it.meta is not None:
-            result["meta"] = it.meta
-        for child in it.children:
+        own = (
+            [(index, states[at]) for index, states in parts] if aggregation.is_collected else parts
+        )
+        result = results[round_.key_of(aggregation)] = await aggregation.reduce(own, round_)
+        if aggregation.meta is not None:
+            result["meta"] = aggregation.meta
+        for child in aggregation.children:
             if isinstance(child, Pipeline) and child.is_of_parent:
                 await child.apply(result, round_)
     await round_.pacer.pause()

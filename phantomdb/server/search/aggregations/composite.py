@@ -14,7 +14,7 @@ from phantomdb.server.search.aggregations.base import (
     BUCKETS_MAX,
     Aggregation,
     Bucket,
-    Part,
+    PartialResult,
     Round,
     merge_buckets,
 )
@@ -109,11 +109,11 @@ class Composite(Aggregation):
     def read(self, body: Json) -> None:
         """Validate and store its options."""
         given = values.array(values.required(body, "sources", self.kind), "sources", SOURCES_MAX)
-        self._sources = [_read_source(it) for it in given]
-        self._names = [it.keys.name for it in self._sources]
+        self._sources = [_read_source(source) for source in given]
+        self._names = [source.keys.name for source in self._sources]
         if not given or len(set(self._names)) < len(given):
             raise illegal("[sources] must be one or more, each with a name of its own")
-        if sum(it.has_missing for it in self._sources) > MISSING_BUCKETS_MAX:
+        if sum(source.has_missing for source in self._sources) > MISSING_BUCKETS_MAX:
             raise illegal(f"at most {MISSING_BUCKETS_MAX} sources may have [missing_bucket]")
         self._size = values.integer(body.get("size", 10), "size", 1, BUCKETS_MAX)
         self._after = body.get("after")
@@ -127,7 +127,7 @@ class Composite(Aggregation):
     def _start(self) -> list[Any] | None:
         if self._after is None:
             return None
-        return [it.read_key(self._after[it.keys.name]) for it in self._sources]
+        return [source.read_key(self._after[source.keys.name]) for source in self._sources]
 
     def _size_of(self, source: _Source, round_: Round) -> int | None:
         """Return how many keys a shard sends. It can cut a histogram only at its upper end."""
@@ -158,9 +158,9 @@ class Composite(Aggregation):
     def query_of(self, key: Any, compiler: Compiler) -> Json:
         """Return the query for a bucket's documents."""
         pairs = zip(self._sources, key, strict=True)
-        return boolean({"filter": [source.query_of(it, compiler) for source, it in pairs]})
+        return boolean({"filter": [source.query_of(value, compiler) for source, value in pairs]})
 
-    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], round_: Round) -> Json:
         """Merge the states into its reply."""
         page: dict[tuple[Any, ...], Bucket] = {}
         if whole := (await merge_buckets(parts, round_)).get(0):
@@ -168,7 +168,8 @@ class Composite(Aggregation):
         shown = []
         for key, bucket in page.items():
             named = {
-                it.keys.name: it.show(part) for it, part in zip(self._sources, key, strict=True)
+                source.keys.name: source.show(part)
+                for source, part in zip(self._sources, key, strict=True)
             }
             own = {"key": named, "doc_count": bucket.count}
             shown.append(own | await self.reduce_children(key, bucket.parts, round_))

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from phantomdb.server.search import values
-from phantomdb.server.search.aggregations.base import Aggregation, FollowUp, Part, Round
+from phantomdb.server.search.aggregations.base import Aggregation, FollowUp, PartialResult, Round
 from phantomdb.server.search.query import pages
 from phantomdb.server.search.values import Json
 
@@ -19,7 +19,7 @@ class TopHits(Aggregation):
         self._page = pages.read_page(body, {}, 3, pages.INNER_WINDOW_MAX)
         values.integer(self._page.size, "size", 1)
 
-    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], round_: Round) -> Json:
         """Return a result without hits, and ask for the hits unless the bucket is empty."""
         total = 0 if round_.has_plain_total else {"value": 0, "relation": "eq"}
         result: Json = {"hits": {"total": total, "max_score": None, "hits": []}}
@@ -38,7 +38,7 @@ class Global(Aggregation):
     def read(self, body: Json) -> None:
         """It has no options."""
 
-    async def reduce(self, _parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce(self, _parts: Sequence[PartialResult], round_: Round) -> Json:
         """Return an empty bucket, and ask for the real one."""
         result = {"doc_count": 0}
         round_.follow_ups.append(FollowUp(result, aggregations=tuple(self.children)))

@@ -11,11 +11,11 @@ from phantomdb.server.search import dates, values
 from phantomdb.server.search.aggregations.base import (
     BUCKETS_MAX,
     Bucket,
-    Part,
+    PartialResult,
     Round,
     merge_buckets,
 )
-from phantomdb.server.search.aggregations.terms import Ordered
+from phantomdb.server.search.aggregations.terms import OrderedAggregation
 from phantomdb.server.search.errors import illegal
 from phantomdb.server.search.query.compiler import Compiler
 from phantomdb.server.search.values import Json
@@ -26,7 +26,9 @@ _OPTIONS = (
 )
 _UNITS = ("second", "minute", "hour", "day", "week", "month", "quarter", "year")
 _CALENDAR = {
-    name: unit for unit, it in zip(_UNITS, "smhdwMqy", strict=True) for name in (unit, f"1{it}")
+    name: unit
+    for unit, letter in zip(_UNITS, "smhdwMqy", strict=True)
+    for name in (unit, f"1{letter}")
 }
 #: Beyond so many intervals from 0, doubles cannot tell neighbouring keys apart.
 _STEPS_MAX = 1 << 52
@@ -35,8 +37,8 @@ _SHOWN_AT_ONCE = 32
 _ZONE = re.compile(r"([+-]\d\d):?(\d\d)?")
 
 
-class Intervals(Ordered):
-    """What both histograms share."""
+class Intervals(OrderedAggregation):
+    """The base of `histogram` and `date_histogram`."""
 
     def read(self, body: Json) -> None:
         """Validate and store its options."""
@@ -100,7 +102,7 @@ class Intervals(Ordered):
             raise illegal(f"[{name}.min] must not be greater than [{name}.max]")
         return low, high
 
-    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], round_: Round) -> Json:
         """Merge the states into its reply."""
         try:
             merged = await merge_buckets(self.states(parts), round_)
@@ -129,13 +131,19 @@ class Intervals(Ordered):
         low, high = self._ends("hard_bounds")
         if self.kind == "date_histogram":
             # OpenSearch rounds both bounds of dates down to a key, and excludes the upper one.
-            low, high = (self.start_of(it) if math.isfinite(it) else it for it in (low, high))
+            low, high = (
+                self.start_of(bound) if math.isfinite(bound) else bound for bound in (low, high)
+            )
             high -= 1
         buckets = {
-            k: it for k, it in merged.items() if it.count >= self._count_min and low <= k <= high
+            k: bucket
+            for k, bucket in merged.items()
+            if bucket.count >= self._count_min and low <= k <= high
         }
         round_.count_buckets(len(buckets), self)
-        ends = [self.start_of(it) for it in self._ends("extended_bounds") if math.isfinite(it)]
+        ends = [
+            self.start_of(bound) for bound in self._ends("extended_bounds") if math.isfinite(bound)
+        ]
         if self._count_min == 0 and (keys := [*buckets, *ends]):
             first, last = min(keys), max(keys)
             if (last - first) / self.length() > BUCKETS_MAX:
@@ -190,7 +198,9 @@ class Histogram(Intervals):
         return self._least(step), self._least(step + 1)
 
     def _least(self, step: int) -> float:
-        low, high = (it * self._interval + self._offset for it in (step - 0.5, step + 0.5))
+        low, high = (
+            position * self._interval + self._offset for position in (step - 0.5, step + 0.5)
+        )
         while low < (middle := low / 2 + high / 2) < high:
             is_within = (middle - self._offset) / self._interval >= step
             low, high = (low, middle) if is_within else (middle, high)
@@ -198,7 +208,7 @@ class Histogram(Intervals):
 
     def starts(self, first: float, last: float) -> Iterator[float]:
         """Yield the keys from `first` to `last`."""
-        low, high = (round((it - self._offset) / self._interval) for it in (first, last))
+        low, high = (round((key - self._offset) / self._interval) for key in (first, last))
         return (step * self._interval + self._offset for step in range(low, high + 1))
 
     def text_of(self, key: float) -> str | None:

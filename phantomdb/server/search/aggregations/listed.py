@@ -10,7 +10,7 @@ from phantomdb.server.search.aggregations.base import (
     Aggregation,
     Bucket,
     OfField,
-    Part,
+    PartialResult,
     Round,
     merge_buckets,
 )
@@ -24,15 +24,15 @@ _RANGE_BYTES = 5 * MEMBER_BYTES
 
 
 async def by_position(
-    of: Aggregation, parts: Sequence[Part], count: int, round_: Round
+    aggregation: Aggregation, parts: Sequence[PartialResult], count: int, round_: Round
 ) -> list[Json]:
     """Reduce `count` buckets whose keys are their positions."""
-    round_.count_buckets(count, of)
+    round_.count_buckets(count, aggregation)
     merged = await merge_buckets(parts, round_)
     buckets = [merged.get(at) or Bucket() for at in range(count)]
     return [
-        {"doc_count": it.count} | await of.reduce_children(at, it.parts, round_)
-        for at, it in enumerate(buckets)
+        {"doc_count": bucket.count} | await aggregation.reduce_children(at, bucket.parts, round_)
+        for at, bucket in enumerate(buckets)
     ]
 
 
@@ -48,7 +48,7 @@ class Ranges(OfField):
         given = values.array(values.required(body, "ranges", self.kind), "ranges", RANGES_MAX)
         if not given:
             raise illegal(f"No [ranges] specified for the [{self.name}] aggregation")
-        self._given = [values.members(it, "ranges", ("key", "from", "to")) for it in given]
+        self._given = [values.members(item, "ranges", ("key", "from", "to")) for item in given]
         self._is_keyed = values.boolean(body.get("keyed", False), "keyed")
         self.zone = dates.zone_of(values.text(body.get("time_zone", "UTC"), "time_zone"))
         self._resolved: list[tuple[float, float, Json]] | None = None
@@ -60,8 +60,10 @@ class Ranges(OfField):
     def _ranges(self) -> list[tuple[float, float, Json]]:
         """Return the ends and the request of each range, in the reply's order."""
         if self._resolved is None:
-            ends = [(self._end(it, "from"), self._end(it, "to"), it) for it in self._given]
-            self._resolved = sorted(ends, key=lambda it: it[:2])
+            ends = [
+                (self._end(given, "from"), self._end(given, "to"), given) for given in self._given
+            ]
+            self._resolved = sorted(ends, key=lambda row: row[:2])
         return self._resolved
 
     def _end(self, given: Json, name: str) -> float:
@@ -87,7 +89,7 @@ class Ranges(OfField):
         spans = map(self._span, range(len(self._given)))
         return {
             "type": "ranges",
-            "ranges": [[it if math.isfinite(it) else None for it in own] for own in spans],
+            "ranges": [[bound if math.isfinite(bound) else None for bound in own] for own in spans],
         }
 
     def real(self, number: float) -> float:
@@ -108,7 +110,7 @@ class Ranges(OfField):
         within = [at for at, (low, high, _) in enumerate(self._ranges()) if low <= value < high]
         return {"buckets": [[at, count, children] for at in within]}
 
-    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], round_: Round) -> Json:
         """Merge the states into its reply."""
         ranges, format_ = self._ranges(), self._dates
         buckets = await by_position(self, self.states(parts), len(ranges), round_)
@@ -123,7 +125,11 @@ class Ranges(OfField):
                         texts[name] = ends[f"{name}_as_string"] = format_.show(int(end), self.zone)
             key = values.text(given.get("key") or "-".join(texts.values()), "key")
             shown.append((key, ends | bucket))
-        return {"buckets": dict(shown) if self._is_keyed else [{"key": k, **it} for k, it in shown]}
+        return {
+            "buckets": dict(shown)
+            if self._is_keyed
+            else [{"key": k, **bucket} for k, bucket in shown]
+        }
 
 
 class Filters(Aggregation):
@@ -153,7 +159,7 @@ class Filters(Aggregation):
 
     def compile(self, compiler: Compiler, round_: Round) -> Json:
         """Return the core's form for one index."""
-        filters = [compiler.compile(it) for it in self._queries]
+        filters = [compiler.compile(query) for query in self._queries]
         children = self.compile_children(compiler, round_)
         return {"type": "filters", "filters": filters, "other": self._has_other, "aggs": children}
 
@@ -161,9 +167,9 @@ class Filters(Aggregation):
         """Return the query for a bucket's documents."""
         if key < len(self._queries):
             return compiler.compile(self._queries[key])
-        return negated(either([compiler.compile(it) for it in self._queries]))
+        return negated(either([compiler.compile(query) for query in self._queries]))
 
-    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], round_: Round) -> Json:
         """Merge the states into its reply."""
         buckets = await by_position(self, parts, len(self._queries) + self._has_other, round_)
         return {"buckets": dict(zip(self._names, buckets, strict=True)) if self._names else buckets}
@@ -179,7 +185,7 @@ class Filter(Filters):
         """Validate and store its options."""
         super().read({"filters": [body]})
 
-    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], round_: Round) -> Json:
         """Merge the states into its reply."""
         return (await by_position(self, parts, 1, round_))[0]
 

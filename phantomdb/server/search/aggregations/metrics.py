@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from phantomdb.server.search import values
-from phantomdb.server.search.aggregations.base import MEMBER_BYTES, OfField, Part, Round
+from phantomdb.server.search.aggregations.base import MEMBER_BYTES, OfField, PartialResult, Round
 from phantomdb.server.search.errors import illegal
 from phantomdb.server.search.values import Json
 
@@ -35,15 +35,15 @@ def shown_number(value: float | None) -> float | str | None:
 def add_exactly(terms: Sequence[float | None]) -> float:
     """Add exactly. A shard sends null for a sum that has overflowed."""
     try:
-        return math.fsum(math.inf if it is None else it for it in terms)
+        return math.fsum(math.inf if term is None else term for term in terms)
     except OverflowError, ValueError:
         return math.inf
 
 
 def merge_deviations(states: Sequence[Any], mean: float) -> float:
     """Return the sum of squared deviations of several states, by Chan, Golub and LeVeque."""
-    gaps = [(it[0], add_exactly([it[1]]) / it[0] - mean) for it in states]
-    return add_exactly([*(it[5] for it in states), *(n * gap * gap for n, gap in gaps)])
+    gaps = [(state[0], add_exactly([state[1]]) / state[0] - mean) for state in states]
+    return add_exactly([*(state[5] for state in states), *(n * gap * gap for n, gap in gaps)])
 
 
 def spreads_of(count: int, mean: float, squares: float, deviations: float, sigma: float) -> Json:
@@ -52,21 +52,25 @@ def spreads_of(count: int, mean: float, squares: float, deviations: float, sigma
     sampling = deviations / (count - 1) if count > 1 else math.nan
     variances = {"": population, "_population": population, "_sampling": sampling}
     spreads = {"sum_of_squares": squares}
-    spreads |= {f"variance{of}": it for of, it in variances.items()}
-    spreads |= {f"std_deviation{of}": math.sqrt(it) for of, it in variances.items()}
+    spreads |= {f"variance{suffix}": variance for suffix, variance in variances.items()}
+    spreads |= {
+        f"std_deviation{suffix}": math.sqrt(variance) for suffix, variance in variances.items()
+    }
     bounds = {
-        f"{end}{of}": shown_number(mean + sign * sigma * math.sqrt(it)) if count else None
-        for of, it in variances.items()
+        f"{end}{suffix}": shown_number(mean + sign * sigma * math.sqrt(variance)) if count else None
+        for suffix, variance in variances.items()
         for end, sign in (("upper", 1), ("lower", -1))
     }
-    shown: Json = {name: shown_number(it) if count else None for name, it in spreads.items()}
+    shown: Json = {
+        name: shown_number(spread) if count else None for name, spread in spreads.items()
+    }
     return shown | {"std_deviation_bounds": bounds}
 
 
 def read_percents(body: Json) -> list[float]:
     """Read `percents`."""
     given = values.one_or_many(body.get("percents", _PERCENTS), "percents", PERCENTS_MAX)
-    percents = sorted({float(values.number(it, "percents")) for it in given})
+    percents = sorted({float(values.number(percent, "percents")) for percent in given})
     if not given or not 0 <= percents[0] <= percents[-1] <= 100:  # noqa: PLR2004
         raise illegal("[percents] must be one or more numbers from 0 to 100")
     return percents
@@ -115,7 +119,7 @@ class Moments(Metric):
         """Return the state of documents that all have one value."""
         return [count, count * value, value, value, count * value * value, 0.0]
 
-    async def reduce(self, parts: Sequence[Part], _round: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], _round: Round) -> Json:
         """Merge the states into its reply."""
         stats = self.stats([state for _, state in self.states(parts) if state[0]])
         if self.kind != "stats":
@@ -124,11 +128,14 @@ class Moments(Metric):
 
     def stats(self, states: Sequence[Any]) -> Json:
         """Return the members of `stats`, from states that are not empty."""
-        count, total = sum(it[0] for it in states), add_exactly([it[1] for it in states])
+        count, total = (
+            sum(state[0] for state in states),
+            add_exactly([state[1] for state in states]),
+        )
         return {
             "count": count,
-            "min": shown_number(min((it[2] for it in states), default=None)),
-            "max": shown_number(max((it[3] for it in states), default=None)),
+            "min": shown_number(min((state[2] for state in states), default=None)),
+            "max": shown_number(max((state[3] for state in states), default=None)),
             "avg": shown_number(total / count) if count else None,
             "sum": shown_number(total),
         }
@@ -156,12 +163,15 @@ class ExtendedStats(Moments):
         """Return how many numbers a result has."""
         return 18
 
-    async def reduce(self, parts: Sequence[Part], _round: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], _round: Round) -> Json:
         """Merge the states into its reply."""
         states = [state for _, state in self.states(parts) if state[0]]
         stats = self.stats(states)
         count, mean = stats["count"], float(stats["avg"] or 0)
-        squares, deviations = add_exactly([it[4] for it in states]), merge_deviations(states, mean)
+        squares, deviations = (
+            add_exactly([state[4] for state in states]),
+            merge_deviations(states, mean),
+        )
         stats = self.with_dates(stats, ("min", "max", "avg", "sum") if count else ())
         return stats | spreads_of(count, mean, squares, deviations, self._sigma)
 
@@ -180,7 +190,7 @@ class ValueCount(Metric):
         """Return the state of documents that all have one value."""
         return count
 
-    async def reduce(self, parts: Sequence[Part], _round: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], _round: Round) -> Json:
         """Merge the states into its reply."""
         return {"value": sum(state for _, state in self.states(parts))}
 
@@ -230,22 +240,22 @@ class Percentiles(Metric):
         """Return the percentiles of a result, by their percents."""
         if self._is_keyed:
             return dict(result["values"])
-        return {values.java_double(it["key"]): it["value"] for it in result["values"]}
+        return {values.java_double(entry["key"]): entry["value"] for entry in result["values"]}
 
     def state_of_constant(self, value: float, count: int, _children: list[Any]) -> Any:
         """Return the state of documents that all have one value."""
         return {"buckets": [[value, count]], "min": value, "max": value}
 
-    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], round_: Round) -> Json:
         """Merge the states into its reply."""
         found = dict.fromkeys(self._percents) | await self._merged(self.states(parts), round_)
         if not self._is_keyed:
-            listed = [{"key": percent, "value": it} for percent, it in found.items()]
-            return {"values": [self.with_dates(it, ["value"]) for it in listed]}
-        keyed = {values.java_double(percent): it for percent, it in found.items()}
+            listed = [{"key": percent, "value": value} for percent, value in found.items()]
+            return {"values": [self.with_dates(entry, ["value"]) for entry in listed]}
+        keyed = {values.java_double(percent): value for percent, value in found.items()}
         return {"values": self.with_dates(keyed, list(keyed))}
 
-    async def _merged(self, parts: Sequence[Part], round_: Round) -> dict[float, float]:
+    async def _merged(self, parts: Sequence[PartialResult], round_: Round) -> dict[float, float]:
         """Return the value at each percent, unless there are no values."""
         if len(parts) == 1 and (ordered := parts[0][1].get("values")):
             return self._find(ordered, range(1, len(ordered) + 1), [ordered[0], ordered[-1]])
@@ -302,7 +312,7 @@ class Cardinality(Metric):
         """Return the state of documents that all have one value."""
         return {"hashes": [_HASH_MASK]}
 
-    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], round_: Round) -> Json:
         """Merge the states into its reply."""
         hashes: set[int] = set()
         registers = b""
@@ -315,9 +325,9 @@ class Cardinality(Metric):
         if not registers:
             return {"value": len(hashes)}
         merged = bytearray(registers)
-        for number, it in enumerate(hashes):
-            rest = (it << _REGISTER_BITS | _REGISTERS >> 1) & _HASH_MASK
-            at = it >> 64 - _REGISTER_BITS
+        for number, hashed in enumerate(hashes):
+            rest = (hashed << _REGISTER_BITS | _REGISTERS >> 1) & _HASH_MASK
+            at = hashed >> 64 - _REGISTER_BITS
             merged[at] = max(merged[at], 65 - rest.bit_length())
             if number % 1_024 == 0:
                 await round_.pacer.pause()

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from phantomdb.server.search import values
-from phantomdb.server.search.aggregations.base import Aggregation, Part, Round
+from phantomdb.server.search.aggregations.base import Aggregation, PartialResult, Round
 from phantomdb.server.search.aggregations.listed import by_position
 from phantomdb.server.search.errors import illegal, unsupported
 from phantomdb.server.search.query.compiler import Compiler
@@ -42,6 +42,6 @@ class Nested(Aggregation):
         """Refuse the further search of a `top_hits`, which finds only whole documents."""
         raise unsupported(f"[top_hits] within [{self.kind}]")
 
-    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], round_: Round) -> Json:
         """Merge the states into its reply."""
         return (await by_position(self, parts, 1, round_))[0]

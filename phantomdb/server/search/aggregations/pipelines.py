@@ -50,8 +50,12 @@ class Path:
         if last in ("_count", "_key"):
             self.is_count, self._member = last == "_count", "key" if last == "_key" else "doc_count"
             return
-        name = max((it.name for it in among if last.startswith(f"{it.name}.")), key=len, default="")
-        is_dotted = name and all(it.name != last for it in among)
+        name = max(
+            (sibling.name for sibling in among if last.startswith(f"{sibling.name}.")),
+            key=len,
+            default="",
+        )
+        is_dotted = name and all(sibling.name != last for sibling in among)
         found, member = find_step(
             f"{name}[{last[len(name) + 1 :]}]" if is_dotted else last, among, text
         )
@@ -84,9 +88,9 @@ class Path:
 def find_step(step: str, among: Sequence[Aggregation], path: str) -> tuple[Aggregation, str | None]:
     """Return the aggregation that `name` or `name[key]` means, and the key."""
     parts = _STEP.fullmatch(step)
-    for it in among:
-        if parts and it.name == parts[1]:
-            return it, parts[2]
+    for sibling in among:
+        if parts and sibling.name == parts[1]:
+            return sibling, parts[2]
     raise invalid(f"No aggregation found for path [{values.shown(path)}]")
 
 
@@ -94,8 +98,8 @@ def labelled_buckets(result: Json) -> list[tuple[str, Json]]:
     """Return the buckets of a result, each with its key as text."""
     if isinstance(buckets := result["buckets"], dict):
         return list(buckets.items())
-    keys = (it.get("key_as_string", it.get("key", at)) for at, it in enumerate(buckets))
-    texts = (values.java_double(it) if isinstance(it, float) else str(it) for it in keys)
+    keys = (bucket.get("key_as_string", bucket.get("key", at)) for at, bucket in enumerate(buckets))
+    texts = (values.java_double(key) if isinstance(key, float) else str(key) for key in keys)
     return list(zip(texts, buckets, strict=True))
 
 
@@ -145,15 +149,19 @@ class OfBuckets(_OfPath):
         self._path = Path(">".join(steps), siblings)
 
     async def apply(self, results: Json, round_: Round) -> None:
-        """Add its result to those of its siblings."""
+        """Add its own result to its siblings' results."""
         found = results
-        for it in self._way:
-            found = found[round_.key_of(it)]
+        for step in self._way:
+            found = found[round_.key_of(step)]
         buckets = labelled_buckets(found)
-        numbers = await self.numbers(self._path, [it for _, it in buckets], round_)
+        numbers = await self.numbers(self._path, [bucket for _, bucket in buckets], round_)
         pairs = zip(buckets, numbers, strict=True)
-        present = [(key, it) for (key, _), it in pairs if it is not None and not math.isnan(it)]
-        self.put(results, self.summary([it for _, it in present], [k for k, _ in present]), round_)
+        present = [
+            (key, value) for (key, _), value in pairs if value is not None and not math.isnan(value)
+        ]
+        self.put(
+            results, self.summary([value for _, value in present], [k for k, _ in present]), round_
+        )
 
     def summary(self, numbers: list[float], keys: list[str]) -> Json:
         """Return the result for the buckets that have a number."""
@@ -168,7 +176,7 @@ class OfBuckets(_OfPath):
         if (name := self.kind.removesuffix("_bucket")) not in stats:
             return stats
         if name in ("min", "max"):
-            best = [key for key, it in zip(keys, numbers, strict=True) if it == stats[name]]
+            best = [key for key, value in zip(keys, numbers, strict=True) if value == stats[name]]
             return {"value": stats[name], "keys": best}
         return {"value": stats[name]}
 
@@ -189,8 +197,8 @@ class ExtendedStatsOfBuckets(OfBuckets):
     def summary(self, numbers: list[float], keys: list[str]) -> Json:
         """Return the result for the buckets that have a number."""
         mean = statistics.mean(numbers or [0])
-        squares = add_exactly([it * it for it in numbers])
-        deviations = add_exactly([(it - mean) * (it - mean) for it in numbers])
+        squares = add_exactly([number * number for number in numbers])
+        deviations = add_exactly([(number - mean) * (number - mean) for number in numbers])
         spreads = spreads_of(len(numbers), mean, squares, deviations, self._sigma)
         return super().summary(numbers, keys) | spreads
 
@@ -213,10 +221,15 @@ class PercentilesOfBuckets(OfBuckets):
     def summary(self, numbers: list[float], _keys: list[str]) -> Json:
         """Return the result for the buckets that have a number."""
         ordered: list[float | None] = [*sorted(numbers)] or [None]
-        found = {it: ordered[int(it / 100 * (len(ordered) - 1) + 0.5)] for it in self._percents}
+        found = {
+            percent: ordered[int(percent / 100 * (len(ordered) - 1) + 0.5)]
+            for percent in self._percents
+        }
         if self._is_keyed:
-            return {"values": {values.java_double(percent): it for percent, it in found.items()}}
-        return {"values": [{"key": percent, "value": it} for percent, it in found.items()]}
+            return {
+                "values": {values.java_double(percent): value for percent, value in found.items()}
+            }
+        return {"values": [{"key": percent, "value": value} for percent, value in found.items()]}
 
 
 class _Series(_OfPath):
@@ -231,12 +244,13 @@ class _Series(_OfPath):
         self.inputs = [self._path.first] if self._path.first else []
 
     async def apply(self, results: Json, round_: Round) -> None:
-        buckets = [it for _, it in labelled_buckets(results)]
+        buckets = [bucket for _, bucket in labelled_buckets(results)]
         series = self.series(await self.numbers(self._path, buckets, round_), buckets)
         for bucket, result in zip(buckets, series, strict=True):
             if result is not None:
                 shown = {
-                    k: shown_number(it) if math.isfinite(it) else None for k, it in result.items()
+                    k: shown_number(value) if math.isfinite(value) else None
+                    for k, value in result.items()
                 }
                 self.put(bucket, shown, round_)
 
@@ -341,7 +355,7 @@ class BucketSort(Pipeline):
         if parent is None or parent.has_one_bucket:
             raise invalid(f"bucket_sort aggregation [{self.name}] needs a parent with buckets")
         self._paths = [Path(text, siblings) for text, _ in self._keys]
-        self.inputs = [it.first for it in self._paths if it.first]
+        self.inputs = [path.first for path in self._paths if path.first]
 
     async def apply(self, results: Json, round_: Round) -> None:
         """Replace the buckets of its parent's result."""
@@ -353,16 +367,16 @@ class BucketSort(Pipeline):
                 else path.value(bucket, self._gap_policy, round_)
                 for (text, _), path in zip(self._keys, self._paths, strict=True)
             ]
-            if not any(it is None or (isinstance(it, float) and math.isnan(it)) for it in keys):
+            if not any(key is None or (isinstance(key, float) and math.isnan(key)) for key in keys):
                 rows.append((keys, label, bucket))
             await round_.pacer.pause()
         for at, (_, is_descending) in reversed(list(enumerate(self._keys))):
-            rows.sort(key=lambda it, at=at: it[0][at], reverse=is_descending)  # type: ignore[misc]
-        kept = [it[1:] for it in rows[self._skip : self._skip + self._size]]
+            rows.sort(key=lambda row, at=at: row[0][at], reverse=is_descending)  # type: ignore[misc]
+        kept = [row[1:] for row in rows[self._skip : self._skip + self._size]]
         results["buckets"] = (
-            dict(kept) if isinstance(results["buckets"], dict) else [it for _, it in kept]
+            dict(kept) if isinstance(results["buckets"], dict) else [bucket for _, bucket in kept]
         )
 
 
 def _comparable(key: Any) -> Any:
-    return [(it is not None, it) for it in key.values()] if isinstance(key, dict) else key
+    return [(part is not None, part) for part in key.values()] if isinstance(key, dict) else key

@@ -40,7 +40,7 @@ _KINDS: dict[str, type[Aggregation]] = {
     "composite": composite.Composite,
     "top_hits": deferred.TopHits,
     "global": deferred.Global,
-    **{f"{it}_bucket": pipelines.OfBuckets for it in ("avg", "min", "max", "sum", "stats")},
+    **{f"{metric}_bucket": pipelines.OfBuckets for metric in ("avg", "min", "max", "sum", "stats")},
     "extended_stats_bucket": pipelines.ExtendedStatsOfBuckets,
     "percentiles_bucket": pipelines.PercentilesOfBuckets,
     "derivative": pipelines.Derivative,
@@ -59,34 +59,34 @@ def _read_siblings(given: object, depth: int, numbers: Iterator[int]) -> tuple[A
     if given == {}:
         return ()
     named = values.members(given, "aggs").items()
-    read = [_read(name, it, depth, numbers) for name, it in named]
-    return tuple(sorted(read, key=lambda it: not it.is_collected))
+    read = [_read(name, body, depth, numbers) for name, body in named]
+    return tuple(sorted(read, key=lambda aggregation: not aggregation.is_collected))
 
 
 def _linked(siblings: Sequence[Aggregation], parent: Aggregation | None) -> tuple[Aggregation, ...]:
     """Link the pipelines, and put each behind the aggregations that it reads."""
     inputs = {}
-    for it in siblings:
-        if parent and it.kind == "global":
-            raise illegal(f"the global aggregation [{it.name}] must be at the top level")
-        if it.kind == "composite" and parent and not parent.has_one_bucket:
+    for sibling in siblings:
+        if parent and sibling.kind == "global":
+            raise illegal(f"the global aggregation [{sibling.name}] must be at the top level")
+        if sibling.kind == "composite" and parent and not parent.has_one_bucket:
             raise illegal(f"[composite] cannot be used within [{parent.kind}]")
-        if isinstance(it, Pipeline):
-            it.link(siblings, parent)
-            inputs[it] = [of for of in it.inputs if isinstance(of, Pipeline)]
+        if isinstance(sibling, Pipeline):
+            sibling.link(siblings, parent)
+            inputs[sibling] = [source for source in sibling.inputs if isinstance(source, Pipeline)]
     if not inputs:
         return tuple(siblings)
     try:
         ordered = list(TopologicalSorter(inputs).static_order())
     except CycleError:
         raise invalid("the paths of the pipeline aggregations form a cycle") from None
-    return (*(it for it in siblings if it not in inputs), *ordered)
+    return (*(sibling for sibling in siblings if sibling not in inputs), *ordered)
 
 
 def _read(name: str, given: object, depth: int, numbers: Iterator[int]) -> Aggregation:
     if depth == DEPTH_MAX or next(numbers) > AGGREGATIONS_MAX:
         raise illegal(f"a request has at most {AGGREGATIONS_MAX} aggregations, {DEPTH_MAX} deep")
-    if not name or any(it in name for it in "[]>"):
+    if not name or any(character in name for character in "[]>"):
         raise malformed(f"Invalid aggregation name [{values.shown(name)}]")
     own = dict(values.members(given, name))
     meta = own.pop("meta", None)

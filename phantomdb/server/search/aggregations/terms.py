@@ -16,7 +16,7 @@ from phantomdb.server.search import values
 from phantomdb.server.search.aggregations.base import (
     Bucket,
     OfField,
-    Part,
+    PartialResult,
     Round,
     merge_buckets,
 )
@@ -43,7 +43,7 @@ class Criterion:
     child: int | None = None
 
 
-class Ordered(OfField):
+class OrderedAggregation(OfField):
     """An aggregation whose buckets have an `order`. Ties go by ascending key."""
 
     has_buckets = True
@@ -75,12 +75,14 @@ class Ordered(OfField):
         best: list[tuple[Any, ...]] = []
         for start in range(0, len(keys), _RANKED_AT_ONCE):
             some = keys[start : start + _RANKED_AT_ONCE]
-            columns = [await self._ranks(it, some, buckets, round_) for it in self.order]
+            columns = [
+                await self._ranks(criterion, some, buckets, round_) for criterion in self.order
+            ]
             best += zip(*columns, some, strict=True)
             if len(best) > max(2 * size, _RANKED_AT_ONCE):
                 best = heapq.nsmallest(size, best)
             await round_.pacer.pause()
-        return [it[-1] for it in sorted(best)[:size]]
+        return [ranked[-1] for ranked in sorted(best)[:size]]
 
     async def _ranks(
         self, by: Criterion, keys: list[Any], buckets: dict[Any, Bucket], round_: Round
@@ -88,7 +90,7 @@ class Ordered(OfField):
         """Return a value for each bucket that is least for the first."""
         sign = -1 if by.is_descending else 1
         if by.member == "_key":
-            return [_Reversed(it) for it in keys] if by.is_descending else keys
+            return [_Reversed(key) for key in keys] if by.is_descending else keys
         if by.child is None:
             return [sign * buckets[key].count for key in keys]
         ranks = []
@@ -108,7 +110,7 @@ class _Reversed:
         return bool(other.key < self.key)
 
 
-class Terms(Ordered):
+class Terms(OrderedAggregation):
     """`terms`."""
 
     options = (
@@ -132,7 +134,7 @@ class Terms(Ordered):
             if isinstance(body.get(key), str)
         }
         self._lists = {
-            key: [values.scalar(it, key) for it in values.array(body[key], key, TERMS_MAX)]
+            key: [values.scalar(term, key) for term in values.array(body[key], key, TERMS_MAX)]
             for key in ("include", "exclude")
             if key in body and key not in self._matchers
         }
@@ -174,22 +176,24 @@ class Terms(Ordered):
         """Return the state of documents that all have one value."""
         return {"buckets": [[self.key_of(value), count, children]], "other": 0, "cutoff": 0}
 
-    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+    async def reduce(self, parts: Sequence[PartialResult], round_: Round) -> Json:
         """Merge the states into its reply."""
         parts = self.states(parts)
         buckets = self._listed(await merge_buckets(parts, round_))
         for name, matches in self._matchers.items():
             slices, keeps_matches = Slices(buckets.items(), 256), name == "include"
             buckets = {
-                key: it
+                key: bucket
                 async for some in slices
-                for key, it in some
+                for key, bucket in some
                 if matches(key) == keeps_matches
             }
         cutoffs = sum(state["cutoff"] for _, state in parts) if self._is_by_count else 0
         frequent = buckets
         if self._count_min > 1:
-            frequent = {key: it for key, it in buckets.items() if it.count >= self._count_min}
+            frequent = {
+                key: bucket for key, bucket in buckets.items() if bucket.count >= self._count_min
+            }
         chosen = await self.best(frequent, self._size, round_)
         is_one_shard = len(parts) == 1 and "cutoffs" not in parts[0][1]
         is_exact = is_one_shard or not cutoffs or self._is_proven(buckets, chosen, cutoffs)
@@ -202,7 +206,9 @@ class Terms(Ordered):
             if self._shows_error:
                 own["doc_count_error_upper_bound"] = 0 if is_exact else cutoffs - bucket.cutoffs
             shown.append(own | await self.reduce_children(key, bucket.parts, round_))
-        others = sum(it.count for it in buckets.values()) + sum(it["other"] for _, it in parts)
+        others = sum(bucket.count for bucket in buckets.values()) + sum(
+            part["other"] for _, part in parts
+        )
         return {
             "doc_count_error_upper_bound": 0 if is_exact else cutoffs,
             "sum_other_doc_count": others,
@@ -235,7 +241,7 @@ class Terms(Ordered):
         if field.is_string or field.is_real:
             return {"type": "range", "field": field.position, **bounds}
         if field.type == "boolean":
-            bounds = {name: bool(it) for name, it in bounds.items()}
+            bounds = {name: bool(bound) for name, bound in bounds.items()}
         return compiler.between(self.field_name, bounds, {"format": "epoch_millis"})
 
     def key_of(self, value: object) -> object:
@@ -262,8 +268,10 @@ class Terms(Ordered):
         """Whether the chosen counts are complete, and no other term can reach the least of them."""
         least = buckets[chosen[-1]].count if len(chosen) == self._size else self._count_min
         # A chosen term with a missing part also fails this test.
-        incomplete = (it for it in buckets.values() if it.cutoffs < cutoffs)
-        return cutoffs < least and all(it.count + cutoffs - it.cutoffs < least for it in incomplete)
+        incomplete = (bucket for bucket in buckets.values() if bucket.cutoffs < cutoffs)
+        return cutoffs < least and all(
+            bucket.count + cutoffs - bucket.cutoffs < least for bucket in incomplete
+        )
 
     def _key(self, key: Any) -> Json:
         if self.field and self.field.type == "boolean":

@@ -1,4 +1,4 @@
-"""The analyzers and normalizers of an index: those of its settings, and the built-in ones."""
+"""The analyzers and normalizers of an index: defined in its settings, or built in."""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -9,7 +9,7 @@ from phantomdb.server.search import values
 from phantomdb.server.search.analysis import parts
 from phantomdb.server.search.analysis.empty_matches import check_replacements
 from phantomdb.server.search.analysis.light_stemmers import GERMAN_SPELLING, LIGHT
-from phantomdb.server.search.analysis.options import Options
+from phantomdb.server.search.analysis.options import AnalysisOptions
 from phantomdb.server.search.analysis.parts import LOWERCASE
 from phantomdb.server.search.errors import illegal, unsupported
 from phantomdb.server.search.values import Json
@@ -39,7 +39,7 @@ class Analyzer:
     spec: Json
     for_core: object
     name: str = ""
-    #: The `Options.patterns` of all its parts, for error messages.
+    #: The `AnalysisOptions.patterns` of all its parts, for error messages.
     patterns: Mapping[str, str] = field(default_factory=dict)
 
     @cached_property
@@ -65,19 +65,19 @@ class Analyzer:
         words: dict[int, list[str]] = {}
         for token in tokens:
             words.setdefault(token.position, []).append(token.term)
-        if any(it["type"] == "synonyms" for it in self.spec["filters"]):
-            places = {(it.position, it.start, it.end) for it in tokens}
-            if not len(words) == len(places) == len({it[1:] for it in places}):
+        if any(step["type"] == "synonyms" for step in self.spec["filters"]):
+            places = {(token.position, token.start, token.end) for token in tokens}
+            if not len(words) == len(places) == len({place[1:] for place in places}):
                 raise unsupported(f"[{subject}] with a synonym of several words")
         return list(words.values())
 
     @cached_property
     def _normalizer(self) -> Analyzer:
-        filters = [it for it in self.spec["filters"] if _is_normalizing(it)]
+        filters = [step for step in self.spec["filters"] if _is_normalizing(step)]
         return Analyzer(self.spec | {"tokenizer": _KEYWORD, "filters": filters}, None)
 
     def normalize(self, text: str) -> str:
-        """Change the characters of a text as those of terms are, without splitting it."""
+        """Normalize a text's characters as for a term, without splitting the text."""
         return self._normalizer.tokens(text, 1)[0].term
 
     @property
@@ -98,8 +98,8 @@ def _check_pattern(translation: str, written: str) -> None:
         raise illegal(f"invalid or unsupported regular expression [{written}]") from None
 
 
-def _split(tokenizer: str, options: Options | None = None) -> list[Json]:
-    return parts.TOKENIZERS[tokenizer](options or Options(tokenizer, {}))
+def _split(tokenizer: str, options: AnalysisOptions | None = None) -> list[Json]:
+    return parts.TOKENIZERS[tokenizer](options or AnalysisOptions(tokenizer, {}))
 
 
 def _before_lowercase(language: str) -> list[Json]:
@@ -107,16 +107,16 @@ def _before_lowercase(language: str) -> list[Json]:
         case "english":
             return [{"type": "possessive"}]
         case "french":
-            return parts.FILTERS["elision"](Options(language, {}))
+            return parts.FILTERS["elision"](AnalysisOptions(language, {}))
         case "italian":
             given = {"articles": _ITALIAN_ARTICLES, "articles_case": True}
-            return parts.FILTERS["elision"](Options(language, given))
+            return parts.FILTERS["elision"](AnalysisOptions(language, given))
         case _:
             return []
 
 
-def _language(name: str) -> Callable[[Options], list[Json]]:
-    def read(options: Options) -> list[Json]:
+def _language(name: str) -> Callable[[AnalysisOptions], list[Json]]:
+    def read(options: AnalysisOptions) -> list[Json]:
         stemmer = {"type": "porter"} if name == "english" else LIGHT.get(name)
         return [
             *_split("standard"),
@@ -131,7 +131,7 @@ def _language(name: str) -> Callable[[Options], list[Json]]:
     return read
 
 
-def _snowball(options: Options) -> list[Json]:
+def _snowball(options: AnalysisOptions) -> list[Json]:
     language = options.text("language", "English").lower()
     has_stop_words = language in ("english", "french", "german")
     return [
@@ -143,23 +143,27 @@ def _snowball(options: Options) -> list[Json]:
     ]
 
 
-def _pattern(options: Options) -> list[Json]:
+def _pattern(options: AnalysisOptions) -> list[Json]:
     lowercase = [LOWERCASE] * options.flag("lowercase", default=True)
     return [*_split("pattern", options), *lowercase, *parts.stop_words(options, "_none_")]
 
 
-_ANALYZERS: dict[str, Callable[[Options], list[Json]]] = {
-    "standard": lambda it: [*_split("standard", it), LOWERCASE, *parts.stop_words(it, "_none_")],
+_ANALYZERS: dict[str, Callable[[AnalysisOptions], list[Json]]] = {
+    "standard": lambda options: [
+        *_split("standard", options),
+        LOWERCASE,
+        *parts.stop_words(options, "_none_"),
+    ],
     "simple": lambda _: _split("lowercase"),
     "whitespace": lambda _: _split("whitespace"),
     "keyword": lambda _: _split("keyword"),
-    "stop": lambda it: [*_split("lowercase"), *parts.stop_words(it, "_english_")],
+    "stop": lambda options: [*_split("lowercase"), *parts.stop_words(options, "_english_")],
     "pattern": _pattern,
     "snowball": _snowball,
-    **{it: _language(it) for it in LIGHT},
+    **{name: _language(name) for name in LIGHT},
     **{
-        it: _language(it)
-        for it in ("english", "danish", "finnish", "hungarian", "norwegian", "russian", "swedish")
+        name: _language(name)
+        for name in ("english", "danish", "finnish", "hungarian", "norwegian", "russian", "swedish")
     },
 }
 
@@ -169,7 +173,7 @@ class Analysis:
 
     def __init__(self, settings: Json) -> None:
         """Take flat settings, such as `analysis.filter.short.type`. Raises a 400."""
-        self._defined: dict[str, dict[str, Json]] = {it: {} for it in _KINDS}
+        self._defined: dict[str, dict[str, Json]] = {kind: {} for kind in _KINDS}
         self._gram_gap = int(settings.get("max_ngram_diff", 1))
         self._shingle_gap = int(settings.get("max_shingle_diff", 3))
         self._analyzers: dict[str, Analyzer] = {}
@@ -206,7 +210,7 @@ class Analysis:
     def check_new(self, stored: Iterable[Analysis]) -> None:
         """Raise a 400 for an analyzer that only an earlier release took, unless it is `stored`."""
         own = self.defined_specs()
-        known = [spec for it in stored for spec in it.defined_specs()] if own else []
+        known = [spec for analysis in stored for spec in analysis.defined_specs()] if own else []
         for spec in own:
             if spec not in known:
                 check_replacements(spec)
@@ -214,7 +218,10 @@ class Analysis:
     def defined_specs(self) -> list[Json]:
         """Return the core's form of the analyzers and normalizers that it defines."""
         analyzers = map(self.analyzer, self._defined["analyzer"])
-        return [it.spec for it in (*analyzers, *map(self.normalizer, self._defined["normalizer"]))]
+        return [
+            analyzer.spec
+            for analyzer in (*analyzers, *map(self.normalizer, self._defined["normalizer"]))
+        ]
 
     def analyzer(self, name: str) -> Analyzer:
         """Return an analyzer, or raise a 400."""
@@ -223,7 +230,7 @@ class Analysis:
         if name not in self._analyzers:
             given = self._defined["analyzer"].get(name, {"type": name})
             kind = given.get("type", "custom" if "tokenizer" in given else "")
-            options = Options(name, given)
+            options = AnalysisOptions(name, given)
             if kind == "custom" and self.defines(name):
                 spec = self._chain(options, options.text("tokenizer"))
             elif isinstance(kind, str) and kind in _ANALYZERS:
@@ -244,33 +251,35 @@ class Analysis:
             if name not in known:
                 raise illegal(f"normalizer [{values.shown(name)}] not found")
             values.choice(known[name].get("type", "custom"), "type", ["custom"])
-            options = Options(name, known[name])
+            options = AnalysisOptions(name, known[name])
             spec = self._chain(options, _KEYWORD)
             options.check_all_read()
-            if any(not _is_normalizing(it) or it.get("keeps_original") for it in spec["filters"]):
+            if any(
+                not _is_normalizing(step) or step.get("keeps_original") for step in spec["filters"]
+            ):
                 raise illegal(f"the normalizer [{name}] may only have filters of single characters")
             self._normalizers[name] = Analyzer(spec, spec, patterns=options.patterns)
         return self._normalizers[name]
 
     def composed(self, given: Json) -> Analyzer:
         """Return the analyzer of a `tokenizer`, `filter` and `char_filter` in a request."""
-        options = Options("analyzer", given)
+        options = AnalysisOptions("analyzer", given)
         spec = self._chain(options, given.get("tokenizer", _KEYWORD))
         analyzer = Analyzer(spec, spec, patterns=options.patterns)
         analyzer.tokens("", 0)  # Validates its patterns.
         check_replacements(spec)
         return analyzer
 
-    def _chain(self, options: Options, tokenizer: object) -> Json:
+    def _chain(self, options: AnalysisOptions, tokenizer: object) -> Json:
         def steps(kind: str) -> list[Json]:
             given = options.get(kind, [])
             listed = options.texts(kind) if isinstance(given, str) else given
             own = values.one_or_many(listed, kind, STEPS_MAX)
-            return [step for it in own for step in self._part(kind, it, options.patterns)]
+            return [step for part in own for step in self._part(kind, part, options.patterns)]
 
         splitting = self._part("tokenizer", tokenizer, options.patterns)
         spec = _spec([*splitting, *steps("filter")], steps("char_filter"))
-        kinds = [it["type"] for it in spec["filters"]]
+        kinds = [step["type"] for step in spec["filters"]]
         if "shingles" in kinds and "synonyms" in kinds[kinds.index("shingles") :]:
             raise illegal("Token filter [shingle] cannot be used to parse synonyms")
         # The core would put a filler for each repeated word, and OpenSearch puts none.
@@ -286,7 +295,7 @@ class Analysis:
         of_type = {"nGram": "ngram", "edgeNGram": "edge_ngram"}.get(of_type, of_type)
         if of_type not in _PARTS[kind]:
             raise illegal(f"unknown or unsupported {kind} [{values.shown(of_type)}]")
-        options = Options(name, body)
+        options = AnalysisOptions(name, body)
         steps = _PARTS[kind][of_type](options)
         patterns.update(options.patterns)
         options.check_all_read()
@@ -313,7 +322,7 @@ class Analysis:
 def analysis_of(settings: Mapping[str, object]) -> Analysis:
     """Return the analysis of an index's settings. Indexes with equal ones share it."""
     names = "analysis.", "max_ngram_diff", "max_shingle_diff"
-    own = {k: it for k, it in settings.items() if k.startswith(names)}
+    own = {k: value for k, value in settings.items() if k.startswith(names)}
     return _parsed(values.dumps(own))
 
 

@@ -22,12 +22,14 @@ _MARK = "found"
 
 def check_replacements(spec: Json) -> None:
     """Raise a 400 if a valid analyzer could skip an empty match for which it has to insert text."""
-    of_terms = (it["stages"][0][0]["edit"] for it in spec["filters"] if it.get("can_expand"))
+    of_terms = (step["stages"][0][0]["edit"] for step in spec["filters"] if step.get("can_expand"))
     for edit in (*spec["char_filters"], *of_terms):
         if edit["type"] != "replace" or _ONLY_GROUPS.fullmatch(edit["replacement"]):
             continue
         pattern = edit["pattern"]
-        if not _ONLY_ANCHORS.fullmatch(pattern) and any(_fits(pattern, it) for it in (0, 1)):
+        if not _ONLY_ANCHORS.fullmatch(pattern) and any(
+            _fits(pattern, length) for length in (0, 1)
+        ):
             raise unsupported(
                 "[pattern_replace] that inserts text for an empty match behind another match",
                 "write + for *, or begin the pattern with ^",
@@ -45,4 +47,4 @@ def _fits(pattern: str, following: int) -> bool:
     except ValueError:
         raise illegal("the [pattern] of a [pattern_replace] is too complex") from None
     texts = map("".join, product(_NEIGHBOURS, repeat=1 + following))
-    return any(probe.tokens(it, 1)[0].term == _MARK for it in texts)
+    return any(probe.tokens(text, 1)[0].term == _MARK for text in texts)

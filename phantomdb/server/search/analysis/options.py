@@ -16,7 +16,7 @@ _JAVA_ESCAPE = re.compile(rf"\\(?:([pP])\{{({_POSIX})\}}|(.))", re.DOTALL)
 _FLAGS = {"case_insensitive": "i", "multiline": "m", "dotall": "s", "comments": "x"}
 
 
-class Options:
+class AnalysisOptions:
     """Reads options, and remembers which were read, so that the others can be refused."""
 
     def __init__(self, name: str, given: Json) -> None:
@@ -49,15 +49,15 @@ class Options:
         """Return a list of strings. One string is split at its commas."""
         given = self.get(key, list(default))
         if isinstance(given, str):
-            return [it.strip() for it in given.split(",") if it.strip()]
-        return [values.text(it, key) for it in values.array(given, key, WORDS_MAX)]
+            return [word.strip() for word in given.split(",") if word.strip()]
+        return [values.text(word, key) for word in values.array(given, key, WORDS_MAX)]
 
     def pattern(self, default: str | None = None) -> str:
         """Return `pattern` with its `flags`, translated from Java's syntax."""
         if len(text := self.text("pattern", default)) > _PATTERN_LENGTH_MAX:
             raise illegal(f"a [pattern] has at most {_PATTERN_LENGTH_MAX} characters")
         names = filter(None, self.text("flags", "").split("|"))
-        flags = "".join({_FLAGS[values.choice(it, "flags", _FLAGS)]: 0 for it in names})
+        flags = "".join({_FLAGS[values.choice(name, "flags", _FLAGS)]: 0 for name in names})
         translation = f"(?{flags})" * bool(flags) + _JAVA_ESCAPE.sub(_translated, text)
         self.patterns[translation] = text
         return translation
@@ -78,4 +78,6 @@ def _translated(found: re.Match[str]) -> str:
 
 def literal(text: str) -> str:
     """Return the core's regular expression for a text."""
-    return "".join(it if it.isalnum() else f"\\x{{{ord(it):X}}}" for it in text)
+    return "".join(
+        character if character.isalnum() else f"\\x{{{ord(character):X}}}" for character in text
+    )

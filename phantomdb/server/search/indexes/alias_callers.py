@@ -31,7 +31,7 @@ _DELETE_S = 2.0
 
 
 @asynccontextmanager
-async def recorded(
+async def recorded_caller(
     sessions: Sessions, schemas: OwnSchemas, role: str, index: Index, new: Definition
 ) -> AsyncIterator[None]:
     """Record `role` as the caller of a change for a while, if it acts for the index's owner."""

@@ -12,7 +12,7 @@ from typing import Self
 
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import (
-    Misfit,
+    MappingMismatch,
     SearchError,
     illegal,
     invalid,
@@ -20,7 +20,7 @@ from phantomdb.server.search.errors import (
     unsupported,
 )
 from phantomdb.server.search.indexes import routing
-from phantomdb.server.search.indexes.expressions import Namespace, Options
+from phantomdb.server.search.indexes.expressions import IndicesOptions, Namespace
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.names import bad_name, check_name
 from phantomdb.server.search.query.compiler import Compiler
@@ -34,7 +34,7 @@ _ROUTINGS = ("index_routing", "search_routing")
 _FLAGS = ("is_write_index", "is_hidden")
 OPTIONS = ("filter", "routing", *_ROUTINGS, *_FLAGS)
 _TARGETS = ("index", "indices", "alias", "aliases")
-_OF_ACTIONS = Options(allows_none=False, takes_aliases=False)
+_OF_ACTIONS = IndicesOptions(allows_none=False, takes_aliases=False)
 _KEYS = {
     "add": (*_TARGETS, *OPTIONS),
     "remove": (*_TARGETS, "must_exist"),
@@ -44,7 +44,11 @@ _KEYS = {
 
 def read_options(given: object) -> Json:
     """Return the options of an alias, as they are stored and shown."""
-    body = {k: it for k, it in values.members(given, "alias", OPTIONS).items() if it is not None}
+    body = {
+        k: value
+        for k, value in values.members(given, "alias", OPTIONS).items()
+        if value is not None
+    }
     options: Json = {name: values.boolean(body[name], name) for name in _FLAGS if name in body}
     for name in _ROUTINGS:
         if text := values.text(body.get(name, body.get("routing", "")), name):
@@ -53,7 +57,7 @@ def read_options(given: object) -> Json:
     if "," in options.get("index_routing", ""):
         raise illegal("an alias cannot have several index routing values associated with it")
     if body.get("filter"):
-        with suppress(Misfit):
+        with suppress(MappingMismatch):
             Compiler("", Definition.empty({}), int).compile(body["filter"])
         options["filter"] = body["filter"]
     return options
@@ -63,11 +67,11 @@ def read_aliases(given: object) -> dict[str, Json]:
     """Read the `aliases` of a new index or of a template."""
     named = values.members(given, "aliases")
     values.array(list(named), "aliases", ALIASES_MAX)
-    return {name: read_options(it) for name, it in named.items()}
+    return {name: read_options(options) for name, options in named.items()}
 
 
 @dataclass(frozen=True, slots=True)
-class Action:
+class AliasAction:
     """An `add`, `remove` or `remove_index`, for names and patterns."""
 
     kind: str
@@ -87,7 +91,7 @@ class Action:
         options = read_options({key: body[key] for key in OPTIONS if key in body})
         must_exist = body.get("must_exist")
         must_exist = None if must_exist is None else values.boolean(must_exist, "must_exist")
-        has_pattern = any("*" in it or it.startswith(("_", "-")) for it in aliases)
+        has_pattern = any("*" in alias or alias.startswith(("_", "-")) for alias in aliases)
         if must_exist is not None and has_pattern:
             # OpenSearch would look for an alias whose name is the pattern.
             raise unsupported("[must_exist] with a pattern of aliases", "list their names instead")
@@ -104,11 +108,11 @@ class Action:
 
 def _names(body: Json, *keys: str) -> list[str]:
     listed = [values.one_or_many(body[key], key, ALIASES_MAX) for key in keys if key in body]
-    return [values.text(it, keys[0]) for some in listed for it in some]
+    return [values.text(name, keys[0]) for some in listed for name in some]
 
 
 def apply(
-    actions: Sequence[Action], indexes: Mapping[str, Definition]
+    actions: Sequence[AliasAction], indexes: Mapping[str, Definition]
 ) -> dict[str, Definition | None]:
     """Return the new definition of each index that the actions change; `None` drops it.
 
@@ -116,7 +120,11 @@ def apply(
     earlier action has added, unless its index had that alias before, or `must_exist` is false.
     """
     namespace = Namespace(indexes)
-    targets = [(it, name) for it in actions for name in namespace.resolve(it.indexes, _OF_ACTIONS)]
+    targets = [
+        (action, name)
+        for action in actions
+        for name in namespace.resolve(action.indexes, _OF_ACTIONS)
+    ]
     dropped = {name for action, name in targets if action.kind == "remove_index"}
     steps = [
         (action, name, alias)
@@ -124,7 +132,7 @@ def apply(
         for alias in action.aliases_in(indexes[name])
     ]
     if not steps and not dropped:
-        raise _missing([alias for it in actions for alias in it.aliases])
+        raise _missing([alias for action in actions for alias in action.aliases])
 
     touched = sorted({name for _, name, _ in steps})
     changed = {name: dict(indexes[name].aliases) for name in touched}
@@ -135,8 +143,15 @@ def apply(
             changed[name][alias] = action.options
         elif changed[name].pop(alias, None) is None and action.must_exist:
             raise _missing([alias])
-    kept = {name: indexes[name].with_aliases(it) for name, it in changed.items()}
-    check({name: it for name, it in {**indexes, **kept}.items() if name not in dropped}, indexes)
+    kept = {name: indexes[name].with_aliases(aliases) for name, aliases in changed.items()}
+    check(
+        {
+            name: definition
+            for name, definition in {**indexes, **kept}.items()
+            if name not in dropped
+        },
+        indexes,
+    )
     return {**kept, **dict.fromkeys(dropped)}
 
 
@@ -148,15 +163,22 @@ def _missing(names: Sequence[str]) -> SearchError:
 def check(after: Mapping[str, Definition], before: Mapping[str, Definition]) -> None:
     """Raise a 400 unless the aliases that are new or changed in `after` are valid."""
     writers = Counter(
-        alias for it in after.values() for alias, own in it.aliases.items() if own.get(_FLAGS[0])
+        alias
+        for definition in after.values()
+        for alias, own in definition.aliases.items()
+        if own.get(_FLAGS[0])
     )
     visibilities = {
-        alias: {bool(it.get("is_hidden")) for it in members.values()}
+        alias: {bool(member.get("is_hidden")) for member in members.values()}
         for alias, members in Namespace(after).aliases.items()
     }
     for name, definition in after.items():
         old = before[name].aliases if name in before else {}
-        new = {alias: it for alias, it in definition.aliases.items() if old.get(alias) != it}
+        new = {
+            alias: options
+            for alias, options in definition.aliases.items()
+            if old.get(alias) != options
+        }
         if new and (
             len(definition.aliases) > ALIASES_MAX
             or len(values.dumps(definition.aliases)) > ALIASES_BYTES_MAX

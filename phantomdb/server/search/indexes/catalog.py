@@ -27,7 +27,7 @@ from phantomdb.core.search.routing import shard_of_text
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, illegal, no_index
 from phantomdb.server.search.indexes import routing, versions
-from phantomdb.server.search.indexes.expressions import Namespace, Options
+from phantomdb.server.search.indexes.expressions import IndicesOptions, Namespace
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.values import Json
 
@@ -58,7 +58,7 @@ class Index:
     #: If a request names it only by filtered aliases, their filters. A hit must pass one of them.
     filters: tuple[Json, ...] = ()
     has_row_security: bool = False
-    #: Whether the trigger of `versions` fires, and whether the index has yet to get it.
+    #: Whether the trigger of `versions` fires, and whether the index is older than that trigger.
     counts_sql_writes: bool = True
     predates_counting: bool = False
     #: The OID of the role that owns its table.
@@ -90,7 +90,7 @@ class Index:
         return shard_of_text(key, len(self.groups))
 
     def routed(self, given: Collection[str]) -> Index:
-        """Return it for a search of the documents with some routing values."""
+        """Return a copy whose searches go only to the shards of some routing values."""
         if not given or self._first_shard_count != len(self.groups):
             return self
         return replace(self, shards=tuple(sorted(set(map(self.shard_of, given)))))
@@ -137,7 +137,7 @@ class Catalog:
 
     async def refresh_for(self, names: Iterable[str]) -> None:
         """Call `confirm` if one of the names may be an alias, and `refresh` otherwise."""
-        if all(it in self.indexes or it == "_all" or "*" in it for it in names):
+        if all(name in self.indexes or name == "_all" or "*" in name for name in names):
             await self.refresh()
         else:
             await self.confirm()
@@ -160,10 +160,10 @@ class Catalog:
                 if database == DATABASE:
                     found[encoded] = known[encoded] if encoded in known else _read(encoded)
                     await pacer.pause()
-            indexes = sorted(filter(None, found.values()), key=lambda it: it.name)
-            names = Namespace({it.name: it.definition for it in indexes})
+            indexes = sorted(filter(None, found.values()), key=lambda index: index.name)
+            names = Namespace({index.name: index.definition for index in indexes})
             with Spending(None):
-                self.indexes, self._names = {it.name: it for it in indexes}, names
+                self.indexes, self._names = {index.name: index for index in indexes}, names
             self._by_descriptor, self._version = found, version
 
     def get(self, name: str) -> Index:
@@ -191,11 +191,15 @@ class Catalog:
     def write_target(self, name: str) -> tuple[str, Json]:
         """Return the index that takes the writes to a name, which may not exist yet."""
         members = self.members(name) or {name: {}}
-        chosen = [it for it in members.items() if it[1].get("is_write_index", len(members) == 1)]
-        if len(chosen) != 1:
+        is_only = len(members) == 1
+        targets = [
+            index for index, alias in members.items() if alias.get("is_write_index", is_only)
+        ]
+        if len(targets) != 1:
             raise illegal(f"no write index is defined for alias [{name}]; set [is_write_index]")
-        self._check_uncontested(name, chosen[0][0])
-        return chosen[0]
+        [target] = targets
+        self._check_uncontested(name, target)
+        return target, members[target]
 
     def _check_uncontested(self, name: str, target: str) -> None:
         """Raise a 400 if another owner's index may expect the writes to a name.
@@ -213,7 +217,7 @@ class Catalog:
     async def resolve(
         self,
         patterns: Sequence[str],
-        options: Options,
+        options: IndicesOptions,
         *,
         routings: frozenset[str] = frozenset(),
         may_be_stale: bool = False,
@@ -223,14 +227,14 @@ class Catalog:
         `routings`, and those of the aliases, select shards. Unless `may_be_stale`, it raises as
         `confirm` does.
         """
-        if not all(it in self.indexes for it in patterns):
+        if not all(pattern in self.indexes for pattern in patterns):
             await self.refresh_for(() if may_be_stale else patterns)
         found = self._names.resolve(patterns, options)
         return [self._narrowed(name, aliases, routings) for name, aliases in found.items()]
 
     def _narrowed(self, name: str, aliases: list[Json], routings: frozenset[str]) -> Index:
         index = self.indexes[name].routed(routing.of_search(aliases, routings))
-        filters = [it.get("filter") for it in aliases]
+        filters = [alias.get("filter") for alias in aliases]
         return replace(index, filters=tuple(filter(None, filters))) if all(filters) else index
 
 

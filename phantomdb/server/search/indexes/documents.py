@@ -148,7 +148,7 @@ def batches(writes: Sequence[Write]) -> Iterator[Sequence[Write]]:
 
 
 @dataclass(frozen=True, slots=True)
-class Rows:
+class DocumentRows:
     """One role's access to one index, for one request. `seq_no` is the least that it writes."""
 
     catalog: Catalog
@@ -158,15 +158,22 @@ class Rows:
     seq_no: int = 0
 
     async def get(self, keys: Sequence[str]) -> dict[str, Document]:
-        """Read at most `BATCH_ROWS` documents by key, best of one shard."""
+        """Read at most `BATCH_ROWS` documents by key. It is fastest if they share a shard."""
         index, text = self.index, _statement("get", self.index.name, len(keys))
         rows = (await self.sessions.execute(self.role, text, *keys)).rows
-        if not index.definition.routing_fields and any(routing.may_be_packed(it[3]) for it in rows):
+        may_be_routed = (routing.may_be_packed(stored) for _, _, _, stored in rows)
+        if not index.definition.routing_fields and any(may_be_routed):
             await self.catalog.refresh()  # Its first routed document may have just been written.
             index = self.catalog.indexes.get(index.name, index)
         if index.definition.routing_fields:
-            return {it[0]: Document(it[1], it[2], *routing.unpack(it[3]), it[3]) for it in rows}
-        return {row[0]: Document(row[1], row[2], row[3], stored=row[3]) for row in rows}
+            return {
+                key: Document(version, seq_no, *routing.unpack(stored), stored)
+                for key, version, seq_no, stored in rows
+            }
+        return {
+            key: Document(version, seq_no, stored, stored=stored)
+            for key, version, seq_no, stored in rows
+        }
 
     async def write_batch(self, writes: Sequence[Write]) -> None:
         """Run unconditional writes of one action and distinct keys, and record their outcomes."""
@@ -182,9 +189,12 @@ class Rows:
 
     async def _write_batch(self, writes: Sequence[Write]) -> None:
         action = writes[0].action
-        parameters: list[Any] = [it.key for it in writes]
+        parameters: list[Any] = [write.key for write in writes]
         if action != "delete":
-            parameters = [self.seq_no, *(part for it in writes for part in (it.key, it.stored))]
+            parameters = [
+                self.seq_no,
+                *(part for write in writes for part in (write.key, write.stored)),
+            ]
         text = _statement(action, self.index.name, len(writes))
         result = await self.sessions.execute(self.role, text, *parameters)
         written = {row[0]: row for row in result.rows}

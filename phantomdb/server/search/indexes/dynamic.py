@@ -29,14 +29,14 @@ def read_templates(given: object) -> list[Json]:
         values.members(values.required(body, "mapping", name), "mapping")
         values.choice(body.get("match_pattern", "simple"), "match_pattern", ["simple"])
         for key in _CONDITIONS:
-            for it in values.one_or_many(body.get(key, []), key, _PATTERNS_MAX):
+            for pattern in values.one_or_many(body.get(key, []), key, _PATTERNS_MAX):
                 if key == "match_mapping_type":
-                    values.choice(it, key, _KINDS)
-                values.text(it, key)
+                    values.choice(pattern, key, _KINDS)
+                values.text(pattern, key)
     return listed
 
 
-def of_value(mappings: Json, path: str, value: Scalar) -> Json:
+def mapping_of_value(mappings: Json, path: str, value: Scalar) -> Json:
     """Return the mapping of a new field with a value."""
     kind, guessed = _guess(mappings, value)
     found = _from_templates(mappings, path, kind, guessed["type"])
@@ -49,7 +49,7 @@ def of_value(mappings: Json, path: str, value: Scalar) -> Json:
     )
 
 
-def of_object(mappings: Json, path: str) -> Json | None:
+def mapping_of_object(mappings: Json, path: str) -> Json | None:
     """Return the mapping of a new object, if a template has one."""
     return _from_templates(mappings, path, "object", "object")
 
@@ -92,4 +92,4 @@ def _from_templates(mappings: Json, path: str, kind: str, default_type: str) -> 
 
 def _has_match(patterns: Any, subject: str) -> bool:
     listed = patterns if isinstance(patterns, list) else [patterns]
-    return any(values.is_match(values.text(it, "match"), subject) for it in listed)
+    return any(values.is_match(values.text(pattern, "match"), subject) for pattern in listed)

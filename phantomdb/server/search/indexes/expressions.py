@@ -20,7 +20,7 @@ _EVERYTHING = (["_all"], ["*"])
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class IndicesOptions:
     """How a request reads its list."""
 
     #: The parameters `ignore_unavailable`, `allow_no_indices` and `expand_wildcards`.
@@ -32,7 +32,7 @@ class Options:
     is_search: bool = False
 
 
-_LENIENT = Options(skips_missing=True)
+_LENIENT = IndicesOptions(skips_missing=True)
 
 
 class Namespace:
@@ -50,12 +50,14 @@ class Namespace:
         """Return the indexes that a name stands for, each with the options of that alias."""
         return {name: {}} if name in self._indexes else self.aliases.get(name, {})
 
-    def resolve(self, items: Sequence[str], options: Options = _LENIENT) -> dict[str, list[Json]]:
+    def resolve(
+        self, items: Sequence[str], options: IndicesOptions = _LENIENT
+    ) -> dict[str, list[Json]]:
         """Return the chosen indexes, sorted, each with the options of the aliases that name it.
 
         An index's own name counts as an alias without options. Raises a 400 or a 404.
         """
-        if all(it in self._indexes for it in items):
+        if all(item in self._indexes for item in items):
             return {name: [{}] for name in sorted(items)}
         chosen = self._by_index(self._read(items, options, keeps_aliases=False))
         if not chosen and not options.allows_none:
@@ -73,7 +75,7 @@ class Namespace:
             if (
                 options.is_search
                 and index not in named
-                and all("filter" in it for it in meant[index])
+                and all("filter" in options for options in meant[index])
             ):
                 raise unsupported(
                     f"a pattern that selects [{index}] by a hidden alias with a filter",
@@ -88,7 +90,9 @@ class Namespace:
                 found.setdefault(index, []).append(options)
         return found
 
-    def _read(self, items: Sequence[str], options: Options, *, keeps_aliases: bool) -> set[str]:
+    def _read(
+        self, items: Sequence[str], options: IndicesOptions, *, keeps_aliases: bool
+    ) -> set[str]:
         """Return the names that a list leaves. A minus excludes only after the first pattern."""
         expands = "open" in options.states or "closed" in options.states
         if list(items) in _EVERYTHING:
@@ -109,22 +113,28 @@ class Namespace:
             found = found - names if is_exclusion else found | names
         return found
 
-    def _read_literally(self, items: Sequence[str], options: Options) -> dict[str, list[Json]]:
+    def _read_literally(
+        self, items: Sequence[str], options: IndicesOptions
+    ) -> dict[str, list[Json]]:
         """Like `resolve`, if each exclusion removed every index and alias that it names."""
         paths: dict[tuple[str, str], Json] = {}
         for item in items:
             name = "*" if item == "_all" else item.removeprefix("-")
             names = self._expand(name, options) if "*" in name else {name}
             if item.startswith("-"):
-                paths = {path: it for path, it in paths.items() if names.isdisjoint(path)}
+                paths = {path: options for path, options in paths.items() if names.isdisjoint(path)}
             else:
-                paths |= {(index, by): it for by in names for index, it in self.members(by).items()}
+                paths |= {
+                    (index, by): options
+                    for by in names
+                    for index, options in self.members(by).items()
+                }
         found: dict[str, list[Json]] = {}
         for (index, _), alias in paths.items():
             found.setdefault(index, []).append(alias)
         return found
 
-    def _look_up(self, name: str, options: Options, *, is_optional: bool) -> set[str]:
+    def _look_up(self, name: str, options: IndicesOptions, *, is_optional: bool) -> set[str]:
         if name in self._indexes or (options.takes_aliases and name in self.aliases):
             return {name}
         if options.skips_missing or is_optional:
@@ -133,22 +143,24 @@ class Namespace:
             raise illegal(f"[{name}] is an alias; name its indexes instead")
         raise no_index(name)
 
-    def _matches(self, pattern: str, options: Options) -> list[str]:
+    def _matches(self, pattern: str, options: IndicesOptions) -> list[str]:
         names = (*self._indexes, *self.aliases) if options.takes_aliases else self._indexes
-        return [it for it in names if values.is_match(pattern, it)]
+        return [name for name in names if values.is_match(pattern, name)]
 
-    def _expand(self, pattern: str, options: Options) -> set[str]:
+    def _expand(self, pattern: str, options: IndicesOptions) -> set[str]:
         if "open" not in options.states:
             return set()  # No index is ever closed.
         takes_hidden = "hidden" in options.states or pattern.startswith(".")
         return {
-            it for it in self._matches(pattern, options) if takes_hidden or not self._is_hidden(it)
+            name
+            for name in self._matches(pattern, options)
+            if takes_hidden or not self._is_hidden(name)
         }
 
     def _is_hidden(self, name: str) -> bool:
         if name in self._indexes:
             return self._indexes[name].is_set("hidden")
-        return any(it.get("is_hidden") for it in self.aliases[name].values())
+        return any(options.get("is_hidden") for options in self.aliases[name].values())
 
 
 def _check_item(item: str) -> None:

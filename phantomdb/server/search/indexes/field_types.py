@@ -48,7 +48,7 @@ _TERM_VECTORS = (
     *("no", "yes", "with_positions", "with_offsets", "with_positions_offsets"),
     *("with_positions_payloads", "with_positions_offsets_payloads"),
 )
-#: Parameters that are only kept, with those of their values that change no result.
+#: Parameters that are stored but ignored, each with the values that change no result.
 INERT: dict[str, dict[str, tuple[str, ...]]] = {
     "text": {
         "norms": ("true",),
@@ -103,12 +103,16 @@ def read_parameter(key: str, value: object) -> object:
             if (value := float(values.number(value, key))) <= 0:
                 raise illegal("[scaling_factor] must be a positive number")
         case "copy_to":
-            value = [values.text(it, key) for it in values.one_or_many(value, key, _COPIES_MAX)]
+            value = [
+                values.text(target, key) for target in values.one_or_many(value, key, _COPIES_MAX)
+            ]
         case "format":
             value = date_format(values.text(value, key)).source
             check_readable(value)
         case "meta":
-            value = {name: values.text(it, name) for name, it in values.members(value, key).items()}
+            value = {
+                name: values.text(text, name) for name, text in values.members(value, key).items()
+            }
     return value
 
 

@@ -32,8 +32,8 @@ _COLUMNS = t"""_id text, _source json NOT NULL,
     _version int8 NOT NULL DEFAULT 1, _seq_no int8 NOT NULL DEFAULT 0"""
 
 
-#: Returns the new definitions of some indexes, from those of all. `None` drops an index.
-type Plan = Callable[[Mapping[str, Definition]], Mapping[str, Definition | None]]
+#: Takes all indexes' definitions, and returns the changed definitions. `None` drops an index.
+type ChangePlan = Callable[[Mapping[str, Definition]], Mapping[str, Definition | None]]
 
 
 def _creating(name: str, definition: Definition, neighbour: Index | None) -> list[Template]:
@@ -96,7 +96,7 @@ class Lifecycle:
         self._changing = trio.Lock()
 
     def _definitions(self) -> dict[str, Definition]:
-        return {name: it.definition for name, it in self._catalog.indexes.items()}
+        return {name: index.definition for name, index in self._catalog.indexes.items()}
 
     def _neighbour_for(self, new: Definition) -> Index | None:
         return sharing.choose_neighbour(new, self._catalog.indexes.values(), self._has_quorum)
@@ -118,14 +118,14 @@ class Lifecycle:
         pauses = (_RETRY_S * number * self._random.random() for number in count())
         return retrying(CONFLICT | SqlStates(*sqlstates), attempts=ATTEMPTS + 1, pause_s=pauses)
 
-    async def _counting(self, name: str) -> list[Template]:
+    async def _prepare_trigger(self, name: str) -> list[Template]:
         """Return the statements of `versions` for a table, once their function exists."""
         async for attempt in self._retrying(_DUPLICATE_FUNCTION):
             with attempt:
                 await self._schemas.ensure(META_SCHEMA)
                 if not (await self._sessions.execute(SUPERUSER, versions.HAS_FUNCTION)).rows:
                     await self._sessions.execute_all(SUPERUSER, versions.CREATE_FUNCTION)
-        return versions.counting(table_name(name))
+        return versions.trigger_statements(table_name(name))
 
     async def count_sql_writes(self, name: str) -> None:
         """Give an index of an earlier release the trigger that its conditional writes rely on."""
@@ -134,10 +134,10 @@ class Lifecycle:
             if index is None or not index.predates_counting:
                 return
             with attempt:
-                await self._sessions.execute_all(SUPERUSER, await self._counting(name))
+                await self._sessions.execute_all(SUPERUSER, await self._prepare_trigger(name))
             await self._catalog.confirm()
 
-    async def succeed(
+    async def roll_over(
         self, role: str, old: Index, retired: Definition, name: str, new: Definition
     ) -> None:
         """Create an index and change an old one, or neither. Raises `Conflict` if that is stale."""
@@ -147,7 +147,9 @@ class Lifecycle:
             await self._schemas.ensure(SCHEMA)
             before = self._definitions()
             aliases.check(before | {old.name: retired, name: new}, before)
-            creating = _creating(name, new, self._neighbour_for(new)) + await self._counting(name)
+            creating = _creating(name, new, self._neighbour_for(new)) + await self._prepare_trigger(
+                name
+            )
             try:
                 await self._replace(role, {old: retired}, creating)
             except PhantomError as error:
@@ -166,7 +168,9 @@ class Lifecycle:
             async for attempt in self._retrying(_NO_SCHEMA, _NO_TABLE):
                 await self._catalog.reload_if_changed()
                 neighbour = self._neighbour_for(definition)
-                statements = _creating(name, definition, neighbour) + await self._counting(name)
+                statements = _creating(name, definition, neighbour) + await self._prepare_trigger(
+                    name
+                )
                 with attempt:
                     await self._create_table(role, name, statements)
         await self._catalog.refresh()
@@ -211,16 +215,16 @@ class Lifecycle:
         await self.change_all(role, plan)
         return self._catalog.get(name)
 
-    async def change_all(self, role: str, plan: Plan) -> None:
+    async def change_all(self, role: str, plan: ChangePlan) -> None:
         """Apply a plan to the newest definitions, all of it or nothing."""
         async with self._changing:
             async for attempt in self._retrying():
                 await self._catalog.confirm()
                 old = self._definitions()
                 changes = {
-                    self._catalog.get(name): it
-                    for name, it in plan(old).items()
-                    if it is None or it.text != old[name].text
+                    self._catalog.get(name): definition
+                    for name, definition in plan(old).items()
+                    if definition is None or definition.text != old[name].text
                 }
                 if not changes:
                     return
@@ -230,7 +234,9 @@ class Lifecycle:
 
     def _joins_alias(self, index: Index, new: Definition) -> bool:
         old, taken = index.definition.aliases, self._catalog.aliases
-        return any(name in taken and old.get(name) != it for name, it in new.aliases.items())
+        return any(
+            name in taken and old.get(name) != options for name, options in new.aliases.items()
+        )
 
     async def _replace(
         self,
@@ -244,7 +250,9 @@ class Lifecycle:
             for index, new in changes.items():
                 if new and self._joins_alias(index, new):
                     await stack.enter_async_context(
-                        alias_callers.recorded(self._sessions, self._schemas, role, index, new)
+                        alias_callers.recorded_caller(
+                            self._sessions, self._schemas, role, index, new
+                        )
                     )
             session = await stack.enter_async_context(self._sessions.session(role))
             await session.execute_many([t"BEGIN", Template(OWN_PATH), *statements, *further])

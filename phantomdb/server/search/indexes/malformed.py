@@ -60,7 +60,7 @@ def _values(raw: object, path: str, definition: Definition) -> Iterator[tuple[st
 
 
 def _zeroed(text: bytes) -> bytes:
-    return _DIGITS.sub(lambda it: it[1] or b"0", text)
+    return _DIGITS.sub(lambda match: match[1] or b"0", text)
 
 
 @lru_cache(maxsize=FIELDS_MAX)

@@ -215,26 +215,27 @@ class Definition:
         self.settings: Json = dict(values.members(stored["settings"], "settings"))
         #: The options of each alias.
         self.aliases: dict[str, Json] = {
-            name: values.members(it, name) for name, it in self.settings.pop("aliases", {}).items()
+            name: values.members(options, name)
+            for name, options in self.settings.pop("aliases", {}).items()
         }
         #: The path in documents and the mapping of every field and object, by name.
-        self.properties = {name: (path, it) for name, path, it in _walk(self.mappings)}
+        self.properties = {name: (path, mapping) for name, path, mapping in _walk(self.mappings)}
         self.analysis = analysis_of(self.settings)
         #: The analyzers that the core compiles once with the mapping, and knows by their names.
         self.stored_analyzers: Json = stored.get("analyzers", {})
         #: The number of each nested object's level, from 1.
         self.levels = {path: at for at, path in enumerate(stored.get("nested", ()), 1)}
         copies: dict[str, list[str]] = {}
-        for path, it in self.properties.values():
-            for target in it.get("copy_to", ()):
+        for path, node in self.properties.values():
+            for target in node.get("copy_to", ()):
                 copies.setdefault(target, []).append(path)
         #: By name, in the order of their positions. An alias gives a field a further name.
         self.fields: dict[str, Field] = {}
         #: The fields of `routing`, once a document has had one. Patterns do not select them.
         self.routing_fields: dict[str, Field] = {}
-        for at, (name, it) in enumerate(zip(stored["names"], stored["fields"], strict=True)):
+        for at, (name, node) in enumerate(zip(stored["names"], stored["fields"], strict=True)):
             if name in _OF_ROUTING:
-                self.routing_fields[name] = Field(name, at, it["type"], mapping=_KEYWORD)
+                self.routing_fields[name] = Field(name, at, node["type"], mapping=_KEYWORD)
                 continue
             path, own = self.properties[name]
             format_ = date_format(own.get("format", DEFAULT_FORMAT.source))
@@ -242,15 +243,17 @@ class Definition:
                 self.analysis.normalizer(own["normalizer"]) if "normalizer" in own else None
             )
             sources = path, *copies.get(path, ())
-            self.fields[name] = Field(name, at, it["type"], format_, path, own, normalizer, sources)
+            self.fields[name] = Field(
+                name, at, node["type"], format_, path, own, normalizer, sources
+            )
         indexed = dict(self.fields)
-        for name, (_, it) in self.properties.items():
-            if it.get("type") == "alias":
-                if it["path"] not in indexed:
+        for name, (_, node) in self.properties.items():
+            if node.get("type") == "alias":
+                if node["path"] not in indexed:
                     raise bad_mapping(
                         f"the [path] of the alias [{name}] must name an indexed field"
                     )
-                self.fields[name] = indexed[it["path"]]
+                self.fields[name] = indexed[node["path"]]
 
     @classmethod
     def empty(cls, settings: Json) -> Definition:
@@ -273,20 +276,20 @@ class Definition:
     def binary_fields(self) -> dict[str, Field]:
         """The fields of type `binary`. The core lacks them, so they are not among `fields`."""
         return {
-            name: Field(name, -1, "binary", path=path, mapping=it, sources=(path,))
-            for name, (path, it) in self.properties.items()
-            if it.get("type") == "binary"
+            name: Field(name, -1, "binary", path=path, mapping=mapping, sources=(path,))
+            for name, (path, mapping) in self.properties.items()
+            if mapping.get("type") == "binary"
         }
 
     @cached_property
     def lenient_fields(self) -> dict[str, list[tuple[Field, bytes]]]:
         """The fields that `_ignored` may list, with the core's JSON of each, by their sources."""
         found: dict[str, list[tuple[Field, bytes]]] = {}
-        for name, it in self.fields.items():
-            if name == it.name and it.reports_malformed:
-                stored = values.dumps(self._stored["fields"][it.position] | {"path": ""})
-                for path in it.sources:
-                    found.setdefault(path, []).append((it, stored))
+        for name, mapped in self.fields.items():
+            if name == mapped.name and mapped.reports_malformed:
+                stored = values.dumps(self._stored["fields"][mapped.position] | {"path": ""})
+                for path in mapped.sources:
+                    found.setdefault(path, []).append((mapped, stored))
         return found
 
     @property
@@ -295,22 +298,22 @@ class Definition:
         if not self.routing_fields:
             return self.text
         fields = list(self._stored["fields"])
-        for it in self.routing_fields.values():
-            fields[it.position] = fields[it.position] | {"path": " "}
+        for routing_field in self.routing_fields.values():
+            fields[routing_field.position] = fields[routing_field.position] | {"path": " "}
         return values.dumps(self._stored | {"fields": fields}).decode()
 
     def with_routing(self) -> Definition:
-        """Return it with the fields of `routing`."""
+        """Return a copy with the fields of `routing`."""
         return self._with(self.mappings, _OF_ROUTING)
 
     def with_settings(self, settings: Json) -> Definition:
-        """Return it with some settings replaced, or removed if they are `None`."""
+        """Return a copy with some settings replaced, or removed if they are `None`."""
         merged = self._stored["settings"] | settings
-        kept = {name: it for name, it in merged.items() if it is not None}
+        kept = {name: value for name, value in merged.items() if value is not None}
         return Definition(self._stored | {"settings": kept})
 
     def with_aliases(self, aliases: Mapping[str, Json]) -> Definition:
-        """Return it with other aliases."""
+        """Return a copy with other aliases."""
         return self.with_settings({"aliases": dict(sorted(aliases.items())) or None})
 
     def is_set(self, setting: str) -> bool:
@@ -329,7 +332,7 @@ class Definition:
         return bool(self.mappings.get("_routing", {}).get("required"))
 
     def with_mappings(self, given: object) -> Definition:
-        """Return it with the fields of a request added. Raises a 400 for a change of a field."""
+        """Return a copy with a request's fields added. Raises a 400 for a change of a field."""
         mappings = copy.deepcopy(self.mappings)
         try:
             root = values.members(given, "mappings", _OF_ROOT)
@@ -346,24 +349,34 @@ class Definition:
         if len(found) > most:
             raise illegal(f"Limit of total fields [{most}] has been exceeded")
         fields = dict(zip(self._stored["names"], self._stored["fields"], strict=True))
-        for name, path, it in found:
-            if awaits_dimensions(it):
-                field_types.for_core(path, it | {"dims": 1}, self.analysis)  # Validates the rest.
-            elif it.get("type") in PARAMETERS:
-                fields[name] = field_types.for_core(path, it, self.analysis)
-        fields |= {it: field_types.for_core(it, _KEYWORD, self.analysis) for it in keywords}
+        for name, path, mapping in found:
+            if awaits_dimensions(mapping):
+                field_types.for_core(
+                    path, mapping | {"dims": 1}, self.analysis
+                )  # Validates the rest.
+            elif mapping.get("type") in PARAMETERS:
+                fields[name] = field_types.for_core(path, mapping, self.analysis)
+        fields |= {
+            keyword: field_types.for_core(keyword, _KEYWORD, self.analysis) for keyword in keywords
+        }
         if len(fields) > FIELDS_MAX:
             raise illegal(
                 f"Limit of total fields [{FIELDS_MAX}] has been exceeded; [routing] takes two"
             )
-        objects = [(name, it.get("enabled", True)) for name, _, it in found if is_object(it)]
-        objects += [(name, False) for name, _, it in found if it.get("type") == "binary"]
+        objects = [
+            (name, mapping.get("enabled", True)) for name, _, mapping in found if is_object(mapping)
+        ]
+        objects += [(name, False) for name, _, mapping in found if mapping.get("type") == "binary"]
         nested = [*self.levels]
-        nested += [n for n, _, it in found if it.get("type") == "nested" and n not in self.levels]
-        self._check_limits([name for name, _, it in found if is_object(it)], nested)
-        _check_places({name: it for name, _, it in found}, nested)
+        nested += [
+            n for n, _, mapping in found if mapping.get("type") == "nested" and n not in self.levels
+        ]
+        self._check_limits([name for name, _, mapping in found if is_object(mapping)], nested)
+        _check_places({name: mapping for name, _, mapping in found}, nested)
         keys = "analyzer", "search_analyzer"
-        analyzers = self.analysis.specs({it[k] for it in fields.values() for k in keys if k in it})
+        analyzers = self.analysis.specs(
+            {field[k] for field in fields.values() for k in keys if k in field}
+        )
         return Definition(
             {
                 "format": 2,
@@ -384,7 +397,7 @@ class Definition:
         if len(nested) > most:
             raise illegal(f"Limit of nested fields [{most}] has been exceeded")
         depth = self.settings.get("mapping.depth.limit")
-        if depth and any(it.count(".") + 2 > int(depth) for it in objects):
+        if depth and any(name.count(".") + 2 > int(depth) for name in objects):
             raise illegal(f"Limit of mapping depth [{depth}] has been exceeded")
 
     def is_wanted(self, path: str) -> bool:
@@ -412,10 +425,12 @@ class Definition:
     @cached_property
     def unsized_vectors(self) -> frozenset[str]:
         """The vector fields that have no `dims` yet."""
-        return frozenset(name for name, (_, it) in self.properties.items() if awaits_dimensions(it))
+        return frozenset(
+            name for name, (_, mapping) in self.properties.items() if awaits_dimensions(mapping)
+        )
 
     def with_dimensions(self, lengths: Mapping[str, int]) -> Definition:
-        """Return it with `dims` for those of some vector fields that still have none."""
+        """Return a copy in which vector fields without `dims` have the given ones."""
         sized = {
             name: self.properties[name][1] | {"dims": length}
             for name, length in lengths.items()
@@ -424,12 +439,12 @@ class Definition:
         return self.with_mappings({"properties": sized}) if sized else self
 
     def with_values(self, unmapped: Mapping[str, Scalar]) -> Definition:
-        """Return it with a field for each wanted path."""
+        """Return a copy with a field for each wanted path."""
         extended = self
         for path in unmapped if self.mappings.get("dynamic_templates") else ():
             extended = extended._with_parents(path)
         guessed = {
-            path: dynamic.of_value(self.mappings, path, value)
+            path: dynamic.mapping_of_value(self.mappings, path, value)
             for path, value in unmapped.items()
             if extended.is_wanted(path) and path not in self.unsized_vectors
         }
@@ -439,7 +454,9 @@ class Definition:
         """Add the objects above a path for which there is a dynamic template."""
         extended, parts = self, path.split(".")[:DEPTH_MAX]
         for parent in (".".join(parts[:count]) for count in range(1, len(parts))):
-            if extended.is_wanted(parent) and (found := dynamic.of_object(self.mappings, parent)):
+            if extended.is_wanted(parent) and (
+                found := dynamic.mapping_of_object(self.mappings, parent)
+            ):
                 extended = extended.with_mappings({"properties": {parent: found}})
         return extended
 
@@ -462,9 +479,9 @@ def _merge_root(into: Json, given: Json) -> None:
         into[key] = values.boolean(given[key], key)
     if "dynamic_templates" in given:
         into["dynamic_templates"] = dynamic.read_templates(given["dynamic_templates"])
-        for name, it in (pair for named in into["dynamic_templates"] for pair in named.items()):
-            if it["mapping"].get("type", "{dynamic_type}") != "{dynamic_type}":
-                _merge_property({}, it["mapping"], (name,))
+        for name, rule in (pair for named in into["dynamic_templates"] for pair in named.items()):
+            if rule["mapping"].get("type", "{dynamic_type}") != "{dynamic_type}":
+                _merge_property({}, rule["mapping"], (name,))
     source = values.members(given.get("_source", {}), "_source", ("enabled",))
     if not values.boolean(source.get("enabled", True), "enabled"):
         raise unsupported("disabling [_source]", "the index is derived from it")
@@ -530,11 +547,11 @@ def _check_null_value(name: str, mapping: Json) -> None:
 
 def _check_places(found: Mapping[str, Json], nested: list[str]) -> None:
     """Check what depends on the nested objects above a field."""
-    for name, it in found.items():
+    for name, child in found.items():
         above = {path for path in nested if name.startswith(f"{path}.")}
-        if above and core_type(it.get("type", "")) == "vector":
+        if above and core_type(child.get("type", "")) == "vector":
             raise unsupported(f"the vector field [{name}] within a nested object")
-        for target in it.get("copy_to", ()):
+        for target in child.get("copy_to", ()):
             is_inside = any(target.startswith(f"{path}.") for path in nested if path not in above)
             is_field = target not in found or found[target].get("type") in PARAMETERS
             if is_inside or not is_field or not all(target.split(".")):
@@ -581,12 +598,14 @@ def _merged_field(old: Json | None, given: Json, name: str) -> Json:
     return new | ({"fields": others} if others else {})
 
 
-def shown(node: Json) -> Json:
+def public_mapping(node: Json) -> Json:
     """Return a mapping as the API shows it, where an object without fields names its type."""
     if "properties" not in node:
         return node
     children = {
-        name: shown(it) if "type" in it or "properties" in it else {"type": "object", **it}
-        for name, it in node["properties"].items()
+        name: public_mapping(child)
+        if "type" in child or "properties" in child
+        else {"type": "object", **child}
+        for name, child in node["properties"].items()
     }
     return node | {"properties": children}

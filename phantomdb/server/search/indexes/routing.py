@@ -60,9 +60,9 @@ def of_search(aliases: list[values.Json], given: frozenset[str]) -> frozenset[st
 
     The index's own name counts as an alias without options.
     """
-    if not all(it.get("search_routing") for it in aliases):
+    if not all(alias.get("search_routing") for alias in aliases):
         return given
-    own = frozenset[str]().union(*(read_list(it["search_routing"]) for it in aliases))
+    own = frozenset[str]().union(*(read_list(alias["search_routing"]) for alias in aliases))
     return own & given if given else own
 
 
@@ -73,7 +73,7 @@ def key_of(document_id: str, routing: str | None, shard_count: int) -> str:
     wanted = shard_of_text(routing, shard_count)
     suffixed = (f"{document_id}{_SEPARATOR}{number}" for number in itertools.count())
     keys = itertools.chain([document_id], suffixed)
-    return next(it for it in keys if shard_of_text(it, shard_count) == wanted)
+    return next(key for key in keys if shard_of_text(key, shard_count) == wanted)
 
 
 def id_of(key: str) -> str:
@@ -85,7 +85,7 @@ def id_of(key: str) -> str:
 
 
 def key_behind(document_id: str) -> str:
-    """Return a text that sorts behind all keys of an id, and before those of the next id."""
+    """Return a text that sorts behind all keys of an id, and before the next id's keys."""
     return f"{document_id}{_SEPARATOR}:"
 
 

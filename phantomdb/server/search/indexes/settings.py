@@ -46,7 +46,7 @@ def _interval(value: object, name: str) -> str:
 
 
 def _texts(most: int, value: object, name: str) -> object:
-    texts = [values.text(it, name) for it in values.one_or_many(value, name, most)]
+    texts = [values.text(item, name) for item in values.one_or_many(value, name, most)]
     return texts if isinstance(value, list) else texts[0]
 
 
@@ -168,10 +168,12 @@ def flattened(given: object, prefix: str = "", depth: int = 0) -> Iterator[tuple
             yield f"{prefix}{name}".removeprefix("index."), value
 
 
-def shown(settings: Json, *, is_flat: bool, prefix: str = "index.") -> Json:
+def public_settings(settings: Json, *, is_flat: bool, prefix: str = "index.") -> Json:
     """Return settings as the API shows them."""
     flat = {
-        prefix + name: it for name, it in settings.items() if it is not None and name != ROLLED_OVER
+        prefix + name: value
+        for name, value in settings.items()
+        if value is not None and name != ROLLED_OVER
     }
     if is_flat:
         return flat

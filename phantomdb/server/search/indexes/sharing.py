@@ -32,4 +32,4 @@ def choose_neighbour(
     usable = [groups for groups in by_groups if all(map(is_usable, groups))]
     if sum(map(len, usable)) < OWN_GROUPS_MAX:
         return None
-    return min((by_groups[it] for it in usable), key=len)[-1]
+    return min((by_groups[groups] for groups in usable), key=len)[-1]

@@ -50,7 +50,7 @@ class TemplateStore:
         if "\0" in name:
             return None
         found = await self._read(_SELECT + t" WHERE kind = {kind} AND name = {name}")
-        return found.of[kind].get(name)
+        return found.by_kind[kind].get(name)
 
     async def _read(self, query: Template) -> Templates:
         if not await self._schemas.exists(META_SCHEMA):
@@ -87,22 +87,22 @@ class TemplateStore:
 def _decode(rows: list[list[Any]]) -> Templates:
     templates = Templates()
     for kind, name, body in rows:
-        templates.of[kind][name] = values.loads(body)
+        templates.by_kind[kind][name] = values.loads(body)
     return templates
 
 
 def _statements(old: Templates, new: Templates) -> list[Statement]:
     if (
-        sum(map(len, new.of.values())) > TEMPLATES_MAX
-        or len(values.dumps(new.of)) > TEMPLATES_BYTES_MAX
+        sum(map(len, new.by_kind.values())) > TEMPLATES_MAX
+        or len(values.dumps(new.by_kind)) > TEMPLATES_BYTES_MAX
     ):
         raise illegal(f"there are at most {TEMPLATES_MAX} templates of {TEMPLATES_BYTES_MAX} bytes")
     statements: list[Statement] = []
-    for kind, named in new.of.items():
-        statements += [(_DELETE, (kind, name)) for name in old.of[kind].keys() - named.keys()]
+    for kind, named in new.by_kind.items():
+        statements += [(_DELETE, (kind, name)) for name in old.by_kind[kind].keys() - named.keys()]
         statements += [
-            (_PUT, (kind, name, values.dumps(it).decode()))
-            for name, it in named.items()
-            if it is not old.of[kind].get(name)
+            (_PUT, (kind, name, values.dumps(body).decode()))
+            for name, body in named.items()
+            if body is not old.by_kind[kind].get(name)
         ]
     return statements

@@ -34,7 +34,7 @@ def read_parts(given: object) -> Json:
     """Read `settings`, `mappings` and `aliases`. The mappings are validated when they are used."""
     body = values.members(given, "template", PARTS)
     readers: tuple[Callable[[Any], object], ...]
-    readers = read_settings, lambda it: values.members(it, "mappings"), read_aliases
+    readers = read_settings, lambda body: values.members(body, "mappings"), read_aliases
     pairs = zip(PARTS, readers, strict=True)
     return {key: read(body[key]) for key, read in pairs if body.get(key) is not None}
 
@@ -43,7 +43,11 @@ def read_template(kind: str, given: Json) -> Json:
     """Return a template as it is stored. Each kind keeps its parts under `template`."""
     if "data_stream" in given:
         raise unsupported("[data_stream]")
-    body = {k: it for k, it in values.members(given, kind, _KEYS[kind]).items() if it is not None}
+    body = {
+        k: value
+        for k, value in values.members(given, kind, _KEYS[kind]).items()
+        if value is not None
+    }
     if kind == LEGACY:
         body = {"order": 0, "template": {k: body.pop(k) for k in PARTS if k in body}} | body
     if "template" in body or kind == COMPONENT:
@@ -54,8 +58,8 @@ def read_template(kind: str, given: Json) -> Json:
     values.members(body.get("_meta", {}), "_meta")
     for key in {"index_patterns", "composed_of"}.intersection(_KEYS[kind]):
         listed = values.one_or_many(body.get(key, []), key, NAMES_MAX)
-        body[key] = [values.text(it, key) for it in listed]
-        if any(len(it) > NAME_BYTES_MAX for it in body[key]):
+        body[key] = [values.text(item, key) for item in listed]
+        if any(len(name) > NAME_BYTES_MAX for name in body[key]):
             raise illegal(f"an element of [{key}] has at most {NAME_BYTES_MAX} characters")
     if kind != COMPONENT and not body["index_patterns"]:
         raise invalid("index patterns are missing")
@@ -66,8 +70,8 @@ def read_template(kind: str, given: Json) -> Json:
 class Templates:
     """All templates, by kind and name."""
 
-    of: dict[str, dict[str, Json]] = field(
-        default_factory=lambda: {it: {} for it in (*_KEYS, PIPELINE, POLICY, SETTINGS)}
+    by_kind: dict[str, dict[str, Json]] = field(
+        default_factory=lambda: {kind: {} for kind in (*_KEYS, PIPELINE, POLICY, SETTINGS)}
     )
 
     def define(self, index: str, own: Json) -> Definition:
@@ -75,10 +79,14 @@ class Templates:
         if chosen := self._chosen(index):
             templates = [chosen]
         else:
-            templates = sorted(self._matching(LEGACY, index), key=lambda it: it["order"])
-        layers = [layer for it in templates for layer in self._layers(it)]
+            templates = sorted(
+                self._matching(LEGACY, index), key=lambda template: template["order"]
+            )
+        layers = [layer for template in templates for layer in self._layers(template)]
         definition = _define(index, [*layers, own])
-        definition.analysis.check_new(self.definition_of(it).analysis for it in templates)
+        definition.analysis.check_new(
+            self.definition_of(template).analysis for template in templates
+        )
         return definition
 
     def definition_of(self, template: Json) -> Definition:
@@ -86,45 +94,51 @@ class Templates:
         return _define("index", self._layers(template))
 
     async def overlapping(self, index: str) -> list[tuple[str, list[str]]]:
-        """Return the names and patterns of the templates that overlap that of a new index."""
+        """Return the names and patterns of the templates that overlap a new index's template."""
         chosen = self._chosen(index)
-        named = (pair for kind in (LEGACY, INDEX) for pair in sorted(self.of[kind].items()))
+        named = (pair for kind in (LEGACY, INDEX) for pair in sorted(self.by_kind[kind].items()))
         # Two templates may have 10,000 pairs of patterns, so other tasks run after each.
         return [
-            (name, it["index_patterns"])
-            async for [(name, it)] in Slices(named, 1)
-            if chosen and it is not chosen and _share_a_name(chosen, it)
+            (name, other["index_patterns"])
+            async for [(name, other)] in Slices(named, 1)
+            if chosen and other is not chosen and _share_a_name(chosen, other)
         ]
 
     def _matching(self, kind: str, index: str) -> list[Json]:
         return [
-            it
-            for _, it in sorted(self.of[kind].items())
-            if any(values.is_match(pattern, index) for pattern in it["index_patterns"])
+            template
+            for _, template in sorted(self.by_kind[kind].items())
+            if any(values.is_match(pattern, index) for pattern in template["index_patterns"])
         ]
 
     def _chosen(self, index: str) -> Json | None:
-        return max(self._matching(INDEX, index), key=lambda it: it.get("priority", 0), default=None)
+        return max(
+            self._matching(INDEX, index),
+            key=lambda template: template.get("priority", 0),
+            default=None,
+        )
 
     def _layers(self, template: Json) -> list[Json]:
-        components = (self.of[COMPONENT][name] for name in template.get("composed_of", ()))
-        return [it.get("template", {}) for it in (*components, template)]
+        components = (self.by_kind[COMPONENT][name] for name in template.get("composed_of", ()))
+        return [layer.get("template", {}) for layer in (*components, template)]
 
     def with_template(self, kind: str, name: str, template: Json) -> Self:
         """Return them with one added or replaced. Raises a 400 if no index could be made so."""
         check_name("template", name)
-        changed = type(self)(self.of | {kind: self.of[kind] | {name: template}})
+        changed = type(self)(self.by_kind | {kind: self.by_kind[kind] | {name: template}})
         if missing := [
-            it for it in template.get("composed_of", ()) if it not in self.of[COMPONENT]
+            name for name in template.get("composed_of", ()) if name not in self.by_kind[COMPONENT]
         ]:
             reason = f"index template [{name}] names the missing component templates {missing}"
             raise SearchError(400, "invalid_index_template_exception", reason)
         if kind == INDEX:
             self._check_priority(name, template)
-        users = [self.of[INDEX][it] for it in self._users(name)] if kind == COMPONENT else []
-        replaced = [self.of[kind][name]] if name in self.of[kind] else []
-        for it, stored in [(template, replaced), *((it, [it]) for it in users)]:
-            definition = changed.definition_of(it)
+        users = (
+            [self.by_kind[INDEX][user] for user in self._users(name)] if kind == COMPONENT else []
+        )
+        replaced = [self.by_kind[kind][name]] if name in self.by_kind[kind] else []
+        for checked, stored in [(template, replaced), *((user, [user]) for user in users)]:
+            definition = changed.definition_of(checked)
             definition.analysis.check_new(self.definition_of(old).analysis for old in stored)
             for alias in definition.aliases:
                 check_name("alias", alias)
@@ -134,24 +148,28 @@ class Templates:
         """Return them with a pipeline, a policy or the settings added or replaced."""
         if len(name.encode()) > NAME_BYTES_MAX or name.startswith("_") or {*name} & {*"*,\0"}:
             raise illegal(f"invalid name of a {kind.replace('_', ' ')} [{values.shown(name)}]")
-        return type(self)(self.of | {kind: self.of[kind] | {name: body}})
+        return type(self)(self.by_kind | {kind: self.by_kind[kind] | {name: body}})
 
     def _check_priority(self, name: str, template: Json) -> None:
         priority = template.get("priority", 0)
-        for other, it in self.of[INDEX].items():
-            is_rival = other != name and it.get("priority", 0) == priority
-            if is_rival and _share_a_name(template, it):
+        for other, rival in self.by_kind[INDEX].items():
+            is_rival = other != name and rival.get("priority", 0) == priority
+            if is_rival and _share_a_name(template, rival):
                 raise illegal(
                     f"index template [{name}] has patterns that match those of [{other}], "
                     f"which has the same priority [{priority}]; use a different priority"
                 )
 
     def _users(self, component: str) -> list[str]:
-        return [name for name, it in self.of[INDEX].items() if component in it["composed_of"]]
+        return [
+            name
+            for name, template in self.by_kind[INDEX].items()
+            if component in template["composed_of"]
+        ]
 
     def without(self, kind: str, patterns: list[str]) -> Self:
-        """Return them without those of some names. Raises a 404, or a 400 if one is in use."""
-        names = values.select(patterns, self.of[kind])
+        """Return a copy without the named templates. Raises a 404, or a 400 if one is in use."""
+        names = values.select(patterns, self.by_kind[kind])
         if not names and patterns != ["*"]:
             reason = f"{kind} [{values.shown(','.join(patterns))}] missing"
             error = "index_template_missing" if kind in (INDEX, LEGACY) else "resource_not_found"
@@ -159,8 +177,10 @@ class Templates:
         for name in names if kind == COMPONENT else ():
             if users := self._users(name):
                 raise illegal(f"component template [{name}] is still used by {users}")
-        kept = {name: it for name, it in self.of[kind].items() if name not in names}
-        return type(self)(self.of | {kind: kept})
+        kept = {
+            name: template for name, template in self.by_kind[kind].items() if name not in names
+        }
+        return type(self)(self.by_kind | {kind: kept})
 
 
 def _share_a_name(one: Json, other: Json) -> bool:
@@ -184,7 +204,9 @@ def _define(index: str, layers: Iterable[Json]) -> Definition:
     for layer in layers:
         settings |= layer.get("settings", {})
         mappings = _overlay(mappings, layer.get("mappings", {}), 0)
-        aliases |= {k.replace("{index}", index): it for k, it in layer.get("aliases", {}).items()}
+        aliases |= {
+            k.replace("{index}", index): options for k, options in layer.get("aliases", {}).items()
+        }
     return (
         Definition.empty({}).with_settings(settings).with_mappings(mappings).with_aliases(aliases)
     )
@@ -193,20 +215,22 @@ def _define(index: str, layers: Iterable[Json]) -> Definition:
 def _overlay(under: Any, over: Any, depth: int) -> Any:
     """Merge two mappings: objects are joined, and a field replaces another of its name."""
     are_objects = all(
-        isinstance(it, dict) and it.get("type") in (None, "object", "nested")
-        for it in (under, over)
+        isinstance(mapping, dict) and mapping.get("type") in (None, "object", "nested")
+        for mapping in (under, over)
     )
     if not are_objects or depth > DEPTH_MAX:
         return over
     merged = under | over
     if "properties" in under and "properties" in over:
-        old, new = (values.members(it["properties"], "properties") for it in (under, over))
+        old, new = (
+            values.members(mapping["properties"], "properties") for mapping in (under, over)
+        )
         merged["properties"] = old | {
-            k: _overlay(old.get(k), it, depth + 1) for k, it in new.items()
+            k: _overlay(old.get(k), value, depth + 1) for k, value in new.items()
         }
     if (key := "dynamic_templates") in under and key in over:
-        listed = [it for own in (under, over) for it in values.array(own[key], key, NAMES_MAX)]
+        listed = [rule for own in (under, over) for rule in values.array(own[key], key, NAMES_MAX)]
         merged[key] = [
-            {k: it} for k, it in dict(values.only_member(it, key) for it in listed).items()
+            {k: body} for k, body in dict(values.only_member(rule, key) for rule in listed).items()
         ]
     return merged

@@ -39,7 +39,7 @@ CREATE_FUNCTION = (
 )
 
 
-def counting(table: Template) -> list[Template]:
+def trigger_statements(table: Template) -> list[Template]:
     """Return the statements that make a table count the writes of SQL."""
     return [
         t"ALTER TABLE {table:q} ALTER _seq_no SET DEFAULT {FIRST_SEQ_NO:q}",
@@ -50,17 +50,19 @@ def counting(table: Template) -> list[Template]:
 
 
 def predates_counting(table: Table) -> bool:
-    """Whether an earlier release made a table, so that `counting` has not changed its default."""
-    return not any(it.name == "_seq_no" and "clock" in str(it.default) for it in table.columns)
+    """Whether an earlier release made a table, so that `_seq_no` has the old default."""
+    return not any(
+        column.name == "_seq_no" and "clock" in str(column.default) for column in table.columns
+    )
 
 
-def uncounted(name: str, table: Template) -> SearchError:
+def missing_trigger_error(name: str, table: Template) -> SearchError:
     """Return the error for a condition on an index whose trigger was dropped or disabled.
 
     Only new numbers for all rows end the conditions that clients have read meanwhile. That UPDATE
     is left to the owner: it may be long, and it fires the owner's other triggers.
     """
-    repair = join("; ", [*counting(table)[1:], t"UPDATE {table:q} SET _seq_no = _seq_no"])
+    repair = join("; ", [*trigger_statements(table)[1:], t"UPDATE {table:q} SET _seq_no = _seq_no"])
     return illegal(
         f"[{name}] takes no conditional writes while its trigger [{TRIGGER}] is missing or "
         f"disabled; its owner can run: {' '.join(render_text(repair).split())}"
@@ -70,7 +72,7 @@ def uncounted(name: str, table: Template) -> SearchError:
 def is_counting(table: Table) -> bool:
     """Whether a table has the trigger, and that fires for every UPDATE of every session."""
     return any(
-        (it.name, it.type_bits, it.firing) == (TRIGGER, _BEFORE_EACH_UPDATE, "A")
-        and not (it.columns or it.when)
-        for it in table.triggers
+        (trigger.name, trigger.type_bits, trigger.firing) == (TRIGGER, _BEFORE_EACH_UPDATE, "A")
+        and not (trigger.columns or trigger.when)
+        for trigger in table.triggers
     )

@@ -28,7 +28,7 @@ from phantomdb.server.search.errors import (
 )
 from phantomdb.server.search.indexes import routing, versions
 from phantomdb.server.search.indexes.catalog import Catalog, Index
-from phantomdb.server.search.indexes.documents import Rows, Update, Write, batches
+from phantomdb.server.search.indexes.documents import DocumentRows, Update, Write, batches
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.sessions import Sessions
@@ -59,9 +59,9 @@ class Writer:
     async def run(self, writes: Sequence[Write]) -> None:
         """Give each write that has no error yet its result or its error."""
         try:
-            await self.catalog.refresh_for({it.index for it in writes if it.error is None})
+            await self.catalog.refresh_for({write.index for write in writes if write.error is None})
         except SearchError as error:
-            _fail([it for it in writes if it.error is None], error)
+            _fail([write for write in writes if write.error is None], error)
         pacer = Pacer()
         by_index: defaultdict[str, list[Write]] = defaultdict(list)
         for at, write in enumerate(writes):
@@ -75,7 +75,7 @@ class Writer:
         for name, own in by_index.items():
             try:
                 # An index that is dropped from now on is not created again.
-                if name not in known and any(it.action != "delete" for it in own):
+                if name not in known and any(write.action != "delete" for write in own):
                     await self.lifecycle.get_or_create(self.role, name)
                 _check_allowed(self.catalog.get(name), own)
                 await self._admit_conditions(name, own)
@@ -83,11 +83,11 @@ class Writer:
                 rest = await self._run_extending_updates(name, own, pacer)
                 await self._plan(name, rest, waves, pacer)
             except (SearchError, PhantomError) as error:
-                _fail([it for it in own if not it.result], translated(error))
+                _fail([write for write in own if not write.result], translated(error))
         await _run_waves(waves)
 
     def _aim(self, write: Write) -> bool:
-        """Replace the name of an alias by that of its write index, or fail the write."""
+        """Replace an alias by the name of its write index, or fail the write."""
         try:
             name, options = self.catalog.write_target(write.index)
             write.routing = routing.of_document(write.index, options, write.routing)
@@ -103,7 +103,7 @@ class Writer:
     async def _admit_conditions(self, name: str, writes: list[Write]) -> None:
         """Give an old index its trigger, and fail the conditions that may have missed a write."""
         before = self.catalog.get(name)
-        if before.counts_sql_writes or not any(it.is_conditional for it in writes):
+        if before.counts_sql_writes or not any(write.is_conditional for write in writes):
             return
         await self.lifecycle.count_sql_writes(name)
         index = self.catalog.get(name)
@@ -113,12 +113,12 @@ class Writer:
             if index.counts_sql_writes:
                 write.error = write.conflict("SQL may have changed the document; read it again")
             else:
-                write.error = versions.uncounted(name, index.table)
+                write.error = versions.missing_trigger_error(name, index.table)
 
     async def _admit_routing(self, name: str, writes: list[Write]) -> None:
         """Give an index the fields of `routing` before its first routed document."""
         index = self.catalog.get(name)
-        routed = [it for it in writes if it.routing and it.action != "delete"]
+        routed = [write for write in writes if write.routing and write.action != "delete"]
         if routed and not index.definition.routing_fields:
             try:
                 await self.authorize(index)
@@ -147,14 +147,16 @@ class Writer:
     async def _plan(
         self, name: str, writes: list[Write], waves: defaultdict[int, list[Job]], pacer: Pacer
     ) -> None:
-        await self._admit(name, [it for it in writes if it.action in ("index", "create")], pacer)
+        await self._admit(
+            name, [write for write in writes if write.action in ("index", "create")], pacer
+        )
         async for wave, job in self._jobs(self.catalog.get(name), writes, pacer):
             waves[wave].append(job)
 
     async def _jobs(
         self, index: Index, writes: list[Write], pacer: Pacer
     ) -> AsyncIterator[tuple[int, Job]]:
-        rows = Rows(self.catalog, self.sessions, self.role, index, self.seq_no)
+        rows = DocumentRows(self.catalog, self.sessions, self.role, index, self.seq_no)
         earlier: Counter[str] = Counter()
         alike: defaultdict[tuple[int, int, str], list[Write]] = defaultdict(list)
         for at, write in enumerate(writes):
@@ -169,8 +171,10 @@ class Writer:
             if at % 256 == 0 or write.routing:
                 await pacer.pause()
         # Shards take turns, so that all of their leaders are busy.
-        cut = [(n, key[0], it) for key, own in alike.items() for n, it in enumerate(batches(own))]
-        for _, wave, batch in sorted(cut, key=lambda it: it[0]):
+        cut = [
+            (n, key[0], batch) for key, own in alike.items() for n, batch in enumerate(batches(own))
+        ]
+        for _, wave, batch in sorted(cut, key=lambda row: row[0]):
             yield wave, partial(rows.write_batch, batch)
 
     async def _admit_one(self, write: Write) -> None:
@@ -186,8 +190,8 @@ class Writer:
         index = self.catalog.get(name)
         for _ in range(_CHECKS_MAX):
             extension = _Extension(index.definition)
-            for batch in batches([it for it in writes if it.error is None]):
-                findings = index.checker.check([it.source for it in batch])
+            for batch in batches([write for write in writes if write.error is None]):
+                findings = index.checker.check([write.source for write in batch])
                 for write, finding in zip(batch, findings, strict=True):
                     if finding is not None:
                         extension.take(write, finding)
@@ -216,9 +220,11 @@ class _Extension:
     def take(self, write: Write, finding: Finding) -> None:
         try:
             _check_finding(write, finding)
-            wanted = {path: it for path, it in finding.unmapped if self._base.is_wanted(path)}
+            wanted = {path: value for path, value in finding.unmapped if self._base.is_wanted(path)}
             new = {
-                path: cast("Scalar", it) for path, it in wanted.items() if path not in self._values
+                path: cast("Scalar", value)
+                for path, value in wanted.items()
+                if path not in self._values
             }
             if new:
                 extended = self._extended.with_values(new)
@@ -260,7 +266,7 @@ def _vector_lengths(write: Write, paths: set[str]) -> dict[str, int]:
     lengths = {}
     for path, own in found.items():
         match own:
-            case [list(vector)] if all(type(it) in (int, float) for it in vector):
+            case [list(vector)] if all(type(element) in (int, float) for element in vector):
                 lengths[path] = len(vector)
             case _:
                 reason = f"field [{path}] needs one array of numbers"
@@ -286,8 +292,8 @@ def _check_allowed(index: Index, writes: Sequence[Write]) -> None:
 def _may_add_field(index: Index, update: Update) -> bool:
     parts = [update.changes, *([update.upsert] if update.upsert is not update.changes else [])]
     with suppress(SearchError):
-        findings = index.checker.check([values.dumps(it) for it in parts if it])
-        paths = (path for it in findings if it for path, _ in it.unmapped)
+        findings = index.checker.check([values.dumps(part) for part in parts if part])
+        paths = (path for finding in findings if finding for path, _ in finding.unmapped)
         return any(map(index.definition.is_wanted, paths))
     return False
 

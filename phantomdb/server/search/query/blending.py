@@ -40,7 +40,7 @@ class Blends:
     def add(self, terms: Iterable[Term]) -> dict[Term, Json]:
         """Return a query for each term of a word. `apply` sets their boosts later."""
         queries: dict[Term, Json] = {
-            it: {"type": "boost", "query": it.query(), "boost": 1.0} for it in terms
+            term: {"type": "boost", "query": term.query(), "boost": 1.0} for term in terms
         }
         if len(queries) > 1:
             self._words.append(queries)
@@ -50,7 +50,7 @@ class Blends:
         """Return the core's request that counts the documents of the terms and of their fields."""
         aggregations = []
         for level, terms in self._counted().items():
-            counts = {"type": "filters", "filters": [it.query() for it in terms]}
+            counts = {"type": "filters", "filters": [term.query() for term in terms]}
             aggregations.append(
                 {"type": "level", "level": level, "aggs": [counts]} if level else counts
             )
@@ -67,7 +67,7 @@ class Blends:
 
         for word in self._words:
             # Each rarer term counts as one document more, so that the likeliest field wins a tie.
-            ranked = sorted({counts[it] for it in word}, reverse=True)
+            ranked = sorted({counts[term] for term in word}, reverse=True)
             for term, query in word.items():
                 total = counts[term._replace(text=None)]
                 blended = min(ranked[0] + ranked.index(counts[term]), total)
@@ -76,7 +76,7 @@ class Blends:
     def _counted(self) -> dict[int, list[Term]]:
         """Return the terms to count, by level."""
         levels: dict[int, dict[Term, None]] = {}
-        for term in (it for word in self._words for it in word):
+        for term in (term for word in self._words for term in word):
             levels.setdefault(term.level, {}).update({term: None, term._replace(text=None): None})
         return {level: list(terms) for level, terms in levels.items()}
 

@@ -59,7 +59,7 @@ class InnerHits(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Ranked:
+class RankedDocuments:
     """A query for given documents: for each index, their keys and scores."""
 
     hits: dict[str, list[tuple[str, float]]]
@@ -98,7 +98,7 @@ class Compiler(Leaves):
 
     def compile(self, query: object) -> Json:
         """Return the core's form of a query; raises a 400."""
-        if isinstance(query, Ranked):
+        if isinstance(query, RankedDocuments):
             return {"type": "scored", "hits": query.hits.get(self.index, [])}
         name, body = values.only_member(query, "query")
         if name == "hybrid":
@@ -143,7 +143,7 @@ class Compiler(Leaves):
         known = (*_OF_PATTERNS, "flags", "max_determinized_states")
         name, options = _of_field(body, "regexp", "value", known)
         text, flags = checked_text(options["value"]), options.get("flags")
-        pattern = patterns.of_regexp(
+        pattern = patterns.translate_regexp(
             text, flags, ignores_case=values.flag(options, "case_insensitive")
         )
         return self.pattern(name, pattern), options
@@ -173,7 +173,7 @@ class Compiler(Leaves):
         for end, old, flag in (("gt", "from", "include_lower"), ("lt", "to", "include_upper")):
             included = f"{end}e" if values.boolean(options.get(flag, True), flag) else end
             # The last bound that the request gives for an end counts.
-            for key in [it for it in options if it in (end, f"{end}e", old)][-1:]:
+            for key in [option for option in options if option in (end, f"{end}e", old)][-1:]:
                 if options[key] is not None:
                     bounds[included if key == old else key] = values.scalar(options[key], key)
         return self.between(name, bounds, options), options
@@ -219,9 +219,11 @@ class Compiler(Leaves):
         self._words(each, "", options)  # Validates the options even if no field matches.
         if kind == "cross_fields":
             groups = cross_fields.groups_of(self, boosts, options)
-            queries = [self._across(it, options) for it in groups]
+            queries = [self._across(group, options) for group in groups]
         else:
-            queries = [boosted(self._words(each, name, options), it) for name, it in boosts.items()]
+            queries = [
+                boosted(self._words(each, name, options), boost) for name, boost in boosts.items()
+            ]
         return best(
             queries, options.get("tie_breaker", int(kind in ("most_fields", "bool_prefix")))
         ), options
@@ -258,7 +260,7 @@ class Compiler(Leaves):
     def _boosting(self, body: object) -> tuple[Json, Json]:
         names = ("positive", "negative", "negative_boost")
         options = values.members(body, "boosting", (*names, "boost"))
-        positive, negative, factor = (values.required(options, it, "boosting") for it in names)
+        positive, negative, factor = (values.required(options, name, "boosting") for name in names)
         plain, demoted = (
             boolean({"must": [self.compile(positive)], occur: [self.compile(negative)]})
             for occur in ("must_not", "filter")
@@ -327,7 +329,7 @@ class Compiler(Leaves):
 
     def _each(self, given: object) -> list[Json]:
         queries = [] if given is None else values.one_or_many(given, "clauses", CLAUSES_MAX)
-        return [self.compile(it) for it in queries]
+        return [self.compile(query) for query in queries]
 
     #: Each returns the compiled query, and the options that hold its `boost`.
     _QUERIES: ClassVar[dict[str, Callable[[Compiler, object], tuple[Json, Json]]]] = {

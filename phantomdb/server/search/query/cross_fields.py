@@ -36,10 +36,10 @@ def groups_of(leaves: Leaves, boosts: dict[str, float], options: Json) -> list[d
 def compile_group(leaves: Leaves, boosts: dict[str, float], options: Json) -> Json:
     """Match the words of a text in one such group."""
     text = checked_text(options["query"])
-    analyzer = next(filter(None, (leaves.analyzer_of(it, options) for it in boosts)), None)
+    analyzer = next(filter(None, (leaves.analyzer_of(boost, options) for boost in boosts)), None)
     words = analyzer.words(text, CLAUSES_MAX + 1, "cross_fields") if analyzer else [[text]]
     leaves.count(len(boosts) * sum(map(len, words)))
-    queries = [_in_any_field(leaves, it, boosts, options) for it in words]
+    queries = [_in_any_field(leaves, word, boosts, options) for word in words]
     if len(queries) <= 1:
         return queries[0] if queries else NONE
     operator = values.choice(options.get("operator", "or"), "operator", ("or", "and"))
@@ -59,7 +59,7 @@ def _in_any_field(
                 terms[Term(_level_of(leaves, name), query["field"], query["value"])] = boost
             else:
                 others.append(boosted(query, boost))
-    blended = [boosted(query, terms[it]) for it, query in leaves.blends.add(terms).items()]
+    blended = [boosted(query, terms[term]) for term, query in leaves.blends.add(terms).items()]
     tie = options.get("tie_breaker", 0)
     return best([*others, best(blended, tie)], tie) if others else best(blended, tie)
 

@@ -30,16 +30,16 @@ class _Inner:
     highlights: Highlights
 
 
-class Details:
+class HitDetails:
     """Completes the hits of one index."""
 
     def __init__(self, page: Page, compiler: Compiler, mapping: Mapping, query: Json) -> None:
         """`compiler` has just compiled `query`. Raises a 400."""
         wanted = list(compiler.inner_hits) if page.size else []
         #: The `inner` of a shard's request.
-        self.for_core = [[it.level, it.query] for it in wanted]
-        self._inner = [_read_inner(it, compiler, mapping) for it in wanted]
-        if len({it.name for it in self._inner}) < len(wanted):
+        self.for_core = [[inner.level, inner.query] for inner in wanted]
+        self._inner = [_read_inner(inner, compiler, mapping) for inner in wanted]
+        if len({inner.name for inner in self._inner}) < len(wanted):
             raise illegal("each of [inner_hits] needs a [name] of its own")
         self._highlights = page.highlight and Highlights(page.highlight, compiler, mapping, query)
 
@@ -62,10 +62,10 @@ class Details:
         if self._highlights and (found := await self._highlights.of(source, pacer)):
             shown["highlight"] = found
         for inner, matches in zip(self._inner, hit.inner, strict=True):
-            page, matches = inner.page, sorted(matches, key=lambda it: -it[1])  # noqa: PLW2901
+            page, matches = inner.page, sorted(matches, key=lambda match: -match[1])  # noqa: PLW2901
             own = [
-                await _inner_hit(hit, source, inner, it, pacer)
-                for it in matches[page.skip : page.skip + page.size]
+                await _inner_hit(hit, source, inner, match, pacer)
+                for match in matches[page.skip : page.skip + page.size]
             ]
             total = len(matches) if has_plain_total else {"value": len(matches), "relation": "eq"}
             best = matches[0][1] if matches else None
@@ -79,9 +79,11 @@ def _read_inner(wanted: InnerHits, compiler: Compiler, mapping: Mapping) -> _Inn
     body = values.members(wanted.options, "inner_hits", _OF_INNER)
     page = pages.read_page(body, {}, 3, pages.INNER_WINDOW_MAX)
     paths = sorted(
-        it for it in compiler.definition.levels if f"{wanted.path}.".startswith(f"{it}.")
+        level for level in compiler.definition.levels if f"{wanted.path}.".startswith(f"{level}.")
     )
-    steps = [it.removeprefix(f"{above}.") for above, it in zip(["", *paths], paths, strict=False)]
+    steps = [
+        path.removeprefix(f"{above}.") for above, path in zip(["", *paths], paths, strict=False)
+    ]
     name = values.text(body.get("name", wanted.path), "name")
     return _Inner(name, steps, page, Highlights(page.highlight, compiler, mapping, wanted.query))
 
@@ -89,8 +91,8 @@ def _read_inner(wanted: InnerHits, compiler: Compiler, mapping: Mapping) -> _Inn
 def _objects(value: object, path: str) -> Iterator[object]:
     """Yield the objects at a dotted path, in the order in which the core numbers them."""
     if isinstance(value, list):
-        for it in value:
-            yield from _objects(it, path)
+        for element in value:
+            yield from _objects(element, path)
     elif isinstance(value, dict) and not path:
         yield value
     elif isinstance(value, dict):

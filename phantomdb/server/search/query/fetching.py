@@ -25,7 +25,7 @@ _VALUE_BYTES = 80
 _WHOLE = ("geo_point", "vector")
 
 
-class Wanted(NamedTuple):
+class WantedField(NamedTuple):
     """A field's name or a pattern, under one of `KEYS`."""
 
     key: str
@@ -46,7 +46,7 @@ class Column(NamedTuple):
 class Fetch:
     """The fields that a request wants beside `_source`."""
 
-    wanted: tuple[Wanted, ...] = ()
+    wanted: tuple[WantedField, ...] = ()
 
     @classmethod
     def read(cls, body: Json) -> Self:
@@ -57,8 +57,8 @@ class Fetch:
                 own = given if isinstance(given, dict) else {"field": given}
                 values.members(own, key, ("field", "format"))
                 format_ = values.text(own["format"], "format") if "format" in own else None
-                wanted.append(Wanted(key, values.text(own.get("field"), key), format_))
-        if Wanted("docvalue_fields", routing.FIELD) in wanted:
+                wanted.append(WantedField(key, values.text(own.get("field"), key), format_))
+        if WantedField("docvalue_fields", routing.FIELD) in wanted:
             raise unsupported(f"[{routing.FIELD}] in [docvalue_fields]", "each hit shows it anyway")
         return cls(tuple(wanted))
 
@@ -82,10 +82,13 @@ class Fetch:
 async def fetch(source: str, columns: Mapping[str, Column], pacer: Pacer) -> Json:
     """Return the `fields` of a hit."""
     by_path: dict[str, list[object]] = {
-        path: [] for it in columns.values() for path in it.field.sources
+        path: [] for column in columns.values() for path in column.field.sources
     }
     whole = {
-        path for it in columns.values() if it.field.type in _WHOLE for path in it.field.sources
+        path
+        for column in columns.values()
+        if column.field.type in _WHOLE
+        for path in column.field.sources
     }
     with suppress(ValueError, RecursionError):  # Only SQL can store such a document.
         for path, value in leaves_of(json.loads(source), "", whole):
@@ -95,7 +98,7 @@ async def fetch(source: str, columns: Mapping[str, Column], pacer: Pacer) -> Jso
     shown = {}
     for name, column in columns.items():
         found: list[Any] = []
-        for given in (it for path in column.field.sources for it in by_path[path]):
+        for given in (value for path in column.field.sources for value in by_path[path]):
             charge(
                 _VALUE_BYTES
                 + (len(given) if isinstance(given, str) else 0)
@@ -108,7 +111,9 @@ async def fetch(source: str, columns: Mapping[str, Column], pacer: Pacer) -> Jso
             found = sorted(set(found) if column.field.is_string else found)
         if found:
             shown[name] = (
-                found[0] if column.field.type == "vector" else [_shown(column, it) for it in found]
+                found[0]
+                if column.field.type == "vector"
+                else [_format_value(column, value) for value in found]
             )
     return shown
 
@@ -167,7 +172,7 @@ def _indexed_date(field: Field, value: values.Scalar) -> int | None:
     return ns if 0 <= ns <= values.LONG_MAX else None
 
 
-def _shown(column: Column, value: str | float) -> object:
+def _format_value(column: Column, value: str | float) -> object:
     match column.field.type:
         case "date":
             return column.field.show_date(int(value), column.format)

@@ -27,7 +27,7 @@ def compile_query(leaves: Leaves, options: Json, compile_: Callable[[object], Js
     if own and "functions" in options:
         raise malformed("[function_score] takes either [functions] or a single function")
     listed = values.array(options.get("functions", [own] * bool(own)), "functions", FUNCTIONS_MAX)
-    listed = [values.members(it, "functions", ("filter", *_OF_FUNCTION)) for it in listed]
+    listed = [values.members(item, "functions", ("filter", *_OF_FUNCTION)) for item in listed]
     leaves.count(len(listed))
     score_mode = values.choice(
         options.get("score_mode", "multiply"), "score_mode", (*_MODES, "first")
@@ -37,7 +37,7 @@ def compile_query(leaves: Leaves, options: Json, compile_: Callable[[object], Js
     )
     least = options.get("min_score")
     functions = {
-        "all": [_function(leaves, it) for it in listed],
+        "all": [_function(leaves, item) for item in listed],
         # A single function without a filter is not divided by its weight.
         "score_mode": "first" if len(listed) == 1 and "filter" not in listed[0] else score_mode,
         "max_boost": values.number(options.get("max_boost", _SCORE_MAX), "max_boost"),
@@ -49,7 +49,7 @@ def compile_query(leaves: Leaves, options: Json, compile_: Callable[[object], Js
         "query": boosted(
             compile_(options.get("query", {"match_all": {}})), options.get("boost", 1)
         ),
-        "filters": [compile_(it["filter"]) if "filter" in it else None for it in listed],
+        "filters": [compile_(item["filter"]) if "filter" in item else None for item in listed],
         "functions": functions,
     }
 
@@ -59,7 +59,7 @@ def _function(leaves: Leaves, given: Json) -> Json:
     if weight < 0:
         raise illegal("[weight] cannot be negative")
     field: Field | None
-    match [it for it in _KINDS if it in given]:
+    match [kind for kind in _KINDS if kind in given]:
         case [] if "weight" in given:
             field, formula = None, {"type": "one"}
         case ["script_score"]:

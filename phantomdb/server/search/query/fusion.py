@@ -60,7 +60,7 @@ class Fusion:
         combination = values.members(options.get("combination", {}), "combination", known)
         parameters = values.members(combination.get("parameters", {}), "parameters", ("weights",))
         listed = values.array(parameters.get("weights", []), "weights", QUERIES_MAX)
-        weights = tuple(float(values.number(it, "weights")) for it in listed)
+        weights = tuple(float(values.number(weight, "weights")) for weight in listed)
         if weights and (min(weights) < 0 or abs(sum(weights) - 1) > _WEIGHTS_TOLERANCE):
             raise illegal("[weights] cannot be negative, and their sum must be 1")
         return cls(
@@ -88,18 +88,18 @@ class Fusion:
             for hit, score in zip(ranking, self._normalized([*ranking.values()]), strict=True):
                 parts.setdefault(hit, []).append((score, weight))
         total = sum(weights) if self.normalization else 1
-        return {hit: self._mean(it, total) for hit, it in parts.items()}
+        return {hit: self._mean(scores, total) for hit, scores in parts.items()}
 
     def _normalized(self, scores: list[float]) -> list[float]:
         if self.normalization is None:
             return [1 / (self.rank_constant + rank) for rank in range(1, len(scores) + 1)]
         if self.normalization == "l2":
             length = math.hypot(*scores) or 1
-            return [it / length for it in scores]
+            return [score / length for score in scores]
         least, most = min(scores, default=0), max(scores, default=0)
         if least == most:
             return [1.0] * len(scores)
-        return [(it - least) / (most - least) or _LEAST_SCORE for it in scores]
+        return [(score - least) / (most - least) or _LEAST_SCORE for score in scores]
 
     def _mean(self, parts: list[tuple[float, float]], total_weight: float) -> float:
         """Only the arithmetic mean counts a query that lacks the hit, with the score 0."""

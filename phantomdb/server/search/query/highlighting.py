@@ -29,7 +29,7 @@ _OPTIONS = (
 
 
 @dataclass(frozen=True, slots=True)
-class Style:
+class HighlightStyle:
     """How the fields of one pattern are highlighted."""
 
     pattern: str
@@ -87,33 +87,36 @@ class Style:
             text[start:end] for start, end in zip(cuts, [*cuts[1:], passage.end], strict=True)
         ]
         if self.escapes_html:
-            pieces = [html.escape(it).replace("/", "&#x2F;") for it in pieces]
-        pieces[1::2] = [it.join(self.tags) for it in pieces[1::2]]
+            pieces = [html.escape(piece).replace("/", "&#x2F;") for piece in pieces]
+        pieces[1::2] = [piece.join(self.tags) for piece in pieces[1::2]]
         return "".join(pieces).strip()
 
 
-def read_highlight(given: object) -> tuple[Style, ...]:
+def read_highlight(given: object) -> tuple[HighlightStyle, ...]:
     """Read `highlight`."""
     body = values.members(given, "highlight", ("fields", "encoder", "tags_schema", *_OPTIONS))
     fields = body.get("fields", {})
     pairs = (
-        [values.only_member(it, "fields") for it in values.array(fields, "fields", FIELDS_MAX)]
+        [values.only_member(item, "fields") for item in values.array(fields, "fields", FIELDS_MAX)]
         if isinstance(fields, list)
         else values.array([*values.members(fields, "fields").items()], "fields", FIELDS_MAX)
     )
-    return tuple(Style.read(name, body | values.members(it, name, _OPTIONS)) for name, it in pairs)
+    return tuple(
+        HighlightStyle.read(name, body | values.members(options, name, _OPTIONS))
+        for name, options in pairs
+    )
 
 
 class Highlights:
     """Highlights the hits of one index."""
 
     def __init__(
-        self, styles: Sequence[Style], compiler: Compiler, mapping: Mapping, query: Json
+        self, styles: Sequence[HighlightStyle], compiler: Compiler, mapping: Mapping, query: Json
     ) -> None:
         """`query` is in the core's form. Raises a 400."""
         self._mapping = mapping
         self._highlighters: dict[bytes, Highlighter] = {}
-        self._fields: dict[str, tuple[Field, Style, bytes]] = {}
+        self._fields: dict[str, tuple[Field, HighlightStyle, bytes]] = {}
         common = values.dumps(query) if styles else b""
         for style in styles:
             own = common if style.query is None else values.dumps(compiler.compile(style.query))
@@ -133,7 +136,7 @@ class Highlights:
         shown = {}
         for name, (field, style, query) in self._fields.items():
             marked = []
-            for text in (it for path in field.sources for it in texts[path]):
+            for text in (text for path in field.sources for text in texts[path]):
                 if len(text) <= field.mapping.get("ignore_above", len(text)):
                     marked.append((text, self._marks(field, text, style, query)))
                 await pacer.pause()
@@ -141,7 +144,7 @@ class Highlights:
                 shown[name] = found
         return shown
 
-    def _marks(self, field: Field, text: str, style: Style, query: bytes) -> list[Mark]:
+    def _marks(self, field: Field, text: str, style: HighlightStyle, query: bytes) -> list[Mark]:
         if len(text) > TEXT_LENGTH_MAX:
             raise illegal(
                 f"cannot highlight [{field.name}]: it has over {TEXT_LENGTH_MAX} characters"
@@ -157,7 +160,9 @@ class Highlights:
         return marks
 
 
-def _cut(text: str, marks: list[Mark], style: Style, *, is_whole: bool) -> Iterator[Passage]:
+def _cut(
+    text: str, marks: list[Mark], style: HighlightStyle, *, is_whole: bool
+) -> Iterator[Passage]:
     if marks and (is_whole or not style.count):
         yield Passage(0, len(text), marks)
     elif marks:
@@ -165,7 +170,7 @@ def _cut(text: str, marks: list[Mark], style: Style, *, is_whole: bool) -> Itera
 
 
 async def _best(
-    marked: Sequence[tuple[str, list[Mark]]], style: Style, pacer: Pacer, *, is_whole: bool
+    marked: Sequence[tuple[str, list[Mark]]], style: HighlightStyle, pacer: Pacer, *, is_whole: bool
 ) -> list[str]:
     """Return the best passages of a field's values."""
     totals = Counter(mark.term for _, marks in marked for mark in marks)
@@ -180,6 +185,6 @@ async def _best(
     if not ranked and style.unmatched_size:
         first = next((text for text, _ in marked if text), "")
         return [style.show(first, Passage(0, word_end(first, style.unmatched_size)))] * bool(first)
-    best = heapq.nsmallest(style.count or len(ranked), ranked, key=lambda it: it[:2])
-    best = best if style.is_by_score else sorted(best, key=lambda it: it[1])
+    best = heapq.nsmallest(style.count or len(ranked), ranked, key=lambda row: row[:2])
+    best = best if style.is_by_score else sorted(best, key=lambda row: row[1])
     return [style.show(text, passage) for _, _, text, passage in best]

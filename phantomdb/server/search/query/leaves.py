@@ -14,7 +14,13 @@ from datetime import UTC
 from phantomdb.server.search import values
 from phantomdb.server.search.analysis.analyzers import Analyzer
 from phantomdb.server.search.dates import date_format, zone_of
-from phantomdb.server.search.errors import Misfit, SearchError, illegal, misfit, unsupported
+from phantomdb.server.search.errors import (
+    MappingMismatch,
+    SearchError,
+    illegal,
+    misfit,
+    unsupported,
+)
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Definition, Field, address_span
 from phantomdb.server.search.query import metadata, patterns
@@ -99,8 +105,8 @@ class Leaves:
             field = self.searched(pattern) if pattern == routing.FIELD else self.fields.get(pattern)
             return [field] if field else []
         self.count(len(self.fields) // 64)  # Matching is work, even if it finds nothing.
-        found = (it for name, it in self.fields.items() if values.is_match(pattern, name))
-        return list({it.position: it for it in found}.values())
+        found = (field for name, field in self.fields.items() if values.is_match(pattern, name))
+        return list({field.position: field for field in found}.values())
 
     def boosts(self, given: object) -> tuple[dict[str, float], bool]:
         """Read `fields`: the boost of each field, and whether all fields are searched.
@@ -110,10 +116,10 @@ class Leaves:
         listed = values.one_or_many(
             given or [*self.definition.default_fields], "fields", FIELDS_MAX
         )
-        patterns = dict(values.text(it, "fields").partition("^")[::2] for it in listed)
+        patterns = dict(values.text(item, "fields").partition("^")[::2] for item in listed)
         boosts: dict[str, float] = {}
         for pattern, boost in patterns.items():
-            names = [it.name for it in self.matching(pattern)]
+            names = [field.name for field in self.matching(pattern)]
             for name in [pattern] if pattern in metadata.FIELDS else names:
                 boosts[name] = boosts.get(name, 1) * values.number(boost or 1, "boost")
         return boosts, "*" in patterns
@@ -128,7 +134,9 @@ class Leaves:
             is_ignored = pattern == metadata.IGNORED
             return self._malformed(lambda _: True) if is_ignored else _unmapped(pattern, "exists")
         self.count(max(len(fields) - 1, 0))
-        tests = [{"type": "exists", "field": it.position} for it in fields if it.is_searchable]
+        tests = [
+            {"type": "exists", "field": field.position} for field in fields if field.is_searchable
+        ]
         return tests[0] if len(tests) == 1 else constant(either(tests))
 
     def _refuse_binary(self, pattern: str) -> None:
@@ -168,7 +176,7 @@ class Leaves:
         if name == metadata.INDEX:
             return self._in_index([f"{prefix}*"])
         if name == metadata.IGNORED and name not in self.fields:
-            return self._malformed(lambda it: it.startswith(prefix))
+            return self._malformed(lambda text: text.startswith(prefix))
         if (field := self._with_terms(name, "prefix")) is None:
             return NONE
         return {"type": "prefix", "field": field.position, "value": field.convert(prefix, int)}
@@ -184,7 +192,7 @@ class Leaves:
             return self.prefix(name, text) if text else self.exists(name)
         if (field := self.fields.get(name)) and field.normalizer:
             pattern = patterns.normalized(pattern, field.normalizer.normalize)
-        return self.pattern(name, patterns.of_wildcard(pattern, ignores_case=ignores_case))
+        return self.pattern(name, patterns.translate_wildcard(pattern, ignores_case=ignores_case))
 
     def pattern(self, name: str, pattern: str) -> Json:
         """Match the terms of a regular expression in the core's syntax."""
@@ -219,24 +227,29 @@ class Leaves:
         if field and field.is_address:
             return self._any_address(field, given)
         if field is None or field.is_string:
-            texts = [it if type(it) is str else values.text(it, name) for it in given]
+            texts = [value if type(value) is str else values.text(value, name) for value in given]
             if name == "_id":
                 # No id has a NUL, and the core cannot make a key of one.
-                return self._any_id([it for it in texts if "\0" not in it])
+                return self._any_id([text for text in texts if "\0" not in text])
             if field is None:
                 return self._any_name(name, texts)
             if field.normalizer:
                 self.count(len(texts) // 256)  # Normalizing is work.
-                texts = [field.normalizer.normalize(it) for it in texts]
+                texts = [field.normalizer.normalize(text) for text in texts]
             return {"type": "terms", "field": field.position, "values": texts}
         if field.type == "date":
             return self._any_date(field, given)
         is_plain = field.type == "long"
         numbers = [
-            it if is_plain and type(it) is int else field.convert(it, self.now_ms) for it in given
+            value if is_plain and type(value) is int else field.convert(value, self.now_ms)
+            for value in given
         ]
         if not field.is_real:
-            numbers = [it for it in numbers if type(it) is int and LONG_MIN <= it <= LONG_MAX]
+            numbers = [
+                number
+                for number in numbers
+                if type(number) is int and LONG_MIN <= number <= LONG_MAX
+            ]
         return {
             "type": "terms",
             "field": field.position,
@@ -253,14 +266,21 @@ class Leaves:
 
     def _any_id(self, ids: list[str]) -> Json:
         """Match documents by their keys, and those whose keys have a suffix by a field."""
-        by_key = {"type": "ids", "ids": [it for it in ids if routing.id_of(it) == it]}
+        by_key = {
+            "type": "ids",
+            "ids": [
+                document_id for document_id in ids if routing.id_of(document_id) == document_id
+            ],
+        }
         if (field := self.definition.routing_fields.get(routing.ID_FIELD)) is None:
             return by_key
         return constant(either([by_key, {"type": "terms", "field": field.position, "values": ids}]))
 
     def _any_address(self, field: Field, given: Sequence[object]) -> Json:
         self.count(len(given) // 64)  # Parsing an address costs as much as many other values.
-        spans = [address_span(values.text(it, field.name), takes_network=True) for it in given]
+        spans = [
+            address_span(values.text(value, field.name), takes_network=True) for value in given
+        ]
         own: Json = {"field": field.position}
         networks = [
             {"type": "range", "gte": low, "lte": high, **own} for low, high in spans if low != high
@@ -271,10 +291,10 @@ class Leaves:
 
     def _any_date(self, field: Field, given: Sequence[object]) -> Json:
         self.count(len(given) // 16)  # Parsing a date costs as much as many other values.
-        spans = [self.equal(field.name, values.scalar(it, field.name)) for it in given]
-        spans = [it for it in spans if it is not NONE]
-        instants = [it["gte"] for it in spans if it["gte"] == it["lte"]]
-        longer = [it for it in spans if it["gte"] != it["lte"]]
+        spans = [self.equal(field.name, values.scalar(value, field.name)) for value in given]
+        spans = [span for span in spans if span is not NONE]
+        instants = [span["gte"] for span in spans if span["gte"] == span["lte"]]
+        longer = [span for span in spans if span["gte"] != span["lte"]]
         self.count(len(longer))
         exact = {"type": "terms", "field": field.position, "values": instants}
         return constant(either([exact, *longer])) if longer else exact
@@ -366,7 +386,7 @@ class Leaves:
             one = whole | {"analyzer": _AS_GIVEN}
             if number < len(words):  # Only the last word can be a prefix.
                 one["type"] = "fuzzy" if "fuzziness" in whole else "match"
-            queries.append(constant(either([one | {"text": it} for it in terms])))
+            queries.append(constant(either([one | {"text": term} for term in terms])))
         if len(queries) <= 1:
             return queries[0] if queries else NONE
         if whole["all"]:
@@ -422,7 +442,7 @@ def leniently(options: Json, compile_: Callable[..., Json], *arguments: object) 
     is_lenient = values.boolean(options.get("lenient") or False, "lenient")
     try:
         return compile_(*arguments)
-    except Misfit:
+    except MappingMismatch:
         if is_lenient:
             return NONE
         raise

@@ -7,7 +7,7 @@ must therefore never pass for an unknown one: each query of it is answered or re
 from collections.abc import Callable, Sequence
 
 from phantomdb.server.search.errors import illegal, unsupported
-from phantomdb.server.search.indexes.expressions import Namespace, Options
+from phantomdb.server.search.indexes.expressions import IndicesOptions, Namespace
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.values import Json
 
@@ -17,7 +17,7 @@ ALWAYS_PRESENT = ("_id", INDEX, "_seq_no", "_version")
 #: All but `_routing`, which is stored as a keyword.
 FIELDS = (*ALWAYS_PRESENT, IGNORED, "_source", "_field_names", "_doc_count", "_nested_path")
 
-_WITH_HIDDEN = Options(skips_missing=True, states=("open", "hidden"))
+_WITH_HIDDEN = IndicesOptions(skips_missing=True, states=("open", "hidden"))
 
 
 def refuse(name: str, query: str) -> None:
@@ -29,7 +29,7 @@ def refuse(name: str, query: str) -> None:
 def names_index(index: str, definition: Definition, patterns: Sequence[str]) -> bool:
     """Whether a name or a pattern selects an index, directly or by an alias. No filter applies."""
     namespace = Namespace({index: definition})
-    return any(namespace.resolve([it]) for it in patterns)
+    return any(namespace.resolve([pattern]) for pattern in patterns)
 
 
 def refuse_hidden(index: str, definition: Definition, patterns: Sequence[str]) -> None:
@@ -38,7 +38,7 @@ def refuse_hidden(index: str, definition: Definition, patterns: Sequence[str]) -
     A delete that excludes such a pattern would empty the index, as it does in OpenSearch.
     """
     namespace = Namespace({index: definition})
-    if any(namespace.resolve([it], _WITH_HIDDEN) for it in patterns):
+    if any(namespace.resolve([pattern], _WITH_HIDDEN) for pattern in patterns):
         raise unsupported(
             f"a delete by a pattern on [{INDEX}] that matches only a hidden name of [{index}]",
             "give the whole name instead",
@@ -48,7 +48,7 @@ def refuse_hidden(index: str, definition: Definition, patterns: Sequence[str]) -
 def malformed(definition: Definition, is_wanted: Callable[[str], bool]) -> list[Json]:
     """Return a query for the malformed values of each field whose name is wanted."""
     return [
-        {"type": "malformed", "field": it.position}
-        for name, it in definition.fields.items()
-        if name == it.name and it.reports_malformed and is_wanted(name)
+        {"type": "malformed", "field": field.position}
+        for name, field in definition.fields.items()
+        if name == field.name and field.reports_malformed and is_wanted(name)
     ]

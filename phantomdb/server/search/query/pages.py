@@ -10,8 +10,8 @@ from phantomdb.server.search.errors import illegal
 from phantomdb.server.search.indexes.malformed import ignored_fields
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.query import fetching, source
-from phantomdb.server.search.query.fetching import Fetch, Wanted
-from phantomdb.server.search.query.highlighting import Style, read_highlight
+from phantomdb.server.search.query.fetching import Fetch, WantedField
+from phantomdb.server.search.query.highlighting import HighlightStyle, read_highlight
 from phantomdb.server.search.query.sorting import Hit, Order
 from phantomdb.server.search.query.source import SourceFilter
 from phantomdb.server.search.values import Json
@@ -36,7 +36,7 @@ class Page:
     order: Order = field(default_factory=Order)
     source: SourceFilter = field(default_factory=SourceFilter)
     fetch: Fetch = field(default_factory=Fetch)
-    highlight: tuple[Style, ...] = ()
+    highlight: tuple[HighlightStyle, ...] = ()
     tracks_scores: bool = False
     shows_id: bool = True
     shows_version: bool = False
@@ -97,7 +97,7 @@ class Page:
         return shown
 
 
-_OF_PAGE = tuple(it.name for it in fields(Page))
+_OF_PAGE = tuple(field.name for field in fields(Page))
 #: The keys and parameters that change the order of hits, or their parts. Many searches have none.
 _OF_HITS = frozenset((*KEYS, *source.PARAMETERS)) - {"from", "size"}
 _plain_page = lru_cache(maxsize=64)(Page)
@@ -112,9 +112,13 @@ def read_page(body: Json, parameters: Mapping[str, str], size: int, most: int) -
         return _plain_page(skip, size)
     values.choice(body.get("explain", False), "explain", ["false"])
     shows_id = body.get("stored_fields") not in ("_none_", ["_none_"])
-    names_source = "_source" in body or any(it in parameters for it in source.PARAMETERS)
+    names_source = "_source" in body or any(
+        parameter in parameters for parameter in source.PARAMETERS
+    )
     fetch = Fetch.read(body)
-    is_stored = "stored_fields" not in body or Wanted("stored_fields", "_source") in fetch.wanted
+    is_stored = (
+        "stored_fields" not in body or WantedField("stored_fields", "_source") in fetch.wanted
+    )
     wanted = SourceFilter.read(body.get("_source", names_source or is_stored), parameters)
     if wanted.is_wanted and not shows_id:
         raise illegal("[stored_fields] cannot be disabled if [_source] is requested")

@@ -38,7 +38,7 @@ class Passage:
         norm = _K1 * (1 - _B + _B * (self.end - self.start) / _PIVOT)
         weights = (
             count / (count + norm) * math.log1p((1.5 + length / _PIVOT) / (totals[term] + 0.5))
-            for term, count in Counter(it.term for it in self.marks).items()
+            for term, count in Counter(mark.term for mark in self.marks).items()
         )
         return sum(weights) * (1 + 1 / math.log(_PIVOT + offset + self.start))
 
@@ -46,18 +46,18 @@ class Passage:
 def _word_ends(text: str, near: int) -> Iterator[int]:
     start = max(near - _WORD_LENGTH_MAX, 0)
     yield start
-    yield from (it.end() for it in _WORD.finditer(text, start, near + 4 * _WORD_LENGTH_MAX))
+    yield from (match.end() for match in _WORD.finditer(text, start, near + 4 * _WORD_LENGTH_MAX))
 
 
 def word_end(text: str, offset: int) -> int:
     """Return the first boundary of a word behind an offset."""
-    return next((it for it in _word_ends(text, offset) if it > offset), len(text))
+    return next((end for end in _word_ends(text, offset) if end > offset), len(text))
 
 
 def passages(text: str, marks: Sequence[Mark], size: int) -> Iterator[Passage]:
     """Yield the passages with matches, of about `size` characters; 0 gives single sentences."""
-    ends = (it for it in _SENTENCE_END.finditer(text) if not (it[1] or "").islower())
-    bounds = [0, *(it.end() for it in ends), len(text)]
+    ends = (match for match in _SENTENCE_END.finditer(text) if not (match[1] or "").islower())
+    bounds = [0, *(end.end() for end in ends), len(text)]
     passage, window_end = Passage(0, 0), 0
     for mark in marks:
         if mark.start >= passage.end and mark.start < len(text):
@@ -71,7 +71,7 @@ def passages(text: str, marks: Sequence[Mark], size: int) -> Iterator[Passage]:
             passage = Passage(start, window_end)
             if size and window_end - start > size:
                 if offset - size > start:
-                    before = (it for it in _word_ends(text, offset - size) if it < offset - size)
+                    before = (end for end in _word_ends(text, offset - size) if end < offset - size)
                     passage.start = max(start, *before)
                 reach = max(offset, passage.start + size)
                 passage.end = min(window_end, word_end(text, reach))

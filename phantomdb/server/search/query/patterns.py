@@ -31,8 +31,10 @@ _FLAGS |= {"all": "".join(_FLAGS.values()), "none": ""}
 def _exactly(text: str, *, ignores_case: bool) -> str:
     """As in Lucene, only ASCII letters have two cases."""
     return "".join(
-        f"[{it}{it.swapcase()}]" if ignores_case and it.isascii() and it.isalpha() else literal(it)
-        for it in text
+        f"[{character}{character.swapcase()}]"
+        if ignores_case and character.isascii() and character.isalpha()
+        else literal(character)
+        for character in text
     )
 
 
@@ -48,10 +50,12 @@ def escaped(text: str) -> str:
 
 def normalized(pattern: str, normalize: Callable[[str], str]) -> str:
     """Change the texts between the wildcards of a pattern."""
-    return _WILDCARD.sub(lambda it: it[1] or escaped(normalize(_ESCAPE.sub(r"\1", it[2]))), pattern)
+    return _WILDCARD.sub(
+        lambda match: match[1] or escaped(normalize(_ESCAPE.sub(r"\1", match[2]))), pattern
+    )
 
 
-def of_wildcard(pattern: str, *, ignores_case: bool) -> str:
+def translate_wildcard(pattern: str, *, ignores_case: bool) -> str:
     """Translate a pattern with `*` and `?`."""
     _check_length(pattern)
     return "".join(
@@ -92,11 +96,11 @@ def _atom(found: re.Match[str], operators: str, *, ignores_case: bool) -> str:
     return _class_of(token) or _exactly(token[-1], ignores_case=ignores_case)
 
 
-def of_regexp(pattern: str, flags: object = "all", *, ignores_case: bool = False) -> str:
+def translate_regexp(pattern: str, flags: object = "all", *, ignores_case: bool = False) -> str:
     """Translate one of Lucene's regular expressions."""
     _check_length(pattern)
     names = values.text(flags, "flags").split("|") if flags else ["all"]
-    operators = "".join(_FLAGS[values.choice(it, "flags", _FLAGS)] for it in names)
+    operators = "".join(_FLAGS[values.choice(name, "flags", _FLAGS)] for name in names)
     reason = f"invalid regular expression [{values.shown(pattern)}]"
     error = SearchError(400, "query_shard_exception", reason)
     # For each open group, its parts with their sizes.
@@ -113,7 +117,9 @@ def of_regexp(pattern: str, flags: object = "all", *, ignores_case: bool = False
             groups.append([])
         elif found[0] == ")" and len(groups) > 1:
             groups.pop()
-            groups[-1].append((f"(?:{''.join(it for it, _ in parts)})", sum(n for _, n in parts)))
+            groups[-1].append(
+                (f"(?:{''.join(part for part, _ in parts)})", sum(n for _, n in parts))
+            )
         elif found["repeat"]:
             parts.append((literal(found[0]), 1))
         else:
@@ -123,13 +129,17 @@ def of_regexp(pattern: str, flags: object = "all", *, ignores_case: bool = False
         raise error
     if sum(size for _, size in groups[0]) > _SIZE_MAX:
         raise illegal(f"a regular expression repeats to more than {_SIZE_MAX} characters")
-    return "".join(it for it, _ in groups[0])
+    return "".join(part for part, _ in groups[0])
 
 
 def matcher(pattern: str) -> Callable[[str], bool]:
     """Return a test of terms against one of Lucene's expressions, in the core's linear time."""
     # A tokenizer drops an empty match, so a mark precedes both the expression and the term.
-    tokenizer = {"type": "pattern", "pattern": rf"\A(=)(?:{of_regexp(pattern)})\z", "group": 1}
+    tokenizer = {
+        "type": "pattern",
+        "pattern": rf"\A(=)(?:{translate_regexp(pattern)})\z",
+        "group": 1,
+    }
     analyzer = Analyzer({"char_filters": [], "tokenizer": tokenizer, "filters": []}, None)
     analyzer.tokens("", 0)
     return lambda term: bool(analyzer.tokens(f"={term}", 1))

@@ -127,7 +127,7 @@ class _Parser:
                 if is_alone:
                     return scope.match(" ".join(run), minimum if len(scope.boosts) == 1 else None)
                 texts = run if minimum and scope.is_one_text else [" ".join(run)]
-                found = [it for it in map(scope.match, texts) if it]
+                found = [query for query in map(scope.match, texts) if query]
                 occurs += [scope.default_occur] * len(found)
                 queries += found
                 continue
@@ -154,7 +154,7 @@ class _Parser:
             count += 1
         run = self._tokens[self._at : self._at + count] if count > 1 else []
         self._at += len(run)
-        return [unescaped(it.text) for it in run]
+        return [unescaped(token.text) for token in run]
 
     def _clause(self, scope: Words) -> Json | None:
         name = None
@@ -189,7 +189,9 @@ class _Parser:
             return compiled
         if token.kind == "range":
             ends = zip((token.text[0], token.text[-1]), token.ends, strict=True)
-            return scope.between({_BOUNDS[sign]: _unquoted(it) for sign, it in ends if it != "*"})
+            return scope.between(
+                {_BOUNDS[sign]: _unquoted(bound) for sign, bound in ends if bound != "*"}
+            )
         return _term(scope, token)
 
 

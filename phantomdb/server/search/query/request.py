@@ -36,10 +36,10 @@ _ABSENT = ("suggest", "rank", "rescore", "slice", *_DEFINITIONS)
 OF_TEXT = {
     "q": "query",
     "df": "default_field",
-    **{it: it for it in ("default_operator", "analyzer", "analyze_wildcard", "lenient")},
+    **{name: name for name in ("default_operator", "analyzer", "analyze_wildcard", "lenient")},
 }
 PARAMETERS = (
-    *(it for it in pages.KEYS if it not in ("fields", "highlight")),
+    *(key for key in pages.KEYS if key not in ("fields", "highlight")),
     *(*source.PARAMETERS, *OF_TEXT, "timeout", "track_total_hits", "max_staleness"),
     *("typed_keys", "rest_total_hits_as_int", "allow_partial_search_results", "search_pipeline"),
 )
@@ -58,8 +58,8 @@ class Collapse:
         known = ("field", "inner_hits", "max_concurrent_group_searches")
         body, inner = values.members(given, "collapse", known), {}
         name = values.text(values.required(body, "field", "collapse"), "field")
-        for it in values.one_or_many(body.get("inner_hits", []), "inner_hits", _INNER_HITS_MAX):
-            own = values.members(it, "inner_hits", ("name", *pages.KEYS))
+        for item in values.one_or_many(body.get("inner_hits", []), "inner_hits", _INNER_HITS_MAX):
+            own = values.members(item, "inner_hits", ("name", *pages.KEYS))
             page = pages.read_page(own, {}, 3, pages.INNER_WINDOW_MAX)
             inner[values.text(values.required(own, "name", "inner_hits"), "name")] = page
         return cls(name, inner)
@@ -78,7 +78,7 @@ class Search(Page):
     fusion: Fusion | None = None
     post_filter: object = None
     min_score: float | None = None
-    #: Further conditions on the documents, such as those of a bucket.
+    #: Further conditions on the documents, such as a bucket's.
     scope: tuple[Condition, ...] = ()
     after: list[object] | None = None
     collapse: Collapse | None = None
@@ -142,7 +142,7 @@ class Search(Page):
             min_score=None if min_score is None else values.number(min_score, "min_score"),
             after=None if after is None else values.array(after, "search_after", KEYS_MAX + 1),
             collapse=Collapse.read(body["collapse"]) if "collapse" in body else None,
-            index_boosts=tuple(values.only_member(it, "indices_boost") for it in boosts),
+            index_boosts=tuple(values.only_member(boost, "indices_boost") for boost in boosts),
             aggregations=read_aggregations(body.get("aggs", body.get("aggregations", {}))),
             total_max=_total_max(body.get("track_total_hits", has_plain_total or WINDOW_MAX)),
             has_typed_keys=flag("typed_keys"),
@@ -158,16 +158,16 @@ def _with_parameters(given: object, parameters: Mapping[str, str]) -> Json:
     """Return a body with the URL's parameters, which override its keys."""
     # Log viewers send these as empty objects.
     members = values.members(given, "search").items()
-    used = {key: it for key, it in members if it != {} or key not in _DEFINITIONS}
+    used = {key: value for key, value in members if value != {} or key not in _DEFINITIONS}
     for key in used.keys() & _ABSENT:
         raise unsupported(f"[{key}]")
     body = values.members(used, "search", _KEYS) | dict(parameters)
     if "sort" in parameters:
-        keys = (it.rpartition(":") for it in parameters["sort"].split(","))
+        keys = (item.rpartition(":") for item in parameters["sort"].split(","))
         body["sort"] = [{name: order} if name else order for name, _, order in keys]
     for key in parameters.keys() & ("stored_fields", "docvalue_fields"):
         body[key] = list(filter(None, parameters[key].split(",")))
-    text = {OF_TEXT[key]: it for key, it in parameters.items() if key in OF_TEXT}
+    text = {OF_TEXT[key]: value for key, value in parameters.items() if key in OF_TEXT}
     if text and "query" not in text:
         raise illegal(f"the parameters [{', '.join(OF_TEXT)}] need [q]")
     return body | {"query": {"query_string": text}} if text else body

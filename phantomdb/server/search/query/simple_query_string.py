@@ -43,7 +43,7 @@ def compile_text(leaves: Leaves, options: Json) -> Json:
     scope = Words.read(leaves, options | {"type": "most_fields"}, options.get("fields"))
     given = options.get("flags", "all")
     flags = ["all"] if given == -1 else values.text(given, "flags").split("|")
-    signs = "".join(_SIGNS[values.choice(it.strip(), "flags", _SIGNS)] for it in flags)
+    signs = "".join(_SIGNS[values.choice(flag.strip(), "flags", _SIGNS)] for flag in flags)
     if text.strip() == "*":
         return ALL
     parser = _Parser(scope, _characters(text, signs), has_slop="^" in signs)
@@ -136,4 +136,4 @@ class _Parser:
 
 
 def _plain(characters: list[_Character]) -> str:
-    return "".join(it for it, _ in characters)
+    return "".join(character for character, _ in characters)

@@ -71,7 +71,7 @@ class SortKey:
     #: The field to assume in an index that lacks it, in which no document has a value.
     unmapped: Field | None = None
     format: DateFormat | None = None
-    #: For `_geo_distance`: the core's `origin` and `unit_m`. `name` is then that of its field.
+    #: For `_geo_distance`: the core's `origin` and `unit_m`. `name` is then the field's name.
     distance: Json | None = None
     #: The paths down to the nested objects that have the values, each with its filter or `None`.
     nested: tuple[tuple[str, object], ...] = ()
@@ -172,7 +172,7 @@ class SortKey:
         if self.nested:
             if self.mode == "median":
                 raise misfit("the sort mode [median] does not apply to nested objects")
-            reduction["nested"] = [_nested_level(*it, compiler) for it in self.nested]
+            reduction["nested"] = [_nested_level(*level, compiler) for level in self.nested]
         own = {"field": field.position, "desc": self.is_descending, "max": self.mode == "max"}
         return {"by": f"reduced_{by}" if reduction else by, **own, **reduction}
 
@@ -222,9 +222,11 @@ class Order:
     def read(cls, given: object) -> Self:
         """Read `sort`."""
         listed: list[object] = []
-        for it in values.one_or_many(given, "sort", KEYS_MAX):
-            listed += [{name: it[name]} for name in it] if isinstance(it, dict) and it else [it]
-        keys = [_read_key(it) for it in values.array(listed, "sort", KEYS_MAX)]
+        for item in values.one_or_many(given, "sort", KEYS_MAX):
+            listed += (
+                [{name: item[name]} for name in item] if isinstance(item, dict) and item else [item]
+            )
+        keys = [_read_key(item) for item in values.array(listed, "sort", KEYS_MAX)]
         for at, key in enumerate(keys):
             if key.name in _TIEBREAKS:
                 return cls(
@@ -233,7 +235,7 @@ class Order:
                     is_shown=True,
                     reverses_ties=key.is_descending,
                 )
-        is_default = [(it.name, it.is_descending) for it in keys] in ([], [("_score", True)])
+        is_default = [(key.name, key.is_descending) for key in keys] in ([], [("_score", True)])
         return cls() if is_default else cls(tuple(keys), is_shown=True)
 
     def position(self, hit: Hit) -> list[Any]:
@@ -243,7 +245,7 @@ class Order:
     def show(self, hit: Hit, fields: dict[str, Field]) -> list[object]:
         """Return a hit's `sort`."""
         pairs = zip(self.keys, hit.keys, strict=True)
-        shown = [key.show(it, fields.get(key.name) or key.unmapped) for key, it in pairs]
+        shown = [key.show(value, fields.get(key.name) or key.unmapped) for key, value in pairs]
         is_longer = self.has_tiebreak and self.shows_tiebreak
         return [*shown, f"{hit.index_name}/{hit.key}"] if is_longer else shown
 
@@ -263,8 +265,10 @@ class Order:
         self, compiler: Compiler, after: Sequence[object] | None
     ) -> tuple[Json, dict[int, Any]]:
         compiled = [key.compile(compiler) for key in self.keys]
-        absent = {at: self.keys[at].constant(compiler) for at, it in enumerate(compiled) if not it}
-        sort, by_id = [it for it in compiled if it], {"by": "id", "desc": self.reverses_ties}
+        absent = {
+            at: self.keys[at].constant(compiler) for at, sort in enumerate(compiled) if not sort
+        }
+        sort, by_id = [sort for sort in compiled if sort], {"by": "id", "desc": self.reverses_ties}
         before_ids = _ABOVE_IDS if self.reverses_ties else ""
         if after is None:
             return {"sort": sort or [by_id]}, absent
@@ -272,11 +276,11 @@ class Order:
         if len(after) not in ({count, count + 1} - {0} if self.has_tiebreak else {count}):
             raise illegal(f"search_after has {len(after)} value(s) but sort has {count}.")
         read = self._read(after, compiler)
-        differing = next((at for at, it in absent.items() if it != read[at]), None)
+        differing = next((at for at, value in absent.items() if value != read[at]), None)
         is_behind = differing is not None and self.keys[differing].is_behind(
             absent[differing], read[differing]
         )
-        read = [it for at, it in enumerate(read[:differing]) if at not in absent]
+        read = [value for at, value in enumerate(read[:differing]) if at not in absent]
         if differing is not None:
             # The keys before that one decide, and their ties all follow or all precede.
             if not read:
@@ -305,9 +309,9 @@ class Order:
         last = _id_of(after[-1]).partition("/")[2] if len(after) > len(self.keys) else None
         return [
             last
-            if last and (key.name, it) == ("_id", routing.id_of(last))
-            else key.read(it, compiler)
-            for key, it in zip(self.keys, after, strict=False)
+            if last and (key.name, value) == ("_id", routing.id_of(last))
+            else key.read(value, compiler)
+            for key, value in zip(self.keys, after, strict=False)
         ]
 
     async def sort(self, hits: list[Hit], pacer: Pacer) -> None:
@@ -316,9 +320,9 @@ class Order:
         with suppress(TypeError):
             for at, key in reversed(list(enumerate(self.keys))):
                 await pacer.pause()
-                present = [it for it in hits if it.keys[at] is not None]
-                missing = [it for it in hits if it.keys[at] is None]
-                present.sort(key=lambda it, at=at: it.keys[at], reverse=key.is_descending)  # type: ignore[misc]
+                present = [hit for hit in hits if hit.keys[at] is not None]
+                missing = [hit for hit in hits if hit.keys[at] is None]
+                present.sort(key=lambda hit, at=at: hit.keys[at], reverse=key.is_descending)  # type: ignore[misc]
                 hits[:] = missing + present if key.missing == "_first" else present + missing
             return
         raise illegal(
@@ -336,10 +340,12 @@ def _unmapped(name: str, given: object) -> Field:
 def _read_distance(options: Json) -> SortKey:
     known = ("order", "mode", "unit", "distance_type", "ignore_unmapped", *_OF_NESTED)
     name, origin = values.only_member(
-        {k: it for k, it in options.items() if k not in known}, "_geo_distance"
+        {k: value for k, value in options.items() if k not in known}, "_geo_distance"
     )
     values.choice(options.get("distance_type", "arc"), "distance_type", ["arc"])
-    key = _read_key({"": {k: it for k, it in options.items() if k in _OPTIONS and k in known}})
+    key = _read_key(
+        {"": {k: value for k, value in options.items() if k in _OPTIONS and k in known}}
+    )
     values.choice(key.mode, "mode", (*_EXTREMES, "avg", "median"))
     return replace(
         key,

@@ -31,7 +31,7 @@ class SourceFilter:
 
     @classmethod
     def read(cls, given: object, parameters: Mapping[str, str]) -> Self:
-        """Read the `_source` of a body, which those of the URL's `parameters` override."""
+        """Read the `_source` of a body. The URL's `parameters` override it."""
         if (text := parameters.get("_source")) is not None:
             given = {"": True, "true": True, "false": False}.get(text, text.split(","))
         if isinstance(given, bool):
@@ -45,7 +45,7 @@ class SourceFilter:
             own = options.get(name, options.get(name[:-1], []))
             own = text.split(",") if (text := parameters.get(f"_source_{name}")) else own
             listed = values.one_or_many(own, name, PATTERNS_MAX)
-            patterns.append(tuple(values.text(it, name) for it in listed))
+            patterns.append(tuple(values.text(pattern, name) for pattern in listed))
         return cls(is_wanted, *patterns)
 
     @property
@@ -77,9 +77,9 @@ class ReplyFilter(SourceFilter):
     @classmethod
     def of(cls, parameter: str) -> Self:
         """Read patterns with commas between them. Those that start with a minus exclude."""
-        patterns = [it for it in map(str.strip, parameter.split(",")) if it]
-        excludes = [it[1:] for it in patterns if it.startswith("-")]
-        includes = [it for it in patterns if not it.startswith("-")]
+        patterns = [pattern for pattern in map(str.strip, parameter.split(",")) if pattern]
+        excludes = [pattern[1:] for pattern in patterns if pattern.startswith("-")]
+        includes = [pattern for pattern in patterns if not pattern.startswith("-")]
         return cls.read({"includes": includes, "excludes": excludes}, {})
 
     @cached_property
@@ -94,7 +94,9 @@ class _Levels:
 
     def __init__(self, patterns: tuple[str, ...]) -> None:
         self.is_empty = not patterns
-        self._steps = [[step.replace("\\.", ".") for step in _DOT.split(it)] for it in patterns]
+        self._steps = [
+            [step.replace("\\.", ".") for step in _DOT.split(pattern)] for pattern in patterns
+        ]
         # The elements of an array repeat their paths.
         self._positions = lru_cache(_PATHS_MAX)(self._find_positions)
 
@@ -132,9 +134,9 @@ class _Patterns:
 
     def __init__(self, patterns: tuple[str, ...]) -> None:
         self.is_empty = not patterns
-        self._exact = frozenset(it for it in patterns if "*" not in it)
-        self._parents = tuple(f"{it}." for it in patterns)
-        self._split = [_STARS.split(it) for it in patterns if "*" in it]
+        self._exact = frozenset(pattern for pattern in patterns if "*" not in pattern)
+        self._parents = tuple(f"{pattern}." for pattern in patterns)
+        self._split = [_STARS.split(pattern) for pattern in patterns if "*" in pattern]
         self._heads = tuple(parts[0] for parts in self._split)
 
     def covers(self, path: str) -> bool:
@@ -148,7 +150,9 @@ class _Patterns:
     def may_cover_below(self, path: str) -> bool:
         """Whether a pattern could cover a member of the object at a path."""
         below = f"{path}."
-        return below.startswith(self._heads) or any(it.startswith(below) for it in self._parents)
+        return below.startswith(self._heads) or any(
+            parent.startswith(below) for parent in self._parents
+        )
 
     def drops_empty(self, _path: str) -> bool:
         """Return false: `_source` keeps an object whose members are all excluded."""

@@ -32,7 +32,7 @@ def _within(leaves: Leaves, name: str, options: Json, area: Json) -> Json:
 def in_circle(leaves: Leaves, options: Json) -> Json:
     """Compile `geo_distance`."""
     name, centre = values.only_member(
-        {key: it for key, it in options.items() if key not in _OF_AREAS}, "geo_distance"
+        {key: value for key, value in options.items() if key not in _OF_AREAS}, "geo_distance"
     )
     values.choice(options.get("distance_type", "arc"), "distance_type", ("arc", "plane"))
     radius_m = geo.distance_m(values.required(options, "distance", "geo_distance"), "distance")
@@ -45,7 +45,8 @@ def in_circle(leaves: Leaves, options: Json) -> Json:
 def in_box(leaves: Leaves, options: Json) -> Json:
     """Compile `geo_bounding_box`."""
     name, given = values.only_member(
-        {key: it for key, it in options.items() if key not in _OF_AREAS[:3]}, "geo_bounding_box"
+        {key: value for key, value in options.items() if key not in _OF_AREAS[:3]},
+        "geo_bounding_box",
     )
     box = {}
     for key, value in values.members(given, name, (*_SIDES, *_CORNERS)).items():
@@ -53,7 +54,7 @@ def in_box(leaves: Leaves, options: Json) -> Json:
             box[key] = values.number(value, key)
         else:
             box |= zip(key.split("_"), geo.point(value, key).values(), strict=True)
-    top, left, bottom, right = (values.required(box, it, "geo_bounding_box") for it in _SIDES)
+    top, left, bottom, right = (values.required(box, side, "geo_bounding_box") for side in _SIDES)
     geo.point([left, top], "top_left")
     geo.point([right, bottom], "bottom_right")
     if top < bottom:
@@ -87,7 +88,7 @@ def nearest(leaves: Leaves, options: Json, compile_: Callable[[object], Json], c
     """Compile the result of `read_knn`: the nearest of each shard, by default `count`."""
     name = values.text(options["field"], "field")
     given = values.array(values.required(options, "query_vector", "knn"), "vector", DIMENSIONS_MAX)
-    vector = [values.number(it, "vector") for it in given]
+    vector = [values.number(element, "vector") for element in given]
     most = options.get("num_candidates")
     count = values.integer(options.get("k", count if most is None else most), "k", 1, NEAREST_MAX)
     if most is None:

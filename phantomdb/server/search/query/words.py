@@ -71,8 +71,8 @@ class Words:
         """Match a quoted text."""
         suffix = values.text(self.options.get("quote_field_suffix", ""), "quote_field_suffix")
         boosts = {
-            name + suffix * (name + suffix in self.leaves.fields): it
-            for name, it in self.boosts.items()
+            name + suffix * (name + suffix in self.leaves.fields): boost
+            for name, boost in self.boosts.items()
         }
         analyzer = self.options.get("quote_analyzer", self.options.get("analyzer"))
         options = {"query": text, "slop": slop, "analyzer": analyzer}
@@ -89,7 +89,7 @@ class Words:
         return analyzer.normalize(text) if analyzer else text
 
     def pattern(self, pattern: str) -> Json:
-        """Match a wildcard pattern, with its characters changed as those of a field's terms."""
+        """Match a wildcard pattern, whose characters are normalized like the field's terms."""
         analyzes = values.boolean(self.options.get("analyze_wildcard", False), "analyze_wildcard")
         prefix = _PREFIX.fullmatch(pattern) if analyzes else None
         if (
@@ -120,7 +120,7 @@ class Words:
         """Match a regular expression."""
 
         def compile_(name: str) -> Json:
-            pattern = patterns.of_regexp(self._normalized(name, text))
+            pattern = patterns.translate_regexp(self._normalized(name, text))
             return leniently(self.options, self.leaves.pattern, name, pattern)
 
         return self._each(compile_)
@@ -128,7 +128,9 @@ class Words:
     def fuzzy(self, word: str, fuzziness: object) -> Json:
         """Match the terms that are spelled like a word."""
         names = ("transpositions", "prefix_length", "max_expansions")
-        own = {it: self.options[f"fuzzy_{it}"] for it in names if f"fuzzy_{it}" in self.options}
+        own = {
+            name: self.options[f"fuzzy_{name}"] for name in names if f"fuzzy_{name}" in self.options
+        }
         own["fuzziness"] = fuzziness
         return self._each(
             lambda name: leniently(
@@ -140,7 +142,7 @@ class Words:
         """Match a range."""
 
         def compile_(name: str) -> Json:
-            own = {key: self._normalized(name, it) for key, it in bounds.items()}
+            own = {key: self._normalized(name, bound) for key, bound in bounds.items()}
             return leniently(self.options, self.leaves.between, name, own, self.options)
 
         return self._each(compile_)
@@ -148,6 +150,6 @@ class Words:
     def _each(self, compile_: Callable[[str], Json]) -> Json:
         self.leaves.count(max(len(self.boosts), 1))
         compiled = ((compile_(name), boost) for name, boost in self.boosts.items())
-        queries = [boosted(it, boost) for it, boost in compiled if it is not NONE]
+        queries = [boosted(query, boost) for query, boost in compiled if query is not NONE]
         tie = self.options.get("tie_breaker", int(self.options.get("type") == "most_fields"))
         return queries[0] if len(queries) == 1 else best(queries, tie)

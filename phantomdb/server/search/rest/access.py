@@ -1,4 +1,4 @@
-"""Logins and privileges: those of SQL, remembered for a few seconds.
+"""Logins and privileges. They are SQL's, and are cached for a few seconds.
 
 Writes and reads by id run as the caller's role, so SQL checks them. A search reads the index
 directly, so it needs `require`. Looking up a role takes a majority, and doing so for each request

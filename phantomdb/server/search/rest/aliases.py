@@ -6,7 +6,7 @@ from functools import partial
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import invalid
 from phantomdb.server.search.indexes import aliases
-from phantomdb.server.search.indexes.aliases import Action
+from phantomdb.server.search.indexes.aliases import AliasAction
 from phantomdb.server.search.rest.calls import OF_PATTERNS, OF_WAITING, Call, Router
 from phantomdb.server.search.values import Json
 
@@ -55,19 +55,19 @@ async def _update(call: Call) -> Json:
     given = values.array(call.json(("actions",)).get("actions", []), "actions", aliases.ACTIONS_MAX)
     if not given:
         raise invalid("no action specified")
-    return await _apply(call, [Action.read(it) for it in given])
+    return await _apply(call, [AliasAction.read(action) for action in given])
 
 
 async def _put(call: Call) -> Json:
     options = aliases.read_options(call.json())
-    return await _apply(call, [Action("add", call.patterns(), [call.name], options)])
+    return await _apply(call, [AliasAction("add", call.patterns(), [call.name], options)])
 
 
 async def _delete(call: Call) -> Json:
-    return await _apply(call, [Action("remove", call.patterns(), call.names())])
+    return await _apply(call, [AliasAction("remove", call.patterns(), call.names())])
 
 
-async def _apply(call: Call, actions: Sequence[Action]) -> Json:
+async def _apply(call: Call, actions: Sequence[AliasAction]) -> Json:
     call.begin_writing()
     await call.services.lifecycle.change_all(call.role, partial(aliases.apply, actions))
     return {"acknowledged": True}

@@ -62,15 +62,19 @@ class _Types:
             filters.pop()
         #: The steps up to the last shingle filter, with two separators. Only shingles differ.
         self._variants = [
-            Analyzer(spec | {"filters": [*filters[:-1], filters[-1] | {"separator": it}]}, None)
-            for it in (("", " ") if filters else ())
+            Analyzer(
+                spec | {"filters": [*filters[:-1], filters[-1] | {"separator": separator}]}, None
+            )
+            for separator in (("", " ") if filters else ())
         ]
 
     def of(self, text: str, tokens: list[Token]) -> Iterator[str]:
         """Yield the type of each token of a text."""
         # Later filters keep offsets and positions. A word precedes a shingle that shares them.
         marks: dict[tuple[int, int, int], list[bool]] = {}
-        for joined, spaced in zip(*(_tokens(it, text) for it in self._variants), strict=True):
+        for joined, spaced in zip(
+            *(_tokens(variant, text) for variant in self._variants), strict=True
+        ):
             marks.setdefault(joined[1:], []).append(joined.term != spaced.term)
 
         encoded = text.encode()
@@ -103,7 +107,7 @@ async def _analyze(call: Call) -> Json:
             raise illegal(f"a text has at most {_TEXT_LENGTH_MAX} characters")
         tokens, encoded = _tokens(analyzer, text, TOKENS_MAX - len(shown)), text.encode()
         offsets, before = {0: first_offset}, 0
-        for at in sorted({end for it in tokens for end in (it.start, it.end)}):
+        for at in sorted({end for token in tokens for end in (token.start, token.end)}):
             offsets[at], before = offsets[before] + _units(encoded[before:at]), at
         for (term, start, end, position), kind in zip(tokens, types.of(text, tokens), strict=True):
             own = {"token": term, "start_offset": offsets[start], "end_offset": offsets[end]}

@@ -16,7 +16,7 @@ import trio
 from phantomdb.base.budget import Budget, OverBudget, Spending
 from phantomdb.base.errors import PhantomError
 from phantomdb.server.search import values
-from phantomdb.server.search.coordinator import Result
+from phantomdb.server.search.coordinator import SearchResult
 from phantomdb.server.search.cursors import PointInTime
 from phantomdb.server.search.errors import SearchError, illegal, invalid, translated, unsupported
 from phantomdb.server.search.indexes import routing
@@ -58,7 +58,9 @@ async def _by_query(action: str, call: Call) -> Json:
     wanted["size"] = call.parameters.get("scroll_size", _PAGE_SIZE)
     wanted["_source"] = action != "delete"
     wanted["timeout"] = call.parameters.get("search_timeout", "-1")
-    parameters = {k: it for k, it in call.parameters.items() if k in (*request.OF_TEXT, "sort")}
+    parameters = {
+        k: value for k, value in call.parameters.items() if k in (*request.OF_TEXT, "sort")
+    }
 
     def write_of(hit: Hit, source: bytes) -> Write:
         write = Write(action, hit.index_name, hit.id, source, if_seq_no=hit.seq_no)
@@ -70,7 +72,9 @@ async def _by_query(action: str, call: Call) -> Json:
         await call.services.lifecycle.count_sql_writes(index.name)
     reply = await job.run(replace(Search.read(wanted, parameters), is_delete=action == "delete"))
     return {
-        k: it for k, it in reply.items() if k not in ("created", "updated" * (action == "delete"))
+        k: value
+        for k, value in reply.items()
+        if k not in ("created", "updated" * (action == "delete"))
     }
 
 
@@ -80,14 +84,14 @@ async def _reindex(call: Call) -> Json:
     wanted = dict(values.members(values.required(body, "source", "reindex"), "source", known))
     named = values.one_or_many(values.required(wanted, "index", "source"), "index", PATTERNS_MAX)
     del wanted["index"]
-    call.index = ",".join(values.text(it, "index") for it in named)
+    call.index = ",".join(values.text(name, "index") for name in named)
     if not call.index:
         raise invalid("use _all if you really want to copy from all existing indexes")
     dest = values.members(values.required(body, "dest", "reindex"), "dest", _OF_DEST)
     name = values.text(values.required(dest, "index", "dest"), "index")
     action = values.choice(dest.get("op_type", "index"), "op_type", ("index", "create"))
     values.choice(dest.get("version_type", "internal"), "version_type", ["internal"])
-    if any(it.name == catalog.write_target(name)[0] for it in await call.indexes()):
+    if any(index.name == catalog.write_target(name)[0] for index in await call.indexes()):
         raise invalid(f"reindex cannot write into an index it is reading from [{name}]")
     search = Search.read({"size": _PAGE_SIZE} | wanted, {})
     if not search.source.is_wanted:
@@ -143,7 +147,9 @@ class _Job:
 
     @property
     def _left(self) -> int:
-        return self.documents_max - sum(self.counts[it] for it in ("created", "updated", "deleted"))
+        return self.documents_max - sum(
+            self.counts[result] for result in ("created", "updated", "deleted")
+        )
 
     async def run(self, search: Search) -> Json:
         call, services = self.call, self.call.services
@@ -168,17 +174,21 @@ class _Job:
         finally:
             with trio.CancelScope(shield=True), Spending(None):
                 await services.cursors.close(point)
-        call.status = max((it["status"] for it in self.failures), default=HTTPStatus.OK.value)
+        call.status = max(
+            (failure["status"] for failure in self.failures), default=HTTPStatus.OK.value
+        )
         return self._reply()
 
-    async def _pages(self, search: Search, point: PointInTime, page: Result) -> None:
+    async def _pages(self, search: Search, point: PointInTime, page: SearchResult) -> None:
         while page.last and self._left > 0:
             began = trio.current_time()
             hits = list(zip(page.hits, page.body["hits"]["hits"], strict=True))
             while hits and self._left > 0 and not self.failures:
                 some, hits = hits[: self._left], hits[self._left :]
                 with Spending(Budget(trio.current_time)):
-                    await self._write([self.write_of(hit, _text_of(it)) for hit, it in some])
+                    await self._write(
+                        [self.write_of(hit, _text_of(source)) for hit, source in some]
+                    )
             self.counts["batches"] += 1
             if self.failures or self._left <= 0:
                 return

@@ -1,4 +1,4 @@
-"""What a route gets, and how routes are declared and found."""
+"""The arguments of a route, and how routes are declared and found."""
 
 import math
 from collections.abc import Awaitable, Callable, Iterator, Sequence
@@ -19,7 +19,7 @@ from phantomdb.server.search.cursors import Cursors
 from phantomdb.server.search.errors import SearchError, illegal, unsupported
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.catalog import Catalog, Index
-from phantomdb.server.search.indexes.expressions import Options
+from phantomdb.server.search.indexes.expressions import IndicesOptions
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
 from phantomdb.server.search.indexes.sessions import Sessions
 from phantomdb.server.search.rest.access import Access
@@ -127,8 +127,8 @@ class Call:
         if not is_search:
             await self.services.catalog.refresh()
         given = self.parameters.get("expand_wildcards", default_states).split(",")
-        states = {values.choice(it, "expand_wildcards", _STATES) for it in given}
-        options = Options(
+        states = {values.choice(state, "expand_wildcards", _STATES) for state in given}
+        options = IndicesOptions(
             skips_missing=self.flag("ignore_unavailable"),
             allows_none=self.flag("allow_no_indices", default=True),
             states=_STATES if "all" in states else states,
@@ -190,7 +190,7 @@ class Router:
 
     def _find(self, method: str, path: str) -> tuple[Route, str, str]:
         try:
-            parts = [unquote(it, errors="strict") for it in path.split("/") if it]
+            parts = [unquote(segment, errors="strict") for segment in path.split("/") if segment]
         except UnicodeDecodeError:
             raise illegal("the path is not UTF-8") from None
         has_index = bool(parts) and (parts[0] == "_all" or not parts[0].startswith("_"))

@@ -57,11 +57,11 @@ async def _list(_call: Call) -> str:
 
 
 async def _health(call: Call) -> list[Row]:
-    it, now_s = await cluster.look(call), call.services.now_ms() // 1_000
+    health, now_s = await cluster.read_health(call), call.services.now_ms() // 1_000
     names = """cluster_name status number_of_nodes number_of_data_nodes active_shards
         active_primary_shards relocating_shards initializing_shards unassigned_shards"""
-    time, share = datetime.fromtimestamp(now_s, UTC), it["active_shards_percent_as_number"]
-    return [(now_s, f"{time:%H:%M:%S}", *(it[name] for name in names.split()), f"{share:.1f}%")]
+    time, share = datetime.fromtimestamp(now_s, UTC), health["active_shards_percent_as_number"]
+    return [(now_s, f"{time:%H:%M:%S}", *(health[name] for name in names.split()), f"{share:.1f}%")]
 
 
 async def _nodes(call: Call) -> list[Row]:
@@ -75,10 +75,11 @@ async def _nodes(call: Call) -> list[Row]:
 
 
 async def _master(call: Call) -> list[Row]:
-    return [(it[0], it[1], it[1], it[-1]) for it in await _nodes(call) if it[4] == "*"]
+    nodes = await _nodes(call)
+    return [(node, host, host, name) for node, host, *_, mark, name in nodes if mark == "*"]
 
 
-async def _look(call: Call) -> list[health.Shard]:
+async def _read_shards(call: Call) -> list[health.Shard]:
     indexes, topology = await call.indexes(call.name), call.services.topology
     columns = call.parameters.get("h", "docs") + call.parameters.get("s", "")
     if "docs" in columns or "store" in columns:
@@ -87,14 +88,17 @@ async def _look(call: Call) -> list[health.Shard]:
 
 
 async def _indices(call: Call) -> list[Row]:
-    shards, rows = await _look(call), []
-    for index in dict.fromkeys(it.index for it in shards):
-        own = [it for it in shards if it.index is index]
-        first = [it.started[0] for it in own if it.started]
+    shards, rows = await _read_shards(call), []
+    for index in dict.fromkeys(shard.index for shard in shards):
+        own = [shard for shard in shards if shard.index is index]
+        first = [shard.started[0] for shard in own if shard.started]
         copies = max(len(call.services.topology.wanted(group)) for group in index.groups)
-        counts = sum(it.documents for it in first), sum(it.deleted for it in first)
-        stored = sum(replica.size_bytes for it in own for replica in it.replicas)
-        sizes = _Size(stored), _Size(sum(it.size_bytes for it in first))
+        counts = (
+            sum(replica.documents for replica in first),
+            sum(replica.deleted for replica in first),
+        )
+        stored = sum(replica.size_bytes for shard in own for replica in shard.replicas)
+        sizes = _Size(stored), _Size(sum(replica.size_bytes for replica in first))
         names = health.worst(own), "open", index.name, index.oid
         rows.append((*names, len(own), copies - 1, *counts, *sizes))
     return list(rows)
@@ -102,12 +106,16 @@ async def _indices(call: Call) -> list[Row]:
 
 async def _shards(call: Call) -> list[Row]:
     rows: list[Row] = []
-    for shard in await _look(call):
-        for at, it in enumerate(shard.replicas):
-            sizes = (it.documents, _Size(it.size_bytes)) if it.state == "STARTED" else (None, None)
-            node = call.services.topology.name_of(it.node)
+    for shard in await _read_shards(call):
+        for at, replica in enumerate(shard.replicas):
+            sizes = (
+                (replica.documents, _Size(replica.size_bytes))
+                if replica.state == "STARTED"
+                else (None, None)
+            )
+            node = call.services.topology.name_of(replica.node)
             rows.append(
-                (shard.index.name, shard.number, "r" if at else "p", it.state, *sizes, node)
+                (shard.index.name, shard.number, "r" if at else "p", replica.state, *sizes, node)
             )
     return rows
 
@@ -117,7 +125,7 @@ async def _aliases(call: Call) -> list[Row]:
     for index in await call.indexes(default_states="all"):
         for name in values.select(call.names(), index.definition.aliases):
             own = index.definition.aliases[name]
-            routings = (own.get(it, "-") for it in ("index_routing", "search_routing"))
+            routings = (own.get(option, "-") for option in ("index_routing", "search_routing"))
             is_writer = str(own.get("is_write_index", "-")).lower()
             rows.append((name, index.name, "*" if "filter" in own else "-", *routings, is_writer))
     return rows
@@ -174,11 +182,11 @@ async def _show(table: _Table, call: Call) -> object:
         name, _, order = key.partition(":")
         at = _position(columns, name)
         is_descending = values.choice(order or "asc", "s", ("asc", "desc")) == "desc"
-        rows.sort(key=lambda it, at=at: (it[at] is not None, it[at]), reverse=is_descending)  # type: ignore[misc]
+        rows.sort(key=lambda row, at=at: (row[at] is not None, row[at]), reverse=is_descending)  # type: ignore[misc]
     texts = [[_text(row[at], unit) for at in positions] for row in rows]
     if is_json:
         return [dict(zip(chosen, row, strict=True)) for row in texts]
-    cells = [chosen] * call.flag("v") + [[it or "" for it in row] for row in texts]
+    cells = [chosen] * call.flag("v") + [[cell or "" for cell in row] for row in texts]
     widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
     return "".join(
         " ".join(map(str.ljust, row, widths, strict=True)).rstrip() + "\n" for row in cells

@@ -63,7 +63,7 @@ def add_routes(router: Router) -> None:
     )
     others = ("timeout", "master_timeout", "cluster_manager_timeout", "level", "local")
     paths = "/_cluster/health /_cluster/health/*"
-    router.add("GET", paths, _health, *others, *(f"wait_for_{it}" for it in waits))
+    router.add("GET", paths, _health, *others, *(f"wait_for_{wait}" for wait in waits))
     router.add("GET", "/_nodes /_nodes/http /_nodes/_all /_nodes/_all/http", _nodes, "timeout")
     path = "/_cluster/settings"
     router.add("GET", path, _get_settings, *OF_WAITING, "flat_settings", "include_defaults")
@@ -89,7 +89,7 @@ async def _root(call: Call) -> Json:
 
 
 def _shown(call: Call, given: Json) -> Json:
-    return settings.shown(given, is_flat=call.flag("flat_settings"), prefix="")
+    return settings.public_settings(given, is_flat=call.flag("flat_settings"), prefix="")
 
 
 async def _get_settings(call: Call) -> Json:
@@ -111,7 +111,7 @@ async def _put_settings(call: Call) -> Json:
     return {"acknowledged": True, "persistent": _shown(call, changes), "transient": {}}
 
 
-async def look(call: Call, pattern: str = "") -> Json:
+async def read_health(call: Call, pattern: str = "") -> Json:
     """Return the body of `_cluster/health`, without waiting."""
     topology = call.services.topology
     try:
@@ -124,7 +124,7 @@ async def look(call: Call, pattern: str = "") -> Json:
     shards = health.shards_of(topology, indexes, nodes)
     counts = health.summary(shards)
     has_leader = topology.leader(SYSTEM_GROUP) in nodes and topology.has_quorum(SYSTEM_GROUP)
-    wanted = sum(len(it.replicas) for it in shards)
+    wanted = sum(len(shard.replicas) for shard in shards)
     body = {
         "cluster_name": CLUSTER_NAME,
         "status": "",
@@ -146,9 +146,9 @@ async def look(call: Call, pattern: str = "") -> Json:
         != "cluster"
     ):
         body["indices"] = {
-            index.name: health.summary([it for it in shards if it.index is index])
+            index.name: health.summary([shard for shard in shards if shard.index is index])
             | {"number_of_shards": len(index.groups)}
-            | {"number_of_replicas": max(len(topology.wanted(it)) for it in index.groups) - 1}
+            | {"number_of_replicas": max(len(topology.wanted(group)) for group in index.groups) - 1}
             for index in indexes
         }
     return body
@@ -169,7 +169,7 @@ def _is_awaited_state(call: Call, body: Json) -> bool:
         has_shards = body["active_shards"] >= values.integer(active, "wait_for_active_shards")
     return (
         has_shards
-        and not any(call.flag(f"wait_for_no_{it}") and body[it] for it in counts)
+        and not any(call.flag(f"wait_for_no_{count}") and body[count] for count in counts)
         and health.COLOURS.index(body["status"]) <= health.COLOURS.index(colour)
         and _COMPARISONS[count[1]](body["number_of_nodes"], int(count[2]))
     )
@@ -178,7 +178,7 @@ def _is_awaited_state(call: Call, body: Json) -> bool:
 async def _health(call: Call) -> Json:
     timeout_s = values.duration_ms(call.parameters.get("timeout", "30s"), "timeout") / 1_000
     call.allow(min(timeout_s, TIMEOUT_MAX_S) + REQUEST_S)
-    while not _is_awaited_state(call, body := await look(call, call.name)):
+    while not _is_awaited_state(call, body := await read_health(call, call.name)):
         if trio.current_time() >= call.began + min(timeout_s, TIMEOUT_MAX_S):
             call.status, body["timed_out"] = 408, True
             break

@@ -18,8 +18,8 @@ from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.indexes.documents import (
     BATCH_ROWS,
     Document,
+    DocumentRows,
     ExternalVersion,
-    Rows,
     Update,
     Write,
 )
@@ -91,7 +91,7 @@ def _complete(write: Write, options: Mapping[str, object], new_id: Callable[[], 
     if "require_alias" in options and write.action != "delete":
         write.requires_alias = values.boolean(options["require_alias"], "require_alias")
     if "if_seq_no" in options or "if_primary_term" in options:
-        if write.action == "create" or not all(it in options for it in (*_CONDITION, "_id")):
+        if write.action == "create" or not all(name in options for name in (*_CONDITION, "_id")):
             raise invalid("[if_seq_no] needs [if_primary_term] and an id, and cannot create")
         write.if_seq_no = values.integer(options["if_seq_no"], "if_seq_no", 0, values.LONG_MAX)
         if values.integer(options["if_primary_term"], "if_primary_term", 1) != 1:
@@ -134,21 +134,23 @@ def _new_id(call: Call) -> str:
 
 async def run_writes(call: Call, writes: Sequence[Write]) -> None:
     """Give each write its result or its error."""
-    it = call.services
+    services = call.services
     if "refresh" in call.parameters:
         values.choice(
             call.parameters["refresh"] or "true", "refresh", ("true", "false", "wait_for")
         )
 
     async def authorize(index: Index) -> None:
-        if not await it.access.has(call.role, "UPDATE", index):
-            await it.access.require(call.role, "INSERT", [index])
+        if not await services.access.has(call.role, "UPDATE", index):
+            await services.access.require(call.role, "INSERT", [index])
 
     call.begin_writing()
-    seq_no = 1_000 * it.now_ms() + int(1_000 * it.random.random())
-    await Writer(it.catalog, it.lifecycle, it.sessions, call.role, authorize, seq_no).run(writes)
+    seq_no = 1_000 * services.now_ms() + int(1_000 * services.random.random())
+    await Writer(
+        services.catalog, services.lifecycle, services.sessions, call.role, authorize, seq_no
+    ).run(writes)
     done = sum(write.result in ("created", "updated", "deleted") for write in writes)
-    it.metrics.counts["documents_written"] += done
+    services.metrics.counts["documents_written"] += done
 
 
 def _copies(call: Call, name: str) -> Json:
@@ -208,7 +210,7 @@ def _read_item(call: Call, number: int, line: bytes, rest: Iterator[bytes]) -> W
     if action != "delete":
         write.source = next(rest, b"")
     try:
-        options = {key: it for key, it in options.items() if it is not None}
+        options = {key: value for key, value in options.items() if value is not None}
         _complete(write, call.parameters | options, partial(_new_id, call))
         values.members(options, action, _OF_ITEMS)
     except SearchError as error:
@@ -231,15 +233,17 @@ async def _bulk(call: Call) -> Json:
     if not writes:
         raise invalid("no requests added")
     await run_writes(call, writes)
-    shards = {name: _copies(call, name) for name in dict.fromkeys(it.index for it in writes)}
+    shards = {name: _copies(call, name) for name in dict.fromkeys(write.index for write in writes)}
     items = []
     for start in range(0, len(writes), _ITEMS_AT_ONCE):
         some = writes[start : start + _ITEMS_AT_ONCE]
-        items += [values.raw(values.dumps(_item(call, it, shards[it.index]))) for it in some]
+        items += [
+            values.raw(values.dumps(_item(call, write, shards[write.index]))) for write in some
+        ]
         await pacer.pause()
     return {
         "took": int(1_000 * (trio.current_time() - call.began)),
-        "errors": any(it.error for it in writes),
+        "errors": any(write.error for write in writes),
         "items": items,
     }
 
@@ -253,7 +257,9 @@ def _item(call: Call, write: Write, shards: Json) -> Json:
     return {write.action: own}
 
 
-async def _found(index: Index, name: str, document: Document | None, wanted: SourceFilter) -> Json:
+async def _document_reply(
+    index: Index, name: str, document: Document | None, wanted: SourceFilter
+) -> Json:
     shown: Json = {"_index": index.name, "_id": name}
     if document is None:
         return shown | {"found": False}
@@ -282,10 +288,10 @@ async def _get(call: Call) -> Json:
 
     async def read() -> Json:
         index, key = _row_of(call, call.index, name, call.parameters.get("routing"))
-        rows = Rows(catalog, call.services.sessions, call.role, index)
+        rows = DocumentRows(catalog, call.services.sessions, call.role, index)
         document = (await rows.get([key])).get(key)
         call.status = 200 if document else 404
-        return await _found(index, name, document, wanted)
+        return await _document_reply(index, name, document, wanted)
 
     # A routed key depends on the count of shards, and the index may have been created again.
     if call.index in catalog.indexes and not call.parameters.get("routing"):
@@ -319,13 +325,16 @@ async def _read_mget(call: Call, pacer: Pacer) -> list[_Wanted]:
     body = call.json(("docs", "ids"))
     docs = [
         *values.array(body.get("docs", []), "docs", MGET_DOCUMENTS_MAX),
-        *({"_id": it} for it in values.array(body.get("ids", []), "ids", MGET_DOCUMENTS_MAX)),
+        *(
+            {"_id": document_id}
+            for document_id in values.array(body.get("ids", []), "ids", MGET_DOCUMENTS_MAX)
+        ),
     ]
     if not docs:
         raise invalid("no documents to get")
     default = SourceFilter.read({}, call.parameters)
-    names = (it.get("_index", call.index) for it in docs if isinstance(it, dict))
-    await call.services.catalog.refresh_for(it for it in names if isinstance(it, str))
+    names = (doc.get("_index", call.index) for doc in docs if isinstance(doc, dict))
+    await call.services.catalog.refresh_for(name for name in names if isinstance(name, str))
     wanted = []
     for given in docs:
         doc = values.members(given, "docs", ("_index", "_id", "_source", "routing"))
@@ -359,22 +368,26 @@ async def _mget(call: Call) -> Json:
         listed = sorted(ids)
         for some in (listed[at : at + BATCH_ROWS] for at in range(0, len(ids), BATCH_ROWS)):
             try:
-                rows = Rows(catalog, call.services.sessions, call.role, catalog.get(name))
+                rows = DocumentRows(catalog, call.services.sessions, call.role, catalog.get(name))
                 documents = await rows.get(some)
-                found |= {(name, key): it for key, it in documents.items()}
-                size_bytes += sum(len(it.source) for it in documents.values())
+                found |= {(name, key): document for key, document in documents.items()}
+                size_bytes += sum(len(document.source) for document in documents.values())
             except (SearchError, PhantomError) as error:
                 found |= dict.fromkeys(((name, key) for key in some), translated(error))
             _check_size(size_bytes)
     docs, size_bytes = [], 0
     for name, document_id, key, own in wanted:
-        it = own if isinstance(own, SearchError) else found.get((name, key))
-        charge(_ITEM_BYTES + 5 * len(name) + (len(it.source) if isinstance(it, Document) else 0))
-        if isinstance(it, SearchError):
-            docs.append({"_index": name, "_id": document_id, "error": it.body()["error"]})
+        document = own if isinstance(own, SearchError) else found.get((name, key))
+        charge(
+            _ITEM_BYTES
+            + 5 * len(name)
+            + (len(document.source) if isinstance(document, Document) else 0)
+        )
+        if isinstance(document, SearchError):
+            docs.append({"_index": name, "_id": document_id, "error": document.body()["error"]})
         elif isinstance(own, SourceFilter):
-            _check_size(size_bytes := size_bytes + (len(it.source) if it else 0))
-            docs.append(await _found(indexes[name], document_id, it, own))
+            _check_size(size_bytes := size_bytes + (len(document.source) if document else 0))
+            docs.append(await _document_reply(indexes[name], document_id, document, own))
         await pacer.pause()
     return {"docs": docs}
 

@@ -56,21 +56,32 @@ def _capabilities(definition: Definition, patterns: list[str]) -> dict[str, _Cap
 
 
 def _merged(kind: str, holders: dict[_Capability, list[str]]) -> Json:
-    """Describe a field in those of its indexes that give it one type."""
-    own = {index: it for it, indexes in holders.items() if it.type == kind for index in indexes}
+    """Describe a field across the indexes in which it has one type."""
+    own = {
+        index: capability
+        for capability, indexes in holders.items()
+        if capability.type == kind
+        for index in indexes
+    }
     shown: Json = {"type": kind}
-    if any(it.type != kind for it in holders):
+    if any(holder.type != kind for holder in holders):
         shown["indices"] = sorted(own)
 
     for ability, unable in (
-        ("searchable", [index for index, it in own.items() if not it.is_searchable]),
-        ("aggregatable", [index for index, it in own.items() if not it.is_aggregatable]),
+        (
+            "searchable",
+            [index for index, capability in own.items() if not capability.is_searchable],
+        ),
+        (
+            "aggregatable",
+            [index for index, capability in own.items() if not capability.is_aggregatable],
+        ),
     ):
         shown[ability] = not unable
         if 0 < len(unable) < len(own):
             shown[f"non_{ability}_indices"] = sorted(unable)
 
-    for key, value in sorted({pair for it in own.values() for pair in it.meta}):
+    for key, value in sorted({pair for capability in own.values() for pair in capability.meta}):
         shown.setdefault("meta", {}).setdefault(key, []).append(value)
     return shown
 
@@ -80,7 +91,9 @@ async def _field_caps(call: Call) -> Json:
     if not given:
         raise invalid("no fields specified")
     listed = given.split(",") if isinstance(given, str) else given
-    patterns = [values.text(it, "fields") for it in values.array(listed, "fields", PATTERNS_MAX)]
+    patterns = [
+        values.text(pattern, "fields") for pattern in values.array(listed, "fields", PATTERNS_MAX)
+    ]
     indexes, pacer = await call.indexes(), Pacer()
     holders: defaultdict[str, dict[_Capability, list[str]]] = defaultdict(dict)
     for index in indexes:
@@ -88,11 +101,13 @@ async def _field_caps(call: Call) -> Json:
             charge(0 if name in holders else _ENTRY_BYTES)
             holders[name].setdefault(capability, []).append(index.name)
         await pacer.pause()
-    names, shown = [it.name for it in indexes], {}
+    names, shown = [index.name for index in indexes], {}
     for name, own in sorted(holders.items()):
         if call.flag("include_unmapped") and (lacking := set(names).difference(*own.values())):
             own[_Capability("unmapped")] = sorted(lacking)
-        shown[name] = {kind: _merged(kind, own) for kind in sorted({it.type for it in own})}
+        shown[name] = {
+            kind: _merged(kind, own) for kind in sorted({capability.type for capability in own})
+        }
         await pacer.pause()
     return {"indices": names, "fields": shown}
 
@@ -101,7 +116,7 @@ async def _field_mappings(call: Call) -> Json:
     shown, pacer = {}, Pacer()
     for index in await call.indexes():
         properties = index.definition.properties.items()
-        fields = {name: it for name, (_, it) in properties if not is_object(it)}
+        fields = {name: mapping for name, (_, mapping) in properties if not is_object(mapping)}
         own = {
             name: {"full_name": name, "mapping": {name.rpartition(".")[2]: fields[name]}}
             for name in values.select(call.names(), fields)

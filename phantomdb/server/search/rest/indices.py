@@ -56,7 +56,7 @@ async def wait_for_shards(services: Services, name: str) -> bool:
     """Wait for the shards of a new index, and return whether all have answered."""
     calls = shard_calls(services.catalog.get(name), {"size": 0})
     await services.executor.run(calls, trio.current_time() + _REFRESH_S)
-    return all(it.reply is not None for it in calls)
+    return all(call.reply is not None for call in calls)
 
 
 async def _delete(call: Call) -> Json:
@@ -69,15 +69,15 @@ async def _delete(call: Call) -> Json:
 
 
 def _mappings(index: Index) -> Json:
-    return {"mappings": mapping.shown(index.definition.mappings)}
+    return {"mappings": mapping.public_mapping(index.definition.mappings)}
 
 
 def _settings(call: Call, index: Index) -> Json:
     own = {"uuid": str(index.oid), "provided_name": index.name}
     stored = index.definition.settings | own | {"number_of_shards": str(len(index.groups))}
     wanted = values.select(call.names(), [f"index.{name}" for name in stored])
-    chosen = {name: it for name, it in stored.items() if f"index.{name}" in wanted}
-    return {"settings": settings.shown(chosen, is_flat=call.flag("flat_settings"))}
+    chosen = {name: value for name, value in stored.items() if f"index.{name}" in wanted}
+    return {"settings": settings.public_settings(chosen, is_flat=call.flag("flat_settings"))}
 
 
 async def _get(call: Call) -> Json:
@@ -85,25 +85,27 @@ async def _get(call: Call) -> Json:
     if call.method == "HEAD" and not indexes:
         call.status = 404
     return {
-        it.name: {"aliases": it.definition.aliases} | _mappings(it) | _settings(call, it)
-        for it in indexes
+        index.name: {"aliases": index.definition.aliases}
+        | _mappings(index)
+        | _settings(call, index)
+        for index in indexes
     }
 
 
 async def _get_mapping(call: Call) -> Json:
-    return {it.name: _mappings(it) for it in await call.indexes()}
+    return {index.name: _mappings(index) for index in await call.indexes()}
 
 
 async def _get_settings(call: Call) -> Json:
-    found = {it.name: _settings(call, it) for it in await call.indexes()}
-    return {name: it for name, it in found.items() if it["settings"]}
+    found = {index.name: _settings(call, index) for index in await call.indexes()}
+    return {name: body for name, body in found.items() if body["settings"]}
 
 
 async def _put_mapping(call: Call) -> Json:
     if not (body := call.json()):
         raise invalid("mapping source is empty")
     call.begin_writing()
-    await _change(call, lambda it: it.with_mappings(body))
+    await _change(call, lambda definition: definition.with_mappings(body))
     return _DONE
 
 
@@ -115,7 +117,7 @@ async def _put_settings(call: Call) -> Json:
         new = given | old.settings if call.flag("preserve_existing") else given
         if (wanted := settings.expanded_replicas(old.settings | new)) is not None:
             # The range overrides the number, as in Elasticsearch. It takes no copies away.
-            new = {name: it for name, it in new.items() if name != settings.REPLICAS}
+            new = {name: value for name, value in new.items() if name != settings.REPLICAS}
         for name in filter(settings.is_fixed, new):
             if new[name] != old.settings.get(name):
                 raise illegal(f"[index.{name}] cannot be changed")
@@ -134,7 +136,7 @@ async def _put_settings(call: Call) -> Json:
 
 async def _change(call: Call, edit: Callable[[Definition], Definition]) -> None:
     """Change all indexes of a request, or none."""
-    names = [it.name for it in await call.indexes()]
+    names = [index.name for index in await call.indexes()]
     await call.services.lifecycle.change_all(
         call.role, lambda newest: {name: edit(newest[name]) for name in names if name in newest}
     )
@@ -152,7 +154,7 @@ async def refresh_replicas(
     services: Services, indexes: list[Index], timeout_s: float = _REFRESH_S
 ) -> list[ShardCall]:
     """Bring every replica's index up to date. Searches do not need it; the counts of `_cat` do."""
-    calls = [it for index in indexes for it in _replica_calls(services, index)]
+    calls = [replica_call for index in indexes for replica_call in _replica_calls(services, index)]
     await services.executor.run(calls, trio.current_time() + timeout_s)
     return calls
 
@@ -160,7 +162,7 @@ async def refresh_replicas(
 async def _refresh(call: Call) -> Json:
     services = call.services
     calls = await refresh_replicas(services, await call.indexes())
-    failures = [services.executor.failure(it) for it in calls if it.reply is None]
+    failures = [services.executor.failure(call) for call in calls if call.reply is None]
     shards = {
         "total": len(calls),
         "successful": len(calls) - len(failures),

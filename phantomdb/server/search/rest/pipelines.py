@@ -21,7 +21,7 @@ def add_routes(router: Router) -> None:
 
 
 async def _get(call: Call) -> Json:
-    stored = (await call.services.lifecycle.templates.load()).of[PIPELINE]
+    stored = (await call.services.lifecycle.templates.load()).by_kind[PIPELINE]
     found = {name: stored[name] for name in values.select(call.names(), stored)}
     call.status = 200 if found else 404
     return found
@@ -47,7 +47,8 @@ async def resolve(call: Call, search: Search) -> Search:
     given = search.pipeline
     if given is None and search.is_hybrid:
         named = {
-            it.definition.settings.get("search.default_pipeline") for it in await call.indexes()
+            index.definition.settings.get("search.default_pipeline")
+            for index in await call.indexes()
         }
         given = named.pop() if len(named) == 1 else None
     if given in (None, _NONE):

@@ -35,12 +35,15 @@ async def _roll_over(call: Call) -> Json:
         "new_index": outcome.new_name,
         "rolled_over": outcome.is_done,
         "dry_run": request.is_dry_run,
-        "conditions": {f"[{it.name}: {it.text}]": it.is_met(outcome.measures) for it in conditions},
+        "conditions": {
+            f"[{condition.name}: {condition.text}]": condition.is_met(outcome.measures)
+            for condition in conditions
+        },
     }
 
 
 async def _get_policies(call: Call) -> Json:
-    stored = (await call.services.lifecycle.templates.load()).of[POLICY]
+    stored = (await call.services.lifecycle.templates.load()).by_kind[POLICY]
     for name in call.names():
         if "*" not in name and name not in stored:
             reason = f"Lifecycle policy not found: {values.shown(name)}"
@@ -53,7 +56,7 @@ async def _put_policy(call: Call) -> Json:
     entry = {"modified_date": DEFAULT_FORMAT.show(call.services.now_ms()), "policy": given}
 
     def edit(old: Templates) -> Templates:
-        version = old.of[POLICY].get(call.name, {}).get("version", 0) + 1
+        version = old.by_kind[POLICY].get(call.name, {}).get("version", 0) + 1
         return old.with_entry(POLICY, call.name, {"version": version, **entry})
 
     call.begin_writing()

@@ -18,7 +18,7 @@ from phantomdb.base.errors import PhantomError
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
 from phantomdb.server.search.compilation import repeated_search
-from phantomdb.server.search.coordinator import Outdated, Pin, Result
+from phantomdb.server.search.coordinator import OutdatedTable, Pin, SearchResult
 from phantomdb.server.search.cursors import PointInTime
 from phantomdb.server.search.encoding import encode
 from phantomdb.server.search.errors import SearchError, illegal, invalid, translated
@@ -87,7 +87,7 @@ async def _run(
     search: Search,
     find: Callable[[], Awaitable[list[Index]]],
     pin: Pin | None = None,
-) -> tuple[Result, list[Index]]:
+) -> tuple[SearchResult, list[Index]]:
     """Search the indexes that `find` returns, again if their mappings turn out to have changed."""
     began, catalog = trio.current_time(), services.catalog
     for attempt in range(_ATTEMPTS):
@@ -99,7 +99,7 @@ async def _run(
                 await catalog.refresh()
             if not result.has_misfits or all(map(catalog.is_current, indexes)):
                 return result, indexes
-        except Outdated:
+        except OutdatedTable:
             await trio.sleep(_PAUSE_S * (2**attempt - 1))
             await catalog.refresh()
             if attempt:  # The replica may be the one that is behind.
@@ -116,8 +116,8 @@ async def _run(
 
 async def _fitting(
     services: Services, search: Search, indexes: list[Index], began: float, pin: Pin | None
-) -> Result:
-    """Search, with a shorter page if that of a scroll is too large for a reply."""
+) -> SearchResult:
+    """Search, and again with a shorter page if a scroll's page is too large for a reply."""
     while search.is_scroll and search.size > 1:
         budget = current()
         part = budget and budget.part()
@@ -136,7 +136,9 @@ async def _fitting(
     return await services.coordinator.search(search, indexes, began, pin)
 
 
-async def search_in(services: Services, role: str, search: Search, point: PointInTime) -> Result:
+async def search_in(
+    services: Services, role: str, search: Search, point: PointInTime
+) -> SearchResult:
     """Search in a point in time."""
     find = partial(point.indexes, services.catalog)
     return (await _run(services, role, search, find, point.pin))[0]
@@ -144,7 +146,7 @@ async def search_in(services: Services, role: str, search: Search, point: PointI
 
 async def run_call(
     call: Call, search: Search, pin: Pin | None = None
-) -> tuple[Result, list[Index]]:
+) -> tuple[SearchResult, list[Index]]:
     """Search the indexes of a call. Patterns skip those that its role cannot read."""
     if "search_type" in call.parameters:
         values.choice(call.parameters["search_type"], "search_type", ["query_then_fetch"])
@@ -155,7 +157,9 @@ async def run_call(
         indexes = await call.indexes(is_search=True)
         if "*" not in call.index and call.index not in ("", "_all"):
             return indexes
-        return [it for it in indexes if await call.services.access.has(call.role, "SELECT", it)]
+        return [
+            index for index in indexes if await call.services.access.has(call.role, "SELECT", index)
+        ]
 
     return await _run(call.services, call.role, search, find, pin)
 
@@ -216,10 +220,12 @@ def _read_searches(call: Call) -> Iterator[tuple[Call, bytes]]:
             raise illegal(f"a request has at most {SEARCHES_MAX} searches")
         header = dict(values.members(parse(line or b"{}"), "header", ("index", *_OF_MSEARCH)))
         named = values.one_or_many(header.pop("index", call.index), "index", PATTERNS_MAX)
-        index = ",".join(values.text(it, "index") for it in named)
+        index = ",".join(values.text(name, "index") for name in named)
         if isinstance(states := header.get("expand_wildcards"), list):
-            header["expand_wildcards"] = ",".join(values.text(it, "states") for it in states)
-        parameters = call.parameters | {key: values.text(it, key) for key, it in header.items()}
+            header["expand_wildcards"] = ",".join(values.text(state, "states") for state in states)
+        parameters = call.parameters | {
+            key: values.text(value, key) for key, value in header.items()
+        }
         check_preference(parameters)
         if not (body := next(rest, b"")):
             raise illegal(f"search {number + 1} has a header but no body")
@@ -298,7 +304,10 @@ async def _scroll(call: Call) -> object:
 
 async def _clear_scroll(call: Call) -> Json:
     given = call.json(("scroll_id",)).get("scroll_id", call.name.split(","))
-    ids = [values.text(it, "scroll_id") for it in values.one_or_many(given, "scroll_id", 1_000)]
+    ids = [
+        values.text(scroll_id, "scroll_id")
+        for scroll_id in values.one_or_many(given, "scroll_id", 1_000)
+    ]
     freed = await call.services.cursors.clear(call.role, ids, call.services.topology.nodes)
     call.status = 200 if freed or "_all" in ids else 404
     return {"succeeded": True, "num_freed": freed}
@@ -317,8 +326,8 @@ async def _open_pit(call: Call) -> Json:
 async def _close_pit(call: Call) -> Json:
     body, cursors = call.json(("id", "pit_id")), call.services.cursors
     ids = values.one_or_many(body.get("pit_id") or values.required(body, "id", "pit"), "id", 1_000)
-    freed = [await cursors.close(point) for point in [PointInTime.decode(it) for it in ids]]
+    freed = [await cursors.close(point) for point in [PointInTime.decode(pit_id) for pit_id in ids]]
     if "pit_id" in body:
-        return {"pits": [{"successful": True, "pit_id": it} for it in ids]}
+        return {"pits": [{"successful": True, "pit_id": pit_id} for pit_id in ids]}
     call.status = 200 if any(freed) else 404
     return {"succeeded": True, "num_freed": sum(freed)}

@@ -157,7 +157,7 @@ class SearchService:
                 await catalog.refresh()
                 for name in list(catalog.indexes):
                     await lifecycle.count_sql_writes(name)
-                if not any(it.predates_counting for it in catalog.indexes.values()):
+                if not any(index.predates_counting for index in catalog.indexes.values()):
                     return
             except (SearchError, PhantomError) as error:
                 logger.info("cannot upgrade the search indexes yet: %s", error)
@@ -169,9 +169,9 @@ class SearchService:
 
     async def close_points(self, ids: list[str]) -> None:
         """Release points in time, as far as their nodes answer."""
-        for it in ids:
+        for point_id in ids:
             with suppress(SearchError, PhantomError):
-                await self._services.cursors.close(PointInTime.decode(it))
+                await self._services.cursors.close(PointInTime.decode(point_id))
 
     async def serve(self, request: HttpRequest) -> None:
         """Answer one request. A bug fails the request, not the node."""

@@ -19,10 +19,10 @@ def add_routes(router: Router) -> None:
 
 
 def _sums(replicas: Sequence[Replica], metrics: Sequence[str]) -> Json:
-    size_bytes = sum(it.size_bytes for it in replicas)
+    size_bytes = sum(replica.size_bytes for replica in replicas)
     docs = {
-        "count": sum(it.documents for it in replicas),
-        "deleted": sum(it.deleted for it in replicas),
+        "count": sum(replica.documents for replica in replicas),
+        "deleted": sum(replica.deleted for replica in replicas),
         "total_size_in_bytes": size_bytes,
     }
     sums = {"docs": docs, "store": {"size_in_bytes": size_bytes, "reserved_in_bytes": 0}}
@@ -31,14 +31,14 @@ def _sums(replicas: Sequence[Replica], metrics: Sequence[str]) -> Json:
 
 def _section(shards: Sequence[Shard], metrics: Sequence[str]) -> Json:
     return {
-        "primaries": _sums([it for shard in shards for it in shard.started[:1]], metrics),
-        "total": _sums([it for shard in shards for it in shard.started], metrics),
+        "primaries": _sums([replica for shard in shards for replica in shard.started[:1]], metrics),
+        "total": _sums([replica for shard in shards for replica in shard.started], metrics),
     }
 
 
 async def _statistics(call: Call) -> Json:
     named = _METRICS if call.name in ("", "_all") else call.names()
-    metrics = [values.choice(it, "metric", _METRICS) for it in named]
+    metrics = [values.choice(name, "metric", _METRICS) for name in named]
     level = values.choice(call.parameters.get("level", "indices"), "level", ("cluster", "indices"))
 
     # Tools delete the indexes that seem empty, so the counts must include every write.
@@ -49,7 +49,10 @@ async def _statistics(call: Call) -> Json:
     for shard in shards:
         by_index.setdefault(shard.index, []).append(shard)
 
-    total, started = sum(len(it.replicas) for it in shards), sum(len(it.started) for it in shards)
+    total, started = (
+        sum(len(shard.replicas) for shard in shards),
+        sum(len(shard.started) for shard in shards),
+    )
     body: Json = {
         "_shards": {"total": total, "successful": started, "failed": total - started},
         "_all": _section(shards, metrics),
@@ -58,6 +61,6 @@ async def _statistics(call: Call) -> Json:
         body["indices"] = {
             index.name: {"uuid": str(index.oid), **_section(own, metrics)}
             for index, own in by_index.items()
-            if any(it.started for it in own)
+            if any(shard.started for shard in own)
         }
     return body

@@ -28,11 +28,13 @@ def add_routes(router: Router) -> None:
     router.add("POST", f"/_{INDEX}/_simulate_index/*", _simulate, *OF_WAITING)
 
 
-def _shown(call: Call, kind: str, template: Json) -> Json:
+def _public_template(call: Call, kind: str, template: Json) -> Json:
     shown = dict(template)
     if "settings" in (parts := template.get("template", {})):
         is_flat = call.flag("flat_settings")
-        shown["template"] = parts | {"settings": settings.shown(parts["settings"], is_flat=is_flat)}
+        shown["template"] = parts | {
+            "settings": settings.public_settings(parts["settings"], is_flat=is_flat)
+        }
     if kind != LEGACY:
         return shown
     parts = shown.pop("template")
@@ -40,8 +42,11 @@ def _shown(call: Call, kind: str, template: Json) -> Json:
 
 
 async def _get(kind: str, call: Call) -> Json:
-    stored = (await call.services.lifecycle.templates.load()).of[kind]
-    found = {name: _shown(call, kind, stored[name]) for name in values.select(call.names(), stored)}
+    stored = (await call.services.lifecycle.templates.load()).by_kind[kind]
+    found = {
+        name: _public_template(call, kind, stored[name])
+        for name in values.select(call.names(), stored)
+    }
     if call.name and not found:
         if kind != LEGACY and "*" not in call.name:
             reason = f"{kind.replace('_', ' ')} matching [{values.shown(call.name)}] not found"
@@ -49,7 +54,7 @@ async def _get(kind: str, call: Call) -> Json:
         call.status = 404
     if kind == LEGACY:
         return found
-    return {f"{kind}s": [{"name": name, kind: it} for name, it in found.items()]}
+    return {f"{kind}s": [{"name": name, kind: template} for name, template in found.items()]}
 
 
 async def _put(kind: str, call: Call) -> Json:
@@ -57,7 +62,7 @@ async def _put(kind: str, call: Call) -> Json:
     template = read_template(kind, order | call.json())
 
     def edit(old: Templates) -> Templates:
-        if call.flag("create") and call.name in old.of[kind]:
+        if call.flag("create") and call.name in old.by_kind[kind]:
             raise illegal(f"{kind} [{call.name}] already exists")
         return old.with_template(kind, call.name, template)
 
@@ -78,10 +83,10 @@ async def _simulate(call: Call) -> Json:
     templates = await call.services.lifecycle.templates.load()
     definition = templates.define(call.name, {})
     parts = {
-        "settings": settings.shown(definition.settings, is_flat=False),
-        "mappings": mapping.shown(definition.mappings),
+        "settings": settings.public_settings(definition.settings, is_flat=False),
+        "mappings": mapping.public_mapping(definition.mappings),
         "aliases": definition.aliases,
     }
     overlapping = await templates.overlapping(call.name)
-    others = [{"name": name, "index_patterns": it} for name, it in overlapping]
+    others = [{"name": name, "index_patterns": patterns} for name, patterns in overlapping]
     return {"template": parts, "overlapping": others}

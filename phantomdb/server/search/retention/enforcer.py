@@ -68,7 +68,9 @@ class Enforcer:
 
     def _managed(self) -> list[Index]:
         return [
-            it for it in self.catalog.indexes.values() if it.definition.settings.get(POLICY_NAME)
+            index
+            for index in self.catalog.indexes.values()
+            if index.definition.settings.get(POLICY_NAME)
         ]
 
     async def _poll(self) -> None:

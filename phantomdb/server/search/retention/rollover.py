@@ -20,7 +20,7 @@ from phantomdb.server.search.indexes.settings import (
     ROLLED_OVER,
     ROLLOVER_ALIAS,
 )
-from phantomdb.server.search.retention.rules import Condition, Measures, age_ms, is_due
+from phantomdb.server.search.retention.rules import Condition, IndexMeasures, age_ms, is_due
 from phantomdb.server.search.shards.executor import OUTDATED, QueryExecutor
 from phantomdb.server.search.shards.topology import Topology
 from phantomdb.server.search.values import Json
@@ -37,7 +37,7 @@ class Rollover:
     conditions: list[Condition]
     #: By default, the old name with the next number.
     new_name: str = ""
-    #: The new index's settings, mappings and aliases, on top of those of templates.
+    #: The new index's settings, mappings and aliases, which override its templates'.
     parts: Json = field(default_factory=dict)
     is_dry_run: bool = False
     #: If given, the request is refused unless this is the alias's write index.
@@ -45,12 +45,12 @@ class Rollover:
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
-    """What a request has found, and whether it has rolled the alias over."""
+class RolloverOutcome:
+    """The measures that a request has taken, and whether it has rolled the alias over."""
 
     old_name: str
     new_name: str
-    measures: Measures
+    measures: IndexMeasures
     is_done: bool
 
 
@@ -64,14 +64,14 @@ class Rollovers:
     topology: Topology
     now_ms: Callable[[], int]
 
-    async def run(self, role: str, request: Rollover) -> Outcome:
+    async def run(self, role: str, request: Rollover) -> RolloverOutcome:
         """Check the conditions and act on them, again if the old index has changed meanwhile."""
         async for attempt in retrying(CONFLICT, attempts=ATTEMPTS + 1, pause_s=0):
             with attempt:
                 outcome = await self._attempt(role, request)
         return outcome
 
-    async def _attempt(self, role: str, request: Rollover) -> Outcome:
+    async def _attempt(self, role: str, request: Rollover) -> RolloverOutcome:
         await self.catalog.confirm()
         alias = request.alias
         if alias not in self.catalog.aliases:
@@ -91,8 +91,10 @@ class Rollovers:
         is_done = is_due(request.conditions, measures) and not request.is_dry_run
         if is_done:
             new = new.with_aliases(new.aliases | {alias: old.definition.aliases[alias]})
-            await self.lifecycle.succeed(role, old, self._retired(old.definition, alias), name, new)
-        return Outcome(old.name, name, measures, is_done)
+            await self.lifecycle.roll_over(
+                role, old, self._retired(old.definition, alias), name, new
+            )
+        return RolloverOutcome(old.name, name, measures, is_done)
 
     def _retired(self, old: Definition, alias: str) -> Definition:
         """Return the old index, which keeps the alias only if that has named its write index."""
@@ -105,9 +107,9 @@ class Rollovers:
             return retired
         return retired.with_settings({ROLLED_OVER: str(self.now_ms())})
 
-    async def _measure(self, index: Index, conditions: list[Condition]) -> Measures:
+    async def _measure(self, index: Index, conditions: list[Condition]) -> IndexMeasures:
         """Measure what the conditions need. The rest is 0."""
-        needed = {it.name.rpartition("_")[2] for it in conditions}
+        needed = {condition.name.rpartition("_")[2] for condition in conditions}
         age = age_ms(index.definition, self.now_ms(), CREATED, ORIGINATED) if "age" in needed else 0
         docs, sizes = [0], [0]
         # Each shard is asked by itself, since a node would merge the counts of its shards.
@@ -118,8 +120,10 @@ class Rollovers:
             docs.append(call.reply.total if call.reply else 0)
         if "size" in needed:
             shards = health.shards_of(self.topology, [index], await health.ask_nodes(self.topology))
-            sizes += [max(it.size_bytes for it in own.started) for own in shards if own.started]
-        return Measures(age, sum(docs), sum(sizes), max(docs), max(sizes))
+            sizes += [
+                max(replica.size_bytes for replica in own.started) for own in shards if own.started
+            ]
+        return IndexMeasures(age, sum(docs), sum(sizes), max(docs), max(sizes))
 
 
 def _next_name(name: str) -> str:

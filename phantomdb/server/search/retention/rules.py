@@ -14,7 +14,7 @@ _SIZE = re.compile(r"([0-9]{1,18}(?:\.[0-9]{1,9})?) ?(?:([kmgtp])b?|b)").fullmat
 _ACTIONS = {"hot": ("rollover", "set_priority"), "delete": ("delete",)}
 
 
-class Measures(NamedTuple):
+class IndexMeasures(NamedTuple):
     """The state of an index, by the names of conditions. Units are milliseconds and bytes."""
 
     age: float
@@ -49,24 +49,30 @@ class Condition:
         """Whether it causes a rollover. The others only permit one."""
         return self.name.startswith("max_")
 
-    def is_met(self, measures: Measures) -> bool:
+    def is_met(self, measures: IndexMeasures) -> bool:
         """Whether an index has reached the threshold."""
         return bool(getattr(measures, self.name.partition("_")[2]) >= self.threshold)
 
 
 def read_conditions(given: object) -> list[Condition]:
     """Read the conditions of a rollover."""
-    names = [f"{end}_{it}" for end in ("max", "min") for it in Measures._fields]
-    conditions = [Condition.read(*it) for it in values.members(given, "conditions", names).items()]
-    if conditions and not any(it.is_trigger for it in conditions):
+    names = [f"{end}_{name}" for end in ("max", "min") for name in IndexMeasures._fields]
+    conditions = [
+        Condition.read(*member) for member in values.members(given, "conditions", names).items()
+    ]
+    if conditions and not any(condition.is_trigger for condition in conditions):
         raise illegal("a rollover with conditions needs one that begins with [max_]")
     return conditions
 
 
-def is_due(conditions: list[Condition], measures: Measures) -> bool:
+def is_due(conditions: list[Condition], measures: IndexMeasures) -> bool:
     """Whether an index should roll over. Without conditions, it always should."""
-    is_triggered = not conditions or any(it.is_met(measures) for it in conditions if it.is_trigger)
-    return is_triggered and all(it.is_met(measures) for it in conditions if not it.is_trigger)
+    is_triggered = not conditions or any(
+        condition.is_met(measures) for condition in conditions if condition.is_trigger
+    )
+    return is_triggered and all(
+        condition.is_met(measures) for condition in conditions if not condition.is_trigger
+    )
 
 
 def age_ms(definition: Definition, now_ms: int, *dates: str) -> int:
@@ -90,10 +96,12 @@ class Policy:
         body = values.members(given, "policy", ("phases", "_meta"))
         actions: Json = {}
         ages_ms = {}
-        for name, it in values.members(values.required(body, "phases", "policy"), "phases").items():
+        for name, definition in values.members(
+            values.required(body, "phases", "policy"), "phases"
+        ).items():
             if name not in _ACTIONS:
                 raise unsupported(f"the phase [{values.shown(name)}]")
-            phase = values.members(it, name, ("min_age", "actions"))
+            phase = values.members(definition, name, ("min_age", "actions"))
             actions |= values.members(phase.get("actions", {}), "actions", _ACTIONS[name])
             ages_ms[name] = values.duration_ms(phase.get("min_age", "0ms"), "min_age")
         if ages_ms.get("hot"):
@@ -103,12 +111,14 @@ class Policy:
         rollover = read_conditions(actions.get("rollover", {}))
         if "rollover" in actions and not rollover:
             raise illegal("the action [rollover] needs a condition")
-        if rollover and not any(it.name.endswith("docs") and not it.is_trigger for it in rollover):
+        if rollover and not any(
+            condition.name.endswith("docs") and not condition.is_trigger for condition in rollover
+        ):
             rollover.append(Condition.read("min_docs", 1))  # Empty indexes would pile up.
         return cls(rollover, ages_ms["delete"] if "delete" in actions else None)
 
     def awaits_rollover(self, definition: Definition) -> bool:
-        """Whether an index has yet to roll over."""
+        """Whether an index must still roll over."""
         return bool(self.rollover) and ROLLED_OVER not in definition.settings
 
     def is_expired(self, definition: Definition, now_ms: int) -> bool:

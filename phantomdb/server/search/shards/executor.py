@@ -52,7 +52,7 @@ _UNSERVED_S = 60.0
 _BATCH_SHARE = 0.9
 #: The fewest indexes of a search whose shards on this node form a batch.
 _OWN_BATCH_MIN = 4
-#: The reply of a shard whose documents are counted in that of another.
+#: The reply of a shard whose documents are counted in another shard's reply.
 _MERGED = ShardReply(total=0, max_score=None, hits=[], aggs=None)
 HITS_TOO_LARGE = "hits_too_large_exception"
 
@@ -106,7 +106,7 @@ class ShardCall:
     reply: ShardReply | None = None
     error: SearchError | None = None
     sqlstate: str = ""
-    #: What happened at each node that was asked.
+    #: The outcome at each node that was asked.
     history: dict[int, str] = field(default_factory=dict)
 
     @property
@@ -169,8 +169,8 @@ class QueryExecutor:
             call.node, call.sqlstate = (waiting or [call.node])[0], _TIMED_OUT
             call.error = SearchError(503, "timeout_exception", "the request has timed out")
         failures = (
-            f"[{self._shards.name_of(n)}] {it or 'no answer in time'}"
-            for n, it in call.history.items()
+            f"[{self._shards.name_of(n)}] {error or 'no answer in time'}"
+            for n, error in call.history.items()
         )
         reason = f"[{call.index}][{call.shard}]: {'; '.join(failures) or call.error.reason}"
         call.error = SearchError(call.error.status, call.error.kind, reason)
@@ -184,7 +184,7 @@ class QueryExecutor:
                     partial(self._race_batch if can_hedge else self._run_batch, node, batch)
                 )
             else:
-                parts += [partial(self._run_one, it) for it in batch]
+                parts += [partial(self._run_one, call) for call in batch]
         return parts
 
     def _batches(self, calls: Sequence[ShardCall]) -> dict[tuple[int, bool], list[ShardCall]]:
@@ -194,10 +194,12 @@ class QueryExecutor:
         """
         shards, now = self._shards, trio.current_time()
         batches: defaultdict[tuple[int, bool], list[ShardCall]] = defaultdict(list)
-        has_many_indexes = len({it.table for it in calls}) >= _OWN_BATCH_MIN
+        has_many_indexes = len({call.table for call in calls}) >= _OWN_BATCH_MIN
         for call in calls:
             holders = () if call.node or "pin" in call.request else shards.holders(call.group)
-            usable = (it for it in holders if self._shunned_until.get(it, -math.inf) <= now)
+            usable = (
+                holder for holder in holders if self._shunned_until.get(holder, -math.inf) <= now
+            )
             node = next(usable, 0)
             is_batched = (
                 node
@@ -214,7 +216,7 @@ class QueryExecutor:
         await self._run_unanswered(calls, deadline)
 
     async def _run_unanswered(self, calls: list[ShardCall], deadline: float) -> None:
-        if unanswered := [it for it in calls if it.reply is None]:
+        if unanswered := [call for call in calls if call.reply is None]:
             async with trio.open_nursery() as nursery:
                 for call in unanswered:
                     nursery.start_soon(self._run_one, call, deadline)
@@ -224,8 +226,8 @@ class QueryExecutor:
 
         async def ask() -> None:
             await self._ask_batch(node, calls, deadline)
-            if all(it.reply is not None for it in calls):
-                if all(it.node == node for it in calls):
+            if all(call.reply is not None for call in calls):
+                if all(call.node == node for call in calls):
                     self._shunned_until.pop(node, None)
                 nursery.cancel_scope.cancel()
             ended.set()
@@ -233,7 +235,7 @@ class QueryExecutor:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(ask)
             await self._wait_for_turn(
-                ended, trio.current_time(), hedges=len({it.table for it in calls})
+                ended, trio.current_time(), hedges=len({call.table for call in calls})
             )
             if not ended.is_set():
                 self._shunned_until[node] = trio.current_time() + SHUNNED_S
@@ -249,7 +251,7 @@ class QueryExecutor:
             tables[call.table].append(call)
         timeout_s = _BATCH_SHARE * (deadline - began)
         bodies = [
-            _body_of(own[0], timeout_s) | {"groups": [it.group for it in own]}
+            _body_of(own[0], timeout_s) | {"groups": [call.group for call in own]}
             for own in tables.values()
         ]
         try:
@@ -263,9 +265,9 @@ class QueryExecutor:
             return
         is_used = False
         for own, (groups, given) in zip(tables.values(), merged, strict=True):
-            answered = [it for it in own if it.group in groups]
+            answered = [call for call in own if call.group in groups]
             # If a hedge has answered for one of them, the reply would count that shard twice.
-            if answered and all(it.reply is None for it in answered):
+            if answered and all(call.reply is None for call in answered):
                 reply = ShardReply.of(given)
                 charge(_size_bytes(reply))
                 is_used = True
@@ -338,7 +340,7 @@ class QueryExecutor:
                 attempt = self._start(call, node, deadline)
                 nursery.start_soon(finish, attempt, failed := trio.Event())
         if call.reply is not None and call.node in nodes:
-            slow = [it for it in nodes[: nodes.index(call.node)] if not call.history.get(it)]
+            slow = [node for node in nodes[: nodes.index(call.node)] if not call.history.get(node)]
             self._shunned_until |= dict.fromkeys(slow, trio.current_time() + SHUNNED_S)
 
     async def _wait_for_turn(self, failed: trio.Event, began: float, hedges: int = 1) -> None:
@@ -400,7 +402,7 @@ def _body_of(call: ShardCall, timeout_s: float) -> Json:
 
 def _size_bytes(reply: ShardReply) -> int:
     """Estimate the memory of a parsed reply."""
-    hits_bytes = _HIT_BYTES * len(reply.hits) + sum([len(it.source or "") for it in reply.hits])
+    hits_bytes = _HIT_BYTES * len(reply.hits) + sum([len(hit.source or "") for hit in reply.hits])
     return hits_bytes + (_PARSED_FACTOR * len(values.dumps(reply.aggs)) if reply.aggs else 0)
 
 

@@ -15,7 +15,7 @@ _INCOMPLETE_S = 0.002
 class GroupLayout(NamedTuple):
     """The nodes of one group."""
 
-    #: Those with a complete copy.
+    #: The nodes with a complete copy.
     holders: Sequence[int]
     #: Those that should have a copy.
     wanted: Sequence[int]
@@ -23,8 +23,8 @@ class GroupLayout(NamedTuple):
     voters: Sequence[int]
 
 
-class Layout(NamedTuple):
-    """The view. `groups` is `None` if the reader has those of this `version` already."""
+class ClusterLayout(NamedTuple):
+    """The view. `groups` is `None` if the reader already has this `version`."""
 
     #: Node id to (name, peer address).
     members: dict[int, tuple[str, str]]
@@ -40,19 +40,21 @@ class Layout(NamedTuple):
 class LayoutCopy:
     """Fetches the view when it is needed and the copy is old."""
 
-    def __init__(self, fetch: Callable[[list[int]], Layout]) -> None:
+    def __init__(self, fetch: Callable[[list[int]], ClusterLayout]) -> None:
         """`fetch` takes the version of the last view."""
         self._fetch = fetch
-        self._layout = Layout({}, {}, {}, math.inf, [], None)
+        self._layout = ClusterLayout({}, {}, {}, math.inf, [], None)
         self._groups: dict[int, GroupLayout] = {}
         self._fetched_at = -math.inf
 
-    def get(self, age_s: float = COPY_S) -> Layout:
+    def get(self, age_s: float = COPY_S) -> ClusterLayout:
         """Return a view of at most this age."""
         if (now := trio.current_time()) >= self._fetched_at + age_s:
             self._layout, self._fetched_at = self._fetch(self._layout.version), now
             if self._layout.groups is not None:
-                self._groups = {n: GroupLayout(*it) for n, it in self._layout.groups.items()}
+                self._groups = {
+                    n: GroupLayout(*fields) for n, fields in self._layout.groups.items()
+                }
         return self._layout
 
     def invalidate(self) -> None:

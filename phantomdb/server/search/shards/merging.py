@@ -26,20 +26,24 @@ async def merge_replies(request: Json, replies: Sequence[ShardReply]) -> ShardRe
         hits = _sorted(hits + reply.hits, request.get("sort", ()))[: request["size"]]
         await pacer.pause()
     return ShardReply(
-        total=sum(it.total for it in replies),
-        max_score=max((it.max_score for it in replies if it.max_score is not None), default=None),
+        total=sum(reply.total for reply in replies),
+        max_score=max(
+            (reply.max_score for reply in replies if reply.max_score is not None), default=None
+        ),
         hits=hits,
-        aggs=await _merge_all(request.get("aggs", ()), [it.aggs or [] for it in replies], pacer),
-        skipped=sum(it.skipped for it in replies),
+        aggs=await _merge_all(
+            request.get("aggs", ()), [reply.aggs or [] for reply in replies], pacer
+        ),
+        skipped=sum(reply.skipped for reply in replies),
     )
 
 
 def _sorted(hits: list[ShardHit], keys: Sequence[Json]) -> list[ShardHit]:
     hits.sort(key=attrgetter("key"))
     for at, key in reversed(list(enumerate(keys))):
-        present = [it for it in hits if it.sort_values[at] is not None]
-        missing = [it for it in hits if it.sort_values[at] is None]
-        present.sort(key=lambda it, at=at: it.sort_values[at], reverse=key.get("desc", False))  # type: ignore[misc]
+        present = [hit for hit in hits if hit.sort_values[at] is not None]
+        missing = [hit for hit in hits if hit.sort_values[at] is None]
+        present.sort(key=lambda hit, at=at: hit.sort_values[at], reverse=key.get("desc", False))  # type: ignore[misc]
         hits = missing + present if key.get("missing_first") else present + missing
     return hits
 
@@ -56,7 +60,7 @@ async def _merge_all(aggs: Sequence[Json], parts: Sequence[list[Any]], pacer: Pa
 
 
 async def _buckets(agg: Json, states: Sequence[Json], pacer: Pacer) -> Json:
-    if not agg.get("aggs") and not any(it["cutoff"] for it in states):
+    if not agg.get("aggs") and not any(state["cutoff"] for state in states):
         return await _counts(states, pacer)
     found: dict[Any, list[Any]] = {}
     for state in states:
@@ -72,8 +76,8 @@ async def _buckets(agg: Json, states: Sequence[Json], pacer: Pacer) -> Json:
         [key, count, await _merge_all(below, parts, pacer) if below else []]
         for key, (count, _, parts) in found.items()
     ]
-    merged = {name: sum(it[name] for it in states) for name in ("other", "cutoff")}
-    cutoffs = {"cutoffs": [it[1] for it in found.values()]} if merged["cutoff"] else {}
+    merged = {name: sum(state[name] for state in states) for name in ("other", "cutoff")}
+    cutoffs = {"cutoffs": [pair[1] for pair in found.values()]} if merged["cutoff"] else {}
     return {"buckets": buckets, **merged, **cutoffs}
 
 
@@ -86,11 +90,11 @@ async def _counts(states: Sequence[Json], pacer: Pacer) -> Json:
                 counts[key] += count
             await pacer.pause()
     buckets = [(key, count, ()) for key, count in counts.items()]
-    return {"buckets": buckets, "other": sum(it["other"] for it in states), "cutoff": 0}
+    return {"buckets": buckets, "other": sum(state["other"] for state in states), "cutoff": 0}
 
 
 def _moments(states: Sequence[Any]) -> Any:
-    filled = [it for it in states if it[0]]
+    filled = [state for state in states if state[0]]
     if len(filled) < 2:  # noqa: PLR2004
         return (filled or states)[0]
     counts, sums, least, greatest, *more = zip(*filled, strict=True)
@@ -101,20 +105,22 @@ def _moments(states: Sequence[Any]) -> Any:
 
 
 def _values(states: Sequence[Json]) -> Json:
-    exact = sorted(value for it in states for value in it.get("values", ()))
-    if not (coarse := [it for it in states if "buckets" in it]):
+    exact = sorted(value for state in states for value in state.get("values", ()))
+    if not (coarse := [state for state in states if "buckets" in state]):
         return {"values": exact}
     counts = Counter(exact)
     for state in coarse:
         for value, count in state["buckets"]:
             counts[value] += count
-    ends = [*exact[:1], *exact[-1:], *(it[end] for it in coarse for end in ("min", "max"))]
+    ends = [*exact[:1], *exact[-1:], *(state[end] for state in coarse for end in ("min", "max"))]
     return {"buckets": list(counts.items()), "min": min(ends), "max": max(ends)}
 
 
 def _distinct(states: Sequence[Json]) -> Json:
-    merged: Json = {"hashes": list({value for it in states for value in it.get("hashes", ())})}
-    if registers := [bytes.fromhex(it["registers"]) for it in states if "registers" in it]:
+    merged: Json = {
+        "hashes": list({value for state in states for value in state.get("hashes", ())})
+    }
+    if registers := [bytes.fromhex(state["registers"]) for state in states if "registers" in state]:
         merged["registers"] = bytes(map(max, registers[0], *registers, strict=True)).hex()
     return merged
 

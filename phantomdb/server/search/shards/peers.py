@@ -40,17 +40,17 @@ class Disconnected(PhantomError):
 
 
 def least_token(rank: int) -> int:
-    """Return that of a serving process. All its tokens share the first two of their eight bytes."""
+    """Return the least token of a serving process. The high bits of a token name its process."""
     return rank << 56
 
 
 class Peers:
-    """Makes calls, and serves those of other nodes."""
+    """Calls other nodes, and serves their calls."""
 
     def __init__(
         self, node: Node, connected: Callable[[], frozenset[int]], random: Random, rank: int = 0
     ) -> None:
-        """`rank` is that of the serving process."""
+        """`rank` is the serving process's position among the node's processes."""
         self._node = node
         self._connected = connected
         # A reply to an earlier process of this node must not match a new call.

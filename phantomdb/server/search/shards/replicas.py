@@ -59,7 +59,9 @@ class Replicas:
 
         The coordinator asks again for each group that is left out, and so gets its error.
         """
-        indexes: list[tuple[Json, dict[int, ShardReply]]] = [(it, {}) for it in call["indexes"]]
+        indexes: list[tuple[Json, dict[int, ShardReply]]] = [
+            (index, {}) for index in call["indexes"]
+        ]
 
         async def collect(wait: _Wait, group: int, replies: dict[int, ShardReply]) -> None:
             with suppress(PhantomError):
@@ -71,14 +73,20 @@ class Replicas:
         budget = Budget(trio.current_time, timeout_s + _MERGE_S)
         merged: list[_Merged] = [([], None)] * len(indexes)
         with suppress(OverBudget), ungrouped_overruns(), Spending(budget):
-            shards = [(it | {"group": n}, n, own) for it, own in indexes for n in it["groups"]]
+            shards = [
+                (request | {"group": n}, n, own)
+                for request, own in indexes
+                for n in request["groups"]
+            ]
             if len(shards) <= _IN_TURN_MAX:
-                for started in [(self.start(it), group, own) for it, group, own in shards]:
+                for started in [
+                    (self.start(request), group, own) for request, group, own in shards
+                ]:
                     await collect(*started)
             else:
                 async with trio.open_nursery() as nursery:
-                    for it, group, own in shards:
-                        nursery.start_soon(collect, partial(self._search, it), group, own)
+                    for request, group, own in shards:
+                        nursery.start_soon(collect, partial(self._search, request), group, own)
             pacer = Pacer()
             for at, (index, replies) in enumerate(indexes):
                 if replies:
@@ -107,5 +115,5 @@ class Replicas:
         return counted
 
     async def _status(self, _call: Json) -> Json:
-        indexes = [asdict(it) for it in await search_indexes(self._node)]
+        indexes = [asdict(status) for status in await search_indexes(self._node)]
         return {"address": self._address, "indexes": indexes}

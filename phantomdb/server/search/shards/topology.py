@@ -33,7 +33,9 @@ class Topology:
         holders = list(self._layout.group(group).holders)
         if (count := len(holders)) > 1:
             leader = self.leader(group)
-            holders.sort(key=lambda it: (it != self.own, it != leader, (it + group) % count))
+            holders.sort(
+                key=lambda node: (node != self.own, node != leader, (node + group) % count)
+            )
         return holders
 
     def wanted(self, group: int) -> list[int]:

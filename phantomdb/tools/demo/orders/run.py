@@ -46,9 +46,9 @@ def run(cluster: Cluster, checks: Checks, clock: Clock) -> None:
     dsn = ",".join(str(node.pg) for node in cluster.nodes)
     orders = [_order(number) for number in range(ORDERS)]
     with Database(dsn, user="postgres", dbname="postgres") as db, ExitStack() as stack:
-        db.run(lambda it: it.execute(saga.TABLES), key="tables")
+        db.run(lambda connection: connection.execute(saga.TABLES), key="tables")
         fill = "INSERT INTO stock SELECT unnest(%s::text[]), %s"
-        db.run(lambda it: it.execute(fill, [list(ITEMS), STOCK]), key="stock")
+        db.run(lambda connection: connection.execute(fill, [list(ITEMS), STOCK]), key="stock")
         for order in orders:
             db.sagas.start(saga.order, order, key=f"order-{order['number']}")
         workers = [

@@ -135,7 +135,7 @@ class _Scene:
         return self._rows("eu") == self._rows("us")
 
     def _show_rows(self) -> None:
-        eu, us = ({row[:2]: row[2] for row in self._rows(it)} for it in ("eu", "us"))
+        eu, us = ({row[:2]: row[2] for row in self._rows(region)} for region in ("eu", "us"))
         rows = [(*key, eu.get(key), us.get(key)) for key in sorted(eu | us)]
         self._output.table(("table", "key", "in eu", "in us"), rows)
 

@@ -48,7 +48,7 @@ def show(cluster: Cluster, checks: Checks) -> None:
             writer,
             "POST",
             "/departures/_bulk",
-            "".join(f'{{"index":{{}}}}\n{it}\n' for it in documents),
+            "".join(f'{{"index":{{}}}}\n{document}\n' for document in documents),
         )
         count = json.loads(_send(reader, "GET", "/departures/_count", {}))["count"]
         detail = f"{count:,} documents on {reader.name}, without a refresh"
@@ -58,7 +58,10 @@ def show(cluster: Cluster, checks: Checks) -> None:
 
         say(f"{reader.name} http>  POST /departures/_search {json.dumps(_BUSIEST)}")
         reply = json.loads(_send(reader, "POST", "/departures/_search", _BUSIEST))
-        found = [(it["key"], it["doc_count"]) for it in reply["aggregations"]["late"]["buckets"]]
+        found = [
+            (bucket["key"], bucket["doc_count"])
+            for bucket in reply["aggregations"]["late"]["buckets"]
+        ]
         say(f"  ->  {', '.join(f'{key}: {n}' for key, n in found)} in {reply['took']} ms")
         is_equal = db.execute(_BUSIEST_BY_SQL).fetchall() == found
         checks.add("SQL over the same documents gives the same counts", holds=is_equal)

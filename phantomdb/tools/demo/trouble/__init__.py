@@ -27,7 +27,7 @@ from phantomdb.client import view
 from phantomdb.tools.demo.check import Checks
 from phantomdb.tools.demo.load import Watch
 from phantomdb.tools.demo.output import Output
-from phantomdb.tools.demo.sessions import Connection, Outcome, connect, explain, outcome
+from phantomdb.tools.demo.sessions import Connection, StatementOutcome, connect, explain, outcome
 from phantomdb.tools.demo.trouble import transfers
 from phantomdb.tools.processes import Cluster, Deadline, NodeProcess
 
@@ -128,7 +128,7 @@ class Writer:
             self._write(self._connection, number)
         except psycopg.Error as error:
             writes.errors.append(explain(error))
-            is_unknown = outcome(error, self._connection) is Outcome.UNKNOWN
+            is_unknown = outcome(error, self._connection) is StatementOutcome.UNKNOWN
             (writes.unknown if is_unknown else writes.refused).append(number)
             if self._connection.closed:
                 self.close()
@@ -239,7 +239,7 @@ def check_books(node: NodeProcess, writes: Writes, checks: Checks, *, when: str)
         numbers, balances = transfers.read(connection)
     wrong = writes.wrong(numbers)
     expected = transfers.balances_after(numbers)
-    if differing := [it for it in expected if balances.get(it) != expected[it]]:
+    if differing := [account for account in expected if balances.get(account) != expected[account]]:
         wrong.append(f"{len(differing)} balances are wrong, the first is account {differing[0]}")
     detail = "; ".join(wrong) or f"{len(writes.acknowledged):,} transfers"
     checks.add(

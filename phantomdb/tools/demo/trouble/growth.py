@@ -84,7 +84,7 @@ def _write_until_moved(
 
 
 def _copies_on(node: NodeProcess, status: dict[str, Any]) -> int:
-    return sum(it["copies"] for it in status["nodes"] if it["name"] == node.name)
+    return sum(entry["copies"] for entry in status["nodes"] if entry["name"] == node.name)
 
 
 def _show_copies(cluster: Cluster, status: dict[str, Any], checks: Checks) -> None:
@@ -92,11 +92,11 @@ def _show_copies(cluster: Cluster, status: dict[str, Any], checks: Checks) -> No
     with connect(cluster.nodes[0].pg) as db:
         for port, index in db.execute(_COPIES):
             held[port].append(str(index))
-    leads = {it["name"]: it["leaders"] for it in status["nodes"]}
+    leads = {node["name"]: node["leaders"] for node in status["nodes"]}
     checks.output.table(
         ("node", "copies", "leads", "shards"),
         [
-            (it.name, len(held[it.pg.port]), leads.get(it.name), " ".join(held[it.pg.port]))
-            for it in cluster.nodes
+            (node.name, len(held[node.pg.port]), leads.get(node.name), " ".join(held[node.pg.port]))
+            for node in cluster.nodes
         ],
     )

@@ -12,7 +12,7 @@ from threading import Event  # noqa: TID251 - the demo is not a node
 
 import psycopg
 
-from phantomdb.tools.demo.sessions import Connection, Outcome, connect, outcome
+from phantomdb.tools.demo.sessions import Connection, StatementOutcome, connect, outcome
 from phantomdb.tools.processes import NodeProcess
 
 ACCOUNTS, BALANCE = 100, 1_000
@@ -77,7 +77,7 @@ def auditing(node: NodeProcess, *, pause_s: float = AUDIT_PAUSE_S) -> Iterator[C
             try:
                 [(total,)] = db.execute("SELECT sum(balance)::bigint FROM accounts")
             except psycopg.Error as error:
-                if outcome(error, db) is not Outcome.RETRY:
+                if outcome(error, db) is not StatementOutcome.RETRY:
                     raise
             else:
                 sums[total] += 1

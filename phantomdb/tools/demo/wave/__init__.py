@@ -20,7 +20,7 @@ from phantomdb.base.world import Clock, Random
 from phantomdb.client.admin import Admin
 from phantomdb.client.transactions import execute
 from phantomdb.tools.demo.check import Checks
-from phantomdb.tools.demo.sessions import Outcome, connect, outcome
+from phantomdb.tools.demo.sessions import StatementOutcome, connect, outcome
 from phantomdb.tools.demo.trouble import NoRecovery, Writer, check_books, check_sums, transfers
 from phantomdb.tools.demo.wave.chart import Chart
 from phantomdb.tools.processes import PHANTOMDB, STOP_S, Cluster, Deadline, NodeProcess, Program
@@ -56,7 +56,9 @@ class _Scaler(Program):
         """Send SIGKILL if it runs, and start it."""
         self.kill()
         # A login from the environment is meant for another cluster.
-        environment = {k: it for k, it in os.environ.items() if not k.startswith("PHANTOMDB_")}
+        environment = {
+            k: value for k, value in os.environ.items() if not k.startswith("PHANTOMDB_")
+        }
         self.start(environment=environment)
 
 
@@ -80,7 +82,7 @@ class _Wave:
         """Book transfers and draw, until the plan fulfils a condition. Raises `NoRecovery`."""
         deadline = Deadline(self._clock, PHASE_S)
         while not holds(self.plan):
-            paused = [it["paused"] for it in self.plan["policies"] if it["paused"]]
+            paused = [policy["paused"] for policy in self.plan["policies"] if policy["paused"]]
             if paused or not deadline.left_s:
                 raise NoRecovery(f"the cluster did not {what}: {self.plan['why']}")
             self.writer.write_until(len(self.writer.writes.acknowledged) + 1)
@@ -92,7 +94,9 @@ class _Wave:
         self.plan = self.get("/v1/scale/plan")
         if self.chart.is_due():
             self._note_decisions()
-            load = sum(it["usage"]["statements"] for it in self.plan["members"] if it["usage"])
+            load = sum(
+                member["usage"]["statements"] for member in self.plan["members"] if member["usage"]
+            )
             self.chart.draw(load, len(self.plan["members"]))
 
     def _note_decisions(self) -> None:
@@ -124,7 +128,7 @@ class _Wave:
             self.chart.note("the crowd comes")
             self._interrupt()
             self.until(f"grow to {LARGE} nodes", _is_resting_at(LARGE))
-            copies = {it["name"]: it["copies"] for it in self.get("/v1/rebalance")["nodes"]}
+            copies = {node["name"]: node["copies"] for node in self.get("/v1/rebalance")["nodes"]}
         self.chart.note("the crowd leaves")
         self._interrupt()
         self.until(f"shrink to {SMALL} nodes", _is_resting_at(SMALL))
@@ -168,8 +172,10 @@ def run(cluster: Cluster, checks: Checks, clock: Clock, random: Random) -> None:
         for name in left:
             local.release(name, nobody)
     output.heading("Decisions")
-    rows = [it for it in wave.get("/v1/decisions?limit=200") if it["kind"] == "scale"]
-    output.table(("what", "why"), [(it["what"], it["why"]) for it in rows])
+    rows = [
+        decision for decision in wave.get("/v1/decisions?limit=200") if decision["kind"] == "scale"
+    ]
+    output.table(("what", "why"), [(row["what"], row["why"]) for row in rows])
     output.say("")
     shares = ", ".join(f"{name} {count}" for name, count in copies.items())
     is_spread = len(copies) == LARGE and all(copies.values())
@@ -193,7 +199,7 @@ def _crowd(node: NodeProcess, clock: Clock) -> Iterator[None]:
                 try:
                     db.cursor().executemany("SELECT balance FROM accounts WHERE id = $1", burst)
                 except psycopg.Error as error:
-                    if outcome(error, db) is not Outcome.RETRY:
+                    if outcome(error, db) is not StatementOutcome.RETRY:
                         raise
                 stop.wait(pause.left_s)
 

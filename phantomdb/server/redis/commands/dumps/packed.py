@@ -28,7 +28,7 @@ async def collected(elements: Iterator[bytes]) -> list[bytes]:
 
 
 def _trailer_bytes(size_bytes: int) -> int:
-    return 1 + sum(size_bytes >= it for it in _TRAILER_STEPS)
+    return 1 + sum(size_bytes >= step for step in _TRAILER_STEPS)
 
 
 def _after_header(data: bytes, header_bytes: int) -> Cursor:
@@ -102,12 +102,14 @@ def _element(value: bytes | int) -> bytes:
         encoded = bytes([_STRING_32]) + len(value).to_bytes(4, "little") + value
     # The length is read backwards, seven bits at a time, until a byte without its highest bit.
     places = reversed(range(_trailer_bytes(len(encoded))))
-    first, *rest = (len(encoded) >> 7 * it & 0x7F for it in places)
-    return encoded + bytes([first, *(it | 0x80 for it in rest)])
+    first, *rest = (len(encoded) >> 7 * place & 0x7F for place in places)
+    return encoded + bytes([first, *(byte | 0x80 for byte in rest)])
 
 
 async def listpack(values: Sequence[bytes | int]) -> bytes:
     """Encode a listpack."""
-    body = b"".join([_element(it) async for some in Slices(values) for it in some]) + bytes([_END])
+    body = b"".join([_element(value) async for some in Slices(values) for value in some]) + bytes(
+        [_END]
+    )
     count = min(len(values), 0xFFFF)  # The highest number stands for an unknown one.
     return (6 + len(body)).to_bytes(4, "little") + count.to_bytes(2, "little") + body

@@ -9,7 +9,7 @@ from phantomdb.core.pacing import Pacer, Slices
 from phantomdb.server.redis.limits import ELEMENT_BYTES
 from phantomdb.server.redis.replies import ReplyError
 
-#: That of Redis 7.0.
+#: The RDB version of Redis 7.0.
 _VERSION = 10
 _FOOTER_BYTES = 10
 _CHECKED_AT_ONCE = 16 << 10
@@ -32,7 +32,7 @@ def _remainder(byte: int) -> int:
     return byte
 
 
-_REMAINDERS = [_remainder(it) for it in range(256)]
+_REMAINDERS = [_remainder(byte) for byte in range(256)]
 
 
 async def _checksum(data: bytes) -> bytes:

@@ -20,7 +20,7 @@ from phantomdb.server.redis.commands.streams.model import (
     Deliveries,
     Group,
     Header,
-    Pending,
+    PendingEntry,
     Stream,
     StreamEntry,
 )
@@ -60,9 +60,9 @@ async def _group(deliveries: Deliveries) -> bytes:
     parts = [string(group.name), _id(group.delivered_id), length(read), length(group.pending)]
     owned: dict[bytes, list[bytes]] = {}
     async for some in Slices(await deliveries.between(0, ID_MAX, None)):
-        for it in some:
-            owned.setdefault(it.consumer, []).append(raw_id := it.id.to_bytes(_ID_BYTES))
-            parts += raw_id, it.delivered_ms.to_bytes(8, "little"), length(it.deliveries)
+        for entry in some:
+            owned.setdefault(entry.consumer, []).append(raw_id := entry.id.to_bytes(_ID_BYTES))
+            parts += raw_id, entry.delivered_ms.to_bytes(8, "little"), length(entry.deliveries)
     parts.append(length(group.consumers))
     async for consumers in Slices(await deliveries.consumers()):
         for consumer in consumers:
@@ -78,7 +78,8 @@ async def dump_stream(stream: Stream) -> bytes:
     ids = map(_id, (header.last_id, entries[0][0] if entries else 0, header.deleted_id))
     totals = [length(header.length), *ids, length(header.added)]
     groups = [
-        await _group(Deliveries(stream, it)) async for [it] in Slices(await stream.groups(), 1)
+        await _group(Deliveries(stream, group))
+        async for [group] in Slices(await stream.groups(), 1)
     ]
     return b"".join([length(len(nodes)), *nodes, *totals, length(len(groups)), *groups])
 
@@ -110,7 +111,7 @@ def _entries_of(node_id: int, elements: list[bytes]) -> Iterator[StreamEntry | N
     take(1)
     for _ in range(count):
         flags = number()
-        milliseconds, sequence = [it + number() & PART_MAX for it in _halves(node_id)]
+        milliseconds, sequence = [half + number() & PART_MAX for half in _halves(node_id)]
         if flags & _SHARES_FIELDS:
             words = list(chain.from_iterable(zip(names, take(len(names)), strict=True)))
         else:
@@ -125,7 +126,7 @@ class _DumpedGroup:
     read: int | None
     #: By name, the time at which each consumer was last seen.
     consumers: dict[bytes, int] = field(default_factory=dict)
-    pending: list[Pending] = field(default_factory=list)
+    pending: list[PendingEntry] = field(default_factory=list)
 
     @classmethod
     async def decode(cls, body: Body, *, has_totals: bool) -> _DumpedGroup:
@@ -145,7 +146,7 @@ class _DumpedGroup:
                     if raw_id not in unowned:
                         raise bad_format()
                     group.pending.append(
-                        Pending(int.from_bytes(raw_id), name, *unowned.pop(raw_id))
+                        PendingEntry(int.from_bytes(raw_id), name, *unowned.pop(raw_id))
                     )
         if unowned:
             raise bad_format()
@@ -155,14 +156,17 @@ class _DumpedGroup:
         group = Group(name, stream.new_serial(), self.delivered_id, self.read)
         deliveries = Deliveries(stream, group)
         consumers = {
-            it: deliveries.add_consumer(it, seen_ms)
+            name: deliveries.add_consumer(name, seen_ms)
             async for some in Slices(self.consumers.items())
-            for it, seen_ms in some
+            for name, seen_ms in some
         }
         async for pending in Slices(self.pending, _AT_ONCE):
-            for it in pending:
+            for delivery in pending:
                 await deliveries.assign(
-                    it.id, consumers[it.consumer], it.delivered_ms, it.deliveries
+                    delivery.id,
+                    consumers[delivery.consumer],
+                    delivery.delivered_ms,
+                    delivery.deliveries,
                 )
         deliveries.save()
 
@@ -195,7 +199,7 @@ class DumpedStream:
         if header.length != len(entries) or header.last_id < last_id:
             raise bad_format()
         if has_totals:
-            _read_id(body)  # That of the first entry.
+            _read_id(body)  # The ID of the first entry.
             header.deleted_id, header.added = _read_id(body), _checked(body.length())
 
         groups = {}

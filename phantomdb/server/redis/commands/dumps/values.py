@@ -25,20 +25,27 @@ from phantomdb.server.redis.commands.table import GROW, READ, Args, Table
 from phantomdb.server.redis.limits import INT_MAX, KEY_BYTES_MAX
 from phantomdb.server.redis.replies import OK, Reply, ReplyError, double_text
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 TABLE = Table[Keyspace]("keyspace")
 #: The first byte of a body that DUMP writes.
-_TYPES = {Kind.STRING: 0, Kind.LIST: 1, Kind.SET: 2, Kind.HASH: 4, Kind.ZSET: 5, Kind.STREAM: 19}
+_TYPES = {
+    KeyKind.STRING: 0,
+    KeyKind.LIST: 1,
+    KeyKind.SET: 2,
+    KeyKind.HASH: 4,
+    KeyKind.ZSET: 5,
+    KeyKind.STREAM: 19,
+}
 _PLAIN = {number: kind for kind, number in _TYPES.items()}
 #: The types whose body is one compact list.
-_COMPACT: dict[int, tuple[Kind, Callable[[bytes], Iterator[bytes]]]] = {
-    10: (Kind.LIST, packed.read_ziplist),
-    11: (Kind.SET, packed.read_intset),
-    12: (Kind.ZSET, packed.read_ziplist),
-    13: (Kind.HASH, packed.read_ziplist),
-    16: (Kind.HASH, packed.read_listpack),
-    17: (Kind.ZSET, packed.read_listpack),
+_COMPACT: dict[int, tuple[KeyKind, Callable[[bytes], Iterator[bytes]]]] = {
+    10: (KeyKind.LIST, packed.read_ziplist),
+    11: (KeyKind.SET, packed.read_intset),
+    12: (KeyKind.ZSET, packed.read_ziplist),
+    13: (KeyKind.HASH, packed.read_ziplist),
+    16: (KeyKind.HASH, packed.read_listpack),
+    17: (KeyKind.ZSET, packed.read_listpack),
 }
 _LIST_OF_ZIPLISTS, _OLD_STREAM, _LIST_OF_LISTPACKS = 14, 15, 18
 _PLAIN_NODE = 1
@@ -49,14 +56,14 @@ _FREQUENCY_MAX = 255
 async def _elements(db: Keyspace, key: bytes) -> list[bytes]:
     """Return the encoding of each element of a collection."""
     kind = db[key].kind
-    if kind is Kind.LIST:
+    if kind is KeyKind.LIST:
         values = await Elements(db, key).read(range(db[key].count))
-        return [string(it) async for some in Slices(values) for it in some]
-    if kind is Kind.ZSET:
+        return [string(value) async for some in Slices(values) for value in some]
+    if kind is KeyKind.ZSET:
         members = Slices(await SortedSet(db, key).within(EVERYTHING))
         return [string(name) + _SCORE.pack(score) async for some in members for name, score in some]
     items = Slices(await named(await db.items(key, kind).all()))
-    if kind is Kind.SET:
+    if kind is KeyKind.SET:
         return [string(name) async for some in items for name, _ in some]
     return [string(name) + string(value) async for some in items for name, value in some]
 
@@ -65,11 +72,11 @@ async def _elements(db: Keyspace, key: bytes) -> list[bytes]:
 async def _dump(db: Keyspace, args: Args) -> Reply:
     entry = db[args[0]]
     match entry.kind:
-        case Kind.NONE:
+        case KeyKind.NONE:
             return None
-        case Kind.STRING:
+        case KeyKind.STRING:
             body = string(entry.value)
-        case Kind.STREAM:
+        case KeyKind.STREAM:
             body = await dump_stream(await Stream.open(db, entry.key))
         case _:
             elements = await _elements(db, entry.key)
@@ -77,21 +84,21 @@ async def _dump(db: Keyspace, args: Args) -> Reply:
     return await sealed(bytes([_TYPES[entry.kind]]) + body)
 
 
-async def _read_words(body: Body, number: int) -> tuple[Kind, Args]:
+async def _read_words(body: Body, number: int) -> tuple[KeyKind, Args]:
     """Return a value's strings. A field is followed by its value, and a member by its score."""
     if number in _COMPACT:
         kind, read = _COMPACT[number]
         return kind, await packed.collected(read(await body.string()))
     if number in (_LIST_OF_ZIPLISTS, _LIST_OF_LISTPACKS):
-        return Kind.LIST, await _read_nodes(body, has_listpacks=number == _LIST_OF_LISTPACKS)
+        return KeyKind.LIST, await _read_nodes(body, has_listpacks=number == _LIST_OF_LISTPACKS)
     if number not in _PLAIN:
         raise bad_format()
     kind, words = _PLAIN[number], []
-    for _ in range(1 if kind is Kind.STRING else body.length()):
+    for _ in range(1 if kind is KeyKind.STRING else body.length()):
         words.append(await body.string())
-        if kind is Kind.HASH:
+        if kind is KeyKind.HASH:
             words.append(await body.string())
-        elif kind is Kind.ZSET:
+        elif kind is KeyKind.ZSET:
             words.append(double_text(*_SCORE.unpack(body.take(_SCORE.size))))
     return kind, words
 
@@ -107,16 +114,16 @@ async def _read_nodes(body: Body, *, has_listpacks: bool) -> Args:
     return words
 
 
-async def _check_words(kind: Kind, words: Args) -> None:
+async def _check_words(kind: KeyKind, words: Args) -> None:
     """Refuse a value that `_store_words` could not store."""
-    width = 2 if kind in (Kind.HASH, Kind.ZSET) else 1
+    width = 2 if kind in (KeyKind.HASH, KeyKind.ZSET) else 1
     if not words or len(words) % width:
         raise bad_format()
-    if kind is Kind.STRING:
+    if kind is KeyKind.STRING:
         check_string(len(words[0]))
         return
     check_values(words)
-    if kind is Kind.LIST:
+    if kind is KeyKind.LIST:
         return
     names = words[::width]
     if len(set(names)) < len(names):
@@ -124,27 +131,27 @@ async def _check_words(kind: Kind, words: Args) -> None:
     check_fields(names)
     async for some in Slices(zip(names, words[width - 1 :: width], strict=True)):
         for name, value in some:
-            if kind is Kind.ZSET:
+            if kind is KeyKind.ZSET:
                 double(value, "Bad data format")
-            elif kind is Kind.HASH and len(name) > KEY_BYTES_MAX:
+            elif kind is KeyKind.HASH and len(name) > KEY_BYTES_MAX:
                 check_length(len(name) + len(value))  # They share a row.
 
 
-async def _store_words(db: Keyspace, key: bytes, kind: Kind, words: Args) -> None:
-    if kind is Kind.STRING:
+async def _store_words(db: Keyspace, key: bytes, kind: KeyKind, words: Args) -> None:
+    if kind is KeyKind.STRING:
         update(db, key, words[0])
-    elif kind is Kind.LIST:
+    elif kind is KeyKind.LIST:
         await Elements(db, key).push(words, left=False)
-    elif kind is Kind.ZSET:
+    elif kind is KeyKind.ZSET:
         members = SortedSet(db, key)
         async for some in Slices(range(0, len(words), 2), 256):
             for at in some:
                 members.put(words[at], float(words[at + 1]))
     else:
         items = db.items(key, kind)
-        async for some in Slices(range(0, len(words), 1 if kind is Kind.SET else 2)):
+        async for some in Slices(range(0, len(words), 1 if kind is KeyKind.SET else 2)):
             for at in some:
-                items.put(field_of(words[at]), b"" if kind is Kind.SET else words[at + 1])
+                items.put(field_of(words[at]), b"" if kind is KeyKind.SET else words[at + 1])
 
 
 def _options(words: Args) -> set[bytes]:
@@ -185,7 +192,7 @@ async def _restore(db: Keyspace, args: Args) -> Reply:
     # Decode and check the whole value, before anything changes.
     body = await Body.of(args[2])
     stream = None
-    if (number := body.number()) in (_OLD_STREAM, _TYPES[Kind.STREAM]):
+    if (number := body.number()) in (_OLD_STREAM, _TYPES[KeyKind.STREAM]):
         stream = await DumpedStream.decode(body, has_totals=number != _OLD_STREAM)
     else:
         kind, words = await _read_words(body, number)
@@ -194,7 +201,7 @@ async def _restore(db: Keyspace, args: Args) -> Reply:
     if expires is not None and expires <= db.now_ms:
         db.delete(key)
         return OK
-    if stream or entry.kind is Kind.STREAM:
+    if stream or entry.kind is KeyKind.STREAM:
         db.wake_readers(key)
     entry.reset()
     await (stream.store(Stream(db, key)) if stream else _store_words(db, key, kind, words))

@@ -53,7 +53,9 @@ class _Search:
             option = words[at].lower()
             values = words[at + 1 : at + 1 + options.get(option, 0)]
             self.given.add(option)
-            if len(values) != options.get(option) or any(it <= self.given for it in _EXCLUSIVE):
+            if len(values) != options.get(option) or any(
+                options <= self.given for options in _EXCLUSIVE
+            ):
                 raise syntax_error()
             await self._set(option, values)
             at += 1 + len(values)
@@ -94,14 +96,14 @@ class _Search:
             places.sort(key=attrgetter("distance"), reverse=self.order == b"desc")
         places = places[: self.count]
         if self.target is None:
-            return [self._described(it) async for some in Slices(places) for it in some]
+            return [self._described(place) async for some in Slices(places) for place in some]
         scored = attrgetter("name", "distance" if self.stores_distances else "score")
         return await store(self.db, self.target, list(map(scored, places)), event)
 
     async def _find(self, most: int | None) -> list[_Place]:
         if self.center is None:
             return []
-        east_m, north_m = (it * self.unit_m for it in self.reach)
+        east_m, north_m = (length * self.unit_m for length in self.reach)
         area = Area(self.center, east_m, north_m, is_box=b"bybox" in self.given)
         places: list[_Place] = []
         for scores in area.score_ranges():

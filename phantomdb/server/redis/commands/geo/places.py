@@ -34,12 +34,16 @@ def parse_unit_m(text: bytes) -> float:
 async def points_of(db: Keyspace, key: bytes, names: Args) -> list[Point | None]:
     """Return the positions of members."""
     scores = Slices(await SortedSet(db, key).scores(names))
-    return [None if it is None else Point.of_score(it) async for some in scores for it in some]
+    return [
+        None if score is None else Point.of_score(score) async for some in scores for score in some
+    ]
 
 
 @TABLE.add("geoadd", -5, GROW)
 async def _geoadd(db: Keyspace, args: Args) -> Reply:
-    options = list(takewhile(lambda it: it in (b"nx", b"xx", b"ch"), map(bytes.lower, args[1:])))
+    options = list(
+        takewhile(lambda word: word in (b"nx", b"xx", b"ch"), map(bytes.lower, args[1:]))
+    )
     rest = args[1 + len(options) :]
     if len(rest) % 3 or {b"nx", b"xx"} <= set(options):
         raise syntax_error()
@@ -53,13 +57,17 @@ async def _geoadd(db: Keyspace, args: Args) -> Reply:
 @TABLE.add("geopos", -2, READ)
 async def _geopos(db: Keyspace, args: Args) -> Reply:
     points = Slices(await points_of(db, args[0], args[1:]))
-    return [list(map(Coordinate, it)) if it else NULL_ARRAY async for some in points for it in some]
+    return [
+        list(map(Coordinate, point)) if point else NULL_ARRAY
+        async for some in points
+        for point in some
+    ]
 
 
 @TABLE.add("geohash", -2, READ)
 async def _geohash(db: Keyspace, args: Args) -> Reply:
     points = Slices(await points_of(db, args[0], args[1:]))
-    return [it.geohash() if it else None async for some in points for it in some]
+    return [point.geohash() if point else None async for some in points for point in some]
 
 
 @TABLE.add("geodist", -4, READ)

@@ -22,7 +22,7 @@ def _index(degrees: float, limit: float) -> int:
 
 
 def _middle(index: int, limit: float) -> float:
-    low, high = (-limit + it / (1 << _BITS) * (2 * limit) for it in (index, index + 1))
+    low, high = (-limit + edge / (1 << _BITS) * (2 * limit) for edge in (index, index + 1))
     return min((low + high) / 2, limit)
 
 
@@ -97,7 +97,7 @@ class Area:
             columns = [range(west >> shift, (east >> shift) + 1) for west, east in spans]
             if len(rows) * sum(map(len, columns)) <= _CELLS_MAX:
                 break
-        cells = {_interleaved(it, row) for some in columns for it in some for row in rows}
+        cells = {_interleaved(column, row) for some in columns for column in some for row in rows}
 
         ranges: list[range] = []
         for cell in sorted(cells):

@@ -10,12 +10,17 @@ from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands.arguments import double, integer, syntax_error
 from phantomdb.server.redis.commands.hashed import fields_of
 from phantomdb.server.redis.commands.sets import members_of
-from phantomdb.server.redis.commands.sorted_sets.model import EVERYTHING, Scored, SortedSet, listed
+from phantomdb.server.redis.commands.sorted_sets.model import (
+    EVERYTHING,
+    Scored,
+    SortedSet,
+    members_reply,
+)
 from phantomdb.server.redis.commands.sorted_sets.ranges import store
 from phantomdb.server.redis.commands.table import GROW, NO_KEY, ONE_KEY, READ, Args, Table
 from phantomdb.server.redis.replies import Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace, wrong_type
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 TABLE = Table[Keyspace]("sortedset")
 _AGGREGATES: dict[bytes, Callable[[float, float], float]] = {
@@ -43,7 +48,7 @@ def _parse(db: Keyspace, args: Args, command: str) -> _Operation:
     if count >= len(args):
         raise syntax_error()
     operation = _Operation(command, args[1 : 1 + count], [1.0] * count)
-    if any(db[key].kind not in (Kind.NONE, Kind.SET, Kind.ZSET) for key in operation.keys):
+    if any(db[key].kind not in (KeyKind.NONE, KeyKind.SET, KeyKind.ZSET) for key in operation.keys):
         raise wrong_type()
     counts = command == "zintercard"
     is_weighted = not counts and not command.startswith("zdiff")
@@ -52,7 +57,7 @@ def _parse(db: Keyspace, args: Args, command: str) -> _Operation:
         option, left = args[at].lower(), len(args) - at - 1
         if option == b"weights" and is_weighted and left >= count:
             texts = args[at + 1 : at + 1 + count]
-            operation.weights = [double(it, "weight value is not a float") for it in texts]
+            operation.weights = [double(text, "weight value is not a float") for text in texts]
             at += count
         elif (
             option == b"aggregate" and is_weighted and left and args[at + 1].lower() in _AGGREGATES
@@ -76,23 +81,23 @@ def _number(score: float) -> float:
 
 
 async def _members(db: Keyspace, key: bytes) -> list[Scored]:
-    if db[key].kind is Kind.SET:
-        return [(name, 1.0) for name in await members_of(await db.items(key, Kind.SET).all())]
+    if db[key].kind is KeyKind.SET:
+        return [(name, 1.0) for name in await members_of(await db.items(key, KeyKind.SET).all())]
     return await SortedSet(db, key).within(EVERYTHING)
 
 
 async def _among(db: Keyspace, key: bytes, names: Args) -> list[Scored]:
-    """Return those of `names` that are members."""
-    if db[key].kind is Kind.SET:
-        found = await db.items(key, Kind.SET).get_many(await fields_of(names))
-        scores = [None if it is None else 1.0 for it in found]
+    """Return the `names` that are members."""
+    if db[key].kind is KeyKind.SET:
+        found = await db.items(key, KeyKind.SET).get_many(await fields_of(names))
+        scores = [None if value is None else 1.0 for value in found]
     else:
         scores = await SortedSet(db, key).scores(names)
     return [(name, score) for name, score in zip(names, scores, strict=True) if score is not None]
 
 
 def _size(db: Keyspace, key: bytes) -> int:
-    return db[key].count if db[key].kind is Kind.SET else db[key].count // 2
+    return db[key].count if db[key].kind is KeyKind.SET else db[key].count // 2
 
 
 async def _combined(db: Keyspace, operation: _Operation) -> list[Scored]:
@@ -128,7 +133,7 @@ async def _combine(db: Keyspace, args: Args, *, command: str) -> Reply:
     operation = _parse(db, args, command)
     runs = [sorted(some, key=_ORDER) async for some in Slices(await _combined(db, operation))]
     merged = [member async for some in Slices(heapq.merge(*runs, key=_ORDER)) for member in some]
-    return listed(merged, has_scores=operation.has_scores)
+    return members_reply(merged, has_scores=operation.has_scores)
 
 
 @TABLE.add("zunionstore", -4, GROW, ONE_KEY, counted_at=2, command="zunionstore")

@@ -18,13 +18,13 @@ from phantomdb.server.redis.commands.sorted_sets.model import (
     EVERYTHING,
     Scored,
     SortedSet,
-    listed,
+    members_reply,
     score_of,
 )
 from phantomdb.server.redis.commands.table import GROW, NO_KEY, READ, WRITE, Args, Table
 from phantomdb.server.redis.replies import NULL_ARRAY, Pairs, Reply, ReplyError, double_text
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 TABLE = Table[Keyspace]("sortedset")
 _OPTIONS = (b"nx", b"xx", b"gt", b"lt", b"ch", b"incr")
@@ -32,7 +32,7 @@ _OPTIONS = (b"nx", b"xx", b"gt", b"lt", b"ch", b"incr")
 
 def _zadd_options(words: Args) -> tuple[set[bytes], Args]:
     """Split ZADD's options from its scores and members."""
-    count = next((at for at, it in enumerate(words) if it.lower() not in _OPTIONS), len(words))
+    count = next((at for at, word in enumerate(words) if word.lower() not in _OPTIONS), len(words))
     options, rest = {word.lower() for word in words[:count]}, words[count:]
     if not rest or len(rest) % 2:
         raise syntax_error()
@@ -166,15 +166,18 @@ async def _zmpop(db: Keyspace, args: Args, *, blocks: bool) -> Reply:
 @TABLE.add("zrandmember", -2, READ)
 async def _zrandmember(db: Keyspace, args: Args) -> Reply:
     count, has_scores = hashed.sample_options(args[1:] or [b"1"], b"withscores")
-    items = db.items(args[0], Kind.ZSET)
+    items = db.items(args[0], KeyKind.ZSET)
     found = await hashed.named(await hashed.sample(items, count, db.store.random, BY_NAME), BY_NAME)
     if len(args) == 1:
         return found[0][0] if found else None
-    members = [(name, score_of(it)) async for some in Slices(found) for name, it in some]
-    return listed(members, has_scores=has_scores)
+    members = [(name, score_of(value)) async for some in Slices(found) for name, value in some]
+    return members_reply(members, has_scores=has_scores)
 
 
 @TABLE.add("zscan", -3, READ)
 async def _zscan(db: Keyspace, args: Args) -> Reply:
-    cursor, found = await hashed.scan(db, args, Kind.ZSET, BY_NAME)
-    return [cursor, [part for name, it in found for part in (name, double_text(score_of(it)))]]
+    cursor, found = await hashed.scan(db, args, KeyKind.ZSET, BY_NAME)
+    return [
+        cursor,
+        [part for name, value in found for part in (name, double_text(score_of(value)))],
+    ]

@@ -13,7 +13,7 @@ from phantomdb.server.redis.replies import Pairs, Reply
 from phantomdb.server.redis.store.entry import END
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.ranks import ORDER
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 type Scored = tuple[bytes, float]
 #: Fields of the order: the first, and the one after the last.
@@ -39,7 +39,7 @@ def score_of(field: bytes) -> float:
     return float(_DOUBLE.unpack((bits ^ (_SIGN if bits & _SIGN else _ALL_BITS)).to_bytes(8))[0])
 
 
-def listed(members: Sequence[Scored], *, has_scores: bool) -> Reply:
+def members_reply(members: Sequence[Scored], *, has_scores: bool) -> Reply:
     """Return the reply for members."""
     return Pairs(members) if has_scores else [name for name, _ in members]
 
@@ -48,7 +48,7 @@ class SortedSet:
     """One sorted set."""
 
     def __init__(self, db: Keyspace, key: bytes) -> None:
-        self.items = db.items(key, Kind.ZSET)
+        self.items = db.items(key, KeyKind.ZSET)
 
     def __len__(self) -> int:
         return len(self.items) // 2
@@ -56,7 +56,9 @@ class SortedSet:
     async def scores(self, names: Sequence[bytes]) -> list[float | None]:
         """Return the scores of members."""
         found = await self.items.get_many(await fields_of(names, BY_NAME))
-        return [score_of(it) if it else None async for some in Slices(found) for it in some]
+        return [
+            score_of(value) if value else None async for some in Slices(found) for value in some
+        ]
 
     def put(self, name: bytes, score: float, old: float | None = None) -> None:
         """Set the score of a member that is new, or whose `old` score `scores` has returned."""
@@ -77,7 +79,9 @@ class SortedSet:
     ) -> list[Scored]:
         """Return members of a span, in order."""
         found = await self.items.scan(*span, reverse=reverse, offset=offset, limit=limit)
-        return [(it[_NAME_AT:], score_of(it)) async for some in Slices(found) for it, _ in some]
+        return [
+            (field[_NAME_AT:], score_of(field)) async for some in Slices(found) for field, _ in some
+        ]
 
     async def at(self, ranks: range, *, reverse: bool = False) -> list[Scored]:
         """Return members by rank, reading from the nearer end."""
@@ -104,7 +108,9 @@ class SortedSet:
 
         That is defined only while names rise with scores, as they do if all scores are equal.
         """
-        ends = [await self.within(EVERYTHING, reverse=it, limit=1) for it in (False, True)]
+        ends = [
+            await self.within(EVERYTHING, reverse=reverse, limit=1) for reverse in (False, True)
+        ]
         if not ends[0] or ends[0][0][1] == ends[1][0][1]:
             return score_field(ends[0][0][1] if ends[0] else 0) + name
         low, high, bound = 0, len(self), EVERYTHING[1]

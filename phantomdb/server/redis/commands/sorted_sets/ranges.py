@@ -15,13 +15,13 @@ from phantomdb.server.redis.commands.sorted_sets.model import (
     Scored,
     SortedSet,
     Span,
-    listed,
+    members_reply,
     score_field,
 )
 from phantomdb.server.redis.commands.table import GROW, READ, TWO_KEYS, WRITE, Args, Table
 from phantomdb.server.redis.replies import Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 TABLE = Table[Keyspace]("sortedset")
 _RANK, _SCORE, _NAME = b"byrank", b"byscore", b"bylex"
@@ -80,7 +80,7 @@ async def _span(db: Keyspace, key: bytes, by: bytes | None, low: bytes, high: by
         span = _score_bound(low, is_upper=False), _score_bound(high, is_upper=True)
         SortedSet(db, key)
         return span
-    if not all(it in (b"-", b"+") or it.startswith((b"(", b"[")) for it in (low, high)):
+    if not all(bound in (b"-", b"+") or bound.startswith((b"(", b"[")) for bound in (low, high)):
         raise ReplyError("ERR min or max not valid string range item")
     members = SortedSet(db, key)
     return await _name_bound(members, low, after=b"("), await _name_bound(members, high, after=b"[")
@@ -101,7 +101,7 @@ async def _name_bound(members: SortedSet, text: bytes, *, after: bytes) -> bytes
 async def store(db: Keyspace, key: bytes, members: list[Scored], event: str) -> int:
     """Replace a key with a sorted set, and return its size."""
     check_fields([name for name, _ in members])
-    db.replace_with_result(key, Kind.ZSET, len(members), event)
+    db.replace_with_result(key, KeyKind.ZSET, len(members), event)
     stored = SortedSet(db, key)
     async for some in Slices(members, 256):
         for name, score in some:
@@ -118,7 +118,7 @@ async def store(db: Keyspace, key: bytes, members: list[Scored], event: str) -> 
 async def _zrange(db: Keyspace, args: Args, *, by: bytes | None, reverse: bool | None) -> Reply:
     query = _Query(by, reverse)
     query.parse(args[3:], allows_scores=True)
-    return listed(await query.run(db, *args[:3]), has_scores=query.has_scores)
+    return members_reply(await query.run(db, *args[:3]), has_scores=query.has_scores)
 
 
 @TABLE.add("zrangestore", -5, GROW, TWO_KEYS)

@@ -8,8 +8,8 @@ from phantomdb.server.redis.commands.streams.model import (
     PART_MAX,
     SEQUENCE_BITS,
     Stream,
+    entries_reply,
     id_text,
-    listed,
     parse_bound,
     parse_id,
 )
@@ -175,7 +175,7 @@ async def _xdel(db: Keyspace, args: Args) -> Reply:
     stream = await Stream.open(db, args[0])
     if not stream.exists:
         return 0
-    if deleted := await stream.delete([parse_id(it) for it in args[1:]]):
+    if deleted := await stream.delete([parse_id(argument) for argument in args[1:]]):
         stream.header.deleted_id = max(stream.header.deleted_id, *deleted)
         stream.notify("xdel")
         stream.save()
@@ -200,7 +200,7 @@ async def _xrange(db: Keyspace, args: Args, *, reverse: bool) -> Reply:
     stream = Stream(db, args[0])
     if stream.exists and count == 0:
         return NULL_ARRAY
-    return await listed(await stream.between(first, last, count, reverse=reverse))
+    return await entries_reply(await stream.between(first, last, count, reverse=reverse))
 
 
 @TABLE.add("xsetid", -3, GROW)

@@ -6,12 +6,12 @@ from phantomdb.server.redis.commands.streams.model import (
     Deliveries,
     Group,
     Stream,
+    entries_reply,
     id_text,
-    listed,
     parse_id,
 )
 from phantomdb.server.redis.commands.table import GROW, READ, WRITE, Args, Table, bad_subcommand
-from phantomdb.server.redis.replies import OK, Reply, ReplyError, shown
+from phantomdb.server.redis.replies import OK, Reply, ReplyError, printable
 from phantomdb.server.redis.store.keyspace import Keyspace
 
 TABLE = Table[Keyspace]("stream", (2, 2, 1))
@@ -46,7 +46,7 @@ async def _existing(db: Keyspace, key: bytes) -> Stream:
 async def _named(stream: Stream, key: bytes, name: bytes) -> Deliveries:
     if (group := await stream.group(name)) is None:
         raise ReplyError(
-            f"NOGROUP No such consumer group '{shown(name)}' for key name '{shown(key)}'"
+            f"NOGROUP No such consumer group '{printable(name)}' for key name '{printable(key)}'"
         )
     return Deliveries(stream, group)
 
@@ -137,10 +137,10 @@ async def _progress(stream: Stream, group: Group) -> dict[bytes, Reply]:
 async def _groups(db: Keyspace, args: Args) -> Reply:
     stream = await _described(db, args[1])
     replies: list[Reply] = []
-    for it in await stream.groups():
+    for group in await stream.groups():
         await db.pacer.pause()
-        sizes: dict[bytes, Reply] = {b"consumers": it.consumers, b"pending": it.pending}
-        replies.append({b"name": it.name, **sizes, **await _progress(stream, it)})
+        sizes: dict[bytes, Reply] = {b"consumers": group.consumers, b"pending": group.pending}
+        replies.append({b"name": group.name, **sizes, **await _progress(stream, group)})
     return replies
 
 
@@ -149,8 +149,12 @@ async def _consumers(db: Keyspace, args: Args) -> Reply:
     deliveries = await _named(await _described(db, args[1]), args[1], args[2])
     now_ms = await db.clock_ms()
     return [
-        {b"name": it.name, b"pending": it.pending, b"idle": max(0, now_ms - it.seen_ms)}
-        for it in await deliveries.consumers()
+        {
+            b"name": consumer.name,
+            b"pending": consumer.pending,
+            b"idle": max(0, now_ms - consumer.seen_ms),
+        }
+        for consumer in await deliveries.consumers()
     ]
 
 
@@ -172,7 +176,7 @@ async def _stream(db: Keyspace, args: Args) -> Reply:
         case []:
             totals[b"groups"] = len(await stream.groups())
             for name, reverse in ((b"first-entry", False), (b"last-entry", True)):
-                found = await listed(await stream.between(0, ID_MAX, 1, reverse=reverse))
+                found = await entries_reply(await stream.between(0, ID_MAX, 1, reverse=reverse))
                 totals[name] = next(iter(found), None)
             return totals
         case [b"full"]:
@@ -181,9 +185,9 @@ async def _stream(db: Keyspace, args: Args) -> Reply:
             count = _FULL_COUNT if integer(text) < 0 else integer(text)
         case _:
             raise bad_subcommand("XINFO", args[0])
-    totals[b"entries"] = await listed(await stream.between(0, ID_MAX, count or None))
-    groups = [Deliveries(stream, it) for it in await stream.groups()]
-    totals[b"groups"] = [await _in_full(db, it, count or None) for it in groups]
+    totals[b"entries"] = await entries_reply(await stream.between(0, ID_MAX, count or None))
+    groups = [Deliveries(stream, group) for group in await stream.groups()]
+    totals[b"groups"] = [await _in_full(db, group, count or None) for group in groups]
     return totals
 
 
@@ -198,7 +202,10 @@ async def _in_full(db: Keyspace, deliveries: Deliveries, count: int | None) -> R
                 b"name": consumer.name,
                 b"seen-time": consumer.seen_ms,
                 b"pel-count": consumer.pending,
-                b"pending": [[id_text(it.id), it.delivered_ms, it.deliveries] for it in own],
+                b"pending": [
+                    [id_text(pending.id), pending.delivered_ms, pending.deliveries]
+                    for pending in own
+                ],
             }
         )
     await db.pacer.pause()
@@ -208,7 +215,8 @@ async def _in_full(db: Keyspace, deliveries: Deliveries, count: int | None) -> R
         **await _progress(deliveries.stream, group),
         b"pel-count": group.pending,
         b"pending": [
-            [id_text(it.id), it.consumer, it.delivered_ms, it.deliveries] for it in pending
+            [id_text(entry.id), entry.consumer, entry.delivered_ms, entry.deliveries]
+            for entry in pending
         ],
         b"consumers": consumers,
     }

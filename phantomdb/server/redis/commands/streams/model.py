@@ -19,9 +19,9 @@ import cbor2
 
 from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands.table import Args
-from phantomdb.server.redis.replies import Reply, ReplyError, shown
+from phantomdb.server.redis.replies import Reply, ReplyError, printable
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 HEADER = b"h"
 SEQUENCE_BITS = 64
@@ -70,7 +70,7 @@ def id_text(number: int) -> bytes:
     return b"%d-%d" % (number >> SEQUENCE_BITS, number & PART_MAX)
 
 
-async def listed(entries: Iterable[StreamEntry]) -> list[Reply]:
+async def entries_reply(entries: Iterable[StreamEntry]) -> list[Reply]:
     """Return the reply for entries."""
     return [[id_text(number), words] async for some in Slices(entries) for number, words in some]
 
@@ -111,7 +111,7 @@ class Consumer:
 
 
 @dataclass(frozen=True, slots=True)
-class Pending:
+class PendingEntry:
     """An entry that was delivered and not acknowledged."""
 
     id: int
@@ -139,7 +139,7 @@ class Stream:
     """One stream. A command that changes the header or a group must save it."""
 
     def __init__(self, db: Keyspace, key: bytes) -> None:
-        self.items = db.items(key, Kind.STREAM)
+        self.items = db.items(key, KeyKind.STREAM)
         self.header = Header()
         self._db = db
 
@@ -162,8 +162,10 @@ class Stream:
 
     def save(self) -> None:
         """Store the header, which creates a missing stream."""
-        it = self.header
-        stored = cbor2.dumps([it.length, it.last_id, it.added, it.deleted_id, it.serials])
+        header = self.header
+        stored = cbor2.dumps(
+            [header.length, header.last_id, header.added, header.deleted_id, header.serials]
+        )
         self.items.put(HEADER, stored)
 
     def append(self, number: int, words: Args) -> None:
@@ -178,7 +180,9 @@ class Stream:
     ) -> list[StreamEntry]:
         """Return the entries from one ID to another."""
         found = await self.items.scan(*_ids(_ENTRY, first, last), reverse=reverse, limit=limit)
-        return [(_id_in(it), cbor2.loads(v)) async for some in Slices(found) for it, v in some]
+        return [
+            (_id_in(field), cbor2.loads(v)) async for some in Slices(found) for field, v in some
+        ]
 
     async def ids(
         self, first: int, last: int, limit: int | None = None, *, reverse: bool = False
@@ -189,17 +193,21 @@ class Stream:
 
     async def find(self, numbers: Sequence[int]) -> list[Args | None]:
         """Return the fields and values of entries."""
-        found = await self.items.get_many([_id_field(_ENTRY, it) for it in numbers])
-        return [cbor2.loads(it) if it else None async for some in Slices(found) for it in some]
+        found = await self.items.get_many([_id_field(_ENTRY, number) for number in numbers])
+        return [
+            cbor2.loads(value) if value else None async for some in Slices(found) for value in some
+        ]
 
     async def delete(self, numbers: Sequence[int]) -> list[int]:
         """Delete entries, and return the IDs of those that existed."""
         if not numbers:
             return []
-        fields = [_id_field(_ENTRY, it) for it in numbers]
+        fields = [_id_field(_ENTRY, number) for number in numbers]
         await self.items.get_many(fields)
         slices = Slices(fields)
-        deleted = [_id_in(it) async for some in slices for it in some if self.items.remove(it)]
+        deleted = [
+            _id_in(field) async for some in slices for field in some if self.items.remove(field)
+        ]
         self.header.length -= len(deleted)
         return deleted
 
@@ -236,7 +244,9 @@ class Stream:
     async def groups(self) -> list[Group]:
         """Return all consumer groups, by name."""
         found = await self.items.scan(_GROUP, HEADER)
-        return [Group(it[1:], *cbor2.loads(v)) async for some in Slices(found) for it, v in some]
+        return [
+            Group(field[1:], *cbor2.loads(v)) async for some in Slices(found) for field, v in some
+        ]
 
     def save_group(self, group: Group) -> None:
         """Store a group that `group` has looked for."""
@@ -245,7 +255,7 @@ class Stream:
 
     async def delete_group(self, group: Group) -> None:
         """Delete a group with its consumers and pending entries."""
-        spans = [_Prefixes(group.serial).span(it) for it in (_CONSUMER, _PENDING, _OWNED)]
+        spans = [_Prefixes(group.serial).span(kind) for kind in (_CONSUMER, _PENDING, _OWNED)]
         found = [item for span in spans for item in await self.items.scan(*span)]
         async for some in Slices(found):
             for field, value in some:
@@ -320,11 +330,11 @@ class Deliveries:
         self._items.remove(self._field(consumer.name))
         self.group.consumers -= 1
 
-    async def find(self, numbers: Sequence[int]) -> list[Pending | None]:
+    async def find(self, numbers: Sequence[int]) -> list[PendingEntry | None]:
         """Return pending entries."""
-        found = await self._items.get_many([_id_field(self._pending, it) for it in numbers])
+        found = await self._items.get_many([_id_field(self._pending, number) for number in numbers])
         slices = Slices(zip(numbers, found, strict=True))
-        return [Pending(n, *cbor2.loads(v)) if v else None async for s in slices for n, v in s]
+        return [PendingEntry(n, *cbor2.loads(v)) if v else None async for s in slices for n, v in s]
 
     async def between(
         self,
@@ -334,13 +344,17 @@ class Deliveries:
         consumer: Consumer | None = None,
         *,
         reverse: bool = False,
-    ) -> list[Pending]:
+    ) -> list[PendingEntry]:
         """Return the pending entries from one ID to another, of all consumers or of one."""
         prefix = self._prefixes.owned_by(consumer) if consumer else self._pending
         found = await self._items.scan(*_ids(prefix, first, last), limit=limit, reverse=reverse)
         if consumer:
-            return [it for it in await self.find([_id_in(field) for field, _ in found]) if it]
-        return [Pending(_id_in(f), *cbor2.loads(v)) async for s in Slices(found) for f, v in s]
+            return [
+                pending
+                for pending in await self.find([_id_in(field) for field, _ in found])
+                if pending
+            ]
+        return [PendingEntry(_id_in(f), *cbor2.loads(v)) async for s in Slices(found) for f, v in s]
 
     async def assign(self, number: int, consumer: Consumer, at_ms: int, deliveries: int) -> None:
         """Make an entry pending for a consumer, and for no other."""
@@ -356,7 +370,7 @@ class Deliveries:
         field = _id_field(self._pending, number)
         if (stored := await self._items.get(field)) is None:
             return False
-        owner = await self.consumer(Pending(number, *cbor2.loads(stored)).consumer)
+        owner = await self.consumer(PendingEntry(number, *cbor2.loads(stored)).consumer)
         assert owner is not None, "a consumer is deleted with its pending entries"
         self._items.remove(field)
         self._items.remove_known(_id_field(self._prefixes.owned_by(owner), number), b"")
@@ -367,8 +381,11 @@ class Deliveries:
     def save(self) -> None:
         """Store the group, and the consumers that the command has used."""
         self.stream.save_group(self.group)
-        for it in self._consumers.values():
-            self._items.put(self._field(it.name), cbor2.dumps([it.serial, it.seen_ms, it.pending]))
+        for consumer in self._consumers.values():
+            self._items.put(
+                self._field(consumer.name),
+                cbor2.dumps([consumer.serial, consumer.seen_ms, consumer.pending]),
+            )
 
     def _field(self, name: bytes) -> bytes:
         return self._prefixes.of(_CONSUMER) + name
@@ -384,5 +401,5 @@ async def open_group(db: Keyspace, key: bytes, name: bytes) -> Deliveries | None
 def no_group(key: bytes, name: bytes, suffix: str = "") -> ReplyError:
     """Return the error for a missing stream or group."""
     return ReplyError(
-        f"NOGROUP No such key '{shown(key)}' or consumer group '{shown(name)}'{suffix}"
+        f"NOGROUP No such key '{printable(key)}' or consumer group '{printable(name)}'{suffix}"
     )

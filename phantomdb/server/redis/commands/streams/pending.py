@@ -7,10 +7,10 @@ from phantomdb.server.redis.commands.arguments import check_names, integer, synt
 from phantomdb.server.redis.commands.streams.model import (
     ID_MAX,
     Deliveries,
-    Pending,
+    PendingEntry,
     StreamEntry,
+    entries_reply,
     id_text,
-    listed,
     no_group,
     open_group,
     parse_bound,
@@ -18,7 +18,7 @@ from phantomdb.server.redis.commands.streams.model import (
 )
 from phantomdb.server.redis.commands.table import READ, WRITE, Args, Table
 from phantomdb.server.redis.limits import INT_MAX
-from phantomdb.server.redis.replies import NULL_ARRAY, Reply, ReplyError, shown
+from phantomdb.server.redis.replies import NULL_ARRAY, Reply, ReplyError, printable
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import PAGE_ROWS
 
@@ -38,10 +38,10 @@ async def _group(db: Keyspace, args: Args) -> Deliveries:
 async def _xack(db: Keyspace, args: Args) -> Reply:
     if (deliveries := await open_group(db, args[0], args[1])) is None:
         return 0
-    numbers = [parse_id(it) for it in args[2:]]
+    numbers = [parse_id(argument) for argument in args[2:]]
     await deliveries.find(numbers)
     slices = Slices(numbers, _AT_ONCE)
-    if count := sum([await deliveries.release(it) async for some in slices for it in some]):
+    if count := sum([await deliveries.release(entry) async for some in slices for entry in some]):
         deliveries.save()
     return count
 
@@ -49,8 +49,12 @@ async def _xack(db: Keyspace, args: Args) -> Reply:
 async def _summary(deliveries: Deliveries) -> Reply:
     if not deliveries.group.pending:
         return [0, None, None, NULL_ARRAY]
-    ends = [await deliveries.between(0, ID_MAX, 1, reverse=it) for it in (False, True)]
-    owners = [[it.name, b"%d" % it.pending] for it in await deliveries.consumers() if it.pending]
+    ends = [await deliveries.between(0, ID_MAX, 1, reverse=reverse) for reverse in (False, True)]
+    owners = [
+        [consumer.name, b"%d" % consumer.pending]
+        for consumer in await deliveries.consumers()
+        if consumer.pending
+    ]
     return [deliveries.group.pending, *(id_text(end.id) for [end] in ends), owners]
 
 
@@ -71,18 +75,23 @@ async def _xpending(db: Keyspace, args: Args) -> Reply:
     consumer = await deliveries.consumer(rest[3]) if rest[3:] else None
     if rest[3:] and not consumer:
         return []
-    found: list[Pending] = []
+    found: list[PendingEntry] = []
     size = min(count, PAGE_ROWS)
     while len(found) < count:
         page = await deliveries.between(first, last, size, consumer)
-        found += [it for it in page if max(0, now_ms - it.delivered_ms) >= idle_ms]
+        found += [pending for pending in page if max(0, now_ms - pending.delivered_ms) >= idle_ms]
         if len(page) < size:
             break
         first, size = page[-1].id + 1, min(2 * size, PAGE_ROWS)
     return [
-        [id_text(it.id), it.consumer, max(0, now_ms - it.delivered_ms), it.deliveries]
+        [
+            id_text(pending.id),
+            pending.consumer,
+            max(0, now_ms - pending.delivered_ms),
+            pending.deliveries,
+        ]
         async for some in Slices(found[: max(0, count)])
-        for it in some
+        for pending in some
     ]
 
 
@@ -109,7 +118,7 @@ class _Claim:
                 self.is_forced |= option == b"force"
                 self.has_only_ids |= option == b"justid"
             elif not has_value or (text := next(rest, None)) is None:
-                raise ReplyError(f"ERR Unrecognized XCLAIM option '{shown(word)}'")
+                raise ReplyError(f"ERR Unrecognized XCLAIM option '{printable(word)}'")
             elif option == b"lastid":
                 last_id = parse_id(text)
             else:
@@ -122,7 +131,7 @@ class _Claim:
                     self.delivered_ms = at_ms if 0 <= at_ms <= self.now_ms else self.now_ms
         return last_id
 
-    async def take(self, number: int, pending: Pending | None) -> bool:
+    async def take(self, number: int, pending: PendingEntry | None) -> bool:
         """Claim an entry that exists, if it qualifies."""
         if not (self._is_idle(pending) if pending else self.is_forced):
             return False
@@ -133,9 +142,13 @@ class _Claim:
         return True
 
     async def reply(self, claimed: list[StreamEntry]) -> Reply:
-        return [id_text(it) for it, _ in claimed] if self.has_only_ids else await listed(claimed)
+        return (
+            [id_text(entry_id) for entry_id, _ in claimed]
+            if self.has_only_ids
+            else await entries_reply(claimed)
+        )
 
-    def _is_idle(self, pending: Pending) -> bool:
+    def _is_idle(self, pending: PendingEntry) -> bool:
         return max(0, self.now_ms - pending.delivered_ms) >= self.idle_ms
 
 
@@ -196,7 +209,7 @@ async def _xautoclaim(db: Keyspace, args: Args) -> Reply:
     while at < end and (left := count - len(claimed) - len(deleted)):
         await db.pacer.pause()
         some = found[at : min(at + max(left, _ATTEMPTS), at + _AT_ONCE, end)]
-        entries = await deliveries.stream.find([it.id for it in some])
+        entries = await deliveries.stream.find([pending.id for pending in some])
         for pending, words in zip(some, entries, strict=True):
             if len(claimed) + len(deleted) == count:
                 break

@@ -9,17 +9,17 @@ from phantomdb.server.redis.commands.streams.model import (
     ID_MAX,
     Deliveries,
     Stream,
+    entries_reply,
     id_text,
-    listed,
     no_group,
     open_group,
     parse_id,
 )
 from phantomdb.server.redis.commands.table import NO_KEY, READ, WRITE, Args, Table
 from phantomdb.server.redis.limits import INT_MAX
-from phantomdb.server.redis.replies import NULL_ARRAY, Keyed, Reply, ReplyError
+from phantomdb.server.redis.replies import NULL_ARRAY, MapOrPairs, Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.tables import KeyKind
 
 TABLE = Table[Keyspace]("stream", NO_KEY)
 _AT_ONCE = 256
@@ -36,9 +36,19 @@ class ReadArguments:
     count: int | None = None
     #: `None` without BLOCK.
     timeout_s: float | None = None
-    #: The names of the group and the consumer, for XREADGROUP.
-    member: Args = field(default_factory=list)
+    #: The two arguments of GROUP; empty for XREAD.
+    group_and_consumer: Args = field(default_factory=list)
     needs_ack: bool = True
+
+    @property
+    def group(self) -> bytes:
+        """The name of the consumer group."""
+        return self.group_and_consumer[0]
+
+    @property
+    def consumer(self) -> bytes:
+        """The name of the consumer."""
+        return self.group_and_consumer[1]
 
     @classmethod
     def parse(cls, name: str, args: Args) -> ReadArguments:
@@ -62,7 +72,7 @@ class ReadArguments:
                 "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be "
                 "specified."
             )
-        if name == "xreadgroup" and not reading.member:
+        if name == "xreadgroup" and not reading.group_and_consumer:
             raise ReplyError("ERR Missing GROUP option for XREADGROUP")
         reading.keys, reading.ids = rest[: len(rest) // 2], rest[len(rest) // 2 :]
         return reading
@@ -76,7 +86,7 @@ class ReadArguments:
         elif option == b"count":
             self.count = max(0, integer(values[0])) or None
         elif option == b"group":
-            self.member = values
+            self.group_and_consumer = values
         else:
             self.needs_ack = False
 
@@ -101,7 +111,7 @@ async def last_ids(db: Keyspace, reading: ReadArguments) -> Args:
     ids = []
     for key, text in zip(reading.keys, reading.ids, strict=True):
         await db.pacer.pause()
-        is_last = text == b"$" and db[key].kind in (Kind.NONE, Kind.STREAM)
+        is_last = text == b"$" and db[key].kind in (KeyKind.NONE, KeyKind.STREAM)
         ids.append(id_text((await Stream.open(db, key)).header.last_id) if is_last else text)
     return ids
 
@@ -120,17 +130,17 @@ async def _xread(db: Keyspace, args: Args) -> Reply:
             )
         after = ID_MAX if text == b"$" else parse_id(text)
         if entries := await stream.between(after + 1, ID_MAX, reading.count):
-            found.append((key, await listed(entries)))
-    return Keyed(found) if found else NULL_ARRAY
+            found.append((key, await entries_reply(entries)))
+    return MapOrPairs(found) if found else NULL_ARRAY
 
 
 async def has_undelivered(db: Keyspace, reading: ReadArguments) -> bool:
     """Whether a blocked XREADGROUP would get entries. Raises an error if its group is gone."""
     for key in reading.keys:
         await db.pacer.pause()
-        if db[key].kind is not Kind.STREAM:
+        if db[key].kind is not KeyKind.STREAM:
             raise ReplyError("UNBLOCKED the stream key no longer exists")
-        if (deliveries := await open_group(db, key, reading.member[0])) is None:
+        if (deliveries := await open_group(db, key, reading.group)) is None:
             raise ReplyError(
                 "NOGROUP the consumer group this client was blocked on no longer exists"
             )
@@ -141,9 +151,9 @@ async def has_undelivered(db: Keyspace, reading: ReadArguments) -> bool:
 
 
 async def _group(db: Keyspace, key: bytes, reading: ReadArguments) -> Deliveries:
-    if deliveries := await open_group(db, key, reading.member[0]):
+    if deliveries := await open_group(db, key, reading.group):
         return deliveries
-    raise no_group(key, reading.member[0], " in XREADGROUP with GROUP option")
+    raise no_group(key, reading.group, " in XREADGROUP with GROUP option")
 
 
 @TABLE.add("xreadgroup", -7, f"{WRITE} blocking", find_keys=_keys)
@@ -160,7 +170,7 @@ async def _xreadgroup(db: Keyspace, args: Args) -> Reply:
             )
         if text != b">":
             parse_id(text)
-    check_names(reading.member)
+    check_names(reading.group_and_consumer)
     found: list[tuple[bytes, Reply]] = []
     for key, text in zip(reading.keys, reading.ids, strict=True):
         await db.pacer.pause()
@@ -169,7 +179,7 @@ async def _xreadgroup(db: Keyspace, args: Args) -> Reply:
             found.append((key, await _redeliver(deliveries, reading, parse_id(text), now_ms)))
         elif entries := await _deliver(deliveries, reading, now_ms):
             found.append((key, entries))
-    return Keyed(found) if found else NULL_ARRAY
+    return MapOrPairs(found) if found else NULL_ARRAY
 
 
 async def _deliver(deliveries: Deliveries, reading: ReadArguments, now_ms: int) -> list[Reply]:
@@ -180,13 +190,13 @@ async def _deliver(deliveries: Deliveries, reading: ReadArguments, now_ms: int) 
         return []
     # Entries are pending already if XGROUP SETID has gone back.
     await deliveries.find([number for number, _ in entries] if reading.needs_ack else [])
-    consumer = await deliveries.seen(reading.member[1], now_ms)
+    consumer = await deliveries.seen(reading.consumer, now_ms)
     await _count_as_read(deliveries, [number for number, _ in entries])
     async for some in Slices(entries if reading.needs_ack else (), _AT_ONCE):
         for number, _ in some:
             await deliveries.assign(number, consumer, now_ms, 1)
     deliveries.save()
-    return await listed(entries)
+    return await entries_reply(entries)
 
 
 async def _count_as_read(deliveries: Deliveries, numbers: list[int]) -> None:
@@ -204,15 +214,17 @@ async def _redeliver(
     deliveries: Deliveries, reading: ReadArguments, after: int, now_ms: int
 ) -> Reply:
     """Give a consumer its own pending entries again. A deleted one has no fields."""
-    known = await deliveries.consumer(reading.member[1])
+    known = await deliveries.consumer(reading.consumer)
     pending = await deliveries.between(after + 1, ID_MAX, reading.count, known) if known else []
-    entries = await deliveries.stream.find([it.id for it in pending])
-    consumer = await deliveries.seen(reading.member[1], now_ms)
+    entries = await deliveries.stream.find([entry.id for entry in pending])
+    consumer = await deliveries.seen(reading.consumer, now_ms)
     replies: list[Reply] = []
     async for some in Slices(zip(pending, entries, strict=True), _AT_ONCE):
-        for it, words in some:
+        for entry_id, words in some:
             if words is not None:
-                await deliveries.assign(it.id, consumer, now_ms, min(it.deliveries + 1, INT_MAX))
-            replies.append([id_text(it.id), NULL_ARRAY if words is None else words])
+                await deliveries.assign(
+                    entry_id.id, consumer, now_ms, min(entry_id.deliveries + 1, INT_MAX)
+                )
+            replies.append([id_text(entry_id.id), NULL_ARRAY if words is None else words])
     deliveries.save()
     return replies
