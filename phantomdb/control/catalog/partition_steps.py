@@ -7,8 +7,9 @@ expressions come from `rust_core/sql/ddl/src/ddl/inherit.rs`, and run first.
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from string.templatelib import Template
 
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import join, render_text
 from phantomdb.control.catalog.actions import Rename
 from phantomdb.control.catalog.alter import AlterTable
 from phantomdb.control.catalog.decisions import Change, Decision
@@ -61,10 +62,10 @@ def _of_alter(change: AlterTable, table: Table, tables: Mapping[int, Table]) -> 
         case [Message("set_partition", {"child": child})]:
             yield _inheriting(tables[child], table)
         case [Message("rename_column", {"name": name, "new": new})]:
-            yield from (_renaming(it, "COLUMN", name, new) for it in partitions)
+            yield from (_renaming(it, t"COLUMN", name, new) for it in partitions)
         case [Message("rename_constraint", {"name": name, "new": new})]:
             if is_inherited_by_name(table, name):
-                yield from (_renaming(it, "CONSTRAINT", name, new) for it in partitions)
+                yield from (_renaming(it, t"CONSTRAINT", name, new) for it in partitions)
         case actions if not change.is_only and any(it.kind in _ADDITIONS for it in actions):
             yield from (_inheriting(it, table, _older_indexes(table, actions)) for it in partitions)
 
@@ -73,8 +74,8 @@ def _of_trigger(change: ChangeTrigger, partition: Table) -> Iterator[str]:
     """Yield any step for a change of an existing row trigger."""
     match change.action:
         case Rename(new):
-            trigger = f"{quote_identifier(change.name)} ON {_name_of(partition)}"
-            yield f"ALTER TRIGGER {trigger} RENAME TO {quote_identifier(new)}"
+            trigger = t"{change.name:i} ON {_name_of(partition):i}"
+            yield render_text(t"ALTER TRIGGER {trigger:q} RENAME TO {new:i}")
         case DropTrigger():
             yield _dropping_trigger(change.name, partition)
         case CreateTrigger(replacement) if not replacement.is_for_each_row:
@@ -85,8 +86,8 @@ def _row_triggers(table: Table) -> list[str]:
     return [it.name for it in table.triggers if it.is_for_each_row]
 
 
-def _name_of(table: Table) -> str:
-    return quote_identifier(table.schema, table.name)
+def _name_of(table: Table) -> tuple[str, str]:
+    return table.schema, table.name
 
 
 def _older_indexes(table: Table, actions: Sequence[Message]) -> list[int]:
@@ -99,14 +100,16 @@ def _older_indexes(table: Table, actions: Sequence[Message]) -> list[int]:
 
 
 def _inheriting(partition: Table, parent: Table, omitted: Sequence[int] = ()) -> str:
-    comment = f"/* except {' '.join(map(str, omitted))} */ " if omitted else ""
-    return f"ALTER TABLE {comment}{_name_of(partition)} INHERIT {_name_of(parent)}"
+    oids = join(" ", (t"{oid:l}" for oid in omitted))
+    comment = t"/* except {oids:q} */ " if omitted else t""
+    return render_text(
+        t"ALTER TABLE {comment:q}{_name_of(partition):i} INHERIT {_name_of(parent):i}"
+    )
 
 
-def _renaming(table: Table, kind: str, name: str, new: str) -> str:
-    names = f"{quote_identifier(name)} TO {quote_identifier(new)}"
-    return f"ALTER TABLE {_name_of(table)} RENAME {kind} {names}"
+def _renaming(table: Table, kind: Template, name: str, new: str) -> str:
+    return render_text(t"ALTER TABLE {_name_of(table):i} RENAME {kind:q} {name:i} TO {new:i}")
 
 
 def _dropping_trigger(name: str, table: Table) -> str:
-    return f"DROP TRIGGER IF EXISTS {quote_identifier(name)} ON {_name_of(table)}"
+    return render_text(t"DROP TRIGGER IF EXISTS {name:i} ON {_name_of(table):i}")

@@ -10,8 +10,9 @@ import json
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from string.templatelib import Template
 
-from phantomdb.base.quoting import quote_literal
+from phantomdb.base.sql_templates import join, render_text
 from phantomdb.control.catalog.descriptors import Table
 
 DATABASE, SCHEMA, META_SCHEMA = "postgres", "es", "es_meta"
@@ -19,15 +20,10 @@ DATABASE, SCHEMA, META_SCHEMA = "postgres", "es", "es_meta"
 #: table's owner, this table has the caller's OID under the `digest` of the change.
 CALLERS = f"{META_SCHEMA}.alias_callers"
 #: The roles with privileges on that table, as GRANT names them. Any of them could forge its rows.
-CALLERS_GRANTEES = f"""
+CALLERS_GRANTEES = render_text(t"""
     SELECT DISTINCT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END
     FROM pg_catalog.pg_class c, pg_catalog.aclexplode(c.relacl) a
-    WHERE c.oid = pg_catalog.to_regclass('{CALLERS}') AND a.grantee <> c.relowner"""  # noqa: S608
-_CHECK = """BEGIN
-    IF pg_catalog.current_database() OPERATOR(pg_catalog.=) '{database}' AND NOT ({condition}) THEN
-        RAISE USING ERRCODE = 'insufficient_privilege', MESSAGE = {message};
-    END IF;
-END"""
+    WHERE c.oid = pg_catalog.to_regclass({CALLERS:l}) AND a.grantee <> c.relowner""")
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,21 +47,27 @@ class Requirement:
     needs_all: bool
     message: str
 
-    def query(self, role: int) -> str:
+    def query(self, role: int) -> Template:
         """Return a query that has a row if a role has the privileges."""
-        return f"SELECT 1 WHERE {self._condition(f'{role}::pg_catalog.oid')}"
+        return t"SELECT 1 WHERE {self._condition(t'{role:l}::pg_catalog.oid'):q}"
 
     def step(self) -> str:
         """Return a statement that fails unless its session's role has the privileges."""
-        condition, message = self._condition("current_user"), quote_literal(self.message)
-        body = _CHECK.format(database=DATABASE, condition=condition, message=message)
-        return f"DO {quote_literal(body)}"
+        body = t"""BEGIN
+            IF pg_catalog.current_database() OPERATOR(pg_catalog.=) {DATABASE:l}
+                AND NOT ({self._condition(t"current_user"):q})
+            THEN
+                RAISE USING ERRCODE = 'insufficient_privilege', MESSAGE = {self.message:l};
+            END IF;
+        END"""
+        return render_text(t"DO {render_text(body):l}")
 
-    def _condition(self, role: str) -> str:
-        return (" AND " if self.needs_all else " OR ").join(
-            f"pg_catalog.pg_has_role({role}, {it}::pg_catalog.oid, 'USAGE')"
-            for it in sorted(self.owners)
+    def _condition(self, role: Template) -> Template:
+        checks = (
+            t"pg_catalog.pg_has_role({role:q}, {owner:l}::pg_catalog.oid, 'USAGE')"
+            for owner in sorted(self.owners)
         )
+        return join(" AND " if self.needs_all else " OR ", checks)
 
 
 def digest(index: int, mapping: str) -> str:

@@ -2,19 +2,24 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from string.templatelib import Template
 from typing import Any
 
-_CHECK_POSITION = """DO $$ DECLARE reached bigint; BEGIN
-    IF NOT pg_catalog.has_sequence_privilege({oid}::oid, 'SELECT') THEN
+from phantomdb.base.sql_templates import render_text
+
+
+def _check_position(oid: int, minimum: int, maximum: int) -> Template:
+    return t"""DO $$ DECLARE reached bigint; BEGIN
+    IF NOT pg_catalog.has_sequence_privilege({oid:l}::oid, 'SELECT') THEN
         RAISE 'narrowing a sequence without SELECT on it is not supported'
             USING ERRCODE = 'feature_not_supported', HINT = 'Grant that privilege, or add RESTART.';
     END IF;
-    EXECUTE pg_catalog.format('SELECT last_value FROM %s', {oid}::regclass) INTO reached;
-    IF reached < {minimum} THEN
-        RAISE 'RESTART value (%) cannot be less than MINVALUE ({minimum})', reached
+    EXECUTE pg_catalog.format('SELECT last_value FROM %s', {oid:l}::regclass) INTO reached;
+    IF reached < {minimum:l} THEN
+        RAISE 'RESTART value (%) cannot be less than MINVALUE (%)', reached, {minimum:l}
             USING ERRCODE = 'invalid_parameter_value';
-    ELSIF reached > {maximum} THEN
-        RAISE 'RESTART value (%) cannot be greater than MAXVALUE ({maximum})', reached
+    ELSIF reached > {maximum:l} THEN
+        RAISE 'RESTART value (%) cannot be greater than MAXVALUE (%)', reached, {maximum:l}
             USING ERRCODE = 'invalid_parameter_value';
     END IF;
 END $$"""
@@ -57,4 +62,4 @@ class SequenceOptions:
         """Return the steps that refuse these bounds if the sequence stands outside them."""
         if self.minimum <= former.minimum and self.maximum >= former.maximum:
             return ()
-        return (_CHECK_POSITION.format(oid=oid, minimum=self.minimum, maximum=self.maximum),)
+        return (render_text(_check_position(oid, self.minimum, self.maximum)),)

@@ -64,4 +64,4 @@ class Analyzer:
         with await self._node.connect(timeout_s=ANALYZE_S, database=table.database) as db:
             # It gives way to schema changes. The core names tables by OID in this reserved schema.
             await db.execute("SET lock_timeout = 100")
-            await db.execute(f'ANALYZE pg_statistic."{table.oid}"')
+            await db.execute(t"ANALYZE pg_statistic.{str(table.oid):i}")

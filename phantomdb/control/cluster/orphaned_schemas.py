@@ -13,6 +13,7 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.periodic import Wakeup, every
+from phantomdb.base.sql_templates import render_text
 from phantomdb.control.cluster.availability.absences import Absences
 from phantomdb.core import Node
 from phantomdb.core.node import TemporarySchema
@@ -74,7 +75,7 @@ class OrphanedSchemas:
         for schema in schemas:
             if is_left(schema, node.id, given_up):
                 try:
-                    await node.run(f"DROP SCHEMA IF EXISTS {schema.name} CASCADE")
+                    await node.run(render_text(t"DROP SCHEMA IF EXISTS {schema.name:i} CASCADE"))
                 except PhantomError as error:
                     refusal = error
         if refusal is not None:

@@ -7,9 +7,10 @@ session sees them off.
 
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from string.templatelib import Template
 
 from phantomdb.base.errors import Conflict
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import join
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.core.sql import SqlSession
 
@@ -36,18 +37,17 @@ async def recompute(db: SqlSession, table: Table, number: int) -> int:
     if not found:
         raise Conflict("the column was dropped concurrently")
     [[name, expression]] = found
-    column = quote_identifier(table.columns[number - 1].name)
-    differs = f"{column} IS DISTINCT FROM ({expression})"
+    relation = t"ONLY {Template(name):q}"
+    column = table.columns[number - 1].name
+    differs = t"{column:i} IS DISTINCT FROM ({Template(expression):q})"
 
     # Without a primary key, each batch scans the table, and takes differing rows by their hashes.
-    key = [quote_identifier("t", table.columns[it - 1].name) for it in table.primary_key]
-    wanted = "true" if key else differs
-    key = key or [f"coalesce(md5(t.{column}::text), '')"]
-    texts = ", ".join(f"{it}::text" for it in key)
-    select = f"SELECT {differs}, {texts} FROM ONLY {name} t WHERE {wanted}"  # noqa: S608 - quoted names
-    order = f"ORDER BY {', '.join(key)} LIMIT {BATCH_ROWS}"
-    update = f"UPDATE ONLY {name} t SET {column} = DEFAULT WHERE {differs}"  # noqa: S608
-    update += _bound(key, ">=", 1) + _bound(key, "<=", 1 + len(key))
+    parts = [t"t.{table.columns[part - 1].name:i}" for part in table.primary_key]
+    wanted = t"true" if parts else differs
+    parts = parts or [t"coalesce(md5(t.{column:i}::text), '')"]
+    key, texts = join(", ", parts), join(", ", (t"{part:q}::text" for part in parts))
+    select = t"SELECT {differs:q}, {texts:q} FROM {relation:q} t WHERE {wanted:q}"
+    update = t"UPDATE {relation:q} t SET {column:i} = DEFAULT WHERE {differs:q}"
 
     # Writers queue behind a batch that waits for a lock, so the batch gives way.
     await db.execute("SET lock_timeout = 400")
@@ -55,23 +55,23 @@ async def recompute(db: SqlSession, table: Table, number: int) -> int:
     last: list[str] = []
     while True:
         await db.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
-        await db.execute(f"LOCK TABLE ONLY {name} IN ROW EXCLUSIVE MODE")
+        await db.execute(t"LOCK TABLE {relation:q} IN ROW EXCLUSIVE MODE")
         async with _suspended(db, name, _FORCED_SECURITY):
-            after = _bound(key, ">", 1) if last else ""
-            rows = (await db.execute(f"{select}{after} {order}", *last)).rows
+            after = t" AND ({key:q}) > {_row(last):q}" if last else t""
+            batch = t"{select:q}{after:q} ORDER BY {key:q} LIMIT {BATCH_ROWS:l}"
+            rows = (await db.execute(batch)).rows
             if stale := [values for is_stale, *values in rows if is_stale]:
+                bounds = t"({key:q}) >= {_row(stale[0]):q} AND ({key:q}) <= {_row(stale[-1]):q}"
                 async with _suspended(db, name, _UPDATE_TRIGGERS):
-                    changed += (await db.execute(update, *stale[0], *stale[-1])).count
+                    changed += (await db.execute(t"{update:q} AND {bounds:q}")).count
         await db.execute("COMMIT")
         if len(rows) < BATCH_ROWS:
             return changed
         last = rows[-1][1:]
 
 
-def _bound(key: Sequence[str], operator: str, first: int) -> str:
-    """Return a further condition, which compares a key with the parameters from `first` on."""
-    parameters = ", ".join(f"${first + at}" for at in range(len(key)))
-    return f" AND ({', '.join(key)}) {operator} ({parameters})"
+def _row(values: Sequence[str]) -> Template:
+    return t"({join(', ', (t'{value}' for value in values)):q})"
 
 
 @asynccontextmanager
@@ -79,7 +79,7 @@ async def _suspended(db: SqlSession, name: str, rules: str) -> AsyncIterator[Non
     """Turn off the rules that a query lists. After an error, the rollback restores them."""
     actions = (await db.execute(rules, name)).rows
     for off, _ in actions:
-        await db.execute(f"ALTER TABLE ONLY {name} {off}")
+        await db.execute(t"ALTER TABLE ONLY {Template(name):q} {Template(off):q}")
     yield
     for _, on in actions:
-        await db.execute(f"ALTER TABLE ONLY {name} {on}")
+        await db.execute(t"ALTER TABLE ONLY {Template(name):q} {Template(on):q}")

@@ -10,6 +10,7 @@ rights to a routine: an index accepts only pure ones, which run without a sessio
 
 from collections.abc import Sequence
 from dataclasses import replace
+from string.templatelib import Template
 
 from phantomdb.base.errors import Conflict
 from phantomdb.base.world import Random
@@ -52,7 +53,7 @@ class Rebuilder:
         create, _, rest = definition.partition(f" INDEX {quoted_name} ")
         name = f"rebuild_{self._random.randbytes(16).hex()}"
         self._latest = {name: (index, table.version)}
-        await db.execute(f"{create} INDEX CONCURRENTLY {name} {rest}")
+        await db.execute(t"{Template(create):q} INDEX CONCURRENTLY {name:i} {Template(rest):q}")
 
     def substitute(self, change: Change) -> Change:
         """Return the replacement for a rebuild's statement, and any other change as it is."""

@@ -47,7 +47,7 @@ _TRANSIENT = ("08", "40", "53", "55", "57")
 #: The SQLSTATEs of unknown names. A user can rename an object while a statement waits for a lock.
 _RENAMED = ("3F000", "42703", "42704", "42883", "42P01")
 #: The settings under which older expressions are stored, and in which no user's name is visible.
-_SETTINGS = ("search_path = ''", "TimeZone = UTC", "DateStyle = 'ISO, MDY'")
+_SETTINGS = (t"SET search_path = ''", t"SET TimeZone = UTC", t"SET DateStyle = 'ISO, MDY'")
 #: The key of the system row that records the end of the migration.
 _RECORD: keys.Key = [keys.CORRECTED_LEVEL]
 _CORRECTED_CALL = "calls a corrected function"
@@ -237,5 +237,5 @@ class Migration:
     @asynccontextmanager
     async def _session(self, database: str, role: str = "") -> AsyncIterator[SqlSession]:
         with await self._node.connect(role, STATEMENT_S, database=database) as db:
-            await db.execute_many([(f"SET {it}", ()) for it in _SETTINGS])
+            await db.execute_many(_SETTINGS)
             yield db

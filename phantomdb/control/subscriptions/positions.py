@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from phantomdb.base.errors import Refused
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import join, render_text
 from phantomdb.control.catalog.decisions import (
     DependentObjectsExist,
     UndefinedTable,
@@ -117,10 +117,10 @@ class Positions:
     async def _revocations(self) -> list[str]:
         """Return the statements that undo the default privileges of the new schema."""
         roles = await self._db.execute("SELECT rolname FROM pg_roles WHERE NOT rolsuper")
-        grantees = ["PUBLIC", *(quote_identifier(name) for [name] in roles.rows)]
+        grantees = join(", ", [t"PUBLIC", *(t"{name:i}" for [name] in roles.rows)])
         return [
-            f"REVOKE ALL ON {objects} phantom_subscription FROM {', '.join(grantees)}"
-            for objects in ("SCHEMA", "ALL TABLES IN SCHEMA")
+            render_text(t"REVOKE ALL ON {objects:q} phantom_subscription FROM {grantees:q}")
+            for objects in (t"SCHEMA", t"ALL TABLES IN SCHEMA")
         ]
 
     async def start_at(self, oid: int, lsn: int) -> None:

@@ -83,7 +83,7 @@ class Pool:
         session = await self._node.connect(self._role, self._statement_s)
         try:
             if self._lock_timeout_ms is not None:
-                await session.execute(f"SET lock_timeout = {self._lock_timeout_ms}")
+                await session.execute(t"SET lock_timeout = {self._lock_timeout_ms:l}")
         except BaseException:
             session.close()
             raise

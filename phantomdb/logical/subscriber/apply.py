@@ -8,6 +8,7 @@ sends it again, since a position is confirmed only once it is stored.
 import time
 from typing import NoReturn
 
+from phantomdb.base.sql_templates import join
 from phantomdb.logical.jobs import Progress
 from phantomdb.logical.pgoutput import (
     EPOCH_S,
@@ -149,10 +150,12 @@ class Applier:
         tables = [it.table for it in targets if it]
         if not tables:
             return
-        restart = " RESTART IDENTITY" if message.restarts_identity else ""
+        restart = t" RESTART IDENTITY" if message.restarts_identity else t""
         ahead = {oid for oid, lsn in self._position.tables.items() if lsn and lsn > self._lsn}
         with attributed("TRUNCATE", ", ".join(it.shown for it in tables), self._lsn):
-            self._db.run(f"TRUNCATE {', '.join(it.own_rows for it in tables)}{restart}")
+            self._db.run(
+                t"TRUNCATE {join(', ', (table.own_rows for table in tables)):q}{restart:q}"
+            )
             check_references(self._db, [it.oid for it in tables], ahead)
 
     def _commit(self) -> None:

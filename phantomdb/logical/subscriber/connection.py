@@ -3,6 +3,7 @@
 import re
 import select
 from collections.abc import Iterable, Iterator, Mapping
+from string.templatelib import Template
 from typing import Any, Self
 
 import psycopg
@@ -11,16 +12,17 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.retries import TRANSIENT_SQL, SqlStates
+from phantomdb.base.sql_templates import render_text
 
 #: Both sides write and read values alike, and neither ends a long copy.
-_SETTINGS = """
+_SETTINGS = t"""
     SET search_path = pg_catalog; SET DateStyle = ISO; SET IntervalStyle = postgres;
     SET extra_float_digits = 3; SET bytea_output = hex;
     SET row_security = off; SET statement_timeout = 0; SET lock_timeout = 0;
     SET idle_in_transaction_session_timeout = 0; SET idle_session_timeout = 0
 """
 #: The time zone stays the database's, since its checks, defaults and triggers may rely on that.
-_LOCAL_SETTINGS = """
+_LOCAL_SETTINGS = t"""
     SET ROLE NONE; SET session_replication_role = replica; SET phantom.applies_changes = on;
     SET phantom.applied_foreign_keys = off;
     SET default_transaction_isolation = 'read committed'; SET default_transaction_read_only = off;
@@ -82,7 +84,11 @@ def without_secrets(conninfo: str) -> str:
 
 
 class Connection:
-    """An open connection. Its methods raise `SqlError`."""
+    """An open connection. Its methods raise `SqlError`.
+
+    A template has no parameters of its own here. It names those of the call as `$1`, so that a
+    statement can use a large value several times.
+    """
 
     def __init__(self, opened: psycopg.Connection[Any], *, is_source: bool) -> None:
         self._opened = opened
@@ -106,7 +112,7 @@ class Connection:
             raise SqlError(message, "08006", is_at_source=True) from None
         if connection.version < _POSTGRES_15:
             raise SqlError("a publisher older than PostgreSQL 15 is not supported", "0A000")
-        connection.run(f"{_SETTINGS}; SET TimeZone = 'UTC'")
+        connection.run(t"{_SETTINGS:q}; SET TimeZone = 'UTC'")
         if connection.version >= _POSTGRES_17:
             connection.run("SET transaction_timeout = 0")
         return connection
@@ -120,7 +126,7 @@ class Connection:
         if opened.status != pq.ConnStatus.OK:
             raise SqlError(_first_line(opened.get_error_message()), "08006")
         connection = cls(psycopg.Connection(opened), is_source=False)
-        connection.run(f"{_LOCAL_SETTINGS}; {_SETTINGS}")
+        connection.run(t"{_LOCAL_SETTINGS:q}; {_SETTINGS:q}")
         return connection
 
     def __enter__(self) -> Self:
@@ -129,11 +135,13 @@ class Connection:
     def __exit__(self, *_: object) -> None:
         self._opened.close()
 
-    def run(self, statement: str, *parameters: bytes | str | int | None) -> int:
+    def run(self, statement: str | Template, *parameters: bytes | str | int | None) -> int:
         """Run a statement, and return the number of rows that it has written."""
         return self._execute(statement, parameters).command_tuples or 0
 
-    def query(self, statement: str, *parameters: bytes | str | int | None) -> list[list[str]]:
+    def query(
+        self, statement: str | Template, *parameters: bytes | str | int | None
+    ) -> list[list[str]]:
         """Return a statement's rows as texts. NULL is an empty text."""
         result = self._execute(statement, parameters)
         return [
@@ -141,17 +149,17 @@ class Connection:
             for row in range(result.ntuples)
         ]
 
-    def copy_in(self, target: str, chunks: Iterable[bytes]) -> int:
+    def copy_in(self, target: Template, chunks: Iterable[bytes]) -> int:
         """Insert lines of COPY's text format into a table's columns, and return their number."""
-        self.run(f"COPY {target} FROM STDIN")
+        self.run(t"COPY {target:q} FROM STDIN")
         for chunk in chunks:
             self.send(chunk)
         self.send(None)
         return self._finish_copy()
 
-    def copy_out(self, query: str) -> Iterator[bytes]:
+    def copy_out(self, query: Template) -> Iterator[bytes]:
         """Yield a query's rows in COPY's text format, many at a time."""
-        self.run(f"COPY ({query}) TO STDOUT")
+        self.run(t"COPY ({query:q}) TO STDOUT")
         chunk = bytearray()
         while (lines := self.receive()) is not None:
             if not lines:
@@ -214,14 +222,18 @@ class Connection:
             raise self._error(_first_line(error), "08006") from None
         return sum(self._checked(it).command_tuples or 0 for it in results)
 
-    def _execute(self, statement: str, parameters: tuple[object, ...]) -> pq.abc.PGresult:
+    def _execute(
+        self, statement: str | Template, parameters: tuple[object, ...]
+    ) -> pq.abc.PGresult:
+        text = statement if isinstance(statement, str) else render_text(statement)
         values = [
-            it if it is None or isinstance(it, bytes) else str(it).encode() for it in parameters
+            value if value is None or isinstance(value, bytes) else str(value).encode()
+            for value in parameters
         ]
         try:
             if values:
-                return self._checked(self._pq.exec_params(statement.encode(), values))
-            return self._checked(self._pq.exec_(statement.encode()))
+                return self._checked(self._pq.exec_params(text.encode(), values))
+            return self._checked(self._pq.exec_(text.encode()))
         except psycopg.Error as error:
             raise self._error(_first_line(error), "08006") from None
 

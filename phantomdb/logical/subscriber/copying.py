@@ -60,11 +60,11 @@ def copy_tables(
 def _take_snapshot(subscription: Subscription, source: Connection) -> int:
     """Begin a transaction that sees exactly the commits below the returned position."""
     slot = f"phantom_copy_{subscription.oid}_{secrets.token_hex(4)}"
-    create = f"CREATE_REPLICATION_SLOT {slot} TEMPORARY LOGICAL pgoutput (SNAPSHOT 'export')"
+    create = t"CREATE_REPLICATION_SLOT {slot:i} TEMPORARY LOGICAL pgoutput (SNAPSHOT 'export')"
     with Connection.to_source(subscription.conninfo, subscription.name, replicates=True) as db:
         [[_, lsn, snapshot, _]] = db.query(create)
         source.run("BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY")
-        source.run(f"SET TRANSACTION SNAPSHOT '{snapshot}'")
+        source.run(t"SET TRANSACTION SNAPSHOT {snapshot:l}")
     return parse_lsn(lsn)
 
 

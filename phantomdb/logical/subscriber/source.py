@@ -4,9 +4,11 @@ import json
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
+from string.templatelib import Template
 
 from phantomdb.base.errors import NotSupported, Refused
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import identifiers, join
 from phantomdb.logical.jobs import Subscription
 from phantomdb.logical.pgoutput import format_lsn, parse_lsn
 from phantomdb.logical.subscriber.connection import Connection, SqlError
@@ -53,11 +55,11 @@ class Published:
     columns: list[str]
     filters: list[str]
 
-    def query(self, columns: Sequence[str]) -> str:
+    def query(self, columns: Sequence[str]) -> Template:
         """Return the query for some columns of its published rows."""
-        only = "" if self.is_partitioned else "ONLY "
-        listed = ", ".join(map(quote_identifier, columns))
-        return f"SELECT {listed} FROM {only}{self.name} WHERE ({') OR ('.join(self.filters)})"
+        table = Template(self.name) if self.is_partitioned else t"ONLY {Template(self.name):q}"
+        passes = join(") OR (", map(Template, self.filters))
+        return t"SELECT {identifiers(columns):q} FROM {table:q} WHERE ({passes:q})"
 
 
 def published_tables(db: Connection, publications: list[str]) -> dict[tuple[str, str], Published]:
@@ -122,9 +124,9 @@ def has_slot(subscription: Subscription) -> bool:
 
 def create_slot(subscription: Subscription) -> int:
     """Create the slot and return its position. It waits for the source's open writers."""
-    slot = quote_identifier(subscription.slot or "")
+    slot = subscription.slot or ""
     with Connection.to_source(subscription.conninfo, subscription.name, replicates=True) as db:
-        [row] = db.query(f"CREATE_REPLICATION_SLOT {slot} LOGICAL pgoutput (SNAPSHOT 'nothing')")
+        [row] = db.query(t"CREATE_REPLICATION_SLOT {slot:i} LOGICAL pgoutput (SNAPSHOT 'nothing')")
         return parse_lsn(row[1])
 
 

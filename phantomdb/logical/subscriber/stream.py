@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from string.templatelib import Template
 
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.logical import pgoutput
@@ -54,12 +55,13 @@ class Stream:
         self._silent_s = 0.0
         self._silent_s_max = max(_SILENT_S, int(db.query(_TIMEOUT)[0][0]) / 1000)
 
+        # The grammar of replication commands lacks the E'' of `:l`.
         names = ",".join(map(quote_identifier, subscription.publications)).replace("'", "''")
-        origin = ", origin 'none'" if subscription.origin == "none" else ""
+        origin = t", origin 'none'" if subscription.origin == "none" else t""
         db.run(
-            f"START_REPLICATION SLOT {quote_identifier(subscription.slot or '')}"
-            f" LOGICAL {pgoutput.format_lsn(lsn)}"
-            f" (proto_version '1', publication_names '{names}'{origin})"
+            t"START_REPLICATION SLOT {subscription.slot or '':i}"
+            t" LOGICAL {Template(pgoutput.format_lsn(lsn)):q}"
+            t" (proto_version '1', publication_names '{Template(names):q}'{origin:q})"
         )
 
     def read(self, timeout_s: float) -> list[bytes]:

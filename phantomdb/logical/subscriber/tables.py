@@ -2,10 +2,12 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from string.templatelib import Template
 from typing import Self
 
 from phantomdb.base.errors import Refused
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import identifiers
 from phantomdb.logical.subscriber.connection import Connection
 
 _TABLE = """
@@ -38,7 +40,7 @@ _REFUSED_TRIGGERS = """
 
 @dataclass(frozen=True, slots=True)
 class LocalColumn:
-    """A column. Its name is quoted."""
+    """A column. Its types are SQL text."""
 
     name: str
     type: str
@@ -78,9 +80,7 @@ class LocalTable:
         for row in db.query(_COLUMNS, oid):
             number, name, exact, plain, type_oid, base, generated, is_not_null = row
             unbounded = plain if base == "0" else _base_type(db, base)
-            columns[name] = LocalColumn(
-                quote_identifier(name), exact, int(type_oid), unbounded, bool(generated)
-            )
+            columns[name] = LocalColumn(name, exact, int(type_oid), unbounded, bool(generated))
             if is_not_null == "t":
                 not_null[number] = name
 
@@ -97,9 +97,10 @@ class LocalTable:
         return f"{self.schema}.{self.name}"
 
     @property
-    def own_rows(self) -> str:
+    def own_rows(self) -> Template:
         """Its name in a statement that must not reach the tables that inherit from it."""
-        return ("" if self.is_partitioned else "ONLY ") + quote_identifier(self.schema, self.name)
+        name = self.schema, self.name
+        return t"{name:i}" if self.is_partitioned else t"ONLY {name:i}"
 
     def writable(self, names: Sequence[str]) -> list[str]:
         """Return the published columns that are not generated here. Raises `Refused`."""
@@ -109,10 +110,9 @@ class LocalTable:
             raise Refused("a table without replicated columns is not supported")
         return writable
 
-    def with_columns(self, names: Sequence[str]) -> str:
+    def with_columns(self, names: Sequence[str]) -> Template:
         """Return its name with a list of columns, for COPY."""
-        listed = ", ".join(map(quote_identifier, names))
-        return f"{quote_identifier(self.schema, self.name)} ({listed})"
+        return t"{self.schema:i}.{self.name:i} ({identifiers(names):q})"
 
 
 def replica_triggers(db: Connection, tables: Iterable[str]) -> set[str]:

@@ -6,9 +6,11 @@ column. A statement that does not find all of its rows raises `SqlError`.
 
 from collections.abc import Callable, Hashable, Sequence
 from operator import itemgetter
+from string.templatelib import Template
 
 from phantomdb.base.errors import Refused
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import join
 from phantomdb.logical.pgoutput import NULL, UNCHANGED, Change, Relation, Row
 from phantomdb.logical.subscriber.connection import Connection, SqlError
 from phantomdb.logical.subscriber.tables import LocalTable
@@ -54,10 +56,13 @@ class Target:
         self._copy_target = table.with_columns(writable)
         #: More terms for an UPDATE's condition. A cast to a column's former type could round a
         #: value, so it then finds no row, and the worker tries again with the new definition.
-        self._type_checks = "".join(
-            f" AND pg_typeof(t.{ours.name})::oid = {ours.type_oid}"
-            for ours, theirs in zip(self._columns, relation.columns, strict=True)
-            if ours.type_oid != theirs.type_oid
+        self._type_checks = join(
+            "",
+            (
+                t" AND pg_typeof(t.{ours.name:i})::oid = {ours.type_oid:l}"
+                for ours, theirs in zip(self._columns, relation.columns, strict=True)
+                if ours.type_oid != theirs.type_oid
+            ),
         )
 
         identity = [it.name for it in relation.columns if it.is_key]
@@ -96,20 +101,20 @@ class Target:
 
         for sent, group in groups.items():
             used = [*self._key, *sent]
-            join = " AND ".join(f"t.{self._columns[at].name} = u.c{at}" for at in self._key)
+            matches = join(" AND ", (t"t.{self._names[at]:i} = u.c{at:l}" for at in self._key))
             # The join alone would not tell the planner which shards and rows to read.
             self._write_many(
-                f"UPDATE {self.table.own_rows} t"
-                f" SET {self._assignments({at: f'u.c{at}' for at in sent})}"
-                f" FROM ({self._unnested(used)}) u"
-                f" WHERE {join} AND {self._any_key()}{self._type_checks}",
+                t"UPDATE {self.table.own_rows:q} t"
+                t" SET {self._assignments({at: t'u.c{at:l}' for at in sent}):q}"
+                t" FROM ({self._unnested(used):q}) u"
+                t" WHERE {matches:q} AND {self._any_key():q}{self._type_checks:q}",
                 used,
                 group,
             )
 
     def delete(self, rows: Sequence[Row]) -> None:
         """Delete rows with distinct keys."""
-        statement = f"DELETE FROM {self.table.own_rows} t WHERE {self._any_key()}"
+        statement = t"DELETE FROM {self.table.own_rows:q} t WHERE {self._any_key():q}"
         self._write_many(statement, self._key, rows)
 
     def apply(self, change: Change) -> None:
@@ -123,7 +128,7 @@ class Target:
         parameters: list[bytes | None] = []
         condition = self._one_row(old, parameters)
         key_parameters = parameters.copy()
-        statement = f"DELETE FROM {self.table.own_rows} t"
+        statement = t"DELETE FROM {self.table.own_rows:q} t"
         if change.verb == "UPDATE":
             condition += self._type_checks
             values = {}
@@ -132,63 +137,66 @@ class Target:
                 is_set = at not in self._key or new[at] != old[at] or self.table.triggers
                 if new[at] != UNCHANGED and is_set:
                     parameters.append(None if new[at] == NULL else new[at])
-                    values[at] = f"${len(parameters)}::text::{self._columns[at].unbounded_type}"
-            statement = f"UPDATE {self.table.own_rows} t SET {self._assignments(values)}"
+                    sql_type = Template(self._columns[at].unbounded_type)
+                    values[at] = t"${len(parameters):l}::text::{sql_type:q}"
+            statement = t"UPDATE {self.table.own_rows:q} t SET {self._assignments(values):q}"
 
-        if not self._db.run(f"{statement} WHERE {condition}", *parameters):
+        if not self._db.run(t"{statement:q} WHERE {condition:q}", *parameters):
             # A BEFORE trigger may have skipped the row.
-            query = f"SELECT 1 FROM {self.table.own_rows} t WHERE {condition}"
+            query = t"SELECT 1 FROM {self.table.own_rows:q} t WHERE {condition:q}"
             if not (self.table.triggers and self._db.query(query, *key_parameters)):
                 raise _missing_row()
 
-    def _one_row(self, row: Row, parameters: list[bytes | None]) -> str:
+    def _one_row(self, row: Row, parameters: list[bytes | None]) -> Template:
         """Return a condition for one row with this identity, and add its parameters."""
         terms = []
         for at in self._key:
             column = self._columns[at]
             if row[at] == NULL:
                 # A composite value whose fields are all NULL passes IS NULL, but has a text.
-                terms.append(f"t.{column.name}::text IS NULL")
+                terms.append(t"t.{column.name:i}::text IS NULL")
                 continue
             parameters.append(row[at])
-            value = f"${len(parameters)}::text::{column.type}"
+            value = t"${len(parameters):l}::text::{Template(column.type):q}"
             if self.key_of or column.unbounded_type in _SCALARS:
-                terms.append(f"t.{column.name} = {value}")
+                terms.append(t"t.{column.name:i} = {value:q}")
             if not self.key_of:
                 # Some types have no `=`, and others ignore differences, as in 1.0 and 1.00.
-                terms.append(f"concat(t.{column.name}) = concat({value})")
+                terms.append(t"concat(t.{column.name:i}) = concat({value:q})")
                 # `concat` turns NULL into an empty text, which a value can have too.
-                terms.append(f"t.{column.name}::text IS NOT NULL")
-        condition = " AND ".join(terms)
+                terms.append(t"t.{column.name:i}::text IS NOT NULL")
+        condition = join(" AND ", terms)
         if self.key_of:
             return condition
-        first = f"SELECT t.ctid FROM {self.table.own_rows} t WHERE {condition} LIMIT 1"
-        return f"{condition} AND t.ctid = ({first})"
+        first = t"SELECT t.ctid FROM {self.table.own_rows:q} t WHERE {condition:q} LIMIT 1"
+        return t"{condition:q} AND t.ctid = ({first:q})"
 
-    def _assignments(self, values: dict[int, str]) -> str:
+    def _assignments(self, values: dict[int, Template]) -> Template:
         """Return a SET list. An UPDATE that changes nothing must still find its row."""
         first = self._written[0]
-        values = values or {first: f"t.{self._columns[first].name}"}
-        return ", ".join(f"{self._columns[at].name} = {it}" for at, it in values.items())
+        values = values or {first: t"t.{self._names[first]:i}"}
+        return join(", ", (t"{self._names[at]:i} = {value:q}" for at, value in values.items()))
 
-    def _unnested(self, used: Sequence[int]) -> str:
+    def _unnested(self, used: Sequence[int]) -> Template:
         """Return a query for the rows whose columns are the first parameters."""
         casts = []
         for at in used:
             column = self._columns[at]
-            casts.append(f"c{at}::{column.type if at in self._key else column.unbounded_type}")
-        arrays = ", ".join(f"${number + 1}::text[]" for number in range(len(used)))
-        names = ", ".join(f"c{at}" for at in used)
-        return f"SELECT {', '.join(casts)} FROM unnest({arrays}) a({names})"
+            sql_type = Template(column.type if at in self._key else column.unbounded_type)
+            casts.append(t"c{at:l}::{sql_type:q}")
+        arrays = join(", ", (t"${number + 1:l}::text[]" for number in range(len(used))))
+        names = join(", ", (t"c{at:l}" for at in used))
+        return t"SELECT {join(', ', casts):q} FROM unnest({arrays:q}) a({names:q})"
 
-    def _any_key(self) -> str:
+    def _any_key(self) -> Template:
         """Return a condition for the rows whose keys are the first parameters."""
         first, *others = key = [self._columns[at] for at in self._key]
         if not others and first.unbounded_type in _SCALARS:
-            return f"t.{first.name} = ANY ($1::text[]::{first.unbounded_type}[])"
-        return f"({', '.join(f't.{it.name}' for it in key)}) IN ({self._unnested(self._key)})"
+            return t"t.{first.name:i} = ANY ($1::text[]::{Template(first.unbounded_type):q}[])"
+        columns = join(", ", (t"t.{column.name:i}" for column in key))
+        return t"({columns:q}) IN ({self._unnested(self._key):q})"
 
-    def _write_many(self, statement: str, used: Sequence[int], rows: Sequence[Row]) -> None:
+    def _write_many(self, statement: Template, used: Sequence[int], rows: Sequence[Row]) -> None:
         columns = list(zip(*rows, strict=True))
         if self._db.run(statement, *(_array(columns[at]) for at in used)) != len(rows):
             raise _missing_row()

@@ -5,6 +5,7 @@ referencing table, and a table with a later copy must keep its rows.
 """
 
 from collections.abc import Collection
+from string.templatelib import Template
 
 from phantomdb.logical.subscriber.connection import Connection, SqlError
 
@@ -25,7 +26,7 @@ def check_references(db: Connection, emptied: Collection[int], ahead: Collection
     children = {int(it) for [it] in db.query(_REFERENCING, "{" + ",".join(map(str, parents)) + "}")}
     for oid in sorted(_related(db, _TREE, children)):
         for [name] in db.query(_NAME, oid):
-            has_rows = db.query(f"SELECT 1 FROM ONLY {name} LIMIT 1")
+            has_rows = db.query(t"SELECT 1 FROM ONLY {Template(name):q} LIMIT 1")
             if has_rows and _related(db, _ANCESTORS, [oid]).isdisjoint(ahead):
                 message = "cannot truncate a table referenced in a foreign key constraint"
                 error = SqlError(message, "0A000")

@@ -71,7 +71,7 @@ class Core:
 
     async def run(self, statement: str) -> None:
         await trio.lowlevel.checkpoint()
-        before, after = "DROP SCHEMA IF EXISTS ", " CASCADE"
+        before, after = 'DROP SCHEMA IF EXISTS "', '" CASCADE'
         name = statement.removeprefix(before).removesuffix(after)
         if name in self.held:
             raise NoLeader("group 2 has no leader")

@@ -3,6 +3,7 @@
 import pytest
 import trio
 
+from phantomdb.base.sql_templates import render_text
 from phantomdb.core.sql.pool import Pool
 
 
@@ -32,7 +33,7 @@ async def test_a_session_is_reused_unless_its_transaction_is_open(autojump_clock
     del autojump_clock
     pool = Pool(Node(), "alice", lock_timeout_ms=7)
     first = await borrow(pool)
-    assert first.text == "SET lock_timeout = 7"
+    assert render_text(first.text) == "SET lock_timeout = 7"
     async with pool.session() as second:
         second.in_transaction = True
     assert second is first

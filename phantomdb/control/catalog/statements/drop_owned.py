@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 
 from phantomdb.base.errors import Notice
 from phantomdb.base.oids import FIRST_USER_OID
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import render_text
 from phantomdb.control.catalog.decisions import Change, Decision, DependentObjectsExist, updated
 from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table, UserType
 from phantomdb.control.catalog.foreign_keys import MANY
@@ -74,7 +74,7 @@ def drop_owned(context: Context, *, roles: tuple[RoleSpec, ...], behavior: DropB
                 left = _out_of_policies(context.caller, left, named, notices)
             kept |= {it.oid: left} if left != it else {}
         elif isinstance(it, Namespace) and it.name in extensions:
-            steps.append(f"DROP EXTENSION {quote_identifier(extensions[it.name])}")
+            steps.append(render_text(t"DROP EXTENSION {extensions[it.name]:i}"))
         else:
             owned.append(it)
 

@@ -7,9 +7,10 @@ those, and passes over the OIDs of large objects.
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from string.templatelib import Template
 
 from phantomdb.base.errors import NotSupported
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import render_text
 from phantomdb.control.catalog.descriptors import COMPOSITE, Column, Table, UserType
 from phantomdb.control.catalog.foreign_keys import shown
 from phantomdb.control.catalog.formulas import columns_in
@@ -19,12 +20,12 @@ from phantomdb.control.catalog.templates.refusals import refusal
 from phantomdb.control.catalog.templates.renumbering import Content, replaced_in, shown_oids
 
 #: The expression for the elements of an array `o`.
-_UNNEST = "unnest(o)"
+_UNNEST = t"unnest(o)"
 #: For each built-in type with OIDs, the expressions that lead from a value to those, in turn.
 _ELEMENTS = {
     26: (),  # oid
     1028: (_UNNEST,),  # oid[]
-    30: ("o::oid[]", _UNNEST),  # oidvector
+    30: (t"o::oid[]", _UNNEST),  # oidvector
 }
 #: Matches a type of OIDs, or the name of a system relation or function.
 _ABOUT_OIDS = re.compile(
@@ -37,13 +38,13 @@ _LARGE_OBJECTS_SCHEMA = "pg_large_objects"
 _OID_BYTES = 4
 
 
-def _search(table: Table, column: str, path: Sequence[str] = ()) -> str:
+def _search(table: Table, column: str, path: Sequence[Template] = ()) -> Template:
     """Return a query for those OIDs of the array `$1` that a path reaches from a column."""
     # A superuser runs this. TABLESAMPLE fails if a view has meanwhile taken the table's name.
-    rows = f"ONLY {quote_identifier(table.schema, table.name)} TABLESAMPLE SYSTEM (100)"
-    for expression in (quote_identifier(column), *path):
-        rows = f"(SELECT {expression} AS o FROM {rows}) stored"  # noqa: S608 - quoted names
-    return f"SELECT o::int8 FROM {rows} WHERE o IN (SELECT unnest($1::oid[]))"  # noqa: S608
+    rows = t"ONLY {table.schema:i}.{table.name:i} TABLESAMPLE SYSTEM (100)"
+    for expression in (t"{column:i}", *path):
+        rows = t"(SELECT {expression:q} AS o FROM {rows:q}) stored"
+    return t"SELECT o::int8 FROM {rows:q} WHERE o IN (SELECT unnest($1::oid[]))"
 
 
 class StoredOids:
@@ -59,7 +60,7 @@ class StoredOids:
         """Return a query for the large objects whose OIDs are in `$1`, if there may be any."""
         name = (_LARGE_OBJECTS_SCHEMA, "objects")
         tables = (it for it in self._tables if (it.schema, it.name) == name)
-        return next((_search(it, "oid") for it in tables), None)
+        return next((render_text(_search(it, "oid")) for it in tables), None)
 
     def probes(self) -> Iterator[tuple[str, NotSupported]]:
         """Yield each query that finds a stored OID of `$1`, with the error if it returns a row."""
@@ -71,7 +72,7 @@ class StoredOids:
                 holder = f"column {column.name} of {table.kind} {shown(table)}"
                 for path in self._paths(column.type_oid):
                     error = refusal("an object's OID in a column of type oid", holder)
-                    yield f"{_search(table, column.name, path)} LIMIT 1", error
+                    yield render_text(t"{_search(table, column.name, path):q} LIMIT 1"), error
 
     def check_constants(self, oids: frozenset[int]) -> None:
         """Raise `NotSupported` if a definition has one of these OIDs as a constant."""
@@ -87,7 +88,7 @@ class StoredOids:
             if not oids.isdisjoint(numbers):
                 raise refusal("an object's OID as a constant of type oid", holder)
 
-    def _paths(self, type_oid: int) -> Iterator[tuple[str, ...]]:
+    def _paths(self, type_oid: int) -> Iterator[tuple[Template, ...]]:
         """Yield each series of expressions that leads from a value `o` of a type to its OIDs."""
         if type_oid in _ELEMENTS:
             yield _ELEMENTS[type_oid]
@@ -95,7 +96,7 @@ class StoredOids:
         if isinstance(of, UserType) and of.kind == COMPOSITE:
             to_row = () if type_oid == of.oid else (_UNNEST,)
             for it in (it for it in of.columns if not it.is_dropped):
-                to_field = (*to_row, f"(o).{quote_identifier(it.name)}")
+                to_field = (*to_row, t"(o).{it.name:i}")
                 yield from ((*to_field, *path) for path in self._paths(it.type_oid))
 
     def _has_oids(self, type_oid: int) -> bool:

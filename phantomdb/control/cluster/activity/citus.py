@@ -3,6 +3,7 @@
 import cbor2
 
 from phantomdb.base.errors import Notice
+from phantomdb.base.sql_templates import join
 from phantomdb.control.catalog.decisions import WARNING
 from phantomdb.control.cluster.activity.peers import OWN_SESSIONS_ONLY, WAIT_S, Peers
 
@@ -10,11 +11,7 @@ _ACTIVITY = """datid datname pid leader_pid usesysid usename application_name cl
 client_hostname client_port backend_start xact_start query_start state_change wait_event_type
 wait_event state backend_xid backend_xmin query_id query backend_type"""
 COLUMNS = ("global_pid", "nodeid", "worker_query", *_ACTIVITY.split())
-#: A pid is unique in the cluster, so it is also the `global_pid`.
-_SESSIONS = f"""
-    SELECT pid::text, $1::int4::text, 'f', {", ".join(f"{it}::text" for it in _ACTIVITY.split())}
-    FROM pg_catalog.pg_stat_activity
-    WHERE pid <> pg_catalog.pg_backend_pid()"""  # noqa: S608 - constants
+_TEXTS = join(", ", (t"{column:i}::text" for column in _ACTIVITY.split()))
 TOPIC = "citus activity"
 
 
@@ -27,9 +24,13 @@ class CitusActivity:
 
     async def _own(self, role: str) -> bytes:
         node = self._peers.node
+        # A pid is unique in the cluster, so it is also the `global_pid`.
+        query = t"""
+            SELECT pid::text, {node.id}::int4::text, 'f', {_TEXTS:q}
+            FROM pg_catalog.pg_stat_activity WHERE pid <> pg_catalog.pg_backend_pid()"""
         with await node.connect(role, WAIT_S) as session:
             await session.execute_many([("SET DateStyle = ISO", ()), (OWN_SESSIONS_ONLY, ())])
-            return cbor2.dumps((await session.execute(_SESSIONS, node.id)).rows)
+            return cbor2.dumps((await session.execute(query)).rows)
 
     async def rows(self, role: str) -> tuple[list[list[str | None]], list[Notice]]:
         """Return the rows as a role may see them, and a warning for each node that is missing."""

@@ -12,16 +12,16 @@ SESSIONS_MAX, TEXT_MAX = 1_000, 1_000
 
 #: It leaves out the node's own sessions that only look at the cluster. Only those have no port,
 #: so a client cannot hide behind their names.
-_SESSIONS = f"""
+_SESSIONS = t"""
     SELECT pid, usename::text AS role, datname::text AS database, application_name AS application,
         client_addr::text AS client, state, wait_event_type AS wait,
-        left(query, {TEXT_MAX}) AS statement,
+        left(query, {TEXT_MAX:l}) AS statement,
         extract(epoch FROM now() - query_start)::float8 AS statement_s,
         extract(epoch FROM now() - xact_start)::float8 AS transaction_s
     FROM pg_stat_activity
     WHERE state <> 'idle' AND application_name NOT IN ('phantomdb activity', 'phantomdb console')
         OR state <> 'idle' AND client_port IS NOT NULL
-    ORDER BY query_start LIMIT {SESSIONS_MAX}"""  # noqa: S608 - numbers
+    ORDER BY query_start LIMIT {SESSIONS_MAX:l}"""
 _PROGRESS = """
     SELECT pid, command, relname::text AS table, phase, rows_done, rows_total, bytes_done
     FROM phantom_stat_progress WHERE command IS NOT NULL"""
@@ -71,4 +71,4 @@ class Sessions:
         """Signal a session to cancel its statement, or with `terminates` to roll back and end."""
         function = "pg_terminate_backend" if terminates else "pg_cancel_backend"
         with await self._node.connect() as session:
-            await session.execute(f"SELECT pg_catalog.{function}($1::int4)", pid)
+            await session.execute(t"SELECT pg_catalog.{function:i}({pid}::int4)")

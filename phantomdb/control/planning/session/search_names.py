@@ -7,6 +7,7 @@ which checks the session's role: that lets a superuser restore any dump.
 
 from collections.abc import Iterable
 from dataclasses import replace
+from string.templatelib import Template
 
 import cbor2
 
@@ -30,8 +31,7 @@ from phantomdb.core import Node
 from phantomdb.core.pacing import Pacer
 from phantomdb.core.sql import SqlSession
 
-_HAS_CALLERS = f"SELECT 1 WHERE pg_catalog.to_regclass('{CALLERS}') IS NOT NULL"
-_CALLERS = f"SELECT caller FROM {CALLERS} WHERE digest = $1"  # noqa: S608  # A constant.
+_HAS_CALLERS = t"SELECT 1 WHERE pg_catalog.to_regclass({CALLERS:l}) IS NOT NULL"
 
 
 async def guarded(node: Node, request: bytes, decision: Decision) -> Decision:
@@ -55,7 +55,7 @@ async def guarded(node: Node, request: bytes, decision: Decision) -> Decision:
 
 
 async def _is_met(session: SqlSession, requirement: Requirement, decision: Decision) -> bool:
-    async def has_rows(query: str, *parameters: str) -> bool:
+    async def has_rows(query: str | Template, *parameters: str) -> bool:
         return bool((await session.execute(query, *parameters)).rows)
 
     if await has_rows(requirement.query(requirement.claimant)):
@@ -66,7 +66,10 @@ async def _is_met(session: SqlSession, requirement: Requirement, decision: Decis
         return False
     table = decision.objects[requirement.index]
     assert isinstance(table, Table), "only tables make claims"
-    callers = await session.execute(_CALLERS, digest(table.oid, table.search_mapping or ""))
+    key = digest(table.oid, table.search_mapping or "")
+    callers = await session.execute(
+        t"SELECT caller FROM {Template(CALLERS):q} WHERE digest = {key}"
+    )
     return any([await has_rows(requirement.query(int(caller))) for [caller] in callers.rows])
 
 

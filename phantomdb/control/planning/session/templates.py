@@ -37,9 +37,11 @@ async def positions(node: Node, copy: CopyDatabase) -> dict[int, tuple[int, bool
         return {}
 
     # A superuser runs this, so it must use no name that the template's owner could give to a view.
-    texts = (f"SELECT pg_catalog.pg_sequence_last_value('{it.oid}')" for it in sequences)
+    queries = [
+        t"SELECT pg_catalog.pg_sequence_last_value({str(sequence.oid):l})" for sequence in sequences
+    ]
     with await node.connect(database=copy.template.name) as session:
-        results = await session.execute_many([(text, ()) for text in texts])
+        results = await session.execute_many(queries)
 
     found = {}
     uncalled: dict[int, list[Table]] = {}

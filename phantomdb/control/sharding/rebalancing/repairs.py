@@ -12,12 +12,13 @@ Each step can be repeated, and the placements are cleared last, so a new leader 
 
 from collections.abc import Sequence
 from dataclasses import replace
+from string.templatelib import Template
 
 import trio
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import join
 from phantomdb.control.catalog import keys
 from phantomdb.control.catalog.descriptors import Index, Table
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -31,10 +32,10 @@ RETRY_S = 30.0
 _UNIQUE_VIOLATION = "23505"
 
 #: The definitions of an index, of its constraint, and of the foreign keys that rest on it.
-_INDEX = "SELECT $1::oid::regclass::text, pg_get_indexdef($1), quote_literal(obj_description($1))"
+_INDEX = "SELECT $1::oid::regclass::text, pg_get_indexdef($1), obj_description($1)"
 _CONSTRAINTS = """
-    SELECT conrelid::regclass::text, quote_ident(conname), pg_get_constraintdef(oid),
-        contype = 'f', quote_literal(obj_description(oid))
+    SELECT conrelid::regclass::text, conname::text, pg_get_constraintdef(oid),
+        contype = 'f', obj_description(oid)
     FROM pg_constraint WHERE conindid = $1 ORDER BY 4"""
 #: A branch is left out, because the parents of most rows are in other partitions.
 _FOREIGN_KEYS = """
@@ -140,16 +141,22 @@ def _decision(what: str, why: str) -> dict[str, str]:
 async def _rebuild(session: SqlSession, index: Index) -> None:
     """Drop and create an index in one transaction, with its constraints and comments."""
     [[name, definition, comment]] = (await session.execute(_INDEX, index.oid)).rows
-    drops, creates = ([], []) if index.is_constraint else ([f"DROP INDEX {name}"], [definition])
+    relation = Template(name)
+    drops = [] if index.is_constraint else [t"DROP INDEX {relation:q}"]
+    creates = [] if index.is_constraint else [Template(definition)]
     constraints = (await session.execute(_CONSTRAINTS, index.oid)).rows
-    for table, constraint, rule, is_foreign, notice in constraints:
-        drops.insert(0, f"ALTER TABLE {table} DROP CONSTRAINT {constraint}")
+    for table_name, constraint, rule, is_foreign, notice in constraints:
+        table = Template(table_name)
+        drops.insert(0, t"ALTER TABLE {table:q} DROP CONSTRAINT {constraint:i}")
         # Its parents may be lost.
-        unchecked = " NOT VALID" if is_foreign and not rule.endswith(" NOT VALID") else ""
-        creates.append(f"ALTER TABLE {table} ADD CONSTRAINT {constraint} {rule}{unchecked}")
-        creates += [f"COMMENT ON CONSTRAINT {constraint} ON {table} IS {notice}"] * bool(notice)
-    creates += [f"COMMENT ON INDEX {name} IS {comment}"] * bool(comment)
-    await session.execute_many([(it, ()) for it in ("BEGIN", *drops, *creates, "COMMIT")])
+        unchecked = t" NOT VALID" if is_foreign and not rule.endswith(" NOT VALID") else t""
+        addition = t"ADD CONSTRAINT {constraint:i} {Template(rule):q}{unchecked:q}"
+        creates.append(t"ALTER TABLE {table:q} {addition:q}")
+        if notice:
+            creates.append(t"COMMENT ON CONSTRAINT {constraint:i} ON {table:q} IS {notice:l}")
+    if comment:
+        creates.append(t"COMMENT ON INDEX {relation:q} IS {comment:l}")
+    await session.execute_many([t"BEGIN", *drops, *creates, t"COMMIT"])
 
 
 async def _orphans(session: SqlSession, tables: Sequence[Table]) -> list[str]:
@@ -157,14 +164,14 @@ async def _orphans(session: SqlSession, tables: Sequence[Table]) -> list[str]:
     pairs: dict[tuple[str, str, str], list[tuple[str, str]]] = {}
     listed = await session.execute(_FOREIGN_KEYS, [table.oid for table in tables])
     for name, child, parent, own, referenced in listed.rows:
-        pair = f"c.{quote_identifier(own)}", f"p.{quote_identifier(referenced)}"
-        pairs.setdefault((name, child, parent), []).append(pair)
+        pairs.setdefault((name, child, parent), []).append((own, referenced))
     found = []
     for (name, child, parent), columns in sorted(pairs.items()):
-        is_set = " AND ".join(f"num_nulls({own}) = 0" for own, _ in columns)
-        matches = " AND ".join(f"{own} = {referenced}" for own, referenced in columns)
-        query = f"SELECT count(*) FROM {child} c WHERE {is_set}"  # noqa: S608 - quoted names
-        query += f" AND NOT EXISTS (SELECT 1 FROM {parent} p WHERE {matches})"  # noqa: S608
+        is_set = join(" AND ", (t"num_nulls(c.{own:i}) = 0" for own, _ in columns))
+        matches = join(" AND ", (t"c.{own:i} = p.{referenced:i}" for own, referenced in columns))
+        query = t"""
+            SELECT count(*) FROM {Template(child):q} c WHERE {is_set:q}
+                AND NOT EXISTS (SELECT 1 FROM {Template(parent):q} p WHERE {matches:q})"""
         [[count]] = (await session.execute(query)).rows
         found += [f"{count:,} rows of {child} have no parent for {name}"] * bool(count)
     return found

@@ -5,16 +5,17 @@ Each is one statement, so it reads one snapshot, and spills like any other join 
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from string.templatelib import Template
 
 from phantomdb.base.errors import Corrupted
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import join, render_text
 from phantomdb.control.catalog.descriptors import MATCH_FULL, NOT_VALID, ForeignKey, Index, Table
 from phantomdb.server.admin.consistency.snapshot import Snapshot
 
 _FLOAT8 = 701
 _TIMESTAMPTZ = 1184
 #: A foreign key converts values to these referenced types, where `=` might convert the other side.
-_CASTS = {19: "name", 25: "text", 700: "float4", 1042: "bpchar", 1043: "text"}
+_CASTS = {19: t"name", 25: t"text", 700: t"float4", 1042: t"bpchar", 1043: t"text"}
 _UNCHECKED = "Writes skip this check if triggers are disabled, or under session_replication_role."
 
 
@@ -72,20 +73,18 @@ def _valid_keys(table: Table) -> list[ForeignKey]:
 
 
 def _meaning(table: Table, key: ForeignKey) -> object:
-    return _columns("c", table, key.columns), key.parent, key.parent_columns, key.flags & MATCH_FULL
+    columns = render_text(_columns(table, key.columns))
+    return columns, key.parent, key.parent_columns, key.flags & MATCH_FULL
 
 
-def _name(table: Table) -> str:
-    return quote_identifier(schema_of(table)[0], table.name)
-
-
-def _source(table: Table) -> str:
+def _source(table: Table) -> Template:
     """A constraint covers a table's partitions, but not its children by INHERITS."""
-    return _name(table) if table.partitioning else f"ONLY {_name(table)}"
+    name = schema_of(table)[0], table.name
+    return t"{name:i}" if table.partitioning else t"ONLY {name:i}"
 
 
-def _columns(alias: str, table: Table, numbers: Sequence[int]) -> list[str]:
-    return [f"{alias}.{quote_identifier(table.columns[it - 1].name)}" for it in numbers]
+def _columns(table: Table, numbers: Sequence[int]) -> Template:
+    return join(", ", (t"c.{table.columns[number - 1].name:i}" for number in numbers))
 
 
 def _foreign_key(child: Table, key: ForeignKey, parent: Table) -> Constraint:
@@ -96,26 +95,26 @@ def _foreign_key(child: Table, key: ForeignKey, parent: Table) -> Constraint:
         referenced = parent.columns[parent_number - 1]
         if (own.type_oid == _TIMESTAMPTZ) != (referenced.type_oid == _TIMESTAMPTZ):
             obstacle = "its matches depend on the time zone of each writer"
-        match = f"p.{quote_identifier(referenced.name)} = c.{quote_identifier(own.name)}"
+        match = t"p.{referenced.name:i} = c.{own.name:i}"
         if own.type_oid not in (referenced.type_oid, _FLOAT8) and referenced.type_oid in _CASTS:
-            match += f"::{_CASTS[referenced.type_oid]}"
+            match += t"::{_CASTS[referenced.type_oid]:q}"
         # Two collations would conflict, though all agree on equality.
-        matches.append(match if own.collation == referenced.collation else f'{match} COLLATE "C"')
+        matches.append(match if own.collation == referenced.collation else t'{match:q} COLLATE "C"')
 
     # MATCH SIMPLE exempts a row with any NULL, and MATCH FULL one with only NULLs.
     nulls_max = len(key.columns) - 1 if key.flags & MATCH_FULL else 0
-    columns = ", ".join(_columns("c", child, key.columns))
+    columns = _columns(child, key.columns)
     orphans = (
-        f"FROM {_source(child)} c WHERE num_nulls({columns}) <= {nulls_max}"
-        f" AND NOT EXISTS (SELECT FROM {_source(parent)} p WHERE {' AND '.join(matches)})"
+        t"FROM {_source(child):q} c WHERE num_nulls({columns:q}) <= {nulls_max:l}"
+        t" AND NOT EXISTS (SELECT FROM {_source(parent):q} p WHERE {join(' AND ', matches):q})"
     )
     return Constraint(
         key.oid,
         is_foreign_key=True,
         object=f"foreign key {key.name}",
-        query=f"SELECT count(*) {orphans}",
+        query=render_text(t"SELECT count(*) {orphans:q}"),
         counted=f"rows without a parent in {parent.name}",
-        hint=f"{_UNCHECKED} List the rows with: SELECT * {orphans}",
+        hint=f"{_UNCHECKED} List the rows with: {render_text(t'SELECT * {orphans:q}')}",
         versions=(child.version, parent.version),
         obstacle=obstacle,
     )
@@ -123,23 +122,23 @@ def _foreign_key(child: Table, key: ForeignKey, parent: Table) -> Constraint:
 
 def _unique_key(table: Table, index: Index) -> Constraint:
     """The index of a deferrable key has room for duplicates, so its entries do not show them."""
-    columns = ", ".join(_columns("c", table, [number for number, _ in index.keys]))
-    where = "" if index.nulls_are_equal else f" WHERE num_nulls({columns}) = 0"
-    repeated = f"FROM {_source(table)} c{where} GROUP BY {columns} HAVING count(*) > 1"
+    columns = _columns(table, [number for number, _ in index.keys])
+    where = t"" if index.nulls_are_equal else t" WHERE num_nulls({columns:q}) = 0"
+    repeated = t"FROM {_source(table):q} c{where:q} GROUP BY {columns:q} HAVING count(*) > 1"
     return Constraint(
         index.oid,
         is_foreign_key=False,
         object=f"constraint {index.name}",
-        query=f"SELECT count(*) FROM (SELECT 1 {repeated}) repeated",  # noqa: S608 - quoted names
+        query=render_text(t"SELECT count(*) FROM (SELECT 1 {repeated:q}) repeated"),
         counted="duplicate keys",
-        hint=f"List the keys with: SELECT {columns} {repeated}",
+        hint=f"List the keys with: {render_text(t'SELECT {columns:q} {repeated:q}')}",
         versions=(table.version,),
     )
 
 
 def _exclusion(table: Table, index: Index) -> Constraint:
     """The core has the query, with which it also validates a new constraint."""
-    query = f"SELECT phantom.conflict_query({index.oid})"
+    query = render_text(t"SELECT phantom.conflict_query({index.oid:l})")
     return Constraint(
         index.oid,
         is_foreign_key=False,

@@ -27,7 +27,7 @@ ATTEMPTS = 10
 #: The limit of one statement, which may join two large tables.
 STATEMENT_S = 7 * 86_400.0
 _FIRST_DATABASE = "postgres"
-_SETTINGS = ("search_path = ''", "phantom.follower_reads = off")
+_SETTINGS = (t"SET search_path = ''", t"SET phantom.follower_reads = off")
 _SNAPSHOT_TOO_OLD = "72000"
 #: The message of a data exception can quote a value.
 _DATA_EXCEPTION = "22"
@@ -193,7 +193,7 @@ class _TableCheck:
 
     async def _count(self, database: str, constraint: Constraint) -> int:
         with await self._node.connect("", STATEMENT_S, database=database) as db:
-            await db.execute_many([(f"SET {it}", ()) for it in _SETTINGS])
+            await db.execute_many(_SETTINGS)
             [[value]] = (await db.execute(constraint.query)).rows
             if not constraint.is_indirect:
                 return int(value)
