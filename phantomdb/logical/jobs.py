@@ -3,9 +3,7 @@
 They are JSON objects, so a field may be added with a default, but never renamed.
 """
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field, fields
-from typing import Any, Self
+from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,14 +44,6 @@ class Subscription:
     apply_errors: int = 0
     copy_errors: int = 0
 
-    @classmethod
-    def read(cls, values: Mapping[str, Any]) -> Self:
-        """Decode the result of `asdict`."""
-        known = known_fields(cls, values)
-        if failure := values["failure"]:
-            known["failure"] = Failure(**known_fields(Failure, failure))
-        return cls(**known)
-
 
 @dataclass(slots=True)
 class Progress:
@@ -77,8 +67,3 @@ class Progress:
     confirmed_at: float = 0.0
     #: Why the end of the source's log is unknown.
     lag_error: str | None = None
-
-
-def known_fields(cls: Any, values: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a dataclass's values without those that a later release has added."""
-    return {it.name: values[it.name] for it in fields(cls) if it.name in values}

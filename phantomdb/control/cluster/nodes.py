@@ -12,6 +12,7 @@ from typing import Self
 
 import cbor2
 
+from phantomdb.base.decoding import convert
 from phantomdb.base.errors import LimitExceeded
 from phantomdb.base.settings import NODES_MAX
 from phantomdb.base.world import Address
@@ -127,11 +128,12 @@ class NodeList:
     def decode(cls, encoded: bytes) -> Self:
         """Read a list, ignoring fields that a newer release appended. Raises `MalformedMessage`."""
         try:
-            version, next_id, rows, *_ = cbor2.loads(encoded)
-            entries = tuple(_entry(*row) for row in rows)
+            fields = convert(cbor2.loads(encoded), list[object])
+            version, next_id, rows = convert(fields[:3], tuple[int, int, list[list[object]]])
+            entries = tuple(map(_entry, rows))
             ids = [0, *(it.id for it in entries), _number(next_id, ID_MAX + 1)]
             made = cls(_number(version, (1 << 64) - 1), entries, next_id)
-        except (cbor2.CBORDecodeError, TypeError, ValueError, RecursionError) as error:
+        except (cbor2.CBORDecodeError, ValueError, RecursionError) as error:
             raise MalformedMessage(f"invalid list of nodes: {error}") from error
         if ids != sorted(set(ids)) or not 0 < len(made.live) <= NODES_MAX:
             raise MalformedMessage("invalid list of nodes: its ids are out of order or too many")
@@ -143,19 +145,17 @@ class NodeList:
         return cbor2.dumps([self.version, peers, self.encode()])
 
 
-def _entry(*fields: object) -> NodeEntry:
-    match fields:
-        case [node, bytes(uuid), str(name), str(address), str(state), dict(labels), features, *_]:
-            Address.parse(address)
-            texts = {str(key): str(value) for key, value in labels.items()}
-            bits = _number(features, (1 << 64) - 1)
-            return NodeEntry(
-                _number(node, ID_MAX), uuid, name, address, NodeState(state), texts, bits
-            )
-    raise TypeError("an entry is [id, uuid, name, address, state, labels, features]")
+def _entry(fields: list[object]) -> NodeEntry:
+    entry = NodeEntry(
+        *convert(fields[:7], tuple[int, bytes, str, str, NodeState, dict[str, str], int])
+    )
+    Address.parse(entry.address)
+    _number(entry.id, ID_MAX)
+    _number(entry.features, (1 << 64) - 1)
+    return entry
 
 
-def _number(value: object, most: int) -> int:
-    if type(value) is not int or not 0 <= value <= most:
+def _number(value: int, most: int) -> int:
+    if not 0 <= value <= most:
         raise ValueError(f"a number is not between 0 and {most}")
     return value

@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass, field, replace
 
 import trio
 
+from phantomdb.base.decoding import from_json
 from phantomdb.base.errors import NoLeader, Refused, UnknownOutcome
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.holds import encode_hold
@@ -18,7 +19,6 @@ from phantomdb.control.catalog.keys import HOLDS, JOURNAL_CHUNKS, JOURNAL_HEAD
 from phantomdb.core import Node
 from phantomdb.core.changes import COUNTER_BITS, Changes
 from phantomdb.core.rows import RowSpan, RowWrite
-from phantomdb.logical.jobs import known_fields
 
 #: The interval at which a waiting task looks for a new head.
 POLL_S = 0.02
@@ -92,8 +92,7 @@ class Journal:
         heads, requests = await self._node.read_rows(ROWS_GROUP, spans)
         self.requested = max([self.requested, *(it.version for it in requests)])
         if heads and heads[0].version > self.head.version:
-            stored = Head(**known_fields(Head, json.loads(heads[0].value)))
-            self.head = replace(stored, version=heads[0].version)
+            self.head = replace(from_json(heads[0].value, Head), version=heads[0].version)
         return self.head
 
     async def follow(self) -> Head:

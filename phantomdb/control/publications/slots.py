@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field, replace
 
+from phantomdb.base.decoding import from_json
 from phantomdb.base.errors import Conflict, InUse, Refused, UnknownOutcome, by_sqlstate
 from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.retries import retrying
@@ -18,7 +19,6 @@ from phantomdb.control.catalog.statements.databases import InvalidName
 from phantomdb.core import Node
 from phantomdb.core.changes import seconds
 from phantomdb.core.rows import Row, RowSpan, RowWrite
-from phantomdb.logical.jobs import known_fields
 
 #: The value of `max_replication_slots`.
 SLOTS_MAX = 64
@@ -168,9 +168,7 @@ class Slots:
         return await self._node.write_rows(SYSTEM_GROUP, [write])
 
     def _decode(self, row: Row) -> Slot:
-        values = known_fields(Slot, json.loads(row.value))
-        values["version"] = row.version
-        slot = Slot(**values)
+        slot = replace(from_json(row.value, Slot), version=row.version)
         if slot.cluster == self._node.cluster:
             return slot
         loss = "the cluster has been restored"

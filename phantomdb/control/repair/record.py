@@ -7,11 +7,12 @@ import json
 import logging
 import zlib
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, field, fields
+from dataclasses import asdict, dataclass, field
 from typing import Self
 
 import trio
 
+from phantomdb.base.decoding import from_json
 from phantomdb.base.errors import PhantomError
 from phantomdb.control.repair.disputes import SpanFields
 from phantomdb.core.integrity import Integrity
@@ -78,8 +79,7 @@ class Record:
         checksum, _, text = stored.partition(b"\n")
         if checksum != b"%08x" % zlib.crc32(text) or not text:
             return None
-        found = json.loads(text)
-        return cls(**{it.name: found[it.name] for it in fields(cls) if it.name in found})
+        return from_json(text, cls)
 
 
 class RecordFile:

@@ -7,12 +7,12 @@ The row holds all that `phantomdb scale run` needs to continue, so that program 
 """
 
 import json
-from dataclasses import asdict, dataclass, field, fields, replace
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
-from typing import Any, Self
+from typing import Self
 
-from phantomdb.control.cluster.usage import Metric
-from phantomdb.control.scaling.policies import Mode, Policy
+from phantomdb.base.decoding import from_json
+from phantomdb.control.scaling.policies import Policy
 
 
 class Stage(StrEnum):
@@ -88,15 +88,4 @@ class Scaling:
     @classmethod
     def decode(cls, value: bytes) -> Self:
         """Read a row's value, ignoring fields that a newer release has added."""
-        row = _known(cls, json.loads(value))
-        row["policies"] = {
-            name: Policy(**_known(Policy, it, metric=Metric(it["metric"]), mode=Mode(it["mode"])))
-            for name, it in row["policies"].items()
-        }
-        if action := row["action"]:
-            row["action"] = Action(**_known(Action, action, stage=Stage(action["stage"])))
-        return cls(**row)
-
-
-def _known(kind: Any, stored: dict[str, Any], **converted: object) -> dict[str, Any]:
-    return {it.name: stored[it.name] for it in fields(kind) if it.name in stored} | converted
+        return from_json(value, cls)

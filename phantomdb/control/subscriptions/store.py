@@ -6,12 +6,13 @@ No SQL reaches those rows, so a password is stored only there and in backups.
 import json
 from dataclasses import asdict, dataclass, field, replace
 
+from phantomdb.base.decoding import from_json
 from phantomdb.base.errors import InUse
 from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.catalog.keys import SUBSCRIPTION_REPORTS, SUBSCRIPTIONS, Key
 from phantomdb.core import Node
 from phantomdb.core.rows import RowSpan, RowWrite
-from phantomdb.logical.jobs import Failure, Progress, Subscription, known_fields
+from phantomdb.logical.jobs import Failure, Progress, Subscription
 from phantomdb.logical.pgoutput import format_lsn
 
 #: A worker whose report is older than this counts as not running.
@@ -74,12 +75,6 @@ def _encode(value: Subscription | Report) -> bytes:
     return json.dumps(asdict(value)).encode()
 
 
-def _decode_report(value: bytes) -> Report:
-    values = known_fields(Report, json.loads(value))
-    values["progress"] = Progress(**known_fields(Progress, values["progress"]))
-    return Report(**values)
-
-
 class Store:
     """Reads and writes those rows. Its methods raise as `Node.read_rows` and `write_rows` do."""
 
@@ -100,10 +95,12 @@ class Store:
         """Return the subscriptions of all databases."""
         spans = [RowSpan(SUBSCRIPTIONS), RowSpan(SUBSCRIPTION_REPORTS)]
         definitions, reported = await self._node.read_rows(SYSTEM_GROUP, spans)
-        reports = {it.oid: it for it in (_decode_report(row.value) for row in reported)}
+        reports = {
+            report.oid: report for report in (from_json(row.value, Report) for row in reported)
+        }
         found = []
         for row in definitions:
-            subscription = Subscription.read(json.loads(row.value))
+            subscription = from_json(row.value, Subscription)
             if subscription.is_enabled and subscription.cluster != self._node.cluster:
                 subscription = replace(subscription, is_enabled=False, failure=_RESTORED)
             report = reports.get(subscription.oid) or Report(subscription.oid)

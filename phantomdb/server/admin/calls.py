@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Protocol, Self
 
+from phantomdb.base.decoding import convert
 from phantomdb.base.errors import UsageError
 from phantomdb.base.world import Random
 from phantomdb.control.catalog.keys import AUDIT
@@ -156,6 +157,7 @@ def taken[T](fields: Mapping[str, object], name: str, default: T) -> T:
     value = fields.get(name)
     if value is None:
         return default
-    if not isinstance(value, type(default)) or isinstance(value, bool) != isinstance(default, bool):
-        raise UsageError(f'"{name}" must be of type {type(default).__name__}')
-    return value
+    try:
+        return convert(value, type(default))
+    except ValueError:
+        raise UsageError(f'"{name}" must be of type {type(default).__name__}') from None

@@ -1,4 +1,4 @@
-"""JSON, and strict readers for the values in a request. Only this module imports msgspec."""
+"""JSON, and strict readers for the values in a request."""
 
 import re
 import struct

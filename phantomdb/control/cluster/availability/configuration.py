@@ -2,8 +2,9 @@
 
 import json
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field, fields
+from dataclasses import asdict, dataclass, field
 
+from phantomdb.base.decoding import from_json
 from phantomdb.base.errors import UsageError
 from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.catalog.keys import CONFIGURATION
@@ -65,10 +66,7 @@ class Configured:
         """Return the latest configuration and its version. Raises as `Node.read_rows` does."""
         [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(CONFIGURATION, [0])])
         if rows and rows[0].version > self._version:
-            stored = json.loads(rows[0].value)
-            # A newer node may have added fields.
-            names = {it.name for it in fields(Configuration)} & stored.keys()
-            self.known = Configuration(**{name: stored[name] for name in names})
+            self.known = from_json(rows[0].value, Configuration)
             self._version = rows[0].version
         return self.known, self._version
 

@@ -15,6 +15,7 @@ from typing import Any
 
 import cbor2
 
+from phantomdb.base.decoding import convert
 from phantomdb.base.errors import NotSupported, PhantomError
 from phantomdb.control.publications.decoding.window import Decoder
 from phantomdb.logical.jobs import Progress, Subscription
@@ -35,7 +36,7 @@ def _answer(request: dict[str, Any], progress: Progress) -> object:
             "subscriptions need psycopg, which this node lacks",
             hint="On every node, in a clone of PhantomDB, run: pip install '.[client]'",
         ) from None
-    subscription = Subscription.read(request["subscription"])
+    subscription = convert(request["subscription"], Subscription)
     if request["name"] == "work":
         return asdict(worker.Worker(subscription, request["login"], progress).run())
     return requests.REQUESTS[request["name"]](subscription)

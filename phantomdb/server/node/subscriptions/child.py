@@ -6,6 +6,7 @@ from typing import Any, Self
 
 import cbor2
 
+from phantomdb.base.decoding import convert
 from phantomdb.base.errors import PhantomError, by_sqlstate
 from phantomdb.control.publications.rounds import Serve
 from phantomdb.logical.jobs import Progress, Subscription
@@ -58,7 +59,7 @@ class Child:
         while True:
             for message in map(cbor2.loads, await process.receive()):
                 process.watchdog.heard(message["cpu_s"])
-                self.on_progress(Progress(**message["progress"]))
+                self.on_progress(convert(message["progress"], Progress))
                 if "error" in message:
                     sqlstate, text, hint = message["error"]
                     raise by_sqlstate(sqlstate, text, hint=hint)

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 import trio
 
+from phantomdb.base.decoding import convert
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.periodic import Wakeup, every
@@ -92,7 +93,7 @@ class _Supervised:
                 async with Child(self._supervisor.name) as child:
                     child.on_progress = self._on_progress
                     failure = await child.ask("work", self._subscription, await self._login())
-                await self._pause(Failure(**failure))
+                await self._pause(convert(failure, Failure))
             if isinstance(error := attempt.error, PhantomError):
                 self._on_progress(Progress("retrying", error.message))
             elif error:
