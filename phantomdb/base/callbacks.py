@@ -20,17 +20,17 @@ class NotRun(TypeError):
 def is_lazy(function: object) -> bool:
     """Whether a function, or a callable object, is declared async or as a generator."""
     call = inspect.getattr_static(type(function), "__call__", None)
-    return any(is_kind(it) for is_kind in _LAZY_FUNCTIONS for it in (function, call))
+    return any(is_kind(candidate) for is_kind in _LAZY_FUNCTIONS for candidate in (function, call))
 
 
 def check_ran(result: object, what: str) -> None:
     """Raise `NotRun` if a result, or an item of it, is deferred work. `what` names the callback."""
     values = list(result.values()) if isinstance(result, dict) else result
     items = values if isinstance(values, list | tuple | set) else [result]
-    deferred = [it for it in items if _is_deferred(it)]
-    for it in deferred:
-        if inspect.iscoroutine(it):
-            it.close()  # The error replaces Python's warning that it was never awaited.
+    deferred = [item for item in items if _is_deferred(item)]
+    for item in deferred:
+        if inspect.iscoroutine(item):
+            item.close()  # The error replaces Python's warning that it was never awaited.
     if deferred:
         raise NotRun(
             f"{what} returned an object of type {type(deferred[0]).__name__}, which nothing runs; "

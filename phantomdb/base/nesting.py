@@ -6,7 +6,7 @@ thousands of levels. Code that walks the result has the much lower recursion lim
 
 from itertools import accumulate
 
-_IRRELEVANT = bytes(it for it in range(256) if it not in b'[]{}"')
+_IRRELEVANT = bytes(byte for byte in range(256) if byte not in b'[]{}"')
 #: Turns opening and closing brackets into the signed bytes 1 and -1.
 _STEPS = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
 

@@ -169,8 +169,12 @@ def encode_relation(relation: Relation) -> bytes:
     """Encode a table's description."""
     names = f"{relation.schema}\0{relation.name}\0{relation.identity}".encode()
     parts = [b"R", relation.oid.to_bytes(4), names, len(relation.columns).to_bytes(2)]
-    for it in relation.columns:
-        parts += (bytes([it.is_key]), it.name.encode(), struct.pack(">xIi", it.type_oid, it.typmod))
+    for column in relation.columns:
+        parts += (
+            bytes([column.is_key]),
+            column.name.encode(),
+            struct.pack(">xIi", column.type_oid, column.typmod),
+        )
     return b"".join(parts)
 
 

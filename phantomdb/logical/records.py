@@ -121,7 +121,7 @@ class Selector:
             self._open(begin, lsn)
             if self._described.get(route.oid) != route.description:
                 self._described[route.oid] = route.description
-                self._output += ((0, it) for it in route.description)
+                self._output += ((0, message) for message in route.description)
             if kind == b"T":
                 self._truncated[route.oid] = body[0]
             else:
@@ -132,7 +132,9 @@ class Selector:
         oid, description, publications = cbor2.loads(body)
         own = [(at, actions) for name, at, actions in publications if name in self._publications]
         is_chosen = own and max(at for at, _ in own) == level
-        return _Route(oid, description, "".join(it for _, it in own if is_chosen).encode())
+        return _Route(
+            oid, description, "".join(message for _, message in own if is_chosen).encode()
+        )
 
     def _open(self, begin: pgoutput.Begin, lsn: int) -> None:
         """Begin a transaction at its first selected change, so that empty ones are left out."""

@@ -44,21 +44,23 @@ class WithBranches:
 
     def _decide(self, unused: Iterator[int]) -> Decision:
         decision = self.change.decide([next(unused) for _ in range(self.change.oids_needed)])
-        changed = {oid: it for oid, it in decision.objects.items() if isinstance(it, Table)}
-        others = (it for it in self.related if it.oid not in decision.objects)
+        changed = {
+            oid: table for oid, table in decision.objects.items() if isinstance(table, Table)
+        }
+        others = (table for table in self.related if table.oid not in decision.objects)
         draft = Draft([*others, *changed.values()])
         older = {key.oid for table in self.related for key in table.foreign_keys}
 
-        children = {oid for it in changed.values() for oid in (it.oid, *it.referenced_by)}
+        children = {oid for table in changed.values() for oid in (table.oid, *table.referenced_by)}
         for child in filter(None, map(draft.get, sorted(children))):
             keys = _with_branches(draft, child, unused)
             if keys != child.foreign_keys:
                 draft.put(replace(child, foreign_keys=keys))
-                _check_unique(draft, [it for it in keys if it.oid not in older])
+                _check_unique(draft, [key for key in keys if key.oid not in older])
             if len(keys) < len(child.foreign_keys):
                 # The check of a detached partition needs the locks of the referenced tables.
-                lost = {it.oid for it in set(child.foreign_keys) - set(keys)}
-                parents = (it.parent for it in keys if it.oid in lost and not it.branch)
+                lost = {key.oid for key in set(child.foreign_keys) - set(keys)}
+                parents = (key.parent for key in keys if key.oid in lost and not key.branch)
                 for parent in filter(None, map(draft.get, parents)):
                     draft.put(parent)
 
@@ -73,17 +75,25 @@ class WithBranches:
 def _with_branches(draft: Draft, child: Table, unused: Iterator[int]) -> tuple[ForeignKey, ...]:
     """Return a table's declared keys, followed by their present branches."""
     # The change has only touched a table whose parents it was not sent.
-    if not all(draft.get(it.parent) for it in child.foreign_keys):
+    if not all(draft.get(foreign_key.parent) for foreign_key in child.foreign_keys):
         return child.foreign_keys
 
-    declared = [it for it in child.foreign_keys if not it.branch]
-    known = {(it.oid, it.parent): it for it in child.foreign_keys if it.branch}
+    declared = [foreign_key for foreign_key in child.foreign_keys if not foreign_key.branch]
+    known = {
+        (foreign_key.oid, foreign_key.parent): foreign_key
+        for foreign_key in child.foreign_keys
+        if foreign_key.branch
+    }
     taken: set[str] = set()
     branches = []
     for key in declared:
         parent = draft.get(key.parent)
         assert parent is not None, "all parents were found"
-        names = (it for it in _names(child, key) if not (it in taken or child.has_constraint(it)))
+        names = (
+            candidate
+            for candidate in _names(child, key)
+            if not (candidate in taken or child.has_constraint(candidate))
+        )
         for partition in draft.tree(parent)[1:]:
             own = known.get((key.oid, partition.oid)) or replace(
                 key,
@@ -100,7 +110,7 @@ def _with_branches(draft: Draft, child: Table, unused: Iterator[int]) -> tuple[F
 
 
 def _columns_like(partition: Table, parent: Table, columns: Sequence[int]) -> tuple[int, ...]:
-    numbers = {it.name: number for number, it in enumerate(partition.columns, 1)}
+    numbers = {column.name: number for number, column in enumerate(partition.columns, 1)}
     return tuple(numbers[parent.columns[number - 1].name] for number in columns)
 
 

@@ -137,9 +137,9 @@ class CreateTable:
         """Return the new descriptors. Raises `DuplicateTable`."""
         if self.existing is not None:
             return _decide_duplicate(self.table.name, if_not_exists=self.if_not_exists)
-        holder = next((it for it in self.taken if it is not None), None)
+        holder = next((table for table in self.taken if table is not None), None)
         if holder is not None:
-            held = {holder.name, holder.primary_key_name, *(it.name for it in holder.indexes)}
+            held = {holder.name, holder.primary_key_name, *(index.name for index in holder.indexes)}
             name = next(index.name for index in self.indexes if index.name in held)
             raise DuplicateTable(f'relation "{name}" already exists')
         unused = iter(numbers)
@@ -161,7 +161,9 @@ class CreateTable:
             colocation=FIRST_SET,
             columns=tuple(columns),
             checks=checks,
-            statistics=tuple(replace(it, oid=next(unused)) for it in self.table.statistics),
+            statistics=tuple(
+                replace(extended, oid=next(unused)) for extended in self.table.statistics
+            ),
         )
         check_documents(made)
         for index in self.indexes:
@@ -169,7 +171,11 @@ class CreateTable:
         for key in self.foreign_keys:
             made = key.added_to(made, next(unused))
         draft = Draft(self.related)
-        draft.put(replace(made, comments=tuple(_with_object_oid(it, made) for it in made.comments)))
+        draft.put(
+            replace(
+                made, comments=tuple(_with_object_oid(comment, made) for comment in made.comments)
+            )
+        )
         notices = tuple(children.merge_notices(made, self.related))
         return Decision({**draft.decision().objects, **tables}, notices)
 
@@ -265,25 +271,25 @@ class Drop:
                 raise UndefinedTable(f'{self.kind} "{name}" does not exist')
         draft = Draft([*self.related, *self.existing])
         named = dropped
-        dropped = {it.oid: it for table in named.values() for it in draft.family(table)}
+        dropped = {member.oid: member for table in named.values() for member in draft.family(table)}
         heirs = {
             oid: (f"table {shown(dropped[oid])}", f"table {shown(parent)}")
             for parent in dropped.values()
             for oid in parent.inheritance.children
             if oid not in named
         }
-        lost = [it for table in dropped.values() for it in draft.references(table)]
+        lost = [reference for table in dropped.values() for reference in draft.references(table)]
         lost = [(child, key) for child, key in lost if child.oid not in dropped]
         views = dependent_views([*self.related, *self.existing], list(dropped.values()))
         what = MANY if len(self.names) > 1 else f"{self.kind} {self.names[0]}"
-        removed = [*dropped.values(), *(it for it in self.related if it.oid in self.owned)]
+        removed = [*dropped.values(), *(table for table in self.related if table.oid in self.owned)]
         notices += drop_dependents(
             draft,
             lost,
             what,
             lambda key: f"table {dropped[key.parent].name}",
             cascades=self.cascades,
-            views=[(it, f"{read.kind} {read.name}") for it, read in views],
+            views=[(table, f"{read.kind} {read.name}") for table, read in views],
             defaults=[*heirs.values(), *drop_dependent_defaults(draft, self.related, removed)],
         )
         for table in dropped.values():
@@ -297,7 +303,7 @@ class Drop:
             hint = f"Use DROP {found.upper()} to remove a{'n' * (found == 'index')} {found}."
             raise WrongObjectType(f'"{name}" is not a {self.kind}', hint=hint)
         owner, attnum = (table.sequence and table.sequence.owner) or (0, 0)
-        for other in (it for it in self.related if it.oid == owner):
+        for other in (other for other in self.related if other.oid == owner):
             column = other.columns[attnum - 1]
             if isinstance(column.default, tuple) and column.default[1] != SERIAL:
                 of = f"column {column.name} of table {other.name}"
@@ -389,7 +395,8 @@ def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
         return statements.interpret(message)
     request = call(Request, message)
     reached = {
-        it.routine.oid: replace(it.routine, signature=it.signature) for it in request.routines
+        routine.routine.oid: replace(routine.routine, signature=routine.signature)
+        for routine in request.routines
     }
     existing = request.existing or tuple(reached[oid] for oid in request.target_routines)
 
@@ -423,9 +430,9 @@ def _extended(change: Change, request: Request, reached: tuple[Routine, ...]) ->
         change = _with_routines(change, request, reached)
     if alter:
         change = children.guarded(change, alter, is_step=request.is_step)
-    if keeps_branches and any(it.partitioning for it in request.related):
+    if keeps_branches and any(table.partitioning for table in request.related):
         change = WithBranches(change, request.related)
-    if creates and (request.schema_home or any(it.home for it in request.related)):
+    if creates and (request.schema_home or any(table.home for table in request.related)):
         change = WithResidents(change, request.related, request.schema_home)
     if steps:
         change = WithSteps(change, steps)
@@ -439,24 +446,27 @@ def _with_routines(change: Change, request: Request, reached: tuple[Routine, ...
     types = request.types
     match change:
         case namespaces.RenameSchema(names=(old, new)):
-            for routine in (it for it in reached if it.schema == old):
+            for routine in (routine for routine in reached if routine.schema == old):
                 routines.check_movable(routine, related)
             return WithMovedRoutines(change, old, new, reached)
         case ClearSchema():
             return WithRoutines(change, change, None, related, reached, (change.schema,), types)
         case AlterTable(existing=(Table() as table, *_)):
-            for action in (it for it in change.actions if it.kind == "set_type"):
+            for action in (message for message in change.actions if message.kind == "set_type"):
                 check_type_alterable(reached, table, action.fields["name"])
-            cascades = any(it.fields.get("cascades") for it in change.actions)
+            cascades = any(message.fields.get("cascades") for message in change.actions)
             subject = Subject(_dropped_part(change), cascades)
             return WithRoutines(change, change, subject, related, reached, (), types)
         case Drop():
             names = [f"{change.kind} {name}" for name in change.names]
         case routines.DropRoutines():
-            names = [f"function {it.signature}" for it in change.existing]
+            names = [f"function {routine.signature}" for routine in change.existing]
         case enumerations.DropTypes():
             names = [f"type {name}" for name in change.names]
-            types = (*(it for it in change.existing if isinstance(it, UserType)), *types)
+            types = (
+                *(user_type for user_type in change.existing if isinstance(user_type, UserType)),
+                *types,
+            )
         case namespaces.DropSchema():
             names = [f"schema {name}" for name in change.names]
             schemas = change.names
@@ -469,7 +479,7 @@ def _with_routines(change: Change, request: Request, reached: tuple[Routine, ...
 
 def _dropped_part(change: AlterTable) -> str:
     """Describe the column that ALTER TABLE drops, which a routine may depend on."""
-    columns = [it.fields["name"] for it in change.actions if it.kind == "drop_column"]
+    columns = [action.fields["name"] for action in change.actions if action.kind == "drop_column"]
     return f"column {columns[0]} of table {change.names[0]}" if len(columns) == 1 else MANY
 
 

@@ -19,11 +19,11 @@ Parts = Callable[[Table], dict[str, int]]
 
 
 def _columns(table: Table) -> dict[str, int]:
-    return {it.name: at for at, it in enumerate(table.columns) if not it.is_dropped}
+    return {column.name: at for at, column in enumerate(table.columns) if not column.is_dropped}
 
 
 def _checks(table: Table) -> dict[str, int]:
-    return {it.name: it.oid for it in table.checks if not it.is_no_inherit}
+    return {check.name: check.oid for check in table.checks if not check.is_no_inherit}
 
 
 #: The errors for changing an inherited part, by action.
@@ -57,7 +57,9 @@ def merge_notices(table: Table, related: Sequence[Table]) -> Iterator[Notice]:
         if name in inherited and name not in table.inheritance.columns:
             yield Notice(SUCCESS, f'merging column "{name}" with inherited definition')
     for name in _checks(table):
-        if name not in table.inheritance.checks and any(name in _checks(it) for it in parents):
+        if name not in table.inheritance.checks and any(
+            name in _checks(parent) for parent in parents
+        ):
             yield Notice(SUCCESS, f'merging constraint "{name}" with inherited definition')
 
 
@@ -90,9 +92,11 @@ def _check_action(alter: AlterTable, table: Table, action: Message) -> None:
     # A descendant with a further parent keeps a dropped part, but cannot follow another change.
     tables = Draft(alter.related)
     changed = [table] if kind in ("drop_column", "drop_constraint") else tables.family(table)
-    oids = {it.oid for it in changed}
+    oids = {member.oid for member in changed}
     for child in changed:
-        if any(name in parts(it) for it in _parents(child, tables) if it.oid not in oids):
+        if any(
+            name in parts(parent) for parent in _parents(child, tables) if parent.oid not in oids
+        ):
             raise InvalidDefinition(_OF_INHERITED[kind].format(name=name, table=child.name))
 
 
@@ -144,12 +148,14 @@ class _WithInheritance:
         inherited = [name for name, identity in parts(after).items() if identity not in own]
         if self.is_step and after.inheritance.parents:
             return tuple(inherited)
-        parents = [parts(it) for it in _parents(after, tables)]
-        return tuple(it for it in inherited if it in names and any(it in of for of in parents))
+        parents = [parts(table) for table in _parents(after, tables)]
+        return tuple(
+            part for part in inherited if part in names and any(part in of for of in parents)
+        )
 
     def _kept(self, parts: Parts, names: Sequence[str], after: Table, what: str) -> tuple[str, ...]:
         """Return a child's inherited parts, after a change of only its parent."""
         before, now = parts(self.before), parts(after)
         if set(now.values()) - set(before.values()):
             raise InvalidDefinition(f"{what} must be added to child tables too")
-        return tuple(it for it in names if it in now or it not in before)
+        return tuple(name for name in names if name in now or name not in before)

@@ -109,7 +109,12 @@ class Change(Protocol):
 
 def updated(*changed: Descriptor) -> Decision:
     """Return the decision to write descriptors as the next versions of their objects."""
-    return Decision({it.oid: replace(it, version=it.version + 1) for it in changed})
+    return Decision(
+        {
+            descriptor.oid: replace(descriptor, version=descriptor.version + 1)
+            for descriptor in changed
+        }
+    )
 
 
 def unsupported(what: str, *, hint: str = "") -> AbsentFeature:

@@ -280,7 +280,9 @@ class ForeignKey:
     @classmethod
     def read(cls, fields: Sequence[Any]) -> ForeignKey:
         """Decode the stored form."""
-        values: list[Any] = [tuple(it) if isinstance(it, list) else it for it in fields[:10]]
+        values: list[Any] = [
+            tuple(value) if isinstance(value, list) else value for value in fields[:10]
+        ]
         return cls(*values)
 
     def fields(self) -> list[Any]:
@@ -407,15 +409,19 @@ class Table:
     @property
     def routines(self) -> frozenset[int]:
         """The OIDs of the routines that its triggers, stored expressions or view call."""
-        formulas = [it for index in self.indexes for it in index.formulas]
-        formulas += [key.formula for it in self.statistics for key in it.expressions]
+        formulas = [formula for index in self.indexes for formula in index.formulas]
+        formulas += [key.formula for extended in self.statistics for key in extended.expressions]
         texts = [
-            it.text for it in (*formulas, *(c.generated for c in self.columns), self.view) if it
+            source.text
+            for source in (*formulas, *(c.generated for c in self.columns), self.view)
+            if source
         ]
-        texts += [it.default for it in self.columns if isinstance(it.default, str)]
-        texts += [it.condition for it in self.checks] + [it.condition for it in self.triggers]
-        texts += [query.text for it in self.security.policies for query in it.queries]
-        return frozenset(it.function for it in self.triggers).union(*map(named_in, texts))
+        texts += [column.default for column in self.columns if isinstance(column.default, str)]
+        texts += [check.condition for check in self.checks] + [
+            trigger.condition for trigger in self.triggers
+        ]
+        texts += [query.text for policy in self.security.policies for query in policy.queries]
+        return frozenset(trigger.function for trigger in self.triggers).union(*map(named_in, texts))
 
     @property
     def sharding(self) -> Sharding | None:
@@ -434,7 +440,7 @@ class Table:
 
     def shard_ids(self) -> dict[int, int]:
         """Return the id of its shard in each of its groups."""
-        numbers = [it.number for it in self.sharding.shards] if self.sharding else [0]
+        numbers = [shard.number for shard in self.sharding.shards] if self.sharding else [0]
         ids = (self.oid * SHARD_ID_FACTOR + number for number in numbers)
         return dict(zip(self.groups, ids, strict=True))
 
@@ -464,7 +470,11 @@ class Table:
 
     def constraint_trigger(self, name: str) -> Trigger | None:
         """Return the trigger whose constraint has that name."""
-        found = (it for it in self.triggers if it.constraint and it.constraint.name == name)
+        found = (
+            trigger
+            for trigger in self.triggers
+            if trigger.constraint and trigger.constraint.name == name
+        )
         return next(found, None)
 
     def is_placed_by_its_key(self, index: Index) -> bool:
@@ -480,7 +490,9 @@ class Table:
     def generated_from(self, at: int) -> list[int]:
         """Return the indexes of the generated columns that read the column at index `at`."""
         formulas = enumerate(column.generated for column in self.columns)
-        return [place for place, it in formulas if it and at + 1 in columns_in(it.text)]
+        return [
+            place for place, formula in formulas if formula and at + 1 in columns_in(formula.text)
+        ]
 
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
@@ -651,7 +663,10 @@ class UserType:
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, self.kind, self.schema, self.name]
-        parts = [[it.fields() for it in self.columns], [it.fields() for it in self.checks]]
+        parts = [
+            [column.fields() for column in self.columns],
+            [check.fields() for check in self.checks],
+        ]
         more = [] if self.kind == ENUMERATION else parts
         labels = [[label.oid, label.position, label.text] for label in self.labels]
         return cbor2.dumps([*head, labels, self.comment, self.access.write(), *more])

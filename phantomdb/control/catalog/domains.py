@@ -152,10 +152,19 @@ class AlterDomain:
         if isinstance(action, RenameCheck) and action.new in names:
             message = f'constraint "{action.new}" for domain {self.name} already exists'
             raise DuplicateObject(message)
-        holders = {domain.oid, *(it.oid for it in self.types)}
-        users = (it for it in self.related if any(user_type_of(of) in holders for of in it.columns))
+        holders = {domain.oid, *(user_type.oid for user_type in self.types)}
+        users = (
+            table
+            for table in self.related
+            if any(user_type_of(of) in holders for of in table.columns)
+        )
         changed: list[Table | UserType] = [self._changed(numbers), *users]
-        return Decision({it.oid: replace(it, version=it.version + 1) for it in changed})
+        return Decision(
+            {
+                descriptor.oid: replace(descriptor, version=descriptor.version + 1)
+                for descriptor in changed
+            }
+        )
 
     def _changed(self, numbers: Sequence[int]) -> UserType:
         [base], checks = self.existing.columns, self.existing.checks
@@ -167,16 +176,20 @@ class AlterDomain:
             case AddCheck(check):
                 checks = (*checks, replace(check, oid=numbers[0]))
             case DropCheck(name):
-                checks = tuple(it for it in checks if it.name != name)
+                checks = tuple(check for check in checks if check.name != name)
             case RenameCheck(name, new):
-                checks = tuple(replace(it, name=new) if it.name == name else it for it in checks)
+                checks = tuple(
+                    replace(check, name=new) if check.name == name else check for check in checks
+                )
             case CommentCheck(name, text):
                 checks = tuple(
-                    replace(it, comment=text or None) if it.name == name else it for it in checks
+                    replace(check, comment=text or None) if check.name == name else check
+                    for check in checks
                 )
             case ValidateCheck(name):
                 checks = tuple(
-                    replace(it, is_not_valid=False) if it.name == name else it for it in checks
+                    replace(check, is_not_valid=False) if check.name == name else check
+                    for check in checks
                 )
         return replace(self.existing, columns=(base,), checks=checks)
 

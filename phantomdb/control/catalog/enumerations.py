@@ -89,9 +89,13 @@ def _undefined(name: str) -> UndefinedObject:
 
 def check_name_free(name: str, taken: Iterable[Descriptor | None]) -> None:
     """Refuse a name that a type or a table has, since a table's row type shares its name."""
-    for it in taken:
-        is_type = isinstance(it, UserType)
-        if is_type or (isinstance(it, Table) and it.name == name and it.sequence is None):
+    for descriptor in taken:
+        is_type = isinstance(descriptor, UserType)
+        if is_type or (
+            isinstance(descriptor, Table)
+            and descriptor.name == name
+            and descriptor.sequence is None
+        ):
             raise DuplicateObject(f'type "{name}" already exists')
 
 
@@ -135,11 +139,15 @@ def user_type_of(column: Column) -> int:
 
 def derived_domains(types: Sequence[UserType], of: UserType) -> Iterator[tuple[UserType, str]]:
     """Yield the domains that are based on a type, directly or not, each with its base."""
-    for it in types:
-        if it.kind != COMPOSITE and it.columns and user_type_of(base := it.columns[0]) == of.oid:
+    for user_type in types:
+        if (
+            user_type.kind != COMPOSITE
+            and user_type.columns
+            and user_type_of(base := user_type.columns[0]) == of.oid
+        ):
             is_array = of.oid not in (base.domain, base.type_oid)
-            yield it, f"type {shown(of)}{'[]' * is_array}"
-            yield from derived_domains(types, it)
+            yield user_type, f"type {shown(of)}{'[]' * is_array}"
+            yield from derived_domains(types, user_type)
 
 
 def parts_using(
@@ -149,8 +157,12 @@ def parts_using(
 
     Raises `NotSupported` with CASCADE, since stored values would keep an attribute.
     """
-    gone = {it.oid + at: f"type {shown(it)}{'[]' * at}" for it in dropped for at in (0, 1)}
-    for of in (it for it in types if it.oid not in gone):
+    gone = {
+        user_type.oid + at: f"type {shown(user_type)}{'[]' * at}"
+        for user_type in dropped
+        for at in (0, 1)
+    }
+    for of in (user_type for user_type in types if user_type.oid not in gone):
         for column in of.columns:
             texts = [str(column.default), *(check.condition for check in of.checks)]
             own = {column.domain or column.type_oid}
@@ -286,9 +298,9 @@ class DropTypes:
         assert not numbers
         dropped: dict[int, UserType] = {}
         notices = []
-        for name, it in zip(self.names, self.existing, strict=True):
-            if isinstance(it, UserType):
-                dropped[it.oid] = it
+        for name, descriptor in zip(self.names, self.existing, strict=True):
+            if isinstance(descriptor, UserType):
+                dropped[descriptor.oid] = descriptor
             elif self.if_exists:
                 notices.append(skipped(f'type "{name}" does not exist'))
             else:
@@ -329,8 +341,10 @@ def drop_type_dependents(
         if type_of(table) == of.oid:
             yield from _drop_typed_table(draft, tables, table, f"type {name}")
     # A view that names the type is reported under it, even if it also reads a dropped column.
-    naming = [it for it in before if it.view and any(ty.oid == of.oid for ty in it.view.types)]
-    others = [it for it in before if it not in naming]
+    naming = [
+        table for table in before if table.view and any(ty.oid == of.oid for ty in table.view.types)
+    ]
+    others = [table for table in before if table not in naming]
     for type_oid, description in ((of.oid + 1, f"type {name}[]"), (of.oid, f"type {name}")):
         for table in before:
             if table.view is None:
@@ -347,16 +361,20 @@ def _drop_typed_table(
 ) -> Iterator[tuple[str, str]]:
     """Drop a table with its children, its sequences, and all that depends on those."""
     what = f"table {shown(typed)}"
-    gone = {it.oid: it for it in draft.family(typed)}
+    gone = {table.oid: table for table in draft.family(typed)}
     yield what, description
-    yield from ((f"table {shown(it)}", what) for it in gone.values() if it.inheritance.parents)
-    for it in tables:
-        if it.sequence and it.sequence.owner and it.sequence.owner[0] in gone:
-            gone[it.oid] = it
+    yield from (
+        (f"table {shown(table)}", what) for table in gone.values() if table.inheritance.parents
+    )
+    for other in tables:
+        if other.sequence and other.sequence.owner and other.sequence.owner[0] in gone:
+            gone[other.oid] = other
 
     relations = list(gone.values())
     yield from drop_dependent_defaults(draft, tables, relations)
-    yield from drop_views(draft, (), [(it, what) for it, _ in dependent_views(tables, relations)])
+    yield from drop_views(
+        draft, (), [(table, what) for table, _ in dependent_views(tables, relations)]
+    )
     for table in relations:
         for child, key in list(draft.references(table)):
             if child.oid not in gone:
@@ -387,10 +405,15 @@ def drop_column(
     yield what, description
     if (at + 1 in table.primary_key or table.partitioning) and not cascades:
         return  # The drop fails anyway, with the dependency error.
-    yield from ((triggers.described(it, table), what) for it in triggers.using_column(table, at))
+    yield from (
+        (triggers.described(trigger, table), what) for trigger in triggers.using_column(table, at)
+    )
     now = without_column(table, at)
     draft.put(now)
-    yield from ((it, what) for it in draft.drop_policies(lambda it: it.reads(now.oid, at + 1)))
+    yield from (
+        (policy, what)
+        for policy in draft.drop_policies(lambda policy: policy.reads(now.oid, at + 1))
+    )
     for child, key in list(draft.references(now)):
         if not has_unique_key(now, key.parent_columns):
             if not draft.is_inherited(child, key):
@@ -404,7 +427,10 @@ def drop_expressions(
     draft: Draft, before: Table, stored_name: str, description: str
 ) -> Iterator[tuple[str, str]]:
     """Drop the parts of a table, such as defaults and indexes, that name a type or routine."""
-    yield from ((it, description) for it in draft.drop_policies(lambda it: it.names(stored_name)))
+    yield from (
+        (policy, description)
+        for policy in draft.drop_policies(lambda policy: policy.names(stored_name))
+    )
     table = draft.get(before.oid)
     if table is None:
         return
@@ -417,14 +443,16 @@ def drop_expressions(
     checks = [check for check in table.checks if stored_name in check.condition]
     for check in checks:
         yield f"constraint {check.name} on table {shown(table)}", description
-    indexes = [it for it in table.indexes if any(stored_name in of.text for of in it.formulas)]
+    indexes = [
+        index for index in table.indexes if any(stored_name in of.text for of in index.formulas)
+    ]
     # A partition's copies of its parent's indexes and triggers go without being listed.
     parent = draft.former_parent(table)
     for index in own_indexes(table, parent):
         if index in indexes:
             yield f"index {shown(replace(table, name=index.name))}", description
-    conditional = [it for it in table.triggers if stored_name in it.condition]
-    copied = {it.name for it in parent.triggers} if parent else set()
+    conditional = [trigger for trigger in table.triggers if stored_name in trigger.condition]
+    copied = {trigger.name for trigger in parent.triggers} if parent else set()
     for trigger in conditional:
         if trigger.name not in copied:
             yield triggers.described(trigger, table), description
@@ -433,7 +461,7 @@ def drop_expressions(
     now = replace(table, columns=tuple(columns), checks=left, indexes=others)
     now = without_triggers(now, conditional)
     for statistics in table.statistics:
-        if any(stored_name in it.formula.text for it in statistics.expressions):
+        if any(stored_name in expression.formula.text for expression in statistics.expressions):
             yield statistics.description, description
             now = without_statistics(now, [statistics])
     if now != table:

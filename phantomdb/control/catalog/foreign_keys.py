@@ -54,13 +54,15 @@ class Draft:
         """Start from the existing descriptors."""
         self._before = {table.oid: table for table in tables if table is not None}
         self._now: dict[int, Table | None] = {}
-        self._guarded = [oid for oid, it in self._before.items() if it.security.policies]
+        self._guarded = [oid for oid, table in self._before.items() if table.security.policies]
         #: The constraint triggers with their tables, by the OID of the table that their FROM names.
         self._triggers_from: dict[int, list[tuple[int, Trigger]]] = {}
         for oid, table in self._before.items():
-            for it in table.triggers:
-                if it.constraint:
-                    self._triggers_from.setdefault(it.constraint.referenced, []).append((oid, it))
+            for trigger in table.triggers:
+                if trigger.constraint:
+                    self._triggers_from.setdefault(trigger.constraint.referenced, []).append(
+                        (oid, trigger)
+                    )
 
     def get(self, oid: int) -> Table | None:
         """Return a table with the changes so far."""
@@ -100,7 +102,7 @@ class Draft:
     def tree(self, table: Table) -> list[Table]:
         """Return a table and its partitions at all levels."""
         below = filter(None, map(self.get, table.partitions))
-        return [table, *(it for child in below for it in self.tree(child))]
+        return [table, *(descendant for child in below for descendant in self.tree(child))]
 
     def family(self, table: Table) -> list[Table]:
         """Return a table and its partitions or descendants, each once."""
@@ -125,8 +127,8 @@ class Draft:
         found = [table]
         for child in found:  # The list grows during the loop.
             parents = filter(None, map(self.get, child.inheritance.parents))
-            found.extend(it for it in parents if it not in found)
-        self._now.update((it.oid, it) for it in found[1:])
+            found.extend(parent for parent in parents if parent not in found)
+        self._now.update((member.oid, member) for member in found[1:])
 
     def set_partition(self, table: Table, place: tuple[Any, ...] | None) -> None:
         """Attach a table at a `place`, or detach it. Each table whose bound changes is renewed."""
@@ -135,9 +137,13 @@ class Draft:
             return
         others = tuple(oid for oid in parent.partitions if oid != table.oid)
         siblings = filter(None, map(self.get, others))
-        default = [it for it in siblings if it.partition and it.partition[1] == "default"]
+        default = [
+            sibling
+            for sibling in siblings
+            if sibling.partition and sibling.partition[1] == "default"
+        ]
         for top in (replace(table, partition=place), *default):
-            self._now |= {it.oid: it for it in self.tree(top)}
+            self._now |= {member.oid: member for member in self.tree(top)}
         listed = replace(parent.partitioning, partitions=(*others, table.oid) if place else others)
         self._now[parent.oid] = replace(without_unattached(parent, table.oid), partitioning=listed)
 
@@ -147,8 +153,10 @@ class Draft:
         """Remove the policies that `depends` selects, except of `spared` tables, and name them."""
         names = []
         for table in filter(None, (self.get(oid) for oid in self._guarded if oid not in spared)):
-            if gone := sorted(filter(depends, table.security.policies), key=lambda it: it.oid):
-                names += [f"policy {it.name} on table {shown(table)}" for it in gone]
+            if gone := sorted(
+                filter(depends, table.security.policies), key=lambda policy: policy.oid
+            ):
+                names += [f"policy {policy.name} on table {shown(table)}" for policy in gone]
                 self._now[table.oid] = without_policies(table, gone)
         return names
 
@@ -173,7 +181,8 @@ class Draft:
             return it.parent, [of.columns[number - 1].name for number in it.columns]
 
         return parent is not None and any(
-            definition(parent, it) == definition(table, key) for it in parent.foreign_keys
+            definition(parent, foreign_key) == definition(table, key)
+            for foreign_key in parent.foreign_keys
         )
 
     def listed(self, keys: Iterable[tuple[Table, ForeignKey]]) -> list[tuple[Table, ForeignKey]]:
@@ -181,7 +190,11 @@ class Draft:
         found: dict[int, tuple[Table, ForeignKey]] = {}
         for child, key in keys:
             if key.oid not in found and not self.is_inherited(child, key):
-                name = next(it.name for it in child.foreign_keys if it.oid == key.oid)
+                name = next(
+                    foreign_key.name
+                    for foreign_key in child.foreign_keys
+                    if foreign_key.oid == key.oid
+                )
                 found[key.oid] = (child, replace(key, name=name))
         return list(found.values())
 
@@ -255,14 +268,19 @@ def shown(table: Table | UserType) -> str:
 def without_keys(table: Table, keys: Iterable[ForeignKey]) -> Table:
     """Return a table without some of its foreign keys."""
     gone = {key.oid for key in keys}
-    return replace(table, foreign_keys=tuple(it for it in table.foreign_keys if it.oid not in gone))
+    return replace(
+        table,
+        foreign_keys=tuple(
+            foreign_key for foreign_key in table.foreign_keys if foreign_key.oid not in gone
+        ),
+    )
 
 
 def without_triggers(table: Table, gone: Collection[Trigger]) -> Table:
     """Return `table` without some triggers and their comments."""
     oids = {trigger.oid | bit for trigger in gone for bit in (0, CONSTRAINT_BIT)}
-    triggers = tuple(it for it in table.triggers if it.oid not in oids)
-    comments = tuple(it for it in table.comments if it.oid not in oids)
+    triggers = tuple(trigger for trigger in table.triggers if trigger.oid not in oids)
+    comments = tuple(comment for comment in table.comments if comment.oid not in oids)
     return replace(table, triggers=triggers, comments=comments)
 
 
@@ -272,11 +290,13 @@ def deferred(table: Table, name: str, deferral: int) -> tuple[Table, None]:
     Raises `UndefinedObject`, or `WrongObjectType` for another kind of constraint.
     """
     keys = (
-        replace(it, flags=it.flags & ~DEFERRAL | deferral) if it.name == name else it
-        for it in table.foreign_keys
+        replace(foreign_key, flags=foreign_key.flags & ~DEFERRAL | deferral)
+        if foreign_key.name == name
+        else foreign_key
+        for foreign_key in table.foreign_keys
     )
     now = replace(table, foreign_keys=tuple(keys))
-    if any(it.name == name for it in now.foreign_keys):
+    if any(foreign_key.name == name for foreign_key in now.foreign_keys):
         return now, None
     description = f'constraint "{name}" of relation "{table.name}"'
     if table.has_constraint(name):
@@ -289,13 +309,20 @@ def validated(table: Table, name: str) -> tuple[Table, None]:
 
     Raises `UndefinedObject`, or `WrongObjectType` for a unique or primary key constraint.
     """
-    checks = (replace(it, is_not_valid=it.is_not_valid and it.name != name) for it in table.checks)
+    checks = (
+        replace(check, is_not_valid=check.is_not_valid and check.name != name)
+        for check in table.checks
+    )
     keys = (
-        replace(it, flags=it.flags & ~NOT_VALID) if it.name == name else it
-        for it in table.foreign_keys
+        replace(foreign_key, flags=foreign_key.flags & ~NOT_VALID)
+        if foreign_key.name == name
+        else foreign_key
+        for foreign_key in table.foreign_keys
     )
     now = replace(table, checks=tuple(checks), foreign_keys=tuple(keys))
-    if name in [it.name for it in now.checks] + [it.name for it in now.foreign_keys]:
+    if name in [check.name for check in now.checks] + [
+        foreign_key.name for foreign_key in now.foreign_keys
+    ]:
         return now, None
     description = f'constraint "{name}" of relation "{table.name}"'
     if table.has_constraint(name):
@@ -306,8 +333,10 @@ def validated(table: Table, name: str) -> tuple[Table, None]:
 def invalidated(table: Table, oid: int) -> Table:
     """Return `table` with a foreign key marked as NOT VALID."""
     keys = (
-        replace(it, flags=it.flags | NOT_VALID) if it.oid == oid else it
-        for it in table.foreign_keys
+        replace(foreign_key, flags=foreign_key.flags | NOT_VALID)
+        if foreign_key.oid == oid
+        else foreign_key
+        for foreign_key in table.foreign_keys
     )
     return replace(table, foreign_keys=tuple(keys))
 
@@ -321,7 +350,7 @@ def switch_keys(draft: Draft, table: Table, *, are_enabled: bool) -> None:
         return replace(key, flags=key.flags & ~bits if are_enabled else key.flags | bits)
 
     for child in filter(None, map(draft.get, (table.oid, *table.referenced_by))):
-        keys = tuple(switched(child, it) for it in child.foreign_keys)
+        keys = tuple(switched(child, foreign_key) for foreign_key in child.foreign_keys)
         if keys != child.foreign_keys:
             draft.put(replace(child, foreign_keys=keys))
 

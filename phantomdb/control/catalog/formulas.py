@@ -85,7 +85,7 @@ class StatisticsObject:
 
     def fields(self) -> list[Any]:
         """Return the stored form."""
-        keys = [self.columns, [it.fields() for it in self.expressions]]
+        keys = [self.columns, [expression.fields() for expression in self.expressions]]
         return [self.oid, self.schema, self.name, self.owner, self.kinds, *keys, self.target]
 
     @property
@@ -96,7 +96,7 @@ class StatisticsObject:
 
     def computes_from(self, column: int) -> bool:
         """Whether one of its expressions reads the column with this number."""
-        return any(column in columns_in(it.formula.text) for it in self.expressions)
+        return any(column in columns_in(expression.formula.text) for expression in self.expressions)
 
     def uses(self, column: int) -> bool:
         """Whether that column is one of its keys, or is read by one."""

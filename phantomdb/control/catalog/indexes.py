@@ -136,7 +136,7 @@ def renamed_index(table: Table, name: str, new: str) -> Table:
     """Return `table` with an index renamed, which may be the primary key's."""
     if table.primary_key and table.primary_key_name == name:
         return replace(table, primary_key_name=new)
-    indexes = (replace(it, name=new) if it.name == name else it for it in table.indexes)
+    indexes = (replace(index, name=new) if index.name == name else index for index in table.indexes)
     return replace(table, indexes=tuple(indexes))
 
 
@@ -238,7 +238,11 @@ class DropIndex:
             now = without_index(draft.get(table.oid) or table, index)
             draft.put(now)
             referring = draft.references(now)
-            lost = [it for it in referring if not has_unique_key(now, it[1].parent_columns)]
+            lost = [
+                reference
+                for reference in referring
+                if not has_unique_key(now, reference[1].parent_columns)
+            ]
             on = f"index {name}"
             notices += drop_dependents(draft, lost, on, partial(_named, on), cascades=self.cascades)
         return draft.decision(notices)

@@ -37,7 +37,7 @@ class Inherited:
 
 def check(change: Change, guarded: Sequence[Inherited]) -> None:
     """Check a change. `guarded` has the partitions that it names, unless it is a step."""
-    inherited = {it.partition: it for it in guarded}
+    inherited = {inherited.partition: inherited for inherited in guarded}
     match change:
         case AlterTable(existing=(Table() as table, *_)) if table.name == change.names[0]:
             for action in change.actions:
@@ -66,9 +66,11 @@ def _required(own: str, parents: str) -> DependentObjectsExist:
 def _check_trigger(change: ChangeTrigger, table: Table, inherited: Inherited | None) -> None:
     name, action = change.name, change.action
     if inherited and any(
-        it.name == name and it.is_for_each_row for it in inherited.parent.triggers
+        trigger.name == name and trigger.is_for_each_row for trigger in inherited.parent.triggers
     ):
-        own, parents = (f"trigger {name} on table {it.name}" for it in (table, inherited.parent))
+        own, parents = (
+            f"trigger {name} on table {holder.name}" for holder in (table, inherited.parent)
+        )
         match action:
             case DropTrigger():
                 raise _required(own, parents)
@@ -82,13 +84,13 @@ def _check_trigger(change: ChangeTrigger, table: Table, inherited: Inherited | N
 
 def is_inherited_by_name(table: Table, name: str) -> bool:
     """Return whether a constraint has the same name throughout a partition tree."""
-    return any(it.name == name for it in table.checks)
+    return any(other.name == name for other in table.checks)
 
 
 def _check_not_branch(table: Table, action: Message) -> None:
     """Refuse to change a branch of a foreign key by itself."""
     name = action.fields.get("name")
-    if any(it.branch and it.name == name for it in table.foreign_keys):
+    if any(foreign_key.branch and foreign_key.name == name for foreign_key in table.foreign_keys):
         _check_inherited_constraint(table, action)
 
 
@@ -106,9 +108,9 @@ def _check_inherited_constraint(table: Table, action: Message) -> None:
 
 def _check_trigger_names(parent: Table, tree: Sequence[Table]) -> None:
     """Refuse to attach a table that has a trigger with the name of one that it would inherit."""
-    names = {it.name for it in parent.triggers if it.is_for_each_row}
+    names = {trigger.name for trigger in parent.triggers if trigger.is_for_each_row}
     for table in tree:
-        for name in (it.name for it in table.triggers if it.name in names):
+        for name in (trigger.name for trigger in table.triggers if trigger.name in names):
             raise DuplicateObject(f'trigger "{name}" for relation "{table.name}" already exists')
 
 
@@ -143,12 +145,14 @@ def _check_of_partitioned(change: AlterTable, table: Table, action: Message) -> 
             "ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables"
         )
     if action.kind == "set_partition" and action.fields["bound"] is not None:
-        child = next(it for it in change.related if it.oid == action.fields["child"])
+        child = next(other for other in change.related if other.oid == action.fields["child"])
         _check_trigger_names(table, Draft(change.related).tree(child))
     if not table.partitions:
         return
     if change.is_only:
-        _check_only(table, [it for it in change.related if it.oid in table.partitions], action)
+        _check_only(
+            table, [other for other in change.related if other.oid in table.partitions], action
+        )
 
 
 def _is_nullable(table: Table, name: str) -> bool:
@@ -164,22 +168,24 @@ def _check_only(table: Table, partitions: Sequence[Table], action: Message) -> N
             message = "column must be added to child tables too"
         case "add_check" | "add_foreign_key":
             message = "constraint must be added to child tables too"
-        case "set_not_null" if any(_is_nullable(it, name) for it in partitions):
+        case "set_not_null" if any(_is_nullable(partition, name) for partition in partitions):
             message = "constraint must be added to child tables too"
         case "add_key" if any(
-            _is_nullable(it, column) for it in partitions for column in action.fields["columns"]
+            _is_nullable(partition, column)
+            for partition in partitions
+            for column in action.fields["columns"]
         ):
             message = "constraint must be added to child tables too"
         case "rename_column" if table.find(name) is not None:
             message = f'inherited column "{name}" must be renamed in child tables too'
-        case "rename_constraint" if any(it.name == name for it in table.checks):
+        case "rename_constraint" if any(other.name == name for other in table.checks):
             message = f'inherited constraint "{name}" must be renamed in child tables too'
         case "validate_constraint":
             message = "constraint must be validated on child tables too"
         case "drop_column" | "set_type" | "drop_expression":
             message = "column must be changed in child tables too"
         case "drop_constraint" if not is_inherited_by_name(table, name) and all(
-            it.name != name for it in table.foreign_keys
+            foreign_key.name != name for foreign_key in table.foreign_keys
         ):
             return
         case "drop_not_null" | "drop_constraint":

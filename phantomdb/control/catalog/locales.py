@@ -114,8 +114,8 @@ def _language_tag(locale: str) -> str:
     if not _LANGUAGE.fullmatch(language):
         raise AbsentFeature(f'the ICU locale "{locale}" is not supported')
 
-    given = [it.partition("-") for it in re.split(r"-(?=\w\w\b)", extension) if it]
-    given += [it.partition("=") for it in older.split(";") if it]
+    given = [keyword.partition("-") for keyword in re.split(r"-(?=\w\w\b)", extension) if keyword]
+    given += [keyword.partition("=") for keyword in older.split(";") if keyword]
     keys = {name: key for key, (long, _) in _KEYWORDS.items() for name in (key, long)}
     options: dict[str, str] = {}
     for name, _, written in given:

@@ -33,7 +33,10 @@ class Message:
 @cache
 def parameters_of(target: Callable[..., object]) -> Mapping[str, Any]:
     """Return the annotations of the parameters of a dataclass or a function."""
-    return {name: it.annotation for name, it in inspect.signature(target).parameters.items()}
+    return {
+        name: parameter.annotation
+        for name, parameter in inspect.signature(target).parameters.items()
+    }
 
 
 def call[T](target: Callable[..., T], fields: Mapping[str, Any], /, **offered: object) -> T:
@@ -62,7 +65,7 @@ class SyntaxNode:
 @cache
 def _alternatives(annotation: Any) -> tuple[Any, ...]:
     members = get_args(annotation) if isinstance(annotation, UnionType) else (annotation,)
-    return tuple(it for it in members if it is not NoneType)
+    return tuple(member for member in members if member is not NoneType)
 
 
 def convert(value: Any, annotation: Any) -> Any:
@@ -98,5 +101,5 @@ def _instance(value: Any, alternatives: tuple[Any, ...]) -> Any:
     if is_wrapped or len(alternatives) > 1:
         variant = value["node"] if is_wrapped else value
         [(name, value)] = ({variant: {}} if isinstance(variant, str) else variant).items()
-        wanted = {it.__name__: it for it in alternatives}[name]
+        wanted = {alternative.__name__: alternative for alternative in alternatives}[name]
     return call_with_node(wanted, value) if is_syntax else call(wanted, value)

@@ -147,9 +147,13 @@ class RenameSchema:
         _check_exists(old, row)
         if _exists(new, taken):
             raise DuplicateSchema(f'schema "{new}" already exists')
-        moved: list[Descriptor] = [replace(it, schema=new) for it in self.types if it.schema == old]
-        moved += [now for it in self.related if (now := with_renamed_schema(it, old, new)) != it]
-        if any(it.collation.schema == old for it in self.database.collations):
+        moved: list[Descriptor] = [
+            replace(user_type, schema=new) for user_type in self.types if user_type.schema == old
+        ]
+        moved += [
+            now for table in self.related if (now := with_renamed_schema(table, old, new)) != table
+        ]
+        if any(collation.collation.schema == old for collation in self.database.collations):
             raise unsupported("renaming a schema that has collations")
         if row is not None and PUBLIC not in self.names:
             return updated(*moved, replace(row, name=new))
@@ -168,9 +172,13 @@ class RenameSchema:
 
 def _move_references(database: Database, old: int, new: int | None) -> dict[int, Descriptor | None]:
     """Give a schema's default privileges and publications to its new OID, or drop them."""
-    defaults = [it for it in database.default_access if it.schema not in (old, new)]
+    defaults = [default for default in database.default_access if default.schema not in (old, new)]
     if new is not None:
-        defaults += [replace(it, schema=new) for it in database.default_access if it.schema == old]
+        defaults += [
+            replace(default, schema=new)
+            for default in database.default_access
+            if default.schema == old
+        ]
     publications = []
     for publication in database.publications:
         schemas = dict(publication.schemas)
@@ -213,7 +221,11 @@ class DropSchema:
     @property
     def types_inside(self) -> list[UserType]:
         """The types in the dropped schemas."""
-        return [it for it in self.types if it.schema in self.names or it.oid in self.owned]
+        return [
+            user_type
+            for user_type in self.types
+            if user_type.schema in self.names or user_type.oid in self.owned
+        ]
 
     @property
     def oids_needed(self) -> int:
@@ -234,31 +246,37 @@ class DropSchema:
                 notices.append(skipped(f'schema "{name}" does not exist'))
             else:
                 raise UndefinedSchema(f'schema "{name}" does not exist')
-        kept = tuple(it for it in self.database.collations if it.collation.schema not in gone)
+        kept = tuple(
+            collation
+            for collation in self.database.collations
+            if collation.collation.schema not in gone
+        )
         database = replace(self.database, collations=kept)
         if database != self.database:
             dropped |= updated(database).objects
         if PUBLIC in gone:
             # The next schema of that name has the same OID.
             dropped |= _move_references(database, PUBLIC_OID, None)
-        inside = [it for it in self.related if it.schema in gone or it.oid in self.owned]
+        inside = [
+            table for table in self.related if table.schema in gone or table.oid in self.owned
+        ]
         draft = Draft(self.related)
-        found = {it.oid: it for table in inside for it in draft.family(table)}
-        for it in self.related:
-            if it.sequence and it.sequence.owner and it.sequence.owner[0] in found:
-                found[it.oid] = it
+        found = {member.oid: member for table in inside for member in draft.family(table)}
+        for other in self.related:
+            if other.sequence and other.sequence.owner and other.sequence.owner[0] in found:
+                found[other.oid] = other
         inside = list(found.values())
         notices += self._drop_dependents(draft, inside)
         for table in inside:
             draft.drop(table)
         decision = draft.decision(notices)
-        dropped |= dict.fromkeys(it.oid for it in self.types_inside)
+        dropped |= dict.fromkeys(user_type.oid for user_type in self.types_inside)
         dropped |= dict.fromkeys(self.owned)
         return replace(decision, objects={**decision.objects, **dropped})
 
     def _cause(self, draft: Draft, table: Table, dropped: Container[int]) -> str:
         """Describe the dropped schema or parent that takes a table with it."""
-        parents = (draft.get(it) for it in table.inheritance.parents if it in dropped)
+        parents = (draft.get(parent) for parent in table.inheritance.parents if parent in dropped)
         if table.schema not in self.names and (parent := next(parents, None)):
             return f"table {shown(parent)}"
         return f"schema {table.schema}"
@@ -269,9 +287,9 @@ class DropSchema:
             if collation.schema in self.names:
                 yield f"collation {collation.schema}.{collation.name}", collation.schema
         for table in outside:
-            if lost := [it for it in table.statistics if it.schema in self.names]:
+            if lost := [extended for extended in table.statistics if extended.schema in self.names]:
                 draft.put(without_statistics(table, lost))
-                yield from ((it.description, it.schema) for it in lost)
+                yield from ((extended.description, extended.schema) for extended in lost)
 
     def _drop_dependents(self, draft: Draft, inside: Sequence[Table]) -> list[Notice]:
         """Drop dependents outside the schemas, and return the CASCADE notices."""

@@ -25,7 +25,10 @@ def _boolean(text: str) -> bool | None:
     """Read a Boolean value, which may be abbreviated."""
     spellings = {True: ("true", "yes", "on", "1"), False: ("false", "no", "off", "0")}
     found = [
-        it for it, words in spellings.items() for word in words if word.startswith(text.lower())
+        meaning
+        for meaning, words in spellings.items()
+        for word in words
+        if word.startswith(text.lower())
     ]
     return found[0] if len(found) == 1 else None
 
@@ -128,7 +131,7 @@ _OF_INVERTED: tuple[Known, ...] = (
     {"buffering": _Flag(allows_auto=True), "fillfactor": _FILLFACTOR},
     {"fillfactor": _FILLFACTOR},
     {"autosummarize": _Flag(), "pages_per_range": _Number(1, 131_072)},
-    {"length": _Number(1, 4096), **{f"col{it}": _Number(1, 4095) for it in range(1, 33)}},
+    {"length": _Number(1, 4096), **{f"col{number}": _Number(1, 4095) for number in range(1, 33)}},
 )
 OF_COLUMNS: Known = {"n_distinct": _DISTINCT, "n_distinct_inherited": _DISTINCT}
 
@@ -174,6 +177,8 @@ def with_checked_hints(table: Table) -> Table:
     hints = [hint for hint in table.hints if hint.column or hint.name.isupper()]
     parameters = [hint for hint in table.hints if not hint.column and not hint.name.isupper()]
     for of, known in ((TABLE_ITSELF, of_relation(table)), (PRIMARY_KEY, _OF_BTREE)):
-        written = ((it.name, it.value) for it in parameters if it.of == of)
+        written = (
+            (parameter.name, parameter.value) for parameter in parameters if parameter.of == of
+        )
         hints += [Hint(of, 0, name, value) for name, value in checked(written, known).items()]
     return replace(table, hints=tuple(hints))

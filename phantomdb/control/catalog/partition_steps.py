@@ -42,7 +42,7 @@ class WithSteps:
 
 def partition_steps(change: Change, related: Sequence[Table]) -> tuple[str, ...]:
     """Return the steps of a change. `related` has the partitions of its table."""
-    tables = {it.oid: it for it in related}
+    tables = {table.oid: table for table in related}
     match change:
         case AlterTable(existing=(Table() as table, *_)) if table.name == change.names[0]:
             return tuple(_of_alter(change, table, tables))
@@ -50,7 +50,9 @@ def partition_steps(change: Change, related: Sequence[Table]) -> tuple[str, ...]
             older = _older_indexes(table, ())
             return tuple(_inheriting(tables[oid], table, older) for oid in table.partitions)
         case ChangeTrigger(existing=Table() as table) if change.name in _row_triggers(table):
-            return tuple(it for oid in table.partitions for it in _of_trigger(change, tables[oid]))
+            return tuple(
+                step for oid in table.partitions for step in _of_trigger(change, tables[oid])
+            )
     return ()
 
 
@@ -62,12 +64,17 @@ def _of_alter(change: AlterTable, table: Table, tables: Mapping[int, Table]) -> 
         case [Message("set_partition", {"child": child})]:
             yield _inheriting(tables[child], table)
         case [Message("rename_column", {"name": name, "new": new})]:
-            yield from (_renaming(it, t"COLUMN", name, new) for it in partitions)
+            yield from (_renaming(partition, t"COLUMN", name, new) for partition in partitions)
         case [Message("rename_constraint", {"name": name, "new": new})]:
             if is_inherited_by_name(table, name):
-                yield from (_renaming(it, t"CONSTRAINT", name, new) for it in partitions)
-        case actions if not change.is_only and any(it.kind in _ADDITIONS for it in actions):
-            yield from (_inheriting(it, table, _older_indexes(table, actions)) for it in partitions)
+                yield from (
+                    _renaming(partition, t"CONSTRAINT", name, new) for partition in partitions
+                )
+        case actions if not change.is_only and any(action.kind in _ADDITIONS for action in actions):
+            yield from (
+                _inheriting(partition, table, _older_indexes(table, actions))
+                for partition in partitions
+            )
 
 
 def _of_trigger(change: ChangeTrigger, partition: Table) -> Iterator[str]:
@@ -83,7 +90,7 @@ def _of_trigger(change: ChangeTrigger, partition: Table) -> Iterator[str]:
 
 
 def _row_triggers(table: Table) -> list[str]:
-    return [it.name for it in table.triggers if it.is_for_each_row]
+    return [trigger.name for trigger in table.triggers if trigger.is_for_each_row]
 
 
 def _name_of(table: Table) -> tuple[str, str]:
@@ -95,8 +102,8 @@ def _older_indexes(table: Table, actions: Sequence[Message]) -> list[int]:
 
     The table's OID stands for its primary key.
     """
-    adds_key = any(it.kind == "add_key" for it in actions)
-    return [it.oid for it in table.indexes] + ([] if adds_key else [table.oid])
+    adds_key = any(action.kind == "add_key" for action in actions)
+    return [index.oid for index in table.indexes] + ([] if adds_key else [table.oid])
 
 
 def _inheriting(partition: Table, parent: Table, omitted: Sequence[int] = ()) -> str:

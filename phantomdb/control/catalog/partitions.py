@@ -39,7 +39,7 @@ def check_partitioned(table: Table) -> None:
 
 def check_inheriting(table: Table) -> None:
     """Refuse the features that do not combine with INHERITS."""
-    if table.partitioning and any(it.is_no_inherit for it in table.checks):
+    if table.partitioning and any(check.is_no_inherit for check in table.checks):
         raise InvalidDefinition(
             f'cannot add NO INHERIT constraint to partitioned table "{table.name}"'
         )
@@ -82,8 +82,8 @@ def check_not_in_key(table: Table, at: int, verb: str) -> None:
 
 def with_unattached(table: Table, before: Table) -> Table:
     """Mark the indexes that a change with ONLY has added, so that they own none of a partition."""
-    older = {it.oid for it in before.indexes}
-    new = [it.oid for it in table.indexes if it.oid not in older]
+    older = {index.oid for index in before.indexes}
+    new = [index.oid for index in table.indexes if index.oid not in older]
     new += [PRIMARY_KEY] if table.primary_key and not before.primary_key else []
     marks = (Hint(of, 0, _unattached(oid), "t") for of in new for oid in table.partitions)
     return replace(table, hints=(*table.hints, *marks))
@@ -91,8 +91,8 @@ def with_unattached(table: Table, before: Table) -> Table:
 
 def with_copied_keys(table: Table, before: Table) -> Table:
     """Mark the key constraints that a step has added to a partition, for `connoinherit`."""
-    older = {it.oid for it in before.indexes}
-    new = [it.oid for it in table.indexes if it.is_constraint and it.oid not in older]
+    older = {index.oid for index in before.indexes}
+    new = [index.oid for index in table.indexes if index.is_constraint and index.oid not in older]
     new += [PRIMARY_KEY] if table.primary_key and not before.primary_key else []
     return replace(table, hints=(*table.hints, *(Hint(of, 0, "COPIED KEY", "t") for of in new)))
 
@@ -100,24 +100,24 @@ def with_copied_keys(table: Table, before: Table) -> Table:
 def without_unattached(table: Table, partition: int) -> Table:
     """Remove those marks for one partition."""
     return replace(
-        table, hints=tuple(it for it in table.hints if it.name != _unattached(partition))
+        table, hints=tuple(hint for hint in table.hints if hint.name != _unattached(partition))
     )
 
 
 def with_concurrent_detach(table: Table, partition: int) -> Table:
     """Record DETACH CONCURRENTLY, after which the table's open readers go on."""
-    kept = (it for it in table.hints if it.name != DETACHED)
+    kept = (hint for hint in table.hints if hint.name != DETACHED)
     return replace(table, hints=(*kept, Hint(TABLE_ITSELF, 0, DETACHED, str(partition))))
 
 
 def with_complete_indexes(table: Table) -> Table:
     """Leave out the primary key and the indexes that have such a mark."""
     marks = set(map(_unattached, table.partitions))
-    waiting = {it.of for it in table.hints if it.name in marks}
+    waiting = {hint.of for hint in table.hints if hint.name in marks}
     return replace(
         table,
         primary_key=() if PRIMARY_KEY in waiting else table.primary_key,
-        indexes=tuple(it for it in table.indexes if it.oid not in waiting),
+        indexes=tuple(index for index in table.indexes if index.oid not in waiting),
     )
 
 
@@ -125,8 +125,8 @@ def own_indexes(table: Table, parent: Table | None) -> list[Index]:
     """Return a table's indexes, without a partition's copies of its parent's."""
     if parent is None:
         return list(table.indexes)
-    marked = {it.of for it in parent.hints if it.name == _unattached(table.oid)}
-    copied = [_definition(parent, it) for it in parent.indexes if it.oid not in marked]
+    marked = {hint.of for hint in parent.hints if hint.name == _unattached(table.oid)}
+    copied = [_definition(parent, index) for index in parent.indexes if index.oid not in marked]
     own = []
     for index in table.indexes:
         if (definition := _definition(table, index)) in copied:
@@ -137,9 +137,9 @@ def own_indexes(table: Table, parent: Table | None) -> list[Index]:
 
 
 def _definition(table: Table, index: Index) -> tuple[object, ...]:
-    names = [it.name for it in table.columns]
+    names = [column.name for column in table.columns]
     columns = [number and names[number - 1] for number in (*dict(index.keys), *index.included)]
-    formulas = [with_names(it.text, names) for it in index.formulas]
+    formulas = [with_names(formula.text, names) for formula in index.formulas]
     return columns, formulas, index.method, index.is_unique, index.is_constraint
 
 

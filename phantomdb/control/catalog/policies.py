@@ -18,8 +18,8 @@ def with_security(table: Table, **changed: Any) -> Table:
 def without_policies(table: Table, gone: Collection[Policy]) -> Table:
     """Return `table` without some policies and their comments."""
     oids = {policy.oid for policy in gone}
-    policies = tuple(it for it in table.security.policies if it.oid not in oids)
-    comments = tuple(it for it in table.comments if it.oid not in oids)
+    policies = tuple(policy for policy in table.security.policies if policy.oid not in oids)
+    comments = tuple(comment for comment in table.comments if comment.oid not in oids)
     return with_security(replace(table, comments=comments), policies=policies)
 
 
@@ -28,25 +28,25 @@ def without_roles(table: Table, roles: Collection[int]) -> Table:
     policies = []
     for policy in table.security.policies:
         command, is_permissive, targets, *conditions = policy.definition
-        left = [it for it in targets if it not in roles]
+        left = [target for target in targets if target not in roles]
         policies.append(replace(policy, definition=(command, is_permissive, left, *conditions)))
-    emptied = [it for it in policies if not it.definition[2]]
+    emptied = [policy for policy in policies if not policy.definition[2]]
     return without_policies(with_security(table, policies=tuple(policies)), emptied)
 
 
 def put_policy(table: Table, policy: Policy, oid: int = 0) -> tuple[Table, None]:
     """Add a policy under a new `oid`, or else replace one. Raises `DuplicateObject`."""
     policy = replace(policy, oid=oid or policy.oid)
-    others = [it for it in table.security.policies if it.oid != policy.oid]
-    if any(it.name == policy.name for it in others):
+    others = [other for other in table.security.policies if other.oid != policy.oid]
+    if any(other.name == policy.name for other in others):
         raise DuplicateObject(f'policy "{policy.name}" for table "{table.name}" already exists')
-    policies = sorted([*others, policy], key=lambda it: it.name)
+    policies = sorted([*others, policy], key=lambda other: other.name)
     return with_security(table, policies=tuple(policies)), None
 
 
 def drop_policy(table: Table, name: str, *, if_exists: bool) -> tuple[Table, Notice | None]:
     """Remove a policy. Raises `UndefinedObject`."""
-    if gone := [it for it in table.security.policies if it.name == name]:
+    if gone := [policy for policy in table.security.policies if policy.name == name]:
         return without_policies(table, gone), None
     if not if_exists:
         raise UndefinedObject(f'policy "{name}" for table "{table.name}" does not exist')

@@ -85,8 +85,8 @@ def claims_of(table: Table) -> list[Claim]:
     with suppress(ValueError, LookupError, TypeError, AttributeError):
         aliases = json.loads(table.search_mapping, parse_int=float)["settings"]["aliases"]
         claims += [
-            Claim(*index, name, is_alias=True, is_write_index=bool(it.get("is_write_index")))
-            for name, it in aliases.items()
+            Claim(*index, name, is_alias=True, is_write_index=bool(alias.get("is_write_index")))
+            for name, alias in aliases.items()
         ]
     return claims
 
@@ -105,20 +105,20 @@ def requirements(wanted: Iterable[Claim], committed: Iterable[Claim]) -> list[Re
         _requirement(claim, held)
         for claim in wanted
         if claim not in (held := by_name.get(claim.name, []))
-        and any(it.index != claim.index and (it.is_alias or claim.is_alias) for it in held)
+        and any(other.index != claim.index and (other.is_alias or claim.is_alias) for other in held)
     ]
 
 
 def _requirement(claim: Claim, held: list[Claim]) -> Requirement:
     needs_all = True
-    if any(it.is_alias != claim.is_alias for it in held):
+    if any(other.is_alias != claim.is_alias for other in held):
         message = f"must own the indexes that have the name [{claim.name}]"
     elif claim.is_write_index:
-        writers = [it for it in held if it.is_write_index]
+        writers = [other for other in held if other.is_write_index]
         held, needed = (writers, "the write index") if writers else (held, "all indexes")
         message = f"must own {needed} of alias [{claim.name}] to direct its writes"
     else:
         needs_all = False
         message = f"must own an index of alias [{claim.name}] to add another"
-    owners = frozenset(it.owner for it in held)
+    owners = frozenset(other.owner for other in held)
     return Requirement(claim.index, claim.owner, owners, needs_all, message)

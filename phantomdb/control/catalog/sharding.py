@@ -79,7 +79,7 @@ class Sharding:
     def groups(self) -> Sequence[int]:
         """The Raft groups of those shards."""
         if self.splits:
-            return tuple(it.group for it in self.shards)
+            return tuple(shard.group for shard in self.shards)
         return range(self.first_set + 1, self.first_set + 1 + self.count)
 
     def fields(self) -> list[Any]:

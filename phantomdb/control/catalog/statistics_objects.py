@@ -13,15 +13,15 @@ PG_STATISTIC_EXT = 3381
 
 def without_statistics(table: Table, gone: Collection[StatisticsObject]) -> Table:
     """Return `table` without some statistics objects and their comments."""
-    oids = {it.oid for it in gone}
-    kept = tuple(it for it in table.statistics if it.oid not in oids)
-    comments = tuple(it for it in table.comments if it.oid not in oids)
+    oids = {extended.oid for extended in gone}
+    kept = tuple(extended for extended in table.statistics if extended.oid not in oids)
+    comments = tuple(comment for comment in table.comments if comment.oid not in oids)
     return replace(table, statistics=kept, comments=comments)
 
 
 def without_column(table: Table, column: int) -> Table:
     """Return `table` without the statistics objects that use the column with this number."""
-    using = [it for it in table.statistics if it.uses(column)]
+    using = [extended for extended in table.statistics if extended.uses(column)]
     return without_statistics(table, using)
 
 
@@ -30,15 +30,23 @@ def with_new_type(table: Table, column: int, type_oid: int) -> Table:
 
     Raises `NotSupported` if an expression reads the column, since its text has the old casts.
     """
-    for it in table.statistics:
-        if it.computes_from(column) and type_oid != table.columns[column - 1].type_oid:
+    for extended in table.statistics:
+        if extended.computes_from(column) and type_oid != table.columns[column - 1].type_oid:
             what = "changing the type of a column in a statistics expression"
-            raise unsupported(what, hint=f"Drop {it.description}, and create it again afterwards.")
-    reset = (replace(it, target=-1) if it.uses(column) else it for it in table.statistics)
+            raise unsupported(
+                what, hint=f"Drop {extended.description}, and create it again afterwards."
+            )
+    reset = (
+        replace(extended, target=-1) if extended.uses(column) else extended
+        for extended in table.statistics
+    )
     return replace(table, statistics=tuple(reset))
 
 
 def with_renamed_schema(table: Table, old: str, new: str) -> Table:
     """Return `table` after the schema `old` was renamed, which need not be its own."""
-    moved = tuple(replace(it, schema=new) if it.schema == old else it for it in table.statistics)
+    moved = tuple(
+        replace(extended, schema=new) if extended.schema == old else extended
+        for extended in table.statistics
+    )
     return replace(table, schema=new if table.schema == old else table.schema, statistics=moved)

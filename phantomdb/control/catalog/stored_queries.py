@@ -25,7 +25,9 @@ class ViewTable:
     def read(cls, fields: Sequence[Any]) -> ViewTable:
         """Decode the stored form."""
         schema, name, oid, columns, used = fields[:5]
-        return cls(schema, name, oid, tuple((it[0], it[1]) for it in columns), tuple(used))
+        return cls(
+            schema, name, oid, tuple((column[0], column[1]) for column in columns), tuple(used)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +43,7 @@ class ViewType:
     def read(cls, fields: Sequence[Any]) -> ViewType:
         """Decode the stored form."""
         schema, name, oid, labels = fields[:4]
-        return cls(schema, name, oid, tuple((it[0], it[1]) for it in labels))
+        return cls(schema, name, oid, tuple((label[0], label[1]) for label in labels))
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,8 +63,14 @@ class View:
 
     def fields(self) -> list[Any]:
         """Return the stored form."""
-        tables = ([it.schema, it.name, it.oid, it.columns, it.used] for it in self.tables)
-        types = [[it.schema, it.name, it.oid, it.labels] for it in self.types]
+        tables = (
+            [table.schema, table.name, table.oid, table.columns, table.used]
+            for table in self.tables
+        )
+        types = [
+            [used_type.schema, used_type.name, used_type.oid, used_type.labels]
+            for used_type in self.types
+        ]
         return [self.text, list(tables), *([types] if types else [])]
 
 
@@ -86,13 +94,15 @@ class Policy:
 
     def reads(self, oid: int, column: int | None = None) -> bool:
         """Whether a condition reads a relation, or one of its columns."""
-        tables = (it for query in self.queries for it in query.tables if it.oid == oid)
-        return any(column is None or column in it.used for it in tables)
+        tables = (table for query in self.queries for table in query.tables if table.oid == oid)
+        return any(column is None or column in table.used for table in tables)
 
     def names(self, stored_name: str) -> bool:
         """Whether a condition uses the type or routine that has this name in stored expressions."""
-        types = (f'pg_type."{it.oid}"' for query in self.queries for it in query.types)
-        return stored_name in types or any(stored_name in it.text for it in self.queries)
+        types = (
+            f'pg_type."{used_type.oid}"' for query in self.queries for used_type in query.types
+        )
+        return stored_name in types or any(stored_name in query.text for query in self.queries)
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,5 +120,5 @@ class RowSecurity:
 
     def fields(self) -> list[Any]:
         """Return the stored form."""
-        policies = [[it.oid, it.name, *it.definition] for it in self.policies]
+        policies = [[policy.oid, policy.name, *policy.definition] for policy in self.policies]
         return [self.is_enabled, self.is_forced, policies]

@@ -18,8 +18,8 @@ _REFUSED = {
 
 def type_of(table: Table) -> int | None:
     """Return the OID of a typed table's type."""
-    names = (it.name for it in table.hints if it.name.startswith(_HINT))
-    return next((int(it.removeprefix(_HINT)) for it in names), None)
+    names = (hint.name for hint in table.hints if hint.name.startswith(_HINT))
+    return next((int(name.removeprefix(_HINT)) for name in names), None)
 
 
 def check_actions(table: Table, kinds: Iterable[str]) -> None:

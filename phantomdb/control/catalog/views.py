@@ -46,8 +46,10 @@ class CreateView:
             raise DuplicateTable(f'relation "{name}" already exists')
         if existing.kind != "view" or existing.name != name:
             raise WrongObjectType(f'"{name}" is not a view')
-        defaults = {it.name: it.default for it in existing.columns}
-        columns = tuple(replace(it, default=defaults.get(it.name)) for it in view.columns)
+        defaults = {column.name: column.default for column in existing.columns}
+        columns = tuple(
+            replace(column, default=defaults.get(column.name)) for column in view.columns
+        )
         made = replace(existing, columns=columns, view=view.view, hints=view.hints)
         return Decision({made.oid: replace(made, version=existing.version + 1)}, notices)
 
@@ -63,7 +65,7 @@ def dependent_views(
     for read in left:  # The list grows during the loop.
         for view in views:
             assert view.view is not None
-            if view.oid not in known and any(it.oid == read.oid for it in view.view.tables):
+            if view.oid not in known and any(table.oid == read.oid for table in view.view.tables):
                 known.add(view.oid)
                 found.append((view, read))
                 left.append(view)
@@ -73,11 +75,11 @@ def dependent_views(
 def views_using_column(tables: Iterable[Table | None], table: Table, column: int) -> list[Table]:
     """Return the views that read a column, by its number."""
     return [
-        it
-        for it in tables
-        if it is not None
-        and it.view is not None
-        and any(seen.oid == table.oid and column in seen.used for seen in it.view.tables)
+        reader
+        for reader in tables
+        if reader is not None
+        and reader.view is not None
+        and any(seen.oid == table.oid and column in seen.used for seen in reader.view.tables)
     ]
 
 
@@ -85,7 +87,7 @@ def check_column_renamable(tables: Iterable[Table], table: Table, column: int) -
     """Refuse a new name for a column that a stored query reads from a function's result."""
     for reader in tables:
         queries = [query for policy in reader.security.policies for query in policy.queries]
-        for seen in (it for query in (reader.view, *queries) if query for it in query.tables):
+        for seen in (read for query in (reader.view, *queries) if query for read in query.tables):
             if (seen.schema, seen.oid) == (RETURNED, table.oid) and column in seen.used:
                 raise AbsentFeature(
                     "renaming a column that a view or policy reads through a function"

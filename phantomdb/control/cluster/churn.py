@@ -42,7 +42,10 @@ class Churn:
 
 def due(tables: Iterable[Churn], last_oid: int) -> list[Churn]:
     """Return the stale tables. They take turns: those after the last one analysed come first."""
-    return sorted((it for it in tables if it.is_due), key=lambda it: (it.oid <= last_oid, it.oid))
+    return sorted(
+        (table for table in tables if table.is_due),
+        key=lambda table: (table.oid <= last_oid, table.oid),
+    )
 
 
 def pause_s(took_s: float) -> float:

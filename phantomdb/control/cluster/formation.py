@@ -196,8 +196,12 @@ class Formation:
 
     def _numbered(self, uuids: Mapping[str, bytes]) -> list[tuple[int, Address]]:
         """Number the addresses of the list. `uuids` has the directory at each."""
-        parts = {it: restored.number_of(uuids.get(str(it), b"")) for it in self._members}
-        return list(enumerate(sorted(parts, key=lambda it: (parts[it], it)), start=1))
+        parts = {
+            member: restored.number_of(uuids.get(str(member), b"")) for member in self._members
+        }
+        return list(
+            enumerate(sorted(parts, key=lambda address: (parts[address], address)), start=1)
+        )
 
     async def run(self) -> None:
         """Return once this node is formed."""
@@ -277,7 +281,9 @@ class Formation:
     async def _lead(self, candidates: dict[Address, Candidate]) -> None:
         """Propose the formation to all; this node accepts it first, so that it is not lost."""
         members = []
-        for number, address in self._numbered({str(at): it.uuid for at, it in candidates.items()}):
+        for number, address in self._numbered(
+            {str(at): candidate.uuid for at, candidate in candidates.items()}
+        ):
             it = candidates[address]
             members.append(
                 [number, it.uuid, it.name, str(address), it.pg_address, it.admin_address]

@@ -288,7 +288,9 @@ class Links:
         A node that has moved announces its address when it dials. If all nodes have moved, only the
         `--join` list has the new addresses.
         """
-        entries = {it.id: Address.parse(it.address) for it in self._membership.nodes.entries}
+        entries = {
+            entry.id: Address.parse(entry.address) for entry in self._membership.nodes.entries
+        }
         newest = [self._peers[number].advertised, self._where.in_rows(number), entries.get(number)]
         others = {self._where.own, *(entries[n] for n in entries if n != number)}
         others |= {
@@ -302,13 +304,13 @@ class Links:
             self._where.own,
             *(self._peers[n].advertised for n in self.connected if n != number),
         }
-        known = [it for it in newest if it is not None and it not in in_use]
+        known = [address for address in newest if address is not None and address not in in_use]
         return list(dict.fromkeys([*known, *listed]))
 
     async def _dial(self, number: int, address: Address, via: int) -> None:
         """Dial all streams of one link, and return once it is up or another is."""
         name, peer = self._random.randbytes(NAME_BYTES), self._peers[number]
-        old, hellos = peer.up, [replace(self._hello(name, it), via=via) for it in STREAMS]
+        old, hellos = peer.up, [replace(self._hello(name, stream), via=via) for stream in STREAMS]
         answers: dict[int, Answered] = {}
         try:
             with trio.fail_after(self._limits.handshake_s):
@@ -341,7 +343,11 @@ class Links:
                 for hello in hellos:
                     nursery.start_soon(dial, hello)
         except BaseExceptionGroup as group:
-            errors = [it for it in group.exceptions if not isinstance(it, trio.Cancelled)]
+            errors = [
+                exception
+                for exception in group.exceptions
+                if not isinstance(exception, trio.Cancelled)
+            ]
             raise (errors[0] if errors else group) from None
 
     async def _on_answer(self, number: int, address: Address, sent: Hello, it: Answered) -> None:

@@ -123,11 +123,15 @@ class Membership:
 
         Raises `Conflict` if that version is no longer the latest, and as `Node.write_rows` does.
         """
-        entries = tuple(replace(it, features=self.features_of(it)) for it in wanted.entries)
+        entries = tuple(
+            replace(entry, features=self.features_of(entry)) for entry in wanted.entries
+        )
         if wanted.version == 0:
             # The founders may have moved since the formation.
-            moved = {it.id: str(self.peer_address(it.id) or it.address) for it in entries}
-            entries = tuple(replace(it, address=moved[it.id]) for it in entries)
+            moved = {
+                entry.id: str(self.peer_address(entry.id) or entry.address) for entry in entries
+            }
+            entries = tuple(replace(entry, address=moved[entry.id]) for entry in entries)
         nodes = replace(wanted, version=wanted.version + 1, entries=entries)
         latest, row_version = await self._read_row()
         if latest.version != wanted.version:
@@ -141,7 +145,7 @@ class Membership:
         """Take a committed list if it is newer, and pass it on."""
         if nodes.version <= self.nodes.version:
             return
-        before, self.nodes = {it.id: it.state for it in self.nodes.entries}, nodes
+        before, self.nodes = {entry.id: entry.state for entry in self.nodes.entries}, nodes
         for entry in nodes.entries:
             if before.get(entry.id) != entry.state:
                 fields = {"fields": {"event": "membership"}}
@@ -156,11 +160,14 @@ class Membership:
     def _follow_list(self) -> None:
         """Make the members those of the list. This node stays among them even if it is removed."""
         live = self.nodes.live
-        members = {n: Member(n, it.name, it.address, "", "") for n, it in live.items()}
-        members |= {n: it for n, it in self._members.items() if n in live or n == self._node.id}
+        members = {n: Member(n, entry.name, entry.address, "", "") for n, entry in live.items()}
+        members |= {
+            n: member for n, member in self._members.items() if n in live or n == self._node.id
+        }
         self._members = members
         self._node.members = {
-            n: (it.name, live[n].address if n in live else it.peer) for n, it in members.items()
+            n: (member.name, live[n].address if n in live else member.peer)
+            for n, member in members.items()
         }
 
     def message(self) -> NodeListUpdate:

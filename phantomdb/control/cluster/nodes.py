@@ -72,23 +72,23 @@ class NodeList:
         listed = form.listed()
         founders = founder_count(len(listed))
         entries = []
-        for it in listed:
-            state = NodeState.UP if it.node <= founders else NodeState.JOINING
-            entries.append(NodeEntry(it.node, it.uuid, it.name, it.peer, state))
+        for member in listed:
+            state = NodeState.UP if member.node <= founders else NodeState.JOINING
+            entries.append(NodeEntry(member.node, member.uuid, member.name, member.peer, state))
         return cls(0, tuple(entries), len(listed) + 1)
 
     @property
     def live(self) -> dict[int, NodeEntry]:
         """The nodes that have not been removed, by id."""
-        return {it.id: it for it in self.entries if it.state != NodeState.REMOVED}
+        return {entry.id: entry for entry in self.entries if entry.state != NodeState.REMOVED}
 
     def named(self, name: str) -> NodeEntry | None:
         """Return the live node with that name."""
-        return next((it for it in self.live.values() if it.name == name), None)
+        return next((entry for entry in self.live.values() if entry.name == name), None)
 
     def name_of(self, node: int) -> str:
         """Return the name of any node, even a removed one."""
-        return next((it.name for it in self.entries if it.id == node), f"node {node}")
+        return next((entry.name for entry in self.entries if entry.id == node), f"node {node}")
 
     def is_removed(self, node: int) -> bool:
         """Whether a node is a former member."""
@@ -96,10 +96,16 @@ class NodeList:
 
     def with_entry(self, entry: NodeEntry) -> Self:
         """Return the list with one node's entry replaced."""
-        entries = [entry if it.id == entry.id else it for it in self.entries]
-        removed = [it.id for it in entries if it.state == NodeState.REMOVED and it is not entry]
+        entries = [entry if listed.id == entry.id else listed for listed in self.entries]
+        removed = [
+            listed.id
+            for listed in entries
+            if listed.state == NodeState.REMOVED and listed is not entry
+        ]
         forgotten = removed[: max(0, len(removed) + 1 - _REMOVED_KEPT)]
-        return replace(self, entries=tuple(it for it in entries if it.id not in forgotten))
+        return replace(
+            self, entries=tuple(listed for listed in entries if listed.id not in forgotten)
+        )
 
     def with_state(self, node: int, state: NodeState) -> Self:
         """Return the list with a live node in another state."""
@@ -119,8 +125,16 @@ class NodeList:
     def encode(self) -> bytes:
         """Return the list as it is stored and sent."""
         entries = [
-            [it.id, it.uuid, it.name, it.address, str(it.state), dict(it.labels), it.features]
-            for it in self.entries
+            [
+                entry.id,
+                entry.uuid,
+                entry.name,
+                entry.address,
+                str(entry.state),
+                dict(entry.labels),
+                entry.features,
+            ]
+            for entry in self.entries
         ]
         return cbor2.dumps([self.version, self.next_id, entries])
 
@@ -131,7 +145,7 @@ class NodeList:
             fields = convert(cbor2.loads(encoded), list[object])
             version, next_id, rows = convert(fields[:3], tuple[int, int, list[list[object]]])
             entries = tuple(map(_entry, rows))
-            ids = [0, *(it.id for it in entries), _number(next_id, ID_MAX + 1)]
+            ids = [0, *(entry.id for entry in entries), _number(next_id, ID_MAX + 1)]
             made = cls(_number(version, (1 << 64) - 1), entries, next_id)
         except (cbor2.CBORDecodeError, ValueError, RecursionError) as error:
             raise MalformedMessage(f"invalid list of nodes: {error}") from error
@@ -141,7 +155,7 @@ class NodeList:
 
     def for_core(self) -> bytes:
         """Return the list as `Node.set_peers` takes it."""
-        peers = [[it.id, it.name, it.features] for it in self.live.values()]
+        peers = [[entry.id, entry.name, entry.features] for entry in self.live.values()]
         return cbor2.dumps([self.version, peers, self.encode()])
 
 

@@ -33,7 +33,9 @@ STALE_S = 5.0
 
 def actual_of(group: GroupStatus) -> Actual:
     """Return the state of a group that this node leads."""
-    ready = {it.node for it in group.members if it.is_caught_up and it.is_heard} | {group.leader}
+    ready = {member.node for member in group.members if member.is_caught_up and member.is_heard} | {
+        group.leader
+    }
     voters, learners = frozenset(group.committed.voters), frozenset(group.committed.learners)
     return Actual(group.leader, voters, learners, frozenset(ready))
 
@@ -124,7 +126,9 @@ class Reports:
             entry = known[1] if known and known[0] is group else _entry_of(group)
             self._built[group.id] = group, entry
         entries = [entry for _, entry in self._built.values()]
-        return GroupReport([it[0] for it in entries], cbor2.dumps([it[1] for it in entries]))
+        return GroupReport(
+            [entry[0] for entry in entries], cbor2.dumps([entry[1] for entry in entries])
+        )
 
     def _parse_changes(self, peer: int, report: GroupReport) -> list[Reported]:
         before, parsed = self._parsed.get(peer, {}), []
@@ -132,7 +136,7 @@ class Reports:
             group, *_ = entry[0]
             known = before.get(group)
             parsed.append(known if known and known[0] == entry else (entry, _parse(peer, entry)))
-        self._parsed[peer] = {it[1].led.group: it for it in parsed}
+        self._parsed[peer] = {pair[1].led.group: pair for pair in parsed}
         return [reported for _, reported in parsed]
 
     def heard(self, peer: int, report: GroupReport) -> Sequence[Reported]:
@@ -165,11 +169,11 @@ class Reports:
         """Return the leader of each group that has a known one. A local voter knows best."""
         now, node = trio.current_time(), self._node
         found = {
-            it.led.group: peer
+            group.led.group: peer
             for peer, (_, groups, heard_at) in self._last.items()
             if peer in connected and now - heard_at < STALE_S
-            for it in groups
-            if self.groups[it.led.group].leader == peer
+            for group in groups
+            if self.groups[group.led.group].leader == peer
         }
         for group in node.status():
             reported = self.groups.get(group.id)
@@ -186,7 +190,11 @@ class Reports:
         """
         group, reported = self._node.find_group(number), self.groups.get(number)
         if group and group.members:
-            return group.term, group.commit, {it.node: it.applied for it in group.members}
+            return (
+                group.term,
+                group.commit,
+                {member.node: member.applied for member in group.members},
+            )
         if reported and (group is None or reported.led.term >= group.term):
             return reported.led.term, reported.led.commit, reported.led.applied
         return (group.term, group.commit, {self._node.id: group.applied}) if group else (0, 0, {})
@@ -195,7 +203,10 @@ class Reports:
 def _entry_of(group: GroupStatus) -> GroupEntry:
     applied = {member.node: member.applied for member in group.members}
     [progress] = GroupReport.of([LedGroup(group.id, group.term, group.commit, applied)]).groups
-    ready, sent_bytes = sorted(actual_of(group).ready), sum(it.sent_bytes for it in group.members)
+    ready, sent_bytes = (
+        sorted(actual_of(group).ready),
+        sum(member.sent_bytes for member in group.members),
+    )
     return progress, [group.committed.to_wire(), ready, group.position, sent_bytes]
 
 
@@ -206,13 +217,17 @@ def _entries_of(report: GroupReport) -> list[GroupEntry]:
         details = cbor2.loads(report.details)
     except (cbor2.CBORDecodeError, RecursionError) as error:
         raise ValueError("the details of a group report are not CBOR") from error
-    return [(progress, list(it)) for progress, it in zip(report.groups, details, strict=True)]
+    return [
+        (progress, list(detail)) for progress, detail in zip(report.groups, details, strict=True)
+    ]
 
 
 def _parse(leader: int, entry: GroupEntry) -> Reported:
     progress, details = entry
     [led] = GroupReport([progress]).led()
     members, ready, position, sent_bytes, *_ = details
-    if not all(type(it) is int and 0 <= it < 1 << 63 for it in (position, sent_bytes, *ready)):
+    if not all(
+        type(number) is int and 0 <= number < 1 << 63 for number in (position, sent_bytes, *ready)
+    ):
         raise ValueError("a group report has a number out of range")
     return Reported(leader, led, Members.from_wire(members), frozenset(ready), position, sent_bytes)

@@ -62,7 +62,7 @@ class Block:
         for figure, values in other.peaks.items():
             pairs = zip(peaks.get(figure, _EMPTY), values, strict=True)
             peaks[figure] = [
-                max((it for it in pair if it is not None), default=None) for pair in pairs
+                max((peak for peak in pair if peak is not None), default=None) for pair in pairs
             ]
         return replace(self, peaks=peaks)
 
@@ -79,12 +79,15 @@ class Trends:
     def add(self, figures: Mapping[str, float | None]) -> None:
         """Note the present values."""
         now_s = int(self._node.now().timestamp())
-        rounded = {name: float(f"{it:.4g}") for name, it in figures.items() if it is not None}
+        rounded = {
+            name: float(f"{value:.4g}") for name, value in figures.items() if value is not None
+        }
         for span in SPANS.values():
             start_s = now_s - now_s % (STEPS * span.step_s)
             step = (now_s - start_s) // span.step_s
             peaks = {
-                name: [*_EMPTY[:step], it, *_EMPTY[step + 1 :]] for name, it in rounded.items()
+                name: [*_EMPTY[:step], value, *_EMPTY[step + 1 :]]
+                for name, value in rounded.items()
             }
             block = Block(self._name, start_s, peaks)
             self._unsaved[span, start_s] = self._unsaved.get((span, start_s), block).merged(block)
@@ -103,7 +106,9 @@ class Trends:
             whole = Block.decode(rows[0].value).merged(block) if rows else block
             writes.append(RowWrite(span.relation, [start_s, self._name], whole.encode(), None))
         await self._node.write_rows(SYSTEM_GROUP, writes)
-        self._unsaved = {key: it for key, it in self._unsaved.items() if it is not saving.get(key)}
+        self._unsaved = {
+            key: block for key, block in self._unsaved.items() if block is not saving.get(key)
+        }
         await self._sweep()
 
     async def _sweep(self) -> None:
@@ -113,9 +118,10 @@ class Trends:
             return
         for span in SPANS.values():
             blocks = map(Block.decode, await self.read(span))
-            expired = (it for it in blocks if span.is_expired(it.start_s, now_s))
+            expired = (block for block in blocks if span.is_expired(block.start_s, now_s))
             if writes := [
-                RowWrite(span.relation, [it.start_s, it.node], None, None) for it in expired
+                RowWrite(span.relation, [block.start_s, block.node], None, None)
+                for block in expired
             ]:
                 await self._node.write_rows(SYSTEM_GROUP, writes)
         self._swept_s = now_s

@@ -55,11 +55,11 @@ class Usage:
         """Return the sums."""
         listed = list(usages)
         return cls(
-            sum(it.cpu for it in listed),
-            sum(it.disk for it in listed),
-            sum(it.connections for it in listed),
-            sum(it.statements for it in listed),
-            sum(it.load for it in listed),
+            sum(usage.cpu for usage in listed),
+            sum(usage.disk for usage in listed),
+            sum(usage.connections for usage in listed),
+            sum(usage.statements for usage in listed),
+            sum(usage.load for usage in listed),
         )
 
     def to_wire(self) -> list[int]:

@@ -83,7 +83,11 @@ def choose_sender(group: GroupStatus, node: int, linked: Collection[int], attemp
         return group.leader
     members = [*group.membership.voters, *group.membership.learners]
     # The local list may be so old that only other nodes have the group.
-    nodes = [it for it in dict.fromkeys([*members, *sorted(linked)]) if it in linked and it != node]
+    nodes = [
+        peer
+        for peer in dict.fromkeys([*members, *sorted(linked)])
+        if peer in linked and peer != node
+    ]
     return nodes[attempt % len(nodes)] if nodes else 0
 
 

@@ -29,9 +29,9 @@ def with_marks(decision: Decision, numbers: Sequence[int]) -> Decision:
     objects = dict(decision.objects)
     for oid, table in decision.objects.items():
         if isinstance(table, Table):
-            doubtful = (it for it in table.indexes if table.partition or not it.is_plain)
-            new = (it.oid for it in doubtful if it.oid in numbers)
-            marks = (it for it in map(current_mark, new) if it not in table.hints)
+            doubtful = (index for index in table.indexes if table.partition or not index.is_plain)
+            new = (index.oid for index in doubtful if index.oid in numbers)
+            marks = (hint for hint in map(current_mark, new) if hint not in table.hints)
             objects[oid] = replace(table, hints=(*table.hints, *marks))
     return replace(decision, objects=objects)
 

@@ -68,13 +68,13 @@ class _Task:
 
 async def _cleared_indexes(objects: Sequence[Descriptor]) -> list[int]:
     """Return the OIDs of the indexes that need no rebuild."""
-    routines = {it.oid: it for it in objects if isinstance(it, Routine)}
-    tables = {it.oid: it for it in objects if isinstance(it, Table)}
+    routines = {routine.oid: routine for routine in objects if isinstance(routine, Routine)}
+    tables = {table.oid: table for table in objects if isinstance(table, Table)}
     cleared: list[int] = []
     for table in tables.values():
         await trio.lowlevel.checkpoint()
         outdated = stale.indexes_of_moved_rows(table, tables) + stale.stale_indexes(table, routines)
-        cleared += (it.oid for it in table.indexes if it not in outdated)
+        cleared += (index.oid for index in table.indexes if index not in outdated)
     return cleared
 
 
@@ -139,15 +139,17 @@ class Migration:
         if await self._is_recorded():
             return
 
-        tasks = [it for it in await self._find_tasks() if it not in self._finished]
+        tasks = [task for task in await self._find_tasks() if task not in self._finished]
         if not tasks:
             write = RowWrite(keys.COUNTERS, _RECORD, keys.number_value(1), seen=0)
             await self._node.write_rows(SYSTEM_GROUP, [write])
             logger.info("all indexes and generated columns are up to date")
             return
 
-        due_at = {it: self._retries[it][0] if it in self._retries else -math.inf for it in tasks}
-        due = [it for it in tasks if due_at[it] <= trio.current_time()]
+        due_at = {
+            task: self._retries[task][0] if task in self._retries else -math.inf for task in tasks
+        }
+        due = [task for task in tasks if due_at[task] <= trio.current_time()]
         if not due:
             await trio.sleep_until(min(due_at.values()))
         for task in due:
@@ -164,9 +166,13 @@ class Migration:
 
     async def _find_tasks(self) -> list[_Task]:
         objects = await self._read_catalog()
-        routines = {it.oid: it for it in objects if isinstance(it, Routine)}
-        databases = {str(it.oid): it.name for it in objects if isinstance(it, Database)}
-        tables = {it.oid: it for it in objects if isinstance(it, Table)}
+        routines = {routine.oid: routine for routine in objects if isinstance(routine, Routine)}
+        databases = {
+            str(database.oid): database.name
+            for database in objects
+            if isinstance(database, Database)
+        }
+        tables = {table.oid: table for table in objects if isinstance(table, Table)}
 
         tasks = []
         for table in tables.values():

@@ -40,8 +40,8 @@ def current_mark(index_oid: int) -> Hint:
 
 def stale_indexes(table: Table, routines: Mapping[int, Routine]) -> list[Index]:
     """Return the indexes whose entries may differ from those that their rows have today."""
-    older = (it for it in table.indexes if current_mark(it.oid) not in table.hints)
-    return [it for it in older if _is_stale(table, list(it.formulas), routines)]
+    older = (index for index in table.indexes if current_mark(index.oid) not in table.hints)
+    return [index for index in older if _is_stale(table, list(index.formulas), routines)]
 
 
 def indexes_of_moved_rows(table: Table, tables: Mapping[int, Table]) -> list[Index]:
@@ -58,37 +58,37 @@ def indexes_of_moved_rows(table: Table, tables: Mapping[int, Table]) -> list[Ind
         routing |= {parent.columns[number - 1].name for number in numbers}
     if routing <= {table.columns[number - 1].name for number in table.primary_key}:
         return []
-    older = (it for it in table.indexes if current_mark(it.oid) not in table.hints)
-    return [it for it in older if it.method is None or it.is_inverted]
+    older = (index for index in table.indexes if current_mark(index.oid) not in table.hints)
+    return [index for index in older if index.method is None or index.is_inverted]
 
 
 def stale_columns(table: Table, routines: Mapping[int, Routine]) -> list[int]:
     """Return the numbers of the generated `tsvector` columns that may hold outdated stems."""
     return [
         number
-        for number, it in enumerate(table.columns, 1)
-        if it.generated and it.type_oid == _TSVECTOR_OID and not it.is_dropped
-        if _reaches(_STEMMING, [it.generated], routines)
+        for number, column in enumerate(table.columns, 1)
+        if column.generated and column.type_oid == _TSVECTOR_OID and not column.is_dropped
+        if _reaches(_STEMMING, [column.generated], routines)
     ]
 
 
 def has_stale_partition_key(table: Table, routines: Mapping[int, Routine]) -> bool:
     """Whether a table's rows may belong in other partitions today."""
     keys = table.partitioning.keys if table.partitioning else ()
-    return _is_stale(table, [it.formula for it in keys], routines)
+    return _is_stale(table, [key.formula for key in keys], routines)
 
 
 def _is_stale(table: Table, formulas: list[Formula], routines: Mapping[int, Routine]) -> bool:
     """Whether one of a table's formulas may have another value than in an earlier release."""
     may_use_c = _reaches(r"\bcollate\b|::name\b", formulas, routines) or any(
-        it.collation != "default" or it.type_oid == _NAME_OID for it in table.columns
+        column.collation != "default" or column.type_oid == _NAME_OID for column in table.columns
     )
     return _reaches(f"{_CORRECTED} | {_CLASSES}" if may_use_c else _CORRECTED, formulas, routines)
 
 
 def _reaches(pattern: str, formulas: Iterable[Formula], routines: Mapping[int, Routine]) -> bool:
     """Whether a pattern matches one of the formulas, or a routine that they call."""
-    texts = [it.text for it in formulas]
+    texts = [formula.text for formula in formulas]
     # The binder lets such a routine call only built-in functions.
     texts += [routines[oid].source for text in texts for oid in named_in(text) if oid in routines]
-    return any(re.search(pattern, it, re.IGNORECASE | re.VERBOSE) for it in texts)
+    return any(re.search(pattern, text, re.IGNORECASE | re.VERBOSE) for text in texts)

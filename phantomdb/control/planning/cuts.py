@@ -40,8 +40,8 @@ def columns_of(fragment: Query, relation: int) -> list[Expr]:
     """Return the columns of the relation that holds a fragment's rows."""
     exprs = (target.expr for target in fragment.targets if not target.is_hidden)
     return [
-        Expr(Tag.COLUMN, it.type, it.typmod, (relation, number))
-        for number, it in enumerate(exprs, 1)
+        Expr(Tag.COLUMN, expression.type, expression.typmod, (relation, number))
+        for number, expression in enumerate(exprs, 1)
     ]
 
 
@@ -75,12 +75,18 @@ def inside_aggregates(
     task sends a value once, and the rest aggregates those.
     """
     distinct = (
-        it for call in grouping.aggregates if call not in mergeable for it in call.arguments
+        argument
+        for call in grouping.aggregates
+        if call not in mergeable
+        for argument in call.arguments
     )
     keys = tuple(dict.fromkeys((*grouping.keys, *distinct)))
     calls = tuple(dict.fromkeys(call for call in grouping.aggregates if call in mergeable))
     partial = Grouping(keys, tuple(replace(call, phase=Phase.PARTIAL) for call in calls))
-    shown = [Expr(Tag.GROUP_KEY, it.type, it.typmod, (at,)) for at, it in enumerate(keys)]
+    shown = [
+        Expr(Tag.GROUP_KEY, expression.type, expression.typmod, (at,))
+        for at, expression in enumerate(keys)
+    ]
     shown += [Expr(Tag.AGGREGATE, BYTEA, head=(at,)) for at in range(len(calls))]
     fragment = Query(query.items, tuple(map(Target, shown or [_TRUE])), query.filter, partial)
     sent: tuple[Expr | Call, ...] = (*keys, *calls)
@@ -131,17 +137,19 @@ def _rest(query: Query) -> Query:
 
 def _rows_wanted(query: Query) -> Expr | None:
     """Return LIMIT plus OFFSET, if tasks can compute that: no task needs to send more rows."""
-    counts = [it for it in (query.limit, query.offset) if it]
-    is_plain = all(it.tag in (Tag.CONST, Tag.PARAM) or _is_cast(it) for it in counts)
+    counts = [expression for expression in (query.limit, query.offset) if expression]
+    is_plain = all(count.tag in (Tag.CONST, Tag.PARAM) or _is_cast(count) for count in counts)
     if query.limit is None or not is_plain:
         return None
     if query.offset is None:
         return query.limit
     # LEAST also turns NULL, which means no limit, into a number.
-    capped = (Expr(Tag.EXTREME, INT8, head=(False,), operands=(it, _ROWS_MAX)) for it in counts)
+    capped = (
+        Expr(Tag.EXTREME, INT8, head=(False,), operands=(count, _ROWS_MAX)) for count in counts
+    )
     return Expr(Tag.CALL, INT8, head=(_ADD_INT8,), operands=tuple(capped))
 
 
 def _is_cast(expr: Expr) -> bool:
     """Whether an expression is a function of one parameter, as `LIMIT $1` is for a smaller type."""
-    return expr.tag == Tag.CALL and [it.tag for it in expr.operands] == [Tag.PARAM]
+    return expr.tag == Tag.CALL and [operand.tag for operand in expr.operands] == [Tag.PARAM]

@@ -86,9 +86,11 @@ class Facts:
             return False
         for inner in query.walk():
             calls = (
-                it for it in inner.nodes() if isinstance(it, Derived) and it.rows == Rows.CALLS
+                subquery
+                for subquery in inner.nodes()
+                if isinstance(subquery, Derived) and subquery.rows == Rows.CALLS
             )
-            if any(function in self.volatile for it in calls for function, _ in it.head[0]):
+            if any(function in self.volatile for call in calls for function, _ in call.head[0]):
                 return True
             if any(self.is_volatile(expr) for root in inner.exprs() for expr in root.walk()):
                 return True

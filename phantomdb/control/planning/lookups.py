@@ -29,19 +29,24 @@ def reads_few_shards(query: Query, facts: Facts, scans: Scans) -> bool:
 
 def _visit(query: Query, given: set[Column], facts: Facts, scans: Scans) -> bool:
     """Judge one query, whose `given` outer columns have one value in the whole statement."""
-    tables = {it.item.relation: it for it in sources_of(query, facts) if isinstance(it.item, Scan)}
+    tables = {
+        source.item.relation: source
+        for source in sources_of(query, facts)
+        if isinstance(source.item, Scan)
+    }
     of_one_row: set[int] = set()
 
     def has_one_value(expr: Expr) -> bool:
-        columns = (it.column for it in expr.walk() if it.column)
-        return all(it in given or it[0] in of_one_row for it in columns)
+        columns = (expression.column for expression in expr.walk() if expression.column)
+        return all(column in given or column[0] in of_one_row for column in columns)
 
     def fixed_columns(source: Source) -> set[int]:
         return {
-            it.column[1]
-            for it in source.constraints
-            if len(it.values) == 1 and not (it.is_bound or it.values[0].is_array)
-            if has_one_value(it.values[0].expr)
+            constraint.column[1]
+            for constraint in source.constraints
+            if len(constraint.values) == 1
+            and not (constraint.is_bound or constraint.values[0].is_array)
+            if has_one_value(constraint.values[0].expr)
         }
 
     def is_confined(relation: int) -> bool:
@@ -58,13 +63,25 @@ def _visit(query: Query, given: set[Column], facts: Facts, scans: Scans) -> bool
     }:
         of_one_row |= found
 
-    derived = (it for it in query.nodes() if isinstance(it, Derived) and it.rows == Rows.QUERY)
-    subqueries = [*query.subqueries(), *((it.queries[0], outer_values(it)) for it in derived)]
+    derived = (
+        subquery
+        for subquery in query.nodes()
+        if isinstance(subquery, Derived) and subquery.rows == Rows.QUERY
+    )
+    subqueries = [
+        *query.subqueries(),
+        *((subquery.queries[0], outer_values(subquery)) for subquery in derived),
+    ]
     return (
         all(map(is_confined, tables.keys() - of_one_row))
         and all(_visit(part, given, facts, scans) for part in query.parts())
         and all(
-            _visit(inner, {name for name, it in outer.items() if has_one_value(it)}, facts, scans)
+            _visit(
+                inner,
+                {name for name, expression in outer.items() if has_one_value(expression)},
+                facts,
+                scans,
+            )
             for inner, outer in subqueries
         )
     )

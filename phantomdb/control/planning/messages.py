@@ -36,15 +36,15 @@ def spanning(reason: str) -> bytes:
 
 def _encode(plan: Plan) -> bytes:
     pins = [
-        [relation, [[codec.encode_expr(it.expr), it.is_array] for it in values]]
+        [relation, [[codec.encode_expr(value.expr), value.is_array] for value in values]]
         for relation, values in plan.pins
     ]
     fragments = [
         [
-            *(codec.encode(it.query), it.relation, it.driver, it.split),
-            *(it.tasks_max, it.workers_max, it.strategy, it.reason),
+            *(codec.encode(fragment.query), fragment.relation, fragment.driver, fragment.split),
+            *(fragment.tasks_max, fragment.workers_max, fragment.strategy, fragment.reason),
         ]
-        for it in plan.fragments
+        for fragment in plan.fragments
     ]
     gateway = plan.gateway and codec.encode(plan.gateway)
     sizes = plan.reads_few_shards, plan.reads_many_rows

@@ -87,27 +87,34 @@ def plan(query: Query, facts: Facts) -> Plan:
         cut = _Planner(source, facts, scans).plan()
         if cut.gateway and _only_joins(cut.gateway):
             return replace(cut, pins=())  # The checks of the new rows may need any shard.
-    if any(it.takes_locks for it in query.walk()):
+    if any(nested.takes_locks for nested in query.walk()):
         return Plan(None, "the statement locks rows", _pins(scans), reads_few_shards=is_small)
-    if is_small and any(facts.tables[it].shards and it not in scans.pins for it in query.tables()):
+    if is_small and any(
+        facts.tables[relation].shards and relation not in scans.pins for relation in query.tables()
+    ):
         return Plan(None, "unique keys lead to a few shards", _pins(scans), reads_few_shards=True)
     return _Planner(query, facts, scans).plan()
 
 
 def _large_source(query: Query, facts: Facts, scans: pruning.Scans) -> Query | None:
     """Return the SELECT that computes the rows of an INSERT, if that reads much of all shards."""
-    spread = (it for it in scans.rows if facts.tables[it].shards and it not in scans.pins)
-    if not query.inserted or sum(scans.rows[it] for it in spread) < _INSERT_ROWS_MIN:
+    spread = (row for row in scans.rows if facts.tables[row].shards and row not in scans.pins)
+    if not query.inserted or sum(scans.rows[relation] for relation in spread) < _INSERT_ROWS_MIN:
         return None
 
     # Only the new row's values may depend on the source, but MERGE can return its columns.
     returned, values = query.targets[: -query.inserted], query.targets[-query.inserted :]
-    read = {it.column[0] for target in returned for it in target.expr.walk() if it.column}
-    if any(not isinstance(it, Join) and it.relation in read for it in query.nodes()):
+    read = {
+        expression.column[0]
+        for target in returned
+        for expression in target.expr.walk()
+        if expression.column
+    }
+    if any(not isinstance(source, Join) and source.relation in read for source in query.nodes()):
         return None
-    targets = tuple(Target(it.expr) for it in values)
+    targets = tuple(Target(value.expr) for value in values)
     source = replace(query, targets=targets, takes_locks=False, inserted=0)
-    return None if any(it.takes_locks for it in source.walk()) else source
+    return None if any(nested.takes_locks for nested in source.walk()) else source
 
 
 def _only_joins(query: Query) -> bool:
@@ -119,7 +126,7 @@ def _reads_many_rows(query: Query, facts: Facts, scans: pruning.Scans) -> bool:
     """Whether a query scans a table, or a range without a limit."""
     if facts.distances:
         return False  # Each replica's vector index may find other neighbours.
-    ranges = 0 if query.limit else sum(facts.tables[it].rows for it in scans.ranges)
+    ranges = 0 if query.limit else sum(facts.tables[relation].rows for relation in scans.ranges)
     return sum(scans.rows.values()) + ranges >= _MANY_ROWS
 
 
@@ -158,8 +165,11 @@ class _Planner:
     def _route(self) -> Query | None:
         """Make the whole statement one fragment if all its distributed rows lie in one shard."""
         query, tables = self._query, self._facts.tables
-        distributed = sorted(it for it in query.tables() if tables[it].shards)
-        places = {(tables[it].colocation, self._scans.pins.get(it, ())) for it in distributed}
+        distributed = sorted(relation for relation in query.tables() if tables[relation].shards)
+        places = {
+            (tables[relation].colocation, self._scans.pins.get(relation, ()))
+            for relation in distributed
+        }
         if len(places) != 1 or not cuts.columns_of(query, 0) or not is_closed(query, self._facts):
             return None
         ((_, values),) = places
@@ -179,7 +189,7 @@ class _Planner:
         self._fragments.append(fragment)
         if runs_once:
             return rows
-        numbers = [it.number for query in self._query.walk() for it in query.commons]
+        numbers = [cte.number for query in self._query.walk() for cte in query.commons]
         number = max(numbers, default=-1) + 1 + len(self._kept)
         self._kept.append(Cte(number, Query((rows,), tuple(map(Target, columns)))))
         return replace(rows, rows=Rows.COMMON, head=(number,))
@@ -214,7 +224,7 @@ class _Planner:
                 return item
             once = runs_once and not (item.rows == Rows.QUERY and item.head)
             return replace(
-                item, queries=tuple(self._visit(it, runs_once=once) for it in item.queries)
+                item, queries=tuple(self._visit(nested, runs_once=once) for nested in item.queries)
             )
 
         commons = tuple(
@@ -242,15 +252,17 @@ class _Planner:
             choice = strategies.with_join_strategy(choice, split, self._facts)
             rows = self._add_split(choice, split, runs_once=runs_once)
             return replace(choice.cut.rest, items=(rows,))
-        scanned = (it.relation for it in query.nodes() if isinstance(it, Scan))
-        if any(self._facts.tables[it].shards for it in scanned):
+        scanned = (scan.relation for scan in query.nodes() if isinstance(scan, Scan))
+        if any(self._facts.tables[relation].shards for relation in scanned):
             self._reasons.append(str(choice))
         return None
 
     def _best_split(self, query: Query) -> Split | str:
         """Return the split that divides the most rows, or the reason why there is none."""
         joins, tables = Query(query.items, filter=query.filter), self._facts.tables
-        sized = [(Size.of(joins, it, self._scans), it) for it in self._splitter.splits(query)]
+        sized = [
+            (Size.of(joins, split, self._scans), split) for split in self._splitter.splits(query)
+        ]
         worthwhile = [
             (size, split)
             for size, split in sized
@@ -264,28 +276,32 @@ class _Planner:
             return "the distributed tables are on the inner side of an outer, semi or anti join"
         if not is_closed(joins, self._facts):
             return "FROM or WHERE reads an outer query or WITH, or calls a volatile function"
-        return max(worthwhile, key=lambda it: (it[0].split, len(it[1].relations)))[1]
+        return max(
+            worthwhile, key=lambda candidate: (candidate[0].split, len(candidate[1].relations))
+        )[1]
 
     def _gather_inner_sides(self, query: Query) -> Query:
         """Have tasks scan and filter the large tables that are the inner side of a join."""
-        joins = (it for it in query.nodes() if isinstance(it, Join) and it.kind != JoinKind.INNER)
-        for relation in [it.right.relation for it in joins if isinstance(it.right, Scan)]:
+        joins = (
+            join for join in query.nodes() if isinstance(join, Join) and join.kind != JoinKind.INNER
+        )
+        for relation in [join.right.relation for join in joins if isinstance(join.right, Scan)]:
             if len(self._fragments) < FRAGMENTS_MAX:
                 query = self._gather_inner_side(query, Scan(relation))
         return query
 
     def _gather_inner_side(self, query: Query, scan: Scan) -> Query:
-        join = next(it for it in query.nodes() if isinstance(it, Join) and it.right == scan)
+        join = next(join for join in query.nodes() if isinstance(join, Join) and join.right == scan)
         movable = [] if join.kind == JoinKind.FULL else conjuncts(join.on)
         own = self._own_conditions(scan, movable)
         if not self._is_worth_gathering(query, scan, has_filter=bool(own)):
             return query
-        on = all_of(it for it in conjuncts(join.on) if it not in own)
+        on = all_of(expression for expression in conjuncts(join.on) if expression not in own)
         query = _with_right_side(query, scan, scan, on)
         query, rows = self._gather(
             query, scan, own, "the gateway joins, since unmatched rows matter"
         )
-        join = next(it for it in query.nodes() if isinstance(it, Join) and it.right == scan)
+        join = next(join for join in query.nodes() if isinstance(join, Join) and join.right == scan)
         return _with_right_side(query, scan, rows, join.on)
 
     def _gather_outer_side(self, query: Query) -> Query:
@@ -301,15 +317,22 @@ class _Planner:
             return query
         if query.limit and not query.grouping:
             return query  # The gateway may need only the first rows.
-        query = replace(query, filter=all_of(it for it in conjuncts(query.filter) if it not in own))
+        query = replace(
+            query,
+            filter=all_of(
+                expression for expression in conjuncts(query.filter) if expression not in own
+            ),
+        )
         query, rows = self._gather(query, scan, own, "the gateway joins the larger tables")
         return replace(query, items=(_with_outer_side(query.items[0], rows),))
 
     def _own_conditions(self, scan: Scan, conditions: Iterable[Expr]) -> list[Expr]:
         """Return the conditions that tasks can test with one table alone."""
-        alone = ((it, Query((scan,), filter=it)) for it in conditions)
+        alone = ((condition, Query((scan,), filter=condition)) for condition in conditions)
         return [
-            it for it, of in alone if of.tables() == [scan.relation] and is_closed(of, self._facts)
+            expression
+            for expression, of in alone
+            if of.tables() == [scan.relation] and is_closed(of, self._facts)
         ]
 
     def _gather(
@@ -327,8 +350,12 @@ class _Planner:
         is_large_enough = has_filter and rows[scan.relation] >= strategies.LOCAL_ROWS_MIN
         if scan.relation in self._scans.undivided or not (table.shards or is_large_enough):
             return False
-        source = next(it for it in sources_of(query, self._facts) if it.item == scan)
-        probing = [it.partner for it in source.constraints if it.column[1] in table.indexed]
+        source = next(source for source in sources_of(query, self._facts) if source.item == scan)
+        probing = [
+            constraint.partner
+            for constraint in source.constraints
+            if constraint.column[1] in table.indexed
+        ]
         sizes = [rows.get(partner[0], 0) if partner else 0 for partner in probing]
         return not sizes or (has_filter and min(sizes) * _PROBE_RATIO > rows[scan.relation])
 

@@ -53,7 +53,9 @@ class Scans:
 
 def analyze(query: Query, facts: Facts) -> Scans:
     """Return the pins and sizes of all scans of a statement."""
-    scans = Scans(undivided={it for it, count in Counter(query.tables()).items() if count > 1})
+    scans = Scans(
+        undivided={relation for relation, count in Counter(query.tables()).items() if count > 1}
+    )
     _visit(query, {}, facts, scans)
     return scans
 
@@ -66,10 +68,12 @@ def _visit(query: Query, given: dict[Column, Values], facts: Facts, scans: Scans
     united = _united_columns(query, indexed, facts)
     first = _first_columns(query, facts)
     direct = united.union(first) if indexed.issuperset(first) else united
-    scanned = {it.item.relation for it in sources if isinstance(it.item, Scan)}
+    scanned = {source.item.relation for source in sources if isinstance(source.item, Scan)}
     searched = _searched_tables(query.filter, scanned, facts) if query.filter else set()
-    few = _with_few_rows(sources, {it[0] for it in direct if it} | searched, facts)
-    scans.undivided.update(it for it, at in united if at in facts.tables[it].globally_indexed)
+    few = _with_few_rows(sources, {column[0] for column in direct if column} | searched, facts)
+    scans.undivided.update(
+        relation for relation, at in united if at in facts.tables[relation].globally_indexed
+    )
     for source in sources:
         item = source.item
         if isinstance(item, Scan):
@@ -88,7 +92,9 @@ def _visit(query: Query, given: dict[Column, Values], facts: Facts, scans: Scans
 
 
 def _is_constant(expr: Expr, facts: Facts) -> bool:
-    return not any(it.tag in _READS_ROWS or facts.is_volatile(it) for it in expr.walk())
+    return not any(
+        expression.tag in _READS_ROWS or facts.is_volatile(expression) for expression in expr.walk()
+    )
 
 
 def _resolve(value: Value, known: dict[Column, Values], facts: Facts) -> Values | None:
@@ -103,13 +109,20 @@ def _known_values(
 ) -> dict[Column, Values]:
     """Return the columns that can only have certain values."""
     known = dict(given)
-    pending = [it for source in sources for it in source.constraints if not it.is_bound]
+    pending = [
+        constraint
+        for source in sources
+        for constraint in source.constraints
+        if not constraint.is_bound
+    ]
     while True:
         count = len(known)
         for constraint in pending:
             found = [_resolve(value, known, facts) for value in constraint.values]
             if constraint.column not in known and all(found):
-                known[constraint.column] = tuple(it for values in found for it in values or ())
+                known[constraint.column] = tuple(
+                    value for values in found for value in values or ()
+                )
         if len(known) == count:
             return known
 
@@ -138,16 +151,24 @@ def _note_scan(source: Source, known: dict[Column, Values], facts: Facts, scans:
     relation = source.item.relation
     table = facts.tables[relation]
     rows = table.rows
-    collated = (it for it in source.constraints if it.is_collated_equality)
-    fixed = known.keys() | {it.column for it in collated if _is_constant(it.values[0].expr, facts)}
+    collated = (constraint for constraint in source.constraints if constraint.is_collated_equality)
+    fixed = known.keys() | {
+        constraint.column
+        for constraint in collated
+        if _is_constant(constraint.values[0].expr, facts)
+    }
     if any((relation, column) in fixed for column in table.globally_indexed):
         scans.undivided.add(relation)
     values = known.get((relation, table.key))
     if table.shards and values and relation not in scans.undivided:
         scans.pins[relation] = values
         rows = rows * min(len(values), table.shards[1]) // table.shards[1]
-    bounds = (it for it in source.constraints if it.is_bound and it.column[1] in table.indexed)
-    if any(_is_constant(it.values[0].expr, facts) for it in bounds):
+    bounds = (
+        constraint
+        for constraint in source.constraints
+        if constraint.is_bound and constraint.column[1] in table.indexed
+    )
+    if any(_is_constant(bound.values[0].expr, facts) for bound in bounds):
         scans.ranges.add(relation)
         # A local table keeps its single worker then, which is right for the usual small range.
         rows = rows // _RANGE_SHARE if table.shards else 0
@@ -168,16 +189,22 @@ def _united_columns(query: Query, indexed: set[Column], facts: Facts) -> set[Col
     """Return the columns by which all arms of some OR look up the rows of one table."""
 
     def looked_up(arm: Expr) -> set[Column]:
-        equalities = (it for it in constraints_of(arm, facts) if not it.is_bound)
-        constant = (it for it in equalities if all(_is_constant(v.expr, facts) for v in it.values))
-        return {it.column for it in constant} & indexed
+        equalities = (
+            constraint for constraint in constraints_of(arm, facts) if not constraint.is_bound
+        )
+        constant = (
+            equality
+            for equality in equalities
+            if all(_is_constant(v.expr, facts) for v in equality.values)
+        )
+        return {constraint.column for constraint in constant} & indexed
 
     found: set[Column] = set()
     for condition in conjuncts(query.filter):
         if condition.tag == Tag.OR:
             arms = [looked_up(arm) for arm in condition.operands]
-            tables = set.intersection(*({it[0] for it in arm} for arm in arms))
-            found.update(it for arm in arms for it in arm if it[0] in tables)
+            tables = set.intersection(*({term[0] for term in arm} for arm in arms))
+            found.update(term for arm in arms for term in arm if term[0] in tables)
     return found
 
 
@@ -185,7 +212,7 @@ def _searched_tables(condition: Expr, scanned: set[int], facts: Facts) -> set[in
     """Return the scanned tables whose rows an inverted index finds for a condition."""
     operands = condition.operands
     if condition.tag in (Tag.AND, Tag.OR):
-        parts = [_searched_tables(it, scanned, facts) for it in operands]
+        parts = [_searched_tables(operand, scanned, facts) for operand in operands]
         return set.union(*parts) if condition.tag == Tag.AND else set.intersection(*parts)
     is_any = condition.tag == Tag.ANY_OF and not condition.head[1]
     if not (is_any or condition.tag == Tag.CALL) or len(operands) != _SIDES:
@@ -194,9 +221,11 @@ def _searched_tables(condition: Expr, scanned: set[int], facts: Facts) -> set[in
     for side, value in enumerate(operands):
         column = bare(value).column
         search = (condition.head[0], side, column[1] if column else 0)
-        read = {it.column[0] for it in value.walk() if it.column}
+        read = {expression.column[0] for expression in value.walk() if expression.column}
         if len(read) == 1 and _is_constant(operands[1 - side], facts):
-            found.update(it for it in read & scanned if search in facts.tables[it].searches)
+            found.update(
+                relation for relation in read & scanned if search in facts.tables[relation].searches
+            )
     return found
 
 
@@ -205,10 +234,10 @@ def _first_columns(query: Query, facts: Facts) -> list[Column | None]:
     grouping = query.grouping
     if grouping and not grouping.keys and len(query.tables()) == 1:
         return [
-            bare(without_collation(it.arguments[0])).column
-            if it.function in facts.extremes
+            bare(without_collation(aggregate.arguments[0])).column
+            if aggregate.function in facts.extremes
             else None
-            for it in grouping.aggregates
+            for aggregate in grouping.aggregates
         ]
     if query.limit and query.sort and not query.windows:
         return [input_column(query, without_collation(query.targets[query.sort[0][0]].expr))]
@@ -218,12 +247,15 @@ def _first_columns(query: Query, facts: Facts) -> list[Column | None]:
 def _walks_global_index(query: Query, scan: Scan, facts: Facts) -> bool:
     """Whether a query needs only the first entries of a global index, which tasks cannot read."""
     first = set(_first_columns(query, facts))
-    indexed = {(scan.relation, it) for it in facts.tables[scan.relation].globally_indexed}
+    indexed = {(scan.relation, column) for column in facts.tables[scan.relation].globally_indexed}
     if not first or not first <= indexed or len(query.tables()) > 1:
         return False
     # Any other condition could reject most entries, and a parallel scan is faster then.
     return not (query.grouping and query.grouping.keys) and all(
-        any(it.is_bound and it.column in first for it in constraints_of(condition, facts))
+        any(
+            constraint.is_bound and constraint.column in first
+            for constraint in constraints_of(condition, facts)
+        )
         for condition in conjuncts(query.filter)
     )
 
@@ -233,7 +265,9 @@ def _with_few_rows(sources: list[Source], few: set[int], facts: Facts) -> set[in
     many = {source.item.relation for source in sources} - few
 
     def finds_few(constraint: Constraint, table: Table) -> bool:
-        read = (it.column for value in constraint.values for it in value.expr.walk())
+        read = (
+            expression.column for value in constraint.values for expression in value.expr.walk()
+        )
         is_indexed = not constraint.is_bound and constraint.column[1] in table.indexed
         return is_indexed and not any(column and column[0] in many for column in read)
 
@@ -242,7 +276,10 @@ def _with_few_rows(sources: list[Source], few: set[int], facts: Facts) -> set[in
         for source in sources
         if isinstance(source.item, Scan)
         and source.item.relation in many
-        and any(finds_few(it, facts.tables[source.item.relation]) for it in source.constraints)
+        and any(
+            finds_few(constraint, facts.tables[source.item.relation])
+            for constraint in source.constraints
+        )
     }:
         few = few | found
         many -= found

@@ -66,7 +66,9 @@ def sources_of(query: Query, facts: Facts) -> list[Source]:
 
     def visit(item: Item, governing: list[Constraint], *, is_preserved: bool) -> Iterator[Source]:
         if not isinstance(item, Join):
-            own = tuple(it for it in governing if it.column[0] == item.relation)
+            own = tuple(
+                constraint for constraint in governing if constraint.column[0] == item.relation
+            )
             yield Source(item, is_preserved, own)
             return
         is_inner, is_full = item.kind == JoinKind.INNER, item.kind == JoinKind.FULL
@@ -81,7 +83,9 @@ def sources_of(query: Query, facts: Facts) -> list[Source]:
 
 def constraints_of(condition: Expr | None, facts: Facts) -> list[Constraint]:
     """Return the constraints that follow from a condition."""
-    return [it for conjunct in conjuncts(condition) for it in _implied(conjunct, facts)]
+    return [
+        constraint for conjunct in conjuncts(condition) for constraint in _implied(conjunct, facts)
+    ]
 
 
 def _implied(condition: Expr, facts: Facts) -> list[Constraint]:
@@ -97,7 +101,7 @@ def _implied(condition: Expr, facts: Facts) -> list[Constraint]:
         left, right = operands
         found = [(left, [Value(right)]), (right, [Value(left)])]
     elif condition.tag == Tag.IN and is_equality:
-        found = [(operands[0], [Value(it) for it in operands[1:]])]
+        found = [(operands[0], [Value(operand) for operand in operands[1:]])]
     elif condition.tag == Tag.ANY_OF and is_equality and not condition.head[1]:
         found = [(operands[0], [Value(operands[1], is_array=True)])]
     is_collated = any(without_collation(side) is not side for side, _ in found)
@@ -107,15 +111,22 @@ def _implied(condition: Expr, facts: Facts) -> list[Constraint]:
         for side, values in found
         if (column := bare(without_collation(side)).column)
         # The core checks the type of an array's elements.
-        and all(it.is_array or key_class(it.expr.type) == key_class(side.type) for it in values)
+        and all(
+            value.is_array or key_class(value.expr.type) == key_class(side.type) for value in values
+        )
     ]
 
 
 def _common_to(arms: list[list[Constraint]]) -> list[Constraint]:
     """Return the constraints of an OR: on columns that each of its arms equates with values."""
-    by_column = [{it.column: it.values for it in arm if not it.is_bound} for arm in arms]
+    by_column = [
+        {constraint.column: constraint.values for constraint in arm if not constraint.is_bound}
+        for arm in arms
+    ]
     return [
-        Constraint(column, tuple(dict.fromkeys(it for arm in by_column for it in arm[column])))
+        Constraint(
+            column, tuple(dict.fromkeys(value for arm in by_column for value in arm[column]))
+        )
         for column in by_column[0]
         if all(column in arm for arm in by_column)
     ]

@@ -60,7 +60,9 @@ class Splitter:
         found: list[Split] = []
         for source in sources:
             for start in self._starts(source) if source.is_preserved else ():
-                is_covered = start.keys and any(start.keys <= it.grouping_keys for it in found)
+                is_covered = start.keys and any(
+                    start.keys <= split.grouping_keys for split in found
+                )
                 if not is_covered:
                     found.append(self._extend(start, query, sources))
         return found
@@ -87,10 +89,14 @@ class Splitter:
             return []
         compared = query.distinct_on or range(len(query.targets))
         distinct = tuple(query.targets[at].expr for at in compared)
-        shown = [input_column(query, it.expr) for it in query.targets if not it.is_hidden]
+        shown = [
+            input_column(query, target.expr) for target in query.targets if not target.is_hidden
+        ]
 
         def outputs(keys: frozenset[Column]) -> frozenset[Column]:
-            return frozenset((item.relation, at) for at, it in enumerate(shown, 1) if it in keys)
+            return frozenset(
+                (item.relation, at) for at, column in enumerate(shown, 1) if column in keys
+            )
 
         return [
             replace(split, keys=outputs(split.keys), grouping_keys=outputs(split.grouping_keys))
@@ -101,14 +107,20 @@ class Splitter:
 
     def _extend(self, split: Split, query: Query, sources: list[Source]) -> Split:
         """Add all relations that are joined to a split on its keys, in subqueries too."""
-        pending = [it for it in sources if not self._is_in(it, split)]
-        while joined := next(filter(None, (self._join(split, it) for it in pending)), None):
+        pending = [source for source in sources if not self._is_in(source, split)]
+        while joined := next(filter(None, (self._join(split, source) for source in pending)), None):
             split = joined
-            pending = [it for it in pending if not self._is_in(it, split)]
-        lateral = (it.item for it in sources if isinstance(it.item, Derived))
-        nested = [(it.queries[0], outer_values(it)) for it in lateral if it.rows == Rows.QUERY]
+            pending = [source for source in pending if not self._is_in(source, split)]
+        lateral = (source.item for source in sources if isinstance(source.item, Derived))
+        nested = [
+            (subquery.queries[0], outer_values(subquery))
+            for subquery in lateral
+            if subquery.rows == Rows.QUERY
+        ]
         for inner, outer in (*nested, *query.subqueries()):
-            keys = frozenset(name for name, it in outer.items() if bare(it).column in split.keys)
+            keys = frozenset(
+                name for name, expression in outer.items() if bare(expression).column in split.keys
+            )
             if keys:
                 start = Split(split.driver, split.relations, keys, frozenset())
                 extended = self._extend(start, inner, sources_of(inner, self._facts))
@@ -121,7 +133,11 @@ class Splitter:
     def _join(self, split: Split, source: Source) -> Split | None:
         """Return the split with a relation added, if that is colocated and joined on a key."""
         tables = self._facts.tables
-        joined = {it.column for it in source.constraints if it.partner in split.keys}
+        joined = {
+            constraint.column
+            for constraint in source.constraints
+            if constraint.partner in split.keys
+        }
         for start in self._starts(source) if joined else ():
             is_colocated = tables[start.driver].colocation == tables[split.driver].colocation
             if is_colocated and joined & start.grouping_keys:

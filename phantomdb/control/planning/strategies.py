@@ -42,8 +42,8 @@ class Size:
     def of(cls, fragment: Query, split: Split, scans: Scans) -> Size:
         """Estimate the size of a fragment."""
         tables = fragment.tables()
-        divided = sum(scans.rows[it] for it in tables if it in split.relations)
-        return cls(divided, sum(scans.rows[it] for it in tables) - divided)
+        divided = sum(scans.rows[table] for table in tables if table in split.relations)
+        return cls(divided, sum(scans.rows[table] for table in tables) - divided)
 
     def is_worthwhile(self, *, is_local: bool) -> bool:
         """Whether tasks finish sooner than the gateway alone would."""
@@ -76,7 +76,12 @@ def is_closed(query: Query, facts: Facts) -> bool:
 
 def _outer_relations(query: Query) -> set[int]:
     """Return the relations of enclosing queries that a query reads."""
-    read = {it.column[0] for root in query.exprs() for it in root.walk() if it.column}
+    read = {
+        expression.column[0]
+        for root in query.exprs()
+        for expression in root.walk()
+        if expression.column
+    }
     read = read.union(*map(_outer_relations, query.parts()))
     own = {item.relation for item in query.nodes() if not isinstance(item, Join)}
     return read - own - {window.relation for window in query.windows}
@@ -86,7 +91,8 @@ def lists_rows(query: Query, facts: Facts) -> bool:
     """Whether an aggregate of a query shows the order in which its rows arrive."""
     aggregates = query.grouping.aggregates if query.grouping else ()
     return any(
-        it.function in facts.listing and not (it.sort or it.is_distinct) for it in aggregates
+        aggregate.function in facts.listing and not (aggregate.sort or aggregate.is_distinct)
+        for aggregate in aggregates
     )
 
 
@@ -113,12 +119,16 @@ def choose(query: Query, split: Split, relation: int, facts: Facts, scans: Scans
         if can_ship(cut):
             return Choice(cut, *explained)
     if grouping := query.grouping:
-        mergeable = {it for it in grouping.aggregates if _has_mergeable_state(it, split, facts)}
+        mergeable = {
+            aggregate
+            for aggregate in grouping.aggregates
+            if _has_mergeable_state(aggregate, split, facts)
+        }
         if len(mergeable) < len(set(grouping.aggregates)):
             # Tasks then have finer groups, in several of which one value may be distinct.
-            mergeable = {it for it in mergeable if not it.is_distinct}
+            mergeable = {call for call in mergeable if not call.is_distinct}
         others = set(grouping.aggregates) - mergeable
-        if all(it.is_distinct and not it.filter and not it.keys for it in others):
+        if all(call.is_distinct and not call.filter and not call.keys for call in others):
             cut = cuts.inside_aggregates(query, grouping, mergeable, relation)
             if can_ship(cut):
                 reason = "the gateway combines the tasks' groups"
@@ -144,7 +154,7 @@ def _has_mergeable_state(call: Call, split: Split, facts: Facts) -> bool:
     if call.sort or not call.is_distinct:
         return not call.sort
     # Tasks see disjoint values of a key, but a list of distinct values must also come sorted.
-    is_of_key = any(bare(it).column in split.grouping_keys for it in call.arguments)
+    is_of_key = any(bare(argument).column in split.grouping_keys for argument in call.arguments)
     return is_of_key and call.function not in facts.listing
 
 
@@ -154,7 +164,9 @@ def _ends_early(query: Query, facts: Facts) -> bool:
         return False
     key = bare(without_collation(query.targets[query.sort[0][0]].expr)) if query.sort else None
     if key and key.tag == Tag.CALL and key.head[0] in facts.distances:
-        key = next((it for it in map(bare, key.operands) if it.column), None)
+        key = next(
+            (expression for expression in map(bare, key.operands) if expression.column), None
+        )
     first = key.column if key else None
     match query.items:
         case (Scan(relation),) if first:
@@ -182,13 +194,13 @@ def _gather_rows(query: Query, split: Split, relation: int, scans: Scans) -> Cho
 def with_join_strategy(choice: Choice, split: Split, facts: Facts) -> Choice:
     """Add the kinds of a fragment's joins to the name of its strategy."""
     relations = set(choice.cut.fragment.tables())
-    whole = [facts.tables[it] for it in relations - split.relations]
+    whole = [facts.tables[relation] for relation in relations - split.relations]
     is_local = facts.tables[split.driver].shards is None
     kinds = {
         "parallel scan": is_local,
         "colocated join": len(relations & split.relations) > 1,
-        "reference join": not is_local and any(it.shards is None for it in whole),
-        "broadcast join": any(it.shards for it in whole),
+        "reference join": not is_local and any(table.shards is None for table in whole),
+        "broadcast join": any(table.shards for table in whole),
     }
     names = [name for name, applies in kinds.items() if applies]
     return replace(choice, strategy=", ".join([*names, choice.strategy]))

@@ -143,7 +143,9 @@ class Connection:
             await db.execute("SET phantom.activity_scope = node")
             found = await db.execute(_CLIENT, wanted.pid)
         client = {
-            name: it for row in found.rows for name, it in zip(found.columns, row, strict=True)
+            name: value
+            for row in found.rows
+            for name, value in zip(found.columns, row, strict=True)
         }
 
         slot = replace(await self.holder.acquire(command.slot), sender=client)
@@ -212,6 +214,6 @@ class Connection:
             await self._save(sender)
         finally:
             if sender.slot.is_temporary:
-                await self.holder.change(sender.slot, lambda it: replace(it, sender={}))
+                await self.holder.change(sender.slot, lambda slot: replace(slot, sender={}))
             else:
                 await self.holder.release(sender.slot.name)

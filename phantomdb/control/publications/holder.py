@@ -80,7 +80,7 @@ class Holder:
                 await self.renew()
                 await self._pause(2 * POLL_S)
             self.check_not_interrupted()
-            slot = await self.change(slot, lambda it: replace(it, is_temporary=is_temporary))
+            slot = await self.change(slot, lambda slot: replace(slot, is_temporary=is_temporary))
             stays_held = is_temporary
         finally:
             if not stays_held:
@@ -101,7 +101,7 @@ class Holder:
         later = await self.slots.named(source_name)
         self.check_readable(later)
         return await self.change(
-            new, lambda it: replace(it.at_position_of(later), is_temporary=False)
+            new, lambda slot: replace(slot.at_position_of(later), is_temporary=False)
         )
 
     async def acquire(self, name: str, patience_s: float = RELEASE_S) -> Slot:
@@ -134,7 +134,9 @@ class Holder:
         if missing := set(names) - {name for [name] in found.rows}:
             raise UndefinedObject(f'publication "{min(missing)}" does not exist')
 
-    async def change(self, slot: Slot, change: Callable[[Slot], Slot] = lambda it: it) -> Slot:
+    async def change(
+        self, slot: Slot, change: Callable[[Slot], Slot] = lambda unchanged: unchanged
+    ) -> Slot:
         """Change a held slot, which also renews its lease."""
 
         def checked(newest: Slot) -> Slot:
@@ -148,7 +150,7 @@ class Holder:
         return changed
 
     async def confirm(
-        self, slot: Slot, lsn: int, report: Callable[[Slot], Slot] = lambda it: it
+        self, slot: Slot, lsn: int, report: Callable[[Slot], Slot] = lambda unchanged: unchanged
     ) -> None:
         """Advance a held slot, so that the journal below it can be trimmed."""
         slot = self.held.get(slot.name, slot)
@@ -175,7 +177,7 @@ class Holder:
         """Give up a slot, and drop it if it is temporary. After an error, its lease runs out."""
         if slot := self.held.pop(name, None):
             with suppress(InUse, UndefinedObject):
-                slot = await self.change(slot, lambda it: replace(it, holder=None, sender={}))
+                slot = await self.change(slot, lambda slot: replace(slot, holder=None, sender={}))
                 if slot.is_temporary:
                     with suppress(Conflict):  # The primary drops it instead.
                         await self.slots.remove(slot)
@@ -190,7 +192,7 @@ class Holder:
     async def renew(self) -> None:
         """Renew the leases that are due."""
         now = self.node.hlc()
-        for slot in [it for it in self.held.values() if seconds(now, it.version) >= _RENEW_S]:
+        for slot in [slot for slot in self.held.values() if seconds(now, slot.version) >= _RENEW_S]:
             try:
                 await self.change(slot)
             except InUse, UndefinedObject:

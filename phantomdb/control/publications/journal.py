@@ -71,7 +71,9 @@ def chunk_writes(number: int, data: bytes, lsn: int, restart: tuple[int, int]) -
 def chunk_deletions(numbers: range) -> list[RowWrite]:
     """Return the writes that delete chunks."""
     return [
-        RowWrite(JOURNAL_CHUNKS, [it, of], None, None) for it in numbers for of in (_DATA, _ENTRY)
+        RowWrite(JOURNAL_CHUNKS, [number, of], None, None)
+        for number in numbers
+        for of in (_DATA, _ENTRY)
     ]
 
 
@@ -90,7 +92,7 @@ class Journal:
         """Return the newest head."""
         spans = [RowSpan(JOURNAL_HEAD, [_HEAD]), RowSpan(JOURNAL_HEAD, [_REQUEST])]
         heads, requests = await self._node.read_rows(ROWS_GROUP, spans)
-        self.requested = max([self.requested, *(it.version for it in requests)])
+        self.requested = max([self.requested, *(request.version for request in requests)])
         if heads and heads[0].version > self.head.version:
             self.head = replace(from_json(heads[0].value, Head), version=heads[0].version)
         return self.head

@@ -33,7 +33,7 @@ class LogPosition:
         """Return the sum. It lags as this node's replicas do."""
         node, reports = self._survey.node, self._survey.reports
         own = node.status()
-        positions = {group: it.position or 0 for group, it in reports.groups.items()}
+        positions = {group: report.position or 0 for group, report in reports.groups.items()}
         for group in own:
             is_arriving = group.id > ROWS_GROUP and node.id not in group.committed.voters
             reported = positions.get(group.id, 0) if is_arriving else 0
@@ -43,7 +43,7 @@ class LogPosition:
 
         placed = self._survey.store.placements.keys()
         self._is_complete |= bool(placed) and placed <= self._highest.keys()
-        return Count(sum(self._highest.values()), sum(it.position for it in own))
+        return Count(sum(self._highest.values()), sum(group.position for group in own))
 
     async def wait_complete(self) -> bool:
         """Return whether the sum has included every group. Only the first calls wait for that."""

@@ -22,7 +22,7 @@ _XID = slice(-4, None)
 async def _options(holder: Holder, array: str) -> dict[str, str]:
     with await holder.node.connect() as db:
         found = await db.execute("SELECT pg_catalog.unnest($1::text::text[])", array)
-    words = [it for [it] in found.rows]
+    words = [value for [value] in found.rows]
     if len(words) % 2 or None in words:
         raise UsageError("the options must be pairs of a name and a value, without nulls")
     return dict(zip(words[::2], words[1::2], strict=True))

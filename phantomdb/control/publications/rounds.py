@@ -93,8 +93,8 @@ class Rounds:
             self._head = head
             self._mark = head.mark
         slots = await self._live_slots()
-        started = [it for it in slots if it.confirmed_lsn]
-        await self._trim(min((it.restart_chunk for it in started), default=head.end_chunk))
+        started = [slot for slot in slots if slot.confirmed_lsn]
+        await self._trim(min((slot.restart_chunk for slot in started), default=head.end_chunk))
         if not slots:
             await self._retire()
             return None
@@ -123,7 +123,7 @@ class Rounds:
             raise
         self._mark = upto
 
-        new = [it for it in slots if not it.confirmed_lsn]
+        new = [slot for slot in slots if not slot.confirmed_lsn]
         is_requested = self._service.journal.requested > head.mark
         has_work = bool(new) or is_requested or transactions > head.transactions
         if has_work or seconds(upto, head.mark) >= _IDLE_MARK_S:
@@ -154,7 +154,7 @@ class Rounds:
 
     async def _lose(self, slot: Slot, why: str) -> None:
         with suppress(UndefinedObject):
-            await self._service.slots.update(slot, lambda it: replace(it, loss=why))
+            await self._service.slots.update(slot, lambda stored: replace(stored, loss=why))
             logger.error("replication_slot_lost %s: %s", slot.name, why)
 
     async def _write(self, head: Head, others: list[RowWrite]) -> None:
@@ -179,7 +179,7 @@ class Rounds:
         """Write a window's chunks, and return the journal's count of transactions."""
         request = {
             "name": "decode",
-            "databases": sorted({it.database for it in slots}),
+            "databases": sorted({slot.database for slot in slots}),
             "after": self._mark,
             "upto": upto,
             "wall_us": wall_us,
@@ -190,7 +190,7 @@ class Rounds:
 
         # Abandoning a shard removes its rows without leaving versions.
         store = self._service.survey.store
-        if any(it > ROWS_GROUP for it in groups):
+        if any(group > ROWS_GROUP for group in groups):
             await store.refresh()
         for group in groups:
             if (placement := store.placements.get(group)) and placement.emptied_at >= self._mark:
@@ -202,11 +202,13 @@ class Rounds:
         mark = self._mark
         now = self._node.hlc()
         self._unwritten.append(hold(_HOLD, mark, now, _HOLD_TTL_S))
-        for snapshot in filter(None, (it.snapshot for it in new)):
+        for snapshot in filter(None, (slot.snapshot for slot in new)):
             self._unwritten.append(hold(SNAPSHOT_HOLD + snapshot, mark, now, SNAPSHOT_TTL_S))
         end_chunk, end_lsn = self._next
         head = replace(self._head, mark=mark, end_chunk=end_chunk, end_lsn=end_lsn)
-        await self._flush(replace(head, transactions=transactions, starting=[it.key for it in new]))
+        await self._flush(
+            replace(head, transactions=transactions, starting=[slot.key for slot in new])
+        )
 
     async def _flush(self, head: Head) -> None:
         written_chunk = max(head.written_chunk, self._next[0])
@@ -261,7 +263,7 @@ class Rounds:
             self._restart = self._next
         self._unwritten += chunk_writes(number, data, lsn, self._restart)
         self._next = (number + 1, lsn + len(data))
-        if sum(len(it.value or b"") for it in self._unwritten) >= _WRITE_BYTES:
+        if sum(len(write.value or b"") for write in self._unwritten) >= _WRITE_BYTES:
             await self._flush(self._head)
 
     async def _type_names(self, database: int) -> object:
@@ -289,7 +291,7 @@ async def sweep(node: Node) -> None:
         page = await changes.read(rest, None, node.hlc(), _PAGE_BYTES, for_text=True)
         if keys := [cbor2.loads(row)[:1] for row in page.rows()]:
             await node.write_rows(
-                ROWS_GROUP, [RowWrite(LOGICAL_MESSAGES, it, None, None) for it in keys]
+                ROWS_GROUP, [RowWrite(LOGICAL_MESSAGES, key, None, None) for key in keys]
             )
         rest = page.rest
 

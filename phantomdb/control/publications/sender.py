@@ -67,7 +67,9 @@ class Sender:
         if not self._is_caught_up:
             messages = selector.feed(await self._journal.chunk(self._chunk))
             self._chunk += 1
-            output = b"".join([backend.log_data(lsn, time_us, it) for lsn, it in messages])
+            output = b"".join(
+                [backend.log_data(lsn, time_us, message) for lsn, message in messages]
+            )
             self._sent_bytes += len(output)
         return output + self._keepalive(time_us)
 

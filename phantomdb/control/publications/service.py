@@ -90,7 +90,9 @@ class SlotService:
 
     def limit_bytes(self) -> int | None:
         """Return the value of `max_slot_wal_keep_size`, unless it is unlimited."""
-        given = {name.lower(): it for name, it in self.survey.configured.known.parameters.items()}
+        given = {
+            name.lower(): text for name, text in self.survey.configured.known.parameters.items()
+        }
         megabytes = int(check_setting(_KEEP_SIZE, given.get(_KEEP_SIZE, _KEEP_SIZE_DEFAULT)))
         return None if megabytes < 0 else megabytes << 20
 
@@ -103,13 +105,14 @@ class SlotService:
         """Return the status of each slot, from this node's copy."""
         head = self.journal.head
         return [
-            views.summary(it, head, self.limit_bytes(), self.node.hlc()) for it in self.slots.known
+            views.summary(slot, head, self.limit_bytes(), self.node.hlc())
+            for slot in self.slots.known
         ]
 
     def decoding_lag_s(self) -> float:
         """Return the age of the last decoded moment in this node's copy; 0 if no slot waits."""
         mark = self.journal.head.mark
-        is_read = any(it.confirmed_lsn and not it.loss for it in self.slots.known)
+        is_read = any(slot.confirmed_lsn and not slot.loss for slot in self.slots.known)
         return seconds(self.node.hlc(), mark) if is_read and mark else 0.0
 
     async def step(self) -> None:
@@ -215,12 +218,12 @@ class SlotService:
             self.node.answer_positions(session, wanted.event, end, [])
             return
 
-        if wanted.needs_end and any(not it.loss for it in slots):
+        if wanted.needs_end and any(not slot.loss for slot in slots):
             head = await self.journal.catch_up(CATCH_UP_S)
             await self.node.barrier(ROWS_GROUP)  # A replica claims to have replayed this much.
         else:
             head = await self.journal.read()
-        if not any(it.confirmed_lsn and not it.loss for it in slots):
+        if not any(slot.confirmed_lsn and not slot.loss for slot in slots):
             slots = await self.slots.read()  # One may have started before that head.
         with await self.node.connect() as db:
             names = dict((await db.execute("SELECT oid, datname FROM pg_catalog.pg_database")).rows)
@@ -228,8 +231,10 @@ class SlotService:
         for stored in slots:
             slot = replace(stored, database_name=names.get(stored.database, stored.database_name))
             own = views.view_rows(slot, head, self.limit_bytes(), self.node.hlc())
-            rows += [[None if it is None else str(it) for it in row] for row in own]
-        is_read = any(it.confirmed_lsn or it.key in head.starting for it in slots if not it.loss)
+            rows += [[None if value is None else str(value) for value in row] for row in own]
+        is_read = any(
+            slot.confirmed_lsn or slot.key in head.starting for slot in slots if not slot.loss
+        )
         end = head.end_lsn if is_read else await self.idle_lsn(head)
         self.node.answer_positions(session, wanted.event, end, rows)
 
@@ -263,7 +268,7 @@ class SlotService:
         names = ("src_slot_name", "dst_slot_name")
         async with self._calling(call, *names) as holder:
             _check_new_slot(call)
-            slot = await holder.copy(*(call.arguments[it] for it in names))
+            slot = await holder.copy(*(call.arguments[name] for name in names))
         return Result([[slot.name, format_lsn(slot.confirmed_lsn)]])
 
     async def _read(self, call: CallWanted, *, consumes: bool) -> Result:

@@ -152,8 +152,8 @@ class Slots:
 
     async def inactive_in(self, database: int, name: str) -> list[Slot]:
         """Return the slots of a database that is being dropped. Raises `InUse` if one is active."""
-        own = [it for it in await self.read() if it.database == database]
-        if any(it.is_active(self._node.hlc()) for it in own):
+        own = [slot for slot in await self.read() if slot.database == database]
+        if any(slot.is_active(self._node.hlc()) for slot in own):
             raise InUse(f'database "{name}" is used by an active logical replication slot')
         return own
 

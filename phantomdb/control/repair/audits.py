@@ -34,7 +34,7 @@ class DerivedIndex:
 
 async def list_indexes(peers: Peers, node: int) -> list[DerivedIndex]:
     """Return the indexes of a node. Raises `PhantomError`."""
-    return [DerivedIndex(node, *it) for it in await peers.call(node, "indexes")]
+    return [DerivedIndex(node, *fields) for fields in await peers.call(node, "indexes")]
 
 
 async def audit(peers: Peers, index: DerivedIndex) -> tuple[int, str]:

@@ -19,7 +19,7 @@ class Claims:
 
     def grant(self, node: int, groups: Collection[int], now: float) -> bool:
         """Replace a node's claim, unless another holds one of the groups. No groups release it."""
-        self._granted = {n: it for n, it in self._granted.items() if now < it[1]}
+        self._granted = {n: grant for n, grant in self._granted.items() if now < grant[1]}
         if any(n != node and not held.isdisjoint(groups) for n, (held, _) in self._granted.items()):
             return False
         self._granted[node] = frozenset(groups), now + CLAIM_S

@@ -143,7 +143,7 @@ class Comparison:
             # A dispute also concerns a replica that was left out.
             told = filter(self._peers.reaches, self._members())
             _, errors = await self._peers.call_all(told, "verdict", *verdict)
-            self.failures += [it.message for it in errors.values()]
+            self.failures += [error.message for error in errors.values()]
         if not (is_conclusive or self._is_disputed or errors):
             await self._settle()
         for name in map(self._peers.name_of, sorted(self.damaged)):
@@ -185,14 +185,14 @@ class Comparison:
         reached = filter(self._peers.reaches, self._members())
         recorded, errors = await self._peers.call_all(reached, "spans", self._group)
         if errors:
-            self.failures += [it.message for it in errors.values()]
+            self.failures += [error.message for error in errors.values()]
             return
-        spans = read_spans(it for spans in recorded.values() for it in spans)
+        spans = read_spans(span for spans in recorded.values() for span in spans)
         settled = []
         for span in spans:
             part = await self._rescan(span, RANGE_BYTES)
             agreeing = {
-                it for it in self._nodes if part.has_covered(it) and not part.is_suspect(it)
+                node for node in self._nodes if part.has_covered(node) and not part.is_suspect(node)
             }
             # A replica that still differs must have received that verdict.
             if part.outvoted <= self.outvoted and span.is_settled_by(agreeing, self._copies):
@@ -201,7 +201,7 @@ class Comparison:
         if not has_ended:
             # Some span must name each absent witness until the end, which rejects it.
             known = witnesses_of(set(spans) - set(settled)).union(recorded)
-            settled = [it for it in settled if known.issuperset(it.witnesses)]
+            settled = [span for span in settled if known.issuperset(span.witnesses)]
         if not settled:
             return
         try:
@@ -211,7 +211,7 @@ class Comparison:
             self.failures.append(error.message)
             return
         _, errors = await self._peers.call_all(recorded, "settled", self._group, settled, has_ended)
-        self.failures += [it.message for it in errors.values()]
+        self.failures += [error.message for error in errors.values()]
 
     async def _reject_absent(self, spans: list[Span], present: Collection[int]) -> None:
         """Have the leader reject the witnesses that will miss the end of the dispute."""
@@ -230,7 +230,7 @@ class Comparison:
         """
         reached = list(filter(self._peers.reaches, self._members()))
         recorded = [await self._peers.call(node, "spans", self._group) for node in reached]
-        spans = read_spans(it for spans in recorded for it in spans)
+        spans = read_spans(span for spans in recorded for span in spans)
         if not spans:
             raise Refused(f"no reachable replica of group {self._group} reports a dispute")
 
@@ -350,8 +350,12 @@ class Comparison:
 
     async def _judge(self, keys: KeyRange, digests: dict[int, Digest]) -> None:
         differing = {}
-        for number in sorted({number for it in digests.values() for number in it.relations}):
-            votes = {node: tuple(it.relations.get(number, ())) for node, it in digests.items()}
+        for number in sorted(
+            {number for digest in digests.values() for number in digest.relations}
+        ):
+            votes = {
+                node: tuple(digest.relations.get(number, ())) for node, digest in digests.items()
+            }
             if (losers := outvoted(votes, self._copies)) != set():
                 differing[number] = losers
         if not differing:

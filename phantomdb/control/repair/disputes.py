@@ -28,7 +28,7 @@ def read_spans(stored: Iterable[SpanFields]) -> list[Span]:
 
 def witnesses_of(spans: Iterable[Span]) -> set[int]:
     """Return the nodes that were compared in any of some spans."""
-    return {node for it in spans for node in it.witnesses}
+    return {node for span in spans for node in span.witnesses}
 
 
 def bounded(spans: list[Span]) -> list[Span]:
@@ -36,4 +36,4 @@ def bounded(spans: list[Span]) -> list[Span]:
     if len(spans) <= SPANS_MAX:
         return spans
     witnesses = tuple(sorted(witnesses_of(spans)))
-    return [Span(min(it.start for it in spans), max(it.end for it in spans), witnesses)]
+    return [Span(min(span.start for span in spans), max(span.end for span in spans), witnesses)]

@@ -46,10 +46,12 @@ class Faults:
 
     def current(self) -> list[Fault]:
         """Return the faults as of the last refresh."""
-        faults = [Fault(it, is_of_node=True) for it in self._record.segments.values()]
+        faults = [Fault(error, is_of_node=True) for error in self._record.segments.values()]
         for number, (table, message) in self._tables.items():
             if table.is_replaceable:
-                groups = frozenset(it.id for it in self._node.status() if table.file.holds(it.id))
+                groups = frozenset(
+                    group.id for group in self._node.status() if table.file.holds(group.id)
+                )
                 fault = Fault(
                     message,
                     groups,
@@ -68,7 +70,8 @@ class Faults:
     def is_partly_repaired(self, group: int) -> bool:
         """Whether a group has a damaged table whose repair has begun with other groups."""
         return any(
-            it.file.purged_groups and it.file.holds(group) for it, _ in self._tables.values()
+            damage.file.purged_groups and damage.file.holds(group)
+            for damage, _ in self._tables.values()
         )
 
     async def refresh(self) -> None:
@@ -82,10 +85,12 @@ class Faults:
             await self.read_core()
         record = self._record
         for findings in (record.diverged, record.disputed, record.spans, record.judged_at):
-            for group in [it for it in findings if not self._node.find_group(int(it))]:
+            for group in [
+                finding for finding in findings if not self._node.find_group(int(finding))
+            ]:
                 del findings[group]
         lost = filter(None, map(self._node.find_group, self.lost_shards))
-        self.lost_shards = {it.id for it in lost if not it.is_installing}
+        self.lost_shards = {group.id for group in lost if not group.is_installing}
 
     async def verify_again(self) -> None:
         """Read the damaged files again. The error may have been transient, or the file restored."""
@@ -111,7 +116,7 @@ class Faults:
         return str(max(await self._segments())) in self._record.segments
 
     async def _segments(self) -> list[int]:
-        return [it.number for it in await self._core.files() if it.kind == "log"]
+        return [file.number for file in await self._core.files() if file.kind == "log"]
 
     async def read_core(self) -> None:
         """Take the core's incidents and its damaged tables."""
@@ -124,8 +129,11 @@ class Faults:
                 self._log_failure(job, message)
         messages = {number: message for number, (_, message) in self._tables.items()}
         self._tables = {
-            it.file.number: (it, messages.get(it.file.number) or await self._describe(it))
-            for it in await self._core.damaged()
+            damage.file.number: (
+                damage,
+                messages.get(damage.file.number) or await self._describe(damage),
+            )
+            for damage in await self._core.damaged()
         }
         self._record.tables = sorted(self._tables)
 
@@ -187,7 +195,7 @@ class Faults:
             record.spans[key] = bounded(read_spans([*record.spans.get(key, ()), *spans]))
         if not finding:
             # The wrong rows may be in a range that this replica could not read.
-            if not any(it.file.holds(group) for it in await self._core.damaged()):
+            if not any(damage.file.holds(group) for damage in await self._core.damaged()):
                 record.diverged.pop(key, None)
         elif self._node.id in outvoted or not outvoted:
             findings = record.diverged if outvoted else record.disputed

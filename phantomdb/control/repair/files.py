@@ -85,7 +85,7 @@ class Files:
         """Return the fields of the `Step` after a position."""
         if not after or not self._listed:
             self._listed = sorted(await self._core.files(), key=_position)
-            self._offsets = [0, *accumulate(it.size_bytes for it in self._listed)]
+            self._offsets = [0, *accumulate(file.size_bytes for file in self._listed)]
         listed, offsets = self._listed, self._offsets
 
         step = Step([])

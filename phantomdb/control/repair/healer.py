@@ -92,7 +92,7 @@ class Healer:
         self._emptied: set[int] = set()
         if stored.record.tables or stored.record.diverged:
             # A crash has interrupted the repair.
-            self._emptied = {it.id for it in self._node.status() if it.is_installing}
+            self._emptied = {group.id for group in self._node.status() if group.is_installing}
         self._verify_again_at = float("-inf")
         #: The leaders that have verified their copies, and until when that counts.
         self._verified: tuple[Mapping[int, int], float] = ({}, 0.0)
@@ -107,7 +107,9 @@ class Healer:
 
     def _dispute_lines(self) -> list[str]:
         suspects = sorted(self.disputed.suspects())
-        lines = [f"its disputed replica of group {it} has not caught up" for it in suspects]
+        lines = [
+            f"its disputed replica of group {suspect} has not caught up" for suspect in suspects
+        ]
         return [*self._stored.record.disputed.values(), *lines]
 
     def _plan(self) -> Plan:
@@ -116,19 +118,21 @@ class Healer:
     def _situation(self) -> Situation:
         node, record, stats = self._node, self._stored.record, self._node.stats()
         replicas = {
-            it.id: Replica(it.leader, it.voters, it.is_installing, _ready_learners(it))
-            for it in node.status()
+            group.id: Replica(
+                group.leader, group.voters, group.is_installing, _ready_learners(group)
+            )
+            for group in node.status()
         }
         peers = {
-            it.node: Peer(
-                it.damaged_groups,
-                is_eligible=it.state == "running" and not it.is_nofailover,
-                can_append=it.state not in ("degraded", "stalled"),
-                has_reported=it.report is not None,
-                suspect=it.suspect_groups,
+            member.node: Peer(
+                member.damaged_groups,
+                is_eligible=member.state == "running" and not member.is_nofailover,
+                can_append=member.state not in ("degraded", "stalled"),
+                has_reported=member.report is not None,
+                suspect=member.suspect_groups,
             )
-            for it in self._roster.members()
-            if it.node != node.id and it.state not in (*AWAY, "stopping")
+            for member in self._roster.members()
+            if member.node != node.id and member.state not in (*AWAY, "stopping")
         }
         is_blamed = blames_disk(record.repairs, node.now().timestamp())
         return Situation(
@@ -256,9 +260,9 @@ class Healer:
 
         seen = self._situation()
         wanted = [
-            Source(it.id, sources[it.id], it.committed.nodes, seen.whole_voters(it.id))
-            for it in self._node.status()
-            if it.id in sources
+            Source(group.id, sources[group.id], group.committed.nodes, seen.whole_voters(group.id))
+            for group in self._node.status()
+            if group.id in sources
         ]
         await verify_sources(self._peers, wanted)
         self._verified = sources, trio.current_time() + VERIFIED_S

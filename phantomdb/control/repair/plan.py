@@ -89,22 +89,24 @@ class Situation:
 
     def successors(self, nodes: Iterable[int], group: int) -> list[int]:
         """Return those of some nodes whose reports allow them to take over a group."""
-        return [it for it in nodes if self.is_whole(it, group) and self.peers[it].has_reported]
+        return [
+            node for node in nodes if self.is_whole(node, group) and self.peers[node].has_reported
+        ]
 
     def whole_voters(self, group: int) -> list[int]:
         """Return the other voters that may have a whole copy of a group."""
-        return [it for it in self.replicas[group].voters if self.is_whole(it, group)]
+        return [voter for voter in self.replicas[group].voters if self.is_whole(voter, group)]
 
     def has_whole_learner(self, group: int) -> bool:
         """Whether a learner may have a whole copy of a group."""
-        return any(self.is_whole(it, group) for it in self.replicas[group].learners)
+        return any(self.is_whole(learner, group) for learner in self.replicas[group].learners)
 
     def after_promotions(self, withheld: Collection[int] = ()) -> Situation:
         """Return the situation once `sharding.stand_ins` has promoted learners in other groups."""
         replicas = dict(self.replicas)
         for group, replica in self.replicas.items():
             whole = self.successors(replica.learners, group)
-            eligible = [it for it in whole if self.peers[it].is_eligible]
+            eligible = [peer for peer in whole if self.peers[peer].is_eligible]
             if eligible and len(replica.voters) == 1 and group not in withheld:
                 replicas[group] = replace(replica, voters=(*replica.voters, min(eligible)))
         return replace(self, replicas=replicas)
@@ -121,7 +123,7 @@ class Situation:
     def can_spare(self, group: int) -> bool:
         """Whether a group has a majority without this node."""
         voters = self.replicas[group].voters
-        return 2 * sum(self.can_append(it, group) for it in voters) > len(voters)
+        return 2 * sum(self.can_append(voter, group) for voter in voters) > len(voters)
 
 
 @dataclass(slots=True)
@@ -176,7 +178,9 @@ def plan(seen: Situation) -> Plan:
             seen, fault, is_last_copy=served != fault.groups, waits=fault in steps.obstacles
         ):
             steps.to_set_aside.append(fault.table)
-    steps.quarantine -= {group for group, it in seen.replicas.items() if it.leader == seen.node}
+    steps.quarantine -= {
+        group for group, replica in seen.replicas.items() if replica.leader == seen.node
+    }
 
     # Replace the replicas once whole copies lead them all.
     repairable = [fault for fault in split.faults if fault not in steps.obstacles]
@@ -190,7 +194,7 @@ def plan(seen: Situation) -> Plan:
 
 def status_line(fault: Fault, steps: Plan, has_two_voters: Callable[[int], bool]) -> str:
     """Describe a fault and its repair."""
-    reasons = [steps.obstacles[it] for it in fault.parts() if it in steps.obstacles]
+    reasons = [steps.obstacles[part] for part in fault.parts() if part in steps.obstacles]
     if not reasons:
         return f"{fault.message}; under repair"
     line = f"{fault.message}; not repaired: {reasons[0]}"
@@ -215,7 +219,9 @@ def _withheld(seen: Situation) -> set[int]:
     repairable = {group for fault in seen.faults if fault not in stuck for group in fault.groups}
     groups = {group for fault in stuck for group in fault.groups}
     # A damaged catalog calls for stand-ins in the node's other groups too.
-    if any(it <= ROWS_GROUP for it in groups) and all(it > ROWS_GROUP for it in repairable):
+    if any(group <= ROWS_GROUP for group in groups) and all(
+        number > ROWS_GROUP for number in repairable
+    ):
         groups = seen.replicas.keys() - repairable
     return {group for group in groups if len(seen.replicas[group].voters) == 1}
 
@@ -229,7 +235,9 @@ def _to_replace(seen: Situation, fault: Fault) -> list[int]:
 def _transfers(seen: Situation) -> dict[int, int]:
     """Choose leaders for the affected groups. The catalog and the node's own files affect all."""
     affected = {group for fault in seen.faults for group in fault.groups}
-    leaves_all = any(it.is_of_node for it in seen.faults) or any(g <= ROWS_GROUP for g in affected)
+    leaves_all = any(fault.is_of_node for fault in seen.faults) or any(
+        g <= ROWS_GROUP for g in affected
+    )
     # A failed read is better than a disputed row. Groups 1 and 2 keep one leader.
     kept = {max(group, ROWS_GROUP) for group in affected if group in seen.disputed}
     transfers = {}
@@ -238,7 +246,7 @@ def _transfers(seen: Situation) -> dict[int, int]:
             continue
         if replica.leader == seen.node and (leaves_all or group in affected):
             whole = seen.successors(replica.voters, group)
-            eligible = [it for it in whole if seen.peers[it].is_eligible]
+            eligible = [peer for peer in whole if seen.peers[peer].is_eligible]
             # Two damaged nodes must not pass an unaffected group back and forth.
             if targets := eligible or (whole if group in affected else []):
                 transfers[group] = targets[max(group, ROWS_GROUP) % len(targets)]
@@ -274,7 +282,9 @@ def _obstacle(seen: Situation, fault: Fault) -> str:
     for group in groups:
         voters = seen.replicas[group].voters
         # A group of two voters can never spare one, so its writes pause during the repair.
-        awaits_voter = any(it != seen.node and not seen.can_append(it, group) for it in voters)
+        awaits_voter = any(
+            voter != seen.node and not seen.can_append(voter, group) for voter in voters
+        )
         if (fault.is_of_node or awaits_voter) and not seen.can_spare(group):
             return f"group {group} would have no majority without this node"
     if fault.is_of_node and not seen.has_room:

@@ -78,7 +78,7 @@ class DisputedReplicas:
 
     def _trust(self, group: int) -> None:
         record = self._stored.record
-        record.unconfirmed = [it for it in record.unconfirmed if it != group]
+        record.unconfirmed = [other for other in record.unconfirmed if other != group]
 
     def _watched(self) -> set[int]:
         record = self._stored.record
@@ -87,7 +87,7 @@ class DisputedReplicas:
     def suspects(self) -> set[int]:
         """Return the groups whose local replicas may have been rejected, which no sole voter is."""
         replicas = filter(None, map(self._node.find_group, self._stored.record.unconfirmed))
-        return {it.id for it in replicas if it.voters != (self._node.id,)}
+        return {group.id for group in replicas if group.voters != (self._node.id,)}
 
     async def step(self) -> None:
         """Check each disputed replica."""
@@ -172,7 +172,11 @@ class DisputedReplicas:
 
     async def check_hindrance(self, status: GroupStatus) -> None:
         """Raise `Refused` if no repair may begin. A rejected replica's own settings may be old."""
-        others = [it for it in status.voters if it != self._node.id and self._peers.reaches(it)]
+        others = [
+            voter
+            for voter in status.voters
+            if voter != self._node.id and self._peers.reaches(voter)
+        ]
         if 2 * len(others) <= len(status.voters):
             return  # Without this replica the group commits nothing, not even the end of a pause.
         [hindrance] = await self._peers.call(status.leader, "hindrance")

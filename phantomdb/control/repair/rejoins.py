@@ -70,12 +70,12 @@ class Rejoins:
         cluster = await self._survey.look()
         leaders = self._survey.leaders()
         damaged = {
-            it.node: it.damaged_groups
-            for it in self._roster.members()
-            if it.node != node and self._peers.reaches(it.node)
+            member.node: member.damaged_groups
+            for member in self._roster.members()
+            if member.node != node and self._peers.reaches(member.node)
         }
         # Groups 1 and 2 share one placement.
-        placements = {it.group: it for it in cluster.needed()}
+        placements = {placement.group: placement for placement in cluster.needed()}
         placements[ROWS_GROUP] = placements[SYSTEM_GROUP]
 
         sources = []
@@ -84,7 +84,11 @@ class Rejoins:
             holders = reported.members if reported else placement
             if node not in holders.nodes:
                 continue
-            whole = [it for it in holders.voters if it in damaged and group not in damaged[it]]
+            whole = [
+                voter
+                for voter in holders.voters
+                if voter in damaged and group not in damaged[voter]
+            ]
             if not whole:
                 raise Refused(f"no other node has a whole copy of group {group}")
             if leaders.get(group) not in whole:

@@ -29,8 +29,10 @@ async def verify_sources(peers: Peers, sources: Sequence[Source]) -> None:
 
     The affected nodes record the finding, so a damaged or outvoted leader then gives way.
     """
-    for leader in sorted({it.leader for it in sources}):
-        await verify_files(peers, leader, [it.group for it in sources if it.leader == leader])
+    for leader in sorted({source.leader for source in sources}):
+        await verify_files(
+            peers, leader, [source.group for source in sources if source.leader == leader]
+        )
     for source in sources:
         await _verify_rows(peers, source)
 

@@ -144,7 +144,11 @@ def leave(program: Program) -> None:
     reader.expect(";")
     left = _scopes_left(program, place.what, label)
     target = left[-1]
-    ends = [it for it in left if it.savepoint or (it is not target and it.loop is not None)]
+    ends = [
+        scope
+        for scope in left
+        if scope.savepoint or (scope is not target and scope.loop is not None)
+    ]
     if condition is not None and not ends:
         jump = program.emit(place, "branch", condition=condition, when=True)
     else:

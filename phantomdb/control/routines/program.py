@@ -112,8 +112,10 @@ class Program:
 
     def _compacted(self) -> list[Json]:
         """Remove the cancelled instructions, and renumber the jumps."""
-        numbers = list(accumulate((it["op"] is not None for it in self.code), initial=0))
-        code = [it for it in self.code if it["op"] is not None]
+        numbers = list(
+            accumulate((instruction["op"] is not None for instruction in self.code), initial=0)
+        )
+        code = [instruction for instruction in self.code if instruction["op"] is not None]
         for instruction in code:
             for jump in instruction.get("handlers", [instruction]):
                 for key in jump.keys() & {"to", "exit"}:
@@ -192,7 +194,9 @@ class Program:
 
     def handled_error(self) -> int | None:
         """Return the number of the error that the innermost enclosing handler handles."""
-        return next((it.error for it in reversed(self.scopes) if it.error is not None), None)
+        return next(
+            (scope.error for scope in reversed(self.scopes) if scope.error is not None), None
+        )
 
     def emit(self, place: Place, op: str, **fields: object) -> Json:
         """Append an instruction, and return it so that its jump can be filled in later."""

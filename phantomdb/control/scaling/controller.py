@@ -58,7 +58,11 @@ class Controller:
     async def _copies(self) -> int:
         """Return the most copies that a shard in use should have."""
         placements = self._survey.store.placements.values()
-        many = {it.group: it.copies for it in placements if it.copies > NODES_MIN}
+        many = {
+            placement.group: placement.copies
+            for placement in placements
+            if placement.copies > NODES_MIN
+        }
         sizes = await self._survey.node.shard_sizes() if many else []
         return max((many.get(group, NODES_MIN) for _, group, _ in sizes), default=NODES_MIN)
 
@@ -122,8 +126,14 @@ class Controller:
     async def _recommend(self, plan: Plan) -> None:
         """Record each new recommendation, at most once in its policy's cooldown."""
         nodes, now_s = self._monitor.nodes(), trio.current_time()
-        advising = {it.policy.name: it for it in plan.advice if it.policy.mode is Mode.RECOMMEND}
-        self._recommended = {n: it for n, it in self._recommended.items() if n in advising}
+        advising = {
+            advice.policy.name: advice
+            for advice in plan.advice
+            if advice.policy.mode is Mode.RECOMMEND
+        }
+        self._recommended = {
+            n: recommendation for n, recommendation in self._recommended.items() if n in advising
+        }
         for name, advice in advising.items():
             last, at_s = self._recommended.get(name, (None, -math.inf))
             change = describe_change(nodes, advice.wanted)

@@ -72,7 +72,9 @@ class Monitor:
 
     def nodes(self) -> int:
         """Return the cluster's size. A node that is joining or drained does not count."""
-        return sum(it.state is NodeState.UP for it in self.survey.membership.nodes.live.values())
+        return sum(
+            entry.state is NodeState.UP for entry in self.survey.membership.nodes.live.values()
+        )
 
     def obstacle(self) -> str:
         """Return why the cluster must keep its size for now, or "" if it need not."""

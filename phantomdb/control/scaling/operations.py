@@ -65,7 +65,7 @@ class Operations:
     async def drop_policy(self, name: str, author: Author) -> None:
         """Drop a policy. An action that a provider has begun goes on."""
         state, seen = await self._read_policy(name)
-        kept = {other: it for other, it in state.policies.items() if other != name}
+        kept = {other: policy for other, policy in state.policies.items() if other != name}
         new = _undecided(_resumed(replace(state, policies=kept), name))
         await self._write(author, new, seen, decision(name, "dropped", author.why))
 

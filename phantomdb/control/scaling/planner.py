@@ -65,14 +65,14 @@ def decide(samples: Sequence[Sample], policies: Sequence[Policy], situation: Sit
     """Return the wanted size. `samples` are in the order of time, and end with the present."""
     nodes, steady = situation.nodes, _steady_run(samples, situation.nodes)
     advice = tuple(_advise(policy, steady, situation) for policy in policies)
-    automatic = [it for it in advice if it.policy.mode is Mode.AUTO]
+    automatic = [item for item in advice if item.policy.mode is Mode.AUTO]
     if not automatic:
         return Plan(
             nodes, "no policy is automatic" if advice else "there is no policy", None, advice
         )
-    tightest = min((it.policy for it in automatic), key=lambda policy: policy.max_nodes)
-    largest = max(automatic, key=lambda it: it.wanted)
-    smallest = min(automatic, key=lambda it: (it.wanted, it.policy is not tightest))
+    tightest = min((advice.policy for advice in automatic), key=lambda policy: policy.max_nodes)
+    largest = max(automatic, key=lambda advice: advice.wanted)
+    smallest = min(automatic, key=lambda advice: (advice.wanted, advice.policy is not tightest))
     if largest.wanted > nodes and nodes <= tightest.max_nodes:
         wanted, why = min(largest.wanted, tightest.max_nodes), largest.why
         if wanted < largest.wanted:
@@ -80,7 +80,11 @@ def decide(samples: Sequence[Sample], policies: Sequence[Policy], situation: Sit
         return Plan(wanted, why, largest.policy.name if wanted > nodes else None, advice)
     if smallest.wanted >= nodes:
         return Plan(nodes, smallest.why, None, advice)
-    needing = [it.policy.name for it in automatic if it.wanted >= nodes and not it.can_spare_node]
+    needing = [
+        advice.policy.name
+        for advice in automatic
+        if advice.wanted >= nodes and not advice.can_spare_node
+    ]
     if needing and nodes <= smallest.policy.max_nodes:
         why = f"{smallest.why}, but policy {needing[0]} cannot spare a node"
         return Plan(nodes, why, None, advice)
@@ -100,7 +104,11 @@ def _steady_run(samples: Sequence[Sample], nodes: int) -> list[Sample]:
 
 def _advise(policy: Policy, steady: Sequence[Sample], situation: Situation) -> Advice:
     nodes = situation.nodes
-    values = [it.mean(policy.metric) for it in steady if steady[0].at_s - it.at_s <= policy.for_s]
+    values = [
+        sample.mean(policy.metric)
+        for sample in steady
+        if steady[0].at_s - sample.at_s <= policy.for_s
+    ]
     value = sum(values) / len(values) if values else None
     seen_s = steady[0].at_s - steady[-1].at_s if steady else 0.0
     if policy.paused:

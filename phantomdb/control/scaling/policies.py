@@ -72,7 +72,7 @@ def check(policy: Policy, existing: Iterable[Policy] = ()) -> None:
     if not 0 <= policy.cooldown_s <= _COOLDOWN_S_MAX:
         seconds = f"0 to {_COOLDOWN_S_MAX} seconds"
         raise UsageError(f"the cooldown must be {seconds}, not {policy.cooldown_s:g}")
-    others = [it for it in existing if it.name != policy.name]
+    others = [other for other in existing if other.name != policy.name]
     if len(others) >= POLICIES_MAX:
         raise UsageError(f"a cluster has at most {POLICIES_MAX} policies", hint="Drop one first.")
     for other in others:

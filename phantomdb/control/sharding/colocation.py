@@ -35,10 +35,14 @@ def favours_homes(members: int) -> bool:
 def join_split(request: ShardRequest, unfit: Collection[int]) -> ShardRequest:
     """Make a request name its default colocation, if that has been split."""
     even = _existing(request, unfit)
-    for it in sorted(request.joinable):
-        is_alike = (it.count, it.type_oid) == (request.count, request.type_oid)
-        if is_alike and it.sets()[0] not in unfit and (even is None or it.first_set <= even):
-            return replace(request, colocate_with=it.first_set, splits=it.splits)
+    for colocation in sorted(request.joinable):
+        is_alike = (colocation.count, colocation.type_oid) == (request.count, request.type_oid)
+        if (
+            is_alike
+            and colocation.sets()[0] not in unfit
+            and (even is None or colocation.first_set <= even)
+        ):
+            return replace(request, colocate_with=colocation.first_set, splits=colocation.splits)
     return request
 
 
@@ -57,12 +61,16 @@ def _existing(request: ShardRequest, unfit: Collection[int]) -> int | None:
     if request.colocate_with == "none":
         return None
     if request.colocate_with == "home":
-        tenants = Counter(it for it in request.homes if it not in unfit)
+        tenants = Counter(home for home in request.homes if home not in unfit)
         return min(sorted(tenants), key=tenants.__getitem__) if len(tenants) >= HOMES_MAX else None
     unfit = {*unfit, *request.homes}
     wanted = request.count, request.type_oid
-    even = (it for it in request.in_use if not it.splits)
-    alike = (it.first_set for it in even if (it.count, it.type_oid) == wanted)
+    even = (colocation for colocation in request.in_use if not colocation.splits)
+    alike = (
+        colocation.first_set
+        for colocation in even
+        if (colocation.count, colocation.type_oid) == wanted
+    )
     return min((first for first in alike if first not in unfit), default=None)
 
 

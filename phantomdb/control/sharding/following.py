@@ -23,9 +23,9 @@ def is_remote(load: Load) -> bool:
 
 def follow(cluster: ClusterState, due: Collection[int]) -> list[Move]:
     """Return the moves that bring the leaders of the homes `due` to their clients."""
-    wanted = [it for it in sorted(due) if _may_follow(cluster, it)]
+    wanted = [home for home in sorted(due) if _may_follow(cluster, home)]
     # The lightest homes gain the least, and are left out first.
-    wanted.sort(key=lambda it: cluster.loads[it].of_leader)
+    wanted.sort(key=lambda home: cluster.loads[home].of_leader)
     while True:
         placed = _placed(cluster, wanted)
         excess = _first_excess(cluster, placed)
@@ -47,7 +47,7 @@ def follow(cluster: ClusterState, due: Collection[int]) -> list[Move]:
 
 def _may_follow(cluster: ClusterState, group: int) -> bool:
     old, load = cluster.placements[group], cluster.loads[group]
-    up = {it.id for it in cluster.hosts.values() if it.is_up}
+    up = {host.id for host in cluster.hosts.values() if host.is_up}
     return (
         is_remote(load)
         and not (load.has_locks or old.learners)
@@ -64,9 +64,9 @@ def _weight(cluster: ClusterState, group: int) -> int:
 def _stored(cluster: ClusterState, placements: Mapping[int, Placement]) -> Counter[int]:
     """Return the weight of each node's copies."""
     stored: Counter[int] = Counter()
-    for it in placements.values():
-        if it.is_shard:
-            stored.update(dict.fromkeys(it.nodes, _weight(cluster, it.group)))
+    for placement in placements.values():
+        if placement.is_shard:
+            stored.update(dict.fromkeys(placement.nodes, _weight(cluster, placement.group)))
     return stored
 
 
@@ -84,9 +84,9 @@ def _placed(cluster: ClusterState, groups: Collection[int]) -> dict[int, Placeme
         if nodes != old.nodes:
             crowding = cluster.policy.crowding(old.nodes, cluster.hosts)
             spare = [
-                it
-                for it in sorted(old.nodes)
-                if cluster.policy.crowding(nodes - {it}, cluster.hosts) <= crowding
+                node
+                for node in sorted(old.nodes)
+                if cluster.policy.crowding(nodes - {node}, cluster.hosts) <= crowding
             ]
             if not spare:
                 continue

@@ -94,7 +94,7 @@ class ShardGroups:
         cancellation remain for later tables.
         """
         sets = await self._allocate(request)
-        groups = [it.group for it in shards_of(sets.start, len(sets), request.splits)]
+        groups = [shard.group for shard in shards_of(sets.start, len(sets), request.splits)]
         await self._require_leaders(groups)
         return sets.start, self._store.placements[groups[0]].copies
 
@@ -105,9 +105,9 @@ class ShardGroups:
             await store.refresh()
             hosts = self._cluster.hosts()
             children = splits.place_children(change.split, store.placements, taken, hosts)
-            new = [it for it in children if it.group > store.end]
+            new = [child for child in children if child.group > store.end]
             if not new:
-                await self._require_leaders([it.group for it in children])
+                await self._require_leaders([child.group for child in children])
                 return children[0].group - 1
             await self._append(new, hosts)
         raise Conflict(_CONTENDED)
@@ -157,14 +157,14 @@ class ShardGroups:
 
     def _unfit(self, request: ShardRequest) -> set[int]:
         hosts = self._cluster.hosts()
-        shards = (it for it in self._store.placements.values() if it.is_shard)
-        return {it.group - 1 for it in shards if not _fits(it, request.copies, hosts)}
+        shards = (placement for placement in self._store.placements.values() if placement.is_shard)
+        return {shard.group - 1 for shard in shards if not _fits(shard, request.copies, hosts)}
 
     def _with_reserved(self, request: ShardRequest) -> ShardRequest:
         if request.colocate_with != "home":
             return request
         now = trio.current_time()
-        self._reserved = {it: end for it, end in self._reserved.items() if now < end}
+        self._reserved = {first_set: end for first_set, end in self._reserved.items() if now < end}
         return replace(request, homes=(*request.homes, *self._reserved.keys() - set(request.homes)))
 
     def _founded(self, groups: range, copies: int, hosts: Hosts) -> list[Placement]:
@@ -194,8 +194,10 @@ class ShardGroups:
                 own.add(group)
             self._considered.add((group, additions))
 
-        shards = (it for it in self._store.placements.values() if it.is_shard)
-        missing = [it for it in shards if (it.group, it.additions) not in self._considered]
+        shards = (placement for placement in self._store.placements.values() if placement.is_shard)
+        missing = [
+            shard for shard in shards if (shard.group, shard.additions) not in self._considered
+        ]
         for at in range(0, len(missing), FOUNDED_AT_ONCE):
             async with trio.open_nursery() as nursery:
                 for placement in missing[at : at + FOUNDED_AT_ONCE]:

@@ -77,11 +77,13 @@ class Job:
         """Return the job with the moves of `groups` changed from one state to another."""
         chosen = set(groups)
         tasks = (
-            Task(it.move, new) if it.state is old and it.move.group in chosen else it
-            for it in self.tasks
+            Task(task.move, new) if task.state is old and task.move.group in chosen else task
+            for task in self.tasks
         )
         ended = chosen if old is Progress.RUNNING else set()
-        previous = {group: it for group, it in self.previous.items() if group not in ended}
+        previous = {
+            group: placement for group, placement in self.previous.items() if group not in ended
+        }
         return replace(self, tasks=tuple(tasks), previous=previous)
 
 
@@ -138,9 +140,11 @@ class ClusterState:
     def needed(self) -> list[Placement]:
         """Return the placements, but for groups that no table uses and that have no quorum."""
         return [
-            it
-            for it in self.placements.values()
-            if not it.is_shard or it.group in self.sizes or has_quorum(it.voters, self.hosts)
+            placement
+            for placement in self.placements.values()
+            if not placement.is_shard
+            or placement.group in self.sizes
+            or has_quorum(placement.voters, self.hosts)
         ]
 
     def reports(self, placement: Placement) -> list[Actual | None]:
@@ -153,9 +157,11 @@ class ClusterState:
 
         They differ from the wanted voters during a move, and while a stand-in votes.
         """
-        reachable = {it.id for it in self.hosts.values() if it.is_reachable} - {without}
-        voters = [it.voters if it else set(placement.voters) for it in self.reports(placement)]
-        return all(2 * len(it & reachable) > len(it) for it in voters)
+        reachable = {host.id for host in self.hosts.values() if host.is_reachable} - {without}
+        voters = [
+            actual.voters if actual else set(placement.voters) for actual in self.reports(placement)
+        ]
+        return all(2 * len(voter & reachable) > len(voter) for voter in voters)
 
 
 def basis(hosts: Hosts, excused: frozenset[int]) -> str:
@@ -194,7 +200,7 @@ def cancel(job: Job, cluster: ClusterState) -> tuple[Job, list[Placement]]:
     late = [
         group
         for group, old in job.previous.items()
-        if any(it and it.voters != set(old.voters) for it in cluster.reports(old))
+        if any(actual and actual.voters != set(old.voters) for actual in cluster.reports(old))
     ]
     job = job.marked(late, Progress.RUNNING, Progress.FINISHED)
     restored = list(job.previous.values())
@@ -252,7 +258,9 @@ def _start_next(job: Job, cluster: ClusterState) -> tuple[Job, list[Placement]]:
             incoming.update(targets)
             previous[group] = cluster.placements[group]
             placed.append(apply(previous[group], moves))
-    started = job.marked([it.group for it in placed], Progress.SCHEDULED, Progress.RUNNING)
+    started = job.marked(
+        [placement.group for placement in placed], Progress.SCHEDULED, Progress.RUNNING
+    )
     return replace(started, previous=previous), placed
 
 

@@ -48,9 +48,11 @@ def plan(
     placements: Mapping[int, Placement],
 ) -> dict[int, list[int]]:
     """Return the groups that `node` should give up, by the members that should get them."""
-    eligible = {it.node for it in members if it.is_eligible}
-    ready = {it.node for it in members if it.is_eligible and it.has_caught_up} - {node}
-    preferred = {it.node for it in members if it.is_preferred}
+    eligible = {member.node for member in members if member.is_eligible}
+    ready = {member.node for member in members if member.is_eligible and member.has_caught_up} - {
+        node
+    }
+    preferred = {member.node for member in members if member.is_preferred}
     moves: dict[int, list[int]] = {}
     for group in led:
         target = primary if group == ROWS_GROUP else None
@@ -119,7 +121,7 @@ class LeaderBalancer:
         targets = {group: target for target, groups in moves.items() for group in groups}
         # Spreading is not worth the sessions that would lose their advisory locks in a home.
         targets = {
-            it: to for it, to in targets.items() if it == ROWS_GROUP or not self._has_locks(it)
+            led: to for led, to in targets.items() if led == ROWS_GROUP or not self._has_locks(led)
         }
         self._transfers.keep_only(targets)
         new = {target for group, target in targets.items() if group not in self._transfers}

@@ -60,7 +60,7 @@ class NodeLoads:
     ) -> None:
         self._hosts = hosts
         self._loads = loads
-        self.by_node = {it.id: 0.0 for it in hosts.values() if it.is_up}
+        self.by_node = {host.id: 0.0 for host in hosts.values() if host.is_up}
         if local := loads.get(ROWS_GROUP):
             self._add(local.on(hosts, local.leader))
         for placement in placements:

@@ -91,7 +91,7 @@ def plan(
     board = _Board(hosts, placements, sizes, policy, loads or {})
     listed = [host.id for host in hosts.values() if host.condition is not Condition.REMOVED]
     is_calm = has_quorum(listed, hosts)
-    movable = [it.group for it in placements if has_quorum(it.voters, hosts)]
+    movable = [placement.group for placement in placements if has_quorum(placement.voters, hosts)]
     for group in movable if is_calm else ():
         _restore(board, group)
     for group in movable:
@@ -125,7 +125,9 @@ def found(
     if not up:
         return []
     down = [
-        it.id for it in hosts.values() if it.condition in (Condition.UNAVAILABLE, Condition.LOST)
+        host.id
+        for host in hosts.values()
+        if host.condition in (Condition.UNAVAILABLE, Condition.LOST)
     ]
     count = policy.copies(copies, (hosts[node] for node in up))
     spare = down[: max(0, min(count - len(up), len(up) - 1))]
@@ -156,7 +158,7 @@ class _Board:
     ) -> None:
         self.hosts = hosts
         self.policy = policy
-        self.preferred = {it.id for it in hosts.values() if policy.is_preferred(it)}
+        self.preferred = {host.id for host in hosts.values() if policy.is_preferred(host)}
         #: For each node, one node with the same location. The policy cannot tell those apart.
         self.place: dict[int, int] = {}
         firsts: dict[tuple[str, str], int] = {}
@@ -164,7 +166,7 @@ class _Board:
             self.place[host.id] = firsts.setdefault((host.region, host.zone), host.id)
         self._rank = cache(lambda places: policy.crowding(places, hosts))
         self.placements: dict[int, Placement] = {}
-        self.shards = [it.group for it in placements if it.is_shard]
+        self.shards = [placement.group for placement in placements if placement.is_shard]
         #: The weight and the number of leaderships by node.
         self.load: Counter[int] = Counter()
         self.leads: Counter[int] = Counter()
@@ -175,7 +177,7 @@ class _Board:
         #: The groups that balancing leaves alone, since sessions hold advisory locks there.
         self.locked = {group for group, load in loads.items() if load.has_locks}
         self._sizes = sizes
-        self._before = {it.group: it for it in placements}
+        self._before = {placement.group: placement for placement in placements}
         #: By group, in the order of planning: why each node gains or loses its copy.
         self._reasons: dict[int, dict[int, str]] = {}
         #: The groups by family and by size, in units of `BASE_BYTES`.
@@ -210,7 +212,7 @@ class _Board:
         """Return the nodes that may take a new copy of a group or that of `source`, best first."""
         placement = self.placements[group]
         nodes = placement.nodes
-        free = [it.id for it in self.hosts.values() if it.is_up and it.id not in nodes]
+        free = [host.id for host in self.hosts.values() if host.is_up and host.id not in nodes]
         if placement.is_shard:
             free.sort(key=lambda node: (self.held[placement.family, node], self.load[node]))
         else:
@@ -285,7 +287,7 @@ class _Board:
 
     def moves(self) -> list[Move]:
         """Return the difference from the first placements, so that no copy moves twice."""
-        groups = [*self._reasons, *(it for it in self.shards if it not in self._reasons)]
+        groups = [*self._reasons, *(shard for shard in self.shards if shard not in self._reasons)]
         return [move for group in groups for move in self._moves_of(group)]
 
     def _moves_of(self, group: int) -> list[Move]:
@@ -318,7 +320,7 @@ def _restore(board: _Board, group: int) -> None:
         if is_gone and (targets := board.targets(group, node)):
             board.shift(group, node, targets[0], f"{host.name} is {host.condition}")
     placement = board.placements[group]
-    usable = (it for it in members(board.hosts) if it.is_up or it.id in placement.nodes)
+    usable = (host for host in members(board.hosts) if host.is_up or host.id in placement.nodes)
     copies = board.policy.copies(placement.copies, usable)
     reason = f"the group has {len(placement.nodes)} of {copies} copies"
     # A copy that leaves needs a target more urgently.
@@ -332,7 +334,7 @@ def _evacuate(board: _Board, group: int) -> None:
     """Move a group off its leaving nodes. Drop a copy only if no node could ever take it."""
     hosts = board.hosts
     leaving = [hosts[node] for node in board.placements[group].nodes if hosts[node].is_leaving]
-    for host in sorted(leaving, key=lambda it: (it.is_reachable, it.id)):
+    for host in sorted(leaving, key=lambda host: (host.is_reachable, host.id)):
         nodes, reason = board.placements[group].nodes, f"{host.name} is {host.condition}"
         if targets := board.targets(group, host.id):
             board.shift(group, host.id, targets[0], reason)
@@ -372,11 +374,15 @@ def _spread(board: _Board, group: int) -> None:
 def _less_crowded(board: _Board, group: int) -> tuple[int, int] | None:
     """Return the source and target of a move that the policy ranks as an improvement."""
     nodes = board.placements[group].nodes
-    places = {board.place[it.id] for it in board.hosts.values() if it.is_up and it.id not in nodes}
+    places = {
+        board.place[host.id] for host in board.hosts.values() if host.is_up and host.id not in nodes
+    }
     now = board.crowding(nodes)
     for source in board.sources(group):
         rest = nodes - {source}
-        if board.hosts[source].is_up and any(board.crowding([*rest, it]) < now for it in places):
+        if board.hosts[source].is_up and any(
+            board.crowding([*rest, place]) < now for place in places
+        ):
             return source, board.targets(group, source)[0]
     return None
 
@@ -405,11 +411,11 @@ def _balance_copies(board: _Board, groups: Sequence[int], rules: Rules) -> None:
             movable[node].add(group)
     mean = sum(load.values()) / max(len(load), 1)
     begins_at = rules.threshold / 2 if rules.is_under_way else rules.threshold
-    if all(abs(it - mean) <= begins_at * mean for it in load.values()):
+    if all(abs(amount - mean) <= begins_at * mean for amount in load.values()):
         return
     first = dict(load)
     for group, source, target in _copy_moves(board, load, movable, mean, rules.threshold / 2):
-        node = max(source, target, key=lambda it: abs(first[it] - mean))
+        node = max(source, target, key=lambda node: abs(first[node] - mean))
         share = abs(first[node] / mean - 1)
         side = "above" if first[node] > mean else "below"
         reason = f"{board.hosts[node].name} is {share:.0%} {side} the mean"

@@ -68,10 +68,10 @@ class Policy:
     def crowding(self, nodes: Iterable[int], hosts: Hosts) -> tuple[int, ...]:
         """Rank a group's nodes. Lower is better, and all sets of unlabelled nodes rank alike."""
         held = [hosts[node] for node in nodes]
-        first, second = _pairs(it.region for it in held), _pairs(it.zone for it in held)
+        first, second = _pairs(host.region for host in held), _pairs(host.zone for host in held)
         if self.survive is Survive.ZONE:
             first, second = second, first
-        unlabelled = sum(not self.domain(it) for it in held) if self.needs_labels else 0
+        unlabelled = sum(not self.domain(host) for host in held) if self.needs_labels else 0
         return unlabelled, first, not any(map(self.is_preferred, held)), second
 
     def survives(self, voters: Collection[int], hosts: Hosts) -> bool:
@@ -96,19 +96,19 @@ class Policy:
         if self.survive is Survive.TWO_NODES and len(staying) < COPIES_MAX:
             found.append(f"surviving the loss of two nodes takes five nodes, not {len(staying)}")
         if self.needs_labels:
-            if unlabelled := [it.name for it in staying if not self.domain(it)]:
+            if unlabelled := [host.name for host in staying if not self.domain(host)]:
                 found.append(f"the label {self.survive} is missing on {', '.join(unlabelled)}")
-            domains = sorted(filter(None, {self.domain(it) for it in staying}))
+            domains = sorted(filter(None, {self.domain(host) for host in staying}))
             if len(domains) < DOMAINS_MIN:
                 listed = f" ({', '.join(domains)})" if domains else ""
                 found.append(
                     f"surviving the loss of a {self.survive} takes nodes in {DOMAINS_MIN} "
                     f"{self.survive}s, not {len(domains)}{listed}"
                 )
-        preferred = [it for it in staying if self.is_preferred(it)]
+        preferred = [host for host in staying if self.is_preferred(host)]
         if self.prefer and not preferred:
             found.append(f"no node has the label region={self.prefer}")
-        elif self.prefer and not any(it.may_lead for it in preferred):
+        elif self.prefer and not any(host.may_lead for host in preferred):
             found.append(f"all nodes in {self.prefer} are tagged nofailover")
         elif self.prefer and len(preferred) < len(staying) == _PAIR:
             found.append("in a cluster of two nodes only one votes, so leaders cannot move")
@@ -121,7 +121,11 @@ DEFAULT_POLICY = Policy()
 
 def members(hosts: Hosts) -> list[Host]:
     """Return the nodes that have joined and are not leaving, whether or not they are reachable."""
-    return [it for it in hosts.values() if not (it.is_leaving or it.condition is Condition.JOINING)]
+    return [
+        host
+        for host in hosts.values()
+        if not (host.is_leaving or host.condition is Condition.JOINING)
+    ]
 
 
 def catalog_copies(used: Iterable[Placement], hosts: Hosts) -> int:
@@ -129,7 +133,7 @@ def catalog_copies(used: Iterable[Placement], hosts: Hosts) -> int:
 
     More would slow down local commits for nothing, and four survive no more than three.
     """
-    is_needed = any(it.copies >= COPIES_MAX for it in used)
+    is_needed = any(placement.copies >= COPIES_MAX for placement in used)
     return COPIES_MAX if is_needed and len(members(hosts)) >= COPIES_MAX else COPIES
 
 

@@ -57,7 +57,7 @@ class Reconciler:
         differing = self._differing()
         self._transfers.keep_only({group.id for group, _ in differing})
         due = {(group.id, *step) for group, step in differing if step}
-        self._refusals = {key: it for key, it in self._refusals.items() if key in due}
+        self._refusals = {key: trouble for key, trouble in self._refusals.items() if key in due}
         if due:
             await self._store.refresh()
             for group, step in self._differing():
@@ -88,7 +88,7 @@ class Reconciler:
         if not placement.is_shard:
             # A learner that this node has not heard of yet is a joiner, and stays.
             known = hosts.keys() | set(group.committed.learners)
-            gone = {it.id for it in hosts.values() if it.condition is Condition.REMOVED}
+            gone = {host.id for host in hosts.values() if host.condition is Condition.REMOVED}
             return TargetMembers(voters, frozenset(known - gone - voters))
         # Outside jobs, `leaders.py` moves leaders, with more patience.
         job, leader = self._store.state.running, hosts[placement.leader]

@@ -38,11 +38,12 @@ def relieve(cluster: ClusterState, due: Collection[int], pinned: Collection[int]
     loads = NodeLoads(cluster.hosts, cluster.placements.values(), cluster.loads)
     first = dict(loads.by_node)
     movable = {
-        it.group: it
-        for it in cluster.placements.values()
-        if it.is_shard and loads.is_busy(it.group) and it.group not in pinned
-        if not cluster.loads[it.group].has_locks
-        if it.nodes <= first.keys() and it.leader == cluster.loads[it.group].leader
+        placement.group: placement
+        for placement in cluster.placements.values()
+        if placement.is_shard and loads.is_busy(placement.group) and placement.group not in pinned
+        if not cluster.loads[placement.group].has_locks
+        if placement.nodes <= first.keys()
+        and placement.leader == cluster.loads[placement.group].leader
     }
 
     moves = []
@@ -76,18 +77,20 @@ def _best_change(
     def peak(new: Placement) -> float:
         return max(loads.after(movable[new.group], new).values(), default=now)
 
-    own = [it for it in movable.values() if source in it.nodes]
+    own = [placement for placement in movable.values() if source in placement.nodes]
     # Of two equal changes, the one of the lighter group disturbs fewer clients.
-    own.sort(key=lambda it: cluster.loads[it.group].of_leader)
+    own.sort(key=lambda placement: cluster.loads[placement.group].of_leader)
     transfers = (
-        replace(it, leader=node)
-        for it in own
-        if it.leader == source
-        for node in it.voters
+        replace(placement, leader=node)
+        for placement in own
+        if placement.leader == source
+        for node in placement.voters
         if may_take_over(cluster, source, node)
     )
     targets = sorted(loads.by_node, key=loads.by_node.__getitem__)
-    copies = filter(None, (next(_copy_moves(cluster, it, source, targets), None) for it in own))
+    copies = filter(
+        None, (next(_copy_moves(cluster, placement, source, targets), None) for placement in own)
+    )
     for changes, bound in ((transfers, now), (copies, (1 - _COPY_GAIN_MIN) * now)):
         best = min(changes, key=peak, default=None)
         if best and peak(best) < bound:

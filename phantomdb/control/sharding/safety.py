@@ -27,7 +27,9 @@ def check_drain(
     """Raise `CannotLeave` unless all copies can leave a node now. Returns warnings."""
     name = hosts[node].name
     # Nodes without labels hold no copies under a policy, so they neither help nor excuse.
-    located = {n: it for n, it in hosts.items() if not policy.needs_labels or policy.domain(it)}
+    located = {
+        n: host for n, host in hosts.items() if not policy.needs_labels or policy.domain(host)
+    }
     hosts = {**hosts, node: replace(hosts[node], condition=Condition.DRAINING)}
     obstacles = policy.obstacles({n: hosts[n] for n in located})
     if obstacles and not policy.obstacles(located):
@@ -37,7 +39,7 @@ def check_drain(
     for move in plan(hosts, placements, {}, Rules(balances=False), policy):
         moves.setdefault(move.group, []).append(move)
     fewest = 0
-    for before in (it for it in placements if node in it.nodes):
+    for before in (placement for placement in placements if node in placement.nodes):
         after = apply(before, moves.get(before.group, ()))
         if node in after.nodes or not has_quorum(after.nodes, hosts):
             raise _obstacle(node, hosts, before)
@@ -67,14 +69,20 @@ def check_removal(
     """
     check_loss(node, cluster.hosts, placements)
     name = cluster.hosts[node].name
-    used = [it for it in placements if not it.is_shard or it.group in cluster.sizes]
+    used = [
+        placement
+        for placement in placements
+        if not placement.is_shard or placement.group in cluster.sizes
+    ]
     for placement in used:
-        votes = any(it and node in it.voters for it in cluster.reports(placement))
+        votes = any(actual and node in actual.voters for actual in cluster.reports(placement))
         if votes and not cluster.can_elect(placement, without=node):
             what = _subject(placement)
             message = f"{name} cannot leave: {what} would have no quorum without its vote"
             raise CannotLeave(message, hint=f"Start {name}, or let a running move end. {_RECOVER}")
-    for placement in (it for it in used if it.is_shard and it.group not in led):
+    for placement in (
+        placement for placement in used if placement.is_shard and placement.group not in led
+    ):
         if cluster.can_elect(placement, without=node):
             message = f"group {placement.group} has no leader, and may need the vote of {name}"
             hint = f"If that lasts, start the unreachable nodes. {_RECOVER}"
@@ -98,8 +106,12 @@ def _obstacle(node: int, hosts: Hosts, placement: Placement) -> CannotLeave:
         other = awaited[0]
         message = f"{cannot}: its copy of {what} needs {other.name}, which is {other.condition}"
         return CannotLeave(message, hint=f"Wait until {other.name} is up, or remove it first.")
-    if not any(not hosts[it].is_leaving for it in rest) and has_quorum(placement.voters, hosts):
+    if not any(not hosts[other].is_leaving for other in rest) and has_quorum(
+        placement.voters, hosts
+    ):
         message = f"{cannot}: it has the last copy of {what}, and no other node can take it"
         return CannotLeave(message, hint="Add a node first.")
-    away = ", ".join(hosts[it].name for it in sorted(placement.nodes) if not hosts[it].is_reachable)
+    away = ", ".join(
+        hosts[holder].name for holder in sorted(placement.nodes) if not hosts[holder].is_reachable
+    )
     return CannotLeave(f"{cannot}: {what} would have no quorum without {away}", hint=_START_THEM)

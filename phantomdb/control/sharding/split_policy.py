@@ -80,7 +80,7 @@ def families_of(
     families = []
     for (database, sharding, _), members in colocations.items():
         by_shard = {
-            shard: sum(sizes.get((it.oid, shard.group), 0) for it in members)
+            shard: sum(sizes.get((member.oid, shard.group), 0) for member in members)
             for shard in sharding.shards
         }
         if len(by_shard) < _TABLE_SHARDS_MAX:
@@ -97,7 +97,7 @@ def large_shards(families: Iterable[Family], limit_bytes: int) -> list[Proposal]
         for shard, size_bytes in family.sizes.items()
         if size_bytes > limit_bytes and _is_divisible(shard, family.sharding, family.sizes)
     ]
-    return sorted(found, key=lambda it: -it.size_bytes)
+    return sorted(found, key=lambda proposal: -proposal.size_bytes)
 
 
 def _is_divisible(shard: Shard, sharding: Sharding, sizes: Mapping[Shard, int]) -> bool:
@@ -107,8 +107,8 @@ def _is_divisible(shard: Shard, sharding: Sharding, sizes: Mapping[Shard, int]) 
     for at, (parent_set, first_set, points) in enumerate(sharding.splits):
         if first_set <= shard.group - 1 <= first_set + len(points):
             before = shards_of(sharding.first_set, sharding.count, sharding.splits[:at])
-            [bits] = (it.bits for it in before if it.group - 1 == parent_set)
-            parent_bytes = sum(size for it, size in sizes.items() if it.bits.start in bits)
+            [bits] = (shard.bits for shard in before if shard.group - 1 == parent_set)
+            parent_bytes = sum(size for shard, size in sizes.items() if shard.bits.start in bits)
             is_wide = 2 * len(shard.bits) > len(bits) + 1
             return is_wide or sizes[shard] <= _PARENT_SHARE_MAX * parent_bytes
     return True
@@ -127,16 +127,16 @@ def unplaceable_groups(
         if load.leader in hot and load.leader in by_node and group not in pinned
         if load.of_leader >= _NODE_SHARE_MIN * by_node[load.leader]
     ]
-    return sorted(groups, key=lambda it: -cluster.loads[it].of_leader)
+    return sorted(groups, key=lambda number: -cluster.loads[number].of_leader)
 
 
 def hot_shards(families: Iterable[Family], group: int, samples: Collection[int]) -> list[Proposal]:
     """Return the shards of a group whose sampled requests a point divides. One tenant's do not."""
     if len(samples) < _SAMPLES_MIN:
         return []
-    sampled, found = [divmod(it, HASH_BITS_END) for it in samples], []
+    sampled, found = [divmod(sample, HASH_BITS_END) for sample in samples], []
     for family in families:
-        for shard in (it for it in family.sizes if it.group == group):
+        for shard in (shard for shard in family.sizes if shard.group == group):
             oids = {table.oid for table in family.tables}
             oids |= {index.oid for table in family.tables for index in table.indexes}
             used = sorted(bits for oid, bits in sampled if oid in oids and bits in shard.bits)

@@ -39,7 +39,7 @@ def place_children(
     first = FIRST_SHARD_SET
     while True:
         check_limit(range(first, first + len(leaders)))
-        children = [_child(parent, *it, hosts) for it in enumerate(leaders, first + 1)]
+        children = [_child(parent, *numbered, hosts) for numbered in enumerate(leaders, first + 1)]
         if all(map(is_free, children)):
             return children
         first += 1
@@ -47,7 +47,7 @@ def place_children(
 
 def _child(parent: Placement, group: int, leader: int, hosts: Hosts) -> Placement:
     """Place a child like its parent. A `leader` without a copy takes that of the parent's."""
-    nodes = {it for it in parent.nodes if hosts[it].condition is not Condition.REMOVED}
+    nodes = {node for node in parent.nodes if hosts[node].condition is not Condition.REMOVED}
     if leader and leader not in nodes:
         nodes = nodes - {parent.leader} | {leader}
     preferred = (leader,) if leader else parent.voters

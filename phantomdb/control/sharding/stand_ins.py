@@ -44,7 +44,9 @@ def with_stand_in(
         is_new = node not in actual.nodes
         return node not in actual.voters, is_new, is_far, (node + group) % len(hosts)
 
-    usable = {it.id for it in hosts.values() if it.can_lead or it.id in actual.voters} - {voter}
+    usable = {host.id for host in hosts.values() if host.can_lead or host.id in actual.voters} - {
+        voter
+    }
     if not usable:
         return wanted
     stand_in = min(usable, key=rank)

@@ -42,7 +42,9 @@ def next_step(wanted: TargetMembers, actual: Actual) -> tuple[Action, int] | Non
     if incoming and not (outgoing and len(actual.voters) > max(len(wanted.voters), COPIES)):
         return _promotion(incoming, actual)
     if outgoing:
-        node = min(outgoing, key=lambda it: (it in actual.ready, it == actual.leader, it))
+        node = min(
+            outgoing, key=lambda voter: (voter in actual.ready, voter == actual.leader, voter)
+        )
         if node == actual.leader:
             return _transfer(wanted, actual)
         return Action.DEMOTE if node in wanted.learners else Action.REMOVE, node

@@ -49,7 +49,10 @@ class PlacementStore:
         )
         if not self._is_newer(heads, ranges):
             return  # A concurrent read was newer.
-        stored = {it.group: it for it in (Placement.from_wire(_load(row)) for row in rows)}
+        stored = {
+            placement.group: placement
+            for placement in (Placement.from_wire(_load(row)) for row in rows)
+        }
         families = {SYSTEM_GROUP: SYSTEM_GROUP}
         for first, count, *_ in map(_load, ranges):
             families |= dict.fromkeys(range(first + 1, first + 1 + count), first + 1)
@@ -72,7 +75,8 @@ class PlacementStore:
         Call it without awaiting anything after reading the copy.
         """
         rows = [
-            RowWrite(PLACEMENTS, [it.group], cbor2.dumps(it.to_wire()), None) for it in placements
+            RowWrite(PLACEMENTS, [placement.group], cbor2.dumps(placement.to_wire()), None)
+            for placement in placements
         ]
         return [RowWrite(REBALANCING, [0], encode(state), self.version), *rows]
 
@@ -114,11 +118,19 @@ def decode(value: bytes) -> Rebalancing:
 def _job_to_wire(job: Job) -> list[Any]:
     moves = ((task.state, task.move) for task in job.tasks)
     tasks = [
-        [str(state), it.group, str(it.kind), it.source, it.target, it.reason, it.size_bytes]
-        for state, it in moves
+        [
+            str(state),
+            move.group,
+            str(move.kind),
+            move.source,
+            move.target,
+            move.reason,
+            move.size_bytes,
+        ]
+        for state, move in moves
     ]
     rules = job.rules and [job.rules.balances, job.rules.threshold, _listed(job.rules.groups)]
-    previous = [it.to_wire() for it in job.previous.values()]
+    previous = [placement.to_wire() for placement in job.previous.values()]
     end = [str(job.state), job.finished_at, job.error]
     return [job.id, job.kind, job.author, job.started_at, tasks, rules, job.basis, previous, *end]
 
@@ -138,7 +150,7 @@ def _job_from_wire(fields: list[Any]) -> Job:
         ),
         rules and Rules(rules[0], rules[1], groups=_set_of(rules[2])),
         basis,
-        {it.group: it for it in map(Placement.from_wire, previous)},
+        {placement.group: placement for placement in map(Placement.from_wire, previous)},
         Progress(state),
         ended,
         error,

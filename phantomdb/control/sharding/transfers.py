@@ -37,7 +37,7 @@ class Transfers:
 
     def keep_only(self, groups: Collection[int]) -> None:
         """Forget the transfers that are no longer wanted."""
-        self._waiting = {group: it for group, it in self._waiting.items() if group in groups}
+        self._waiting = {group: times for group, times in self._waiting.items() if group in groups}
 
     async def attempt(self, group: int, target: int) -> bool:
         """Return whether the transfer has begun. Otherwise the caller tries again later."""

@@ -49,7 +49,7 @@ class Options:
     def __init__(self, nodes: Sequence[Fields], known: Collection[str]) -> None:
         """Raises `InvalidSyntax` for an option that is repeated, or not among `known`."""
         self.words: dict[str, str] = {}
-        for option in (it["node"]["DefElem"] for it in nodes):
+        for option in (node["node"]["DefElem"] for node in nodes):
             name = option["defname"]
             if name not in known:
                 raise InvalidSyntax(f'unrecognized subscription parameter: "{name}"')

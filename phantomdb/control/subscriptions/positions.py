@@ -111,7 +111,7 @@ class Positions:
         created = () if await self.exists() else (*_CREATE, *await self._revocations())
         insert = "INSERT INTO phantom_subscription.positions (subscription) VALUES ($1)"
         await self._db.execute_many(
-            [*((it, ()) for it in created), *((it, [oid]) for it in (*_DELETE, insert))]
+            [*((text, ()) for text in created), *((text, [oid]) for text in (*_DELETE, insert))]
         )
 
     async def _revocations(self) -> list[str]:
@@ -144,7 +144,7 @@ class Positions:
         if not await self.exists():
             return
         db = self._db
-        await db.execute_many([(it, [oid]) for it in _DELETE])
+        await db.execute_many([(text, [oid]) for text in _DELETE])
         if await self.applied():
             return
         await db.execute("BEGIN")

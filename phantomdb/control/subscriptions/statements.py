@@ -101,8 +101,12 @@ class Statement:
         return Positions(self.db)
 
     async def _find(self, name: str) -> Stored | None:
-        own = (it for it in await self.store.read() if it.subscription.database == self.database)
-        return next((it for it in own if it.subscription.name == name), None)
+        own = (
+            stored
+            for stored in await self.store.read()
+            if stored.subscription.database == self.database
+        )
+        return next((stored for stored in own if stored.subscription.name == name), None)
 
     async def _check_unused(self, name: str) -> None:
         if await self._find(name):
@@ -279,6 +283,6 @@ def _changed_publications(old: Subscription, kind: _Alter, named: list[str]) -> 
             raise by_sqlstate("42P17", f'publication "{name}" is not in subscription "{old.name}"')
     if kind is not _Alter.DROP_PUBLICATION:
         return old.publications + named
-    if not (kept := [it for it in old.publications if it not in named]):
+    if not (kept := [publication for publication in old.publications if publication not in named]):
         raise by_sqlstate("42P17", "cannot drop all the publications from a subscription")
     return kept

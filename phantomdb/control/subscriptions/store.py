@@ -142,7 +142,7 @@ class Store:
 
     async def check_none_in(self, database: int, name: str) -> None:
         """Raise `InUse` if a database has subscriptions, whose slots would be left behind."""
-        if any(it.subscription.database == database for it in await self.read()):
+        if any(stored.subscription.database == database for stored in await self.read()):
             raise InUse(
                 f'database "{name}" is being used by logical replication subscription',
                 hint="Drop its subscriptions first.",

@@ -25,7 +25,7 @@ async def view_rows(
     positions = Positions(db)
     applied: dict[int, int] = {}
     tables: list[TableState] = []
-    if any(it.subscription.database == database for it in subscriptions):
+    if any(subscription.subscription.database == database for subscription in subscriptions):
         with suppress(UndefinedTable):  # The last subscription has just been dropped.
             if await positions.exists():
                 applied = await positions.applied()
@@ -40,14 +40,14 @@ async def view_rows(
             stored,
             now_s,
             applied.get(subscription.oid, 0) if is_local else reported_lsn,
-            [it for it in tables if it.subscription == subscription.oid],
+            [table for table in tables if table.subscription == subscription.oid],
             role in superusers.values(),
         )
         owner = subscription.owner if subscription.owner in superusers else min(superusers)
         rows += [shown.definition(owner), *shown.statistics()]
         if is_local:
             rows += [shown.status(), *shown.relations()]
-    return [[None if it is None else str(it) for it in row] for row in rows]
+    return [[None if value is None else str(value) for value in row] for row in rows]
 
 
 def _lsn(lsn: int) -> str | None:
@@ -121,7 +121,7 @@ class _Shown:
         subscription = self.stored.subscription
         failure = subscription.failure
         progress = self.progress
-        waiting = [it.relation for it in self.tables if not it.lsn]
+        waiting = [table.relation for table in self.tables if not table.lsn]
         uncommitted = progress.copying_rows if progress.copying_table in waiting else 0
         source_lsn = progress.source_lsn and max(progress.source_lsn, self.applied_lsn)
         error = failure.message if failure else progress.error
@@ -133,7 +133,7 @@ class _Shown:
             "error_lsn": failure and _lsn(failure.lsn),
             "tables": len(self.tables),
             "tables_ready": len(self.tables) - len(waiting),
-            "rows_copied": sum(it.row_count for it in self.tables) + uncommitted,
+            "rows_copied": sum(table.row_count for table in self.tables) + uncommitted,
             "applied_lsn": _lsn(self.applied_lsn),
             "source_lsn": _lsn(source_lsn),
             "lag_bytes": source_lsn - self.applied_lsn if source_lsn and self.applied_lsn else None,

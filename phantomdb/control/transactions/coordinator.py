@@ -120,7 +120,7 @@ def close_committed(origin: Origin) -> list[Command]:
 
 def _with_replies(state: State, replies: Mapping[int, Reply]) -> State:
     def those(reply: Reply) -> set[int]:
-        return {group for group, it in replies.items() if it is reply}
+        return {group for group, received in replies.items() if received is reply}
 
     committed, never = those(Reply.COMMITTED), those(Reply.NEVER)
     voted = state.voted | those(Reply.PREPARED)

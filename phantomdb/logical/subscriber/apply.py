@@ -147,16 +147,16 @@ class Applier:
     def _truncate(self, message: Truncate) -> None:
         self._write()
         targets = [self._relations.target(oid, self._lsn) for oid in message.relations]
-        tables = [it.table for it in targets if it]
+        tables = [target.table for target in targets if target]
         if not tables:
             return
         restart = t" RESTART IDENTITY" if message.restarts_identity else t""
         ahead = {oid for oid, lsn in self._position.tables.items() if lsn and lsn > self._lsn}
-        with attributed("TRUNCATE", ", ".join(it.shown for it in tables), self._lsn):
+        with attributed("TRUNCATE", ", ".join(table.shown for table in tables), self._lsn):
             self._db.run(
                 t"TRUNCATE {join(', ', (table.own_rows for table in tables)):q}{restart:q}"
             )
-            check_references(self._db, [it.oid for it in tables], ahead)
+            check_references(self._db, [table.oid for table in tables], ahead)
 
     def _commit(self) -> None:
         """Commit the group with its position, and then confirm that."""

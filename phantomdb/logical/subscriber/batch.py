@@ -76,9 +76,9 @@ def write_batch(db: Connection, entries: list[Entry]) -> None:
     _write_halving(db, entries)
 
     # The worker starts again if a trigger that it does not know has seen the changes.
-    tables = [target.table for target in {it[0] for it in entries}]
+    tables = [target.table for target in {entry[0] for entry in entries}]
     found = replica_triggers(db, (oid for table in tables for oid in table.family))
-    if found.difference(*(it.triggers for it in tables)):
+    if found.difference(*(table.triggers for table in tables)):
         raise SqlError("a subscribed table has a new trigger", "40001")
 
 

@@ -80,7 +80,9 @@ def parse_conninfo(conninfo: str) -> dict[str, Any]:
 def without_secrets(conninfo: str) -> str:
     """Return a connection string as views show it."""
     options = parse_conninfo(conninfo)
-    return make_conninfo(**{name: it for name, it in options.items() if not _SECRET.search(name)})
+    return make_conninfo(
+        **{name: value for name, value in options.items() if not _SECRET.search(name)}
+    )
 
 
 class Connection:
@@ -220,7 +222,7 @@ class Connection:
             for result in results:
                 self._checked(result)
             raise self._error(_first_line(error), "08006") from None
-        return sum(self._checked(it).command_tuples or 0 for it in results)
+        return sum(self._checked(result).command_tuples or 0 for result in results)
 
     def _execute(
         self, statement: str | Template, parameters: tuple[object, ...]

@@ -85,8 +85,12 @@ class LocalTable:
                 not_null[number] = name
 
         unique = [numbers.split()[: int(count)] for numbers, count in db.query(_KEYS, oid)]
-        keys = [[not_null[it] for it in key] for key in unique if set(key) <= not_null.keys()]
-        family = [it for [it] in db.query(_PARTITIONS, oid)] if kind == "p" else [str(oid)]
+        keys = [
+            [not_null[number] for number in key] for key in unique if set(key) <= not_null.keys()
+        ]
+        family = (
+            [partition for [partition] in db.query(_PARTITIONS, oid)] if kind == "p" else [str(oid)]
+        )
         triggers = replica_triggers(db, family)
         refused = db.query(_REFUSED_TRIGGERS, oid, _array(triggers)) if triggers else []
         return cls(oid, schema, table, kind == "p", columns, keys, family, triggers, refused)
@@ -104,9 +108,9 @@ class LocalTable:
 
     def writable(self, names: Sequence[str]) -> list[str]:
         """Return the published columns that are not generated here. Raises `Refused`."""
-        if missing := [quote_identifier(it) for it in names if it not in self.columns]:
+        if missing := [quote_identifier(name) for name in names if name not in self.columns]:
             raise Refused(f"the table is missing replicated columns: {', '.join(missing)}")
-        if not (writable := [it for it in names if not self.columns[it].is_generated]):
+        if not (writable := [name for name in names if not self.columns[name].is_generated]):
             raise Refused("a table without replicated columns is not supported")
         return writable
 

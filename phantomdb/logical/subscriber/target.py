@@ -49,10 +49,10 @@ class Target:
             raise Refused(f"{trigger} is not supported with ENABLE REPLICA or ALWAYS")
         self._db = db
         self.table = table
-        self._names = [it.name for it in relation.columns]
+        self._names = [column.name for column in relation.columns]
         writable = table.writable(self._names)
-        self._columns = [table.columns[it] for it in self._names]
-        self._written = [at for at, it in enumerate(self._columns) if not it.is_generated]
+        self._columns = [table.columns[name] for name in self._names]
+        self._written = [at for at, column in enumerate(self._columns) if not column.is_generated]
         self._copy_target = table.with_columns(writable)
         #: More terms for an UPDATE's condition. A cast to a column's former type could round a
         #: value, so it then finds no row, and the worker tries again with the new definition.
@@ -65,9 +65,9 @@ class Target:
             ),
         )
 
-        identity = [it.name for it in relation.columns if it.is_key]
+        identity = [column.name for column in relation.columns if column.is_key]
         unique = next((key for key in table.keys if set(key) <= set(identity)), None)
-        self._key = [self._names.index(it) for it in unique or identity]
+        self._key = [self._names.index(name) for name in unique or identity]
         #: Returns a row's key. It is `None` if several rows may have one replica identity.
         self.key_of: Callable[[Row], Hashable] | None = itemgetter(*self._key) if unique else None
 

@@ -23,7 +23,9 @@ def check_references(db: Connection, emptied: Collection[int], ahead: Collection
     The tables in `ahead` were copied after the TRUNCATE, so their parents are still to arrive.
     """
     parents = _related(db, _TREE, emptied) | _related(db, _ANCESTORS, emptied)
-    children = {int(it) for [it] in db.query(_REFERENCING, "{" + ",".join(map(str, parents)) + "}")}
+    children = {
+        int(child) for [child] in db.query(_REFERENCING, "{" + ",".join(map(str, parents)) + "}")
+    }
     for oid in sorted(_related(db, _TREE, children)):
         for [name] in db.query(_NAME, oid):
             has_rows = db.query(t"SELECT 1 FROM ONLY {Template(name):q} LIMIT 1")
@@ -36,4 +38,4 @@ def check_references(db: Connection, emptied: Collection[int], ahead: Collection
 
 def _related(db: Connection, query: str, oids: Collection[int]) -> set[int]:
     """Return some tables, and those that a query finds for each."""
-    return {*oids, *(int(it) for oid in oids for [it] in db.query(query, oid))}
+    return {*oids, *(int(related) for oid in oids for [related] in db.query(query, oid))}

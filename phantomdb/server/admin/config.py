@@ -70,7 +70,9 @@ def _parameters(postgresql: object) -> dict[str, str]:
     sent: dict[str, object] = taken(
         members(postgresql, "postgresql", ["parameters"]), "parameters", {}
     )
-    texts = {name: it if isinstance(it, str) else json.dumps(it) for name, it in sent.items()}
+    texts = {
+        name: value if isinstance(value, str) else json.dumps(value) for name, value in sent.items()
+    }
     try:
         check_parameters(texts)
     except PhantomError as error:

@@ -175,7 +175,7 @@ class AdminApi:
 
 
 def _no_route(method: str, path: str) -> Response:
-    allowed = [it for it, of in ROUTES if of == path]
+    allowed = [allowed for allowed, of in ROUTES if of == path]
     if method == "GET" and not allowed:
         paths = ["/primary", "/replica", "/liveness", "/readiness", *patroni.VIEWS, "/ui"]
         return Response.of({"error": f"no {path} here", "paths": paths}, 404)

@@ -314,7 +314,7 @@ async def _by_token(node: Node, secret: str, whence: str) -> Caller:
 def _caller(name: str, login: str, role: KnownRole) -> Caller:
     if not role.oid:
         raise _failed()
-    powers = (it for it in Power if role.is_superuser or it.role in role.acts_for)
+    powers = (power for power in Power if role.is_superuser or power.role in role.acts_for)
     return Caller(
         name, login, max(powers, default=Power.NONE), role.is_superuser, role.is_restricted
     )

@@ -224,7 +224,7 @@ def exposition(
 def _withhold_names(metric: Metric) -> int:
     """Remove the samples that have a private label, and return their number."""
     count = len(metric.samples)
-    metric.samples = [it for it in metric.samples if it.labels.keys() <= PUBLIC_LABELS]
+    metric.samples = [sample for sample in metric.samples if sample.labels.keys() <= PUBLIC_LABELS]
     return count - len(metric.samples)
 
 
@@ -282,10 +282,10 @@ def _histogram(name: str, help_: str, histogram: Histogram) -> Metric:
 
 def _of_groups(groups: Sequence[GroupStatus]) -> Iterator[Metric]:
     for name, help_, values in (
-        ("term", "The group's Raft term.", [it.term for it in groups]),
-        ("commit", "Commit index of this node's replica.", [it.commit for it in groups]),
-        ("applied", "Applied index of this node's replica.", [it.applied for it in groups]),
-        ("leader", "1 if this node leads the group.", [it.role == "leader" for it in groups]),
+        ("term", "The group's Raft term.", [group.term for group in groups]),
+        ("commit", "Commit index of this node's replica.", [group.commit for group in groups]),
+        ("applied", "Applied index of this node's replica.", [group.applied for group in groups]),
+        ("leader", "1 if this node leads the group.", [group.role == "leader" for group in groups]),
     ):
         family = GaugeMetricFamily(f"phantomdb_group_{name}", help_, labels=["group"])
         for group, value in zip(groups, values, strict=True):
@@ -351,7 +351,7 @@ def _of_links(cluster: ClusterHealth) -> Metric:
     family = GaugeMetricFamily("phantomdb_peer_link_impaired", help_, labels=["peer", "state"])
     own = cluster.answered_by
     states = {frozenset(link.nodes): link.state for link in cluster.impaired_links}
-    for peer in (it.name for it in cluster.members if it.name != own):
+    for peer in (member.name for member in cluster.members if member.name != own):
         for state in ("routed", "down"):
             family.add_metric([peer, state], states.get(frozenset((own, peer))) == state)
     return family
@@ -413,10 +413,12 @@ def _of_subscriptions(reported: Reported) -> Iterator[Metric]:
     states = GaugeMetricFamily("phantomdb_subscription_state", help_, labels=[*labels, "state"])
     help_ = "Size of the source's log that is not applied; NaN unless copying or streaming."
     lags = GaugeMetricFamily("phantomdb_subscription_lag_bytes", help_, labels=labels)
-    for it in reported.subscriptions:
-        names = [it["name"], it["database"]]
-        states.add_metric([*names, it["state"]], 1)
-        lags.add_metric(names, math.nan if it["lag_bytes"] is None else it["lag_bytes"])
+    for subscription in reported.subscriptions:
+        names = [subscription["name"], subscription["database"]]
+        states.add_metric([*names, subscription["state"]], 1)
+        lags.add_metric(
+            names, math.nan if subscription["lag_bytes"] is None else subscription["lag_bytes"]
+        )
     yield from (states, lags)
 
 
@@ -424,8 +426,8 @@ def _of_slots(reported: Reported) -> Iterator[Metric]:
     labels = ["slot", "database"]
     help_ = "Always 1; the label says whether a replication slot is `active`, `inactive` or `lost`."
     states = GaugeMetricFamily("phantomdb_slot_state", help_, labels=[*labels, "state"])
-    for it in reported.slots:
-        states.add_metric([it["name"], it["database"], it["state"]], 1)
+    for slot in reported.slots:
+        states.add_metric([slot["name"], slot["database"], slot["state"]], 1)
     yield states
 
     for name, key, help_ in (
@@ -438,9 +440,9 @@ def _of_slots(reported: Reported) -> Iterator[Metric]:
         ),
     ):
         family = GaugeMetricFamily(f"phantomdb_slot_{name}", help_, labels=labels)
-        for it in reported.slots:
+        for slot in reported.slots:
             family.add_metric(
-                [it["name"], it["database"]], math.nan if it[key] is None else it[key]
+                [slot["name"], slot["database"]], math.nan if slot[key] is None else slot[key]
             )
         yield family
 

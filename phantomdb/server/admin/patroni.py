@@ -47,8 +47,10 @@ def cluster(health: Health) -> Response:
 
 async def _cluster(health: Health, _request: HttpRequest, identify: Identify) -> Response:
     seen = health.cluster()
-    if any(it.damage for it in seen.members) and not (await identify()).sees_names:
-        members = (replace(it, damage=it.damage and (_DAMAGE_WITHHELD,)) for it in seen.members)
+    if any(member.damage for member in seen.members) and not (await identify()).sees_names:
+        members = (
+            replace(member, damage=member.damage and (_DAMAGE_WITHHELD,)) for member in seen.members
+        )
         seen = replace(seen, members=tuple(members))
     return _described(seen)
 
@@ -71,7 +73,9 @@ def _described(seen: ClusterHealth) -> Response:
         "groups_with_removed_voters",
         "decoder_problem",
     )
-    return Response.of({name: it for name, it in described.items() if it or name not in optional})
+    return Response.of(
+        {name: value for name, value in described.items() if value or name not in optional}
+    )
 
 
 async def _metrics(health: Health, request: HttpRequest, identify: Identify) -> Response:
@@ -84,7 +88,9 @@ async def _history(call: Call) -> Response:
     rows = await Journal(call.services.node, HISTORY).read(_HISTORY_MAX)
     if not call.caller.sees_names:
         # The reason of a switchover can name the role that has asked for it.
-        rows = [it | {"why": re.sub(r"(?s)^(switchover):.*", r"\1", str(it["why"]))} for it in rows]
+        rows = [
+            row | {"why": re.sub(r"(?s)^(switchover):.*", r"\1", str(row["why"]))} for row in rows
+        ]
     names = ("term", "position", "why", "time", "subject")
     return Response.of([[row[name] for name in names] for row in rows])
 

@@ -28,7 +28,7 @@ async def _plan(call: Call) -> Response:
     cluster = await survey.look()
     moves = cluster.plan(Rules(is_under_way=survey.store.state.running is not None))
     nodes = display.describe_nodes(survey, cluster, moves)
-    described = [display.describe_move(survey, it) for it in moves]
+    described = [display.describe_move(survey, move) for move in moves]
     proposed = await _databases_without_homes(survey)
     return Response.of({"nodes": nodes, "moves": described, "databases_without_homes": proposed})
 

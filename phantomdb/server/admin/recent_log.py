@@ -49,5 +49,5 @@ RECENT_LOG = RecentLog()
 
 def _numbers(value: object) -> object:
     if isinstance(value, list | tuple):
-        return [_numbers(it) for it in value[:_VALUES_MAX]]
+        return [_numbers(element) for element in value[:_VALUES_MAX]]
     return value if isinstance(value, int | float) else "?"

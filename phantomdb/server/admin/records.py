@@ -55,7 +55,7 @@ async def _create_token(call: Call) -> Response:
     if not role.oid:
         raise UsageError(f'there is no role "{name}" that may log in')
     there = await _tokens(call)
-    expired = [it for it in there if datetime.fromisoformat(it["expires"]) <= node.now()]
+    expired = [token for token in there if datetime.fromisoformat(token["expires"]) <= node.now()]
     if len(there) - len(expired) >= _TOKENS_MAX:
         raise Refused(f"the limit of {_TOKENS_MAX} tokens is reached", hint="Revoke some.")
     secret = f"phantom_{call.services.random.randbytes(32).hex()}"

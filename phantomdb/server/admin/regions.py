@@ -90,8 +90,10 @@ def _key(sent: dict[str, object]) -> Key:
 async def _report(call: Call) -> Response:
     node, sent = call.services.node, call.body(*_REPORT)
     key = _key(sent)
-    report: dict[str, Any] = {name: taken(sent, name, it) for name, it in _REPORT.items()}
-    if report["state"] not in _STATES or not all(isinstance(it, str) for it in report["tables"]):
+    report: dict[str, Any] = {name: taken(sent, name, default) for name, default in _REPORT.items()}
+    if report["state"] not in _STATES or not all(
+        isinstance(table, str) for table in report["tables"]
+    ):
         raise UsageError(f'"state" must be one of {", ".join(_STATES)}, and "tables" names')
     if report["lag_ms"].bit_length() > 64:  # noqa: PLR2004
         raise UsageError('"lag_ms" is out of range')

@@ -64,10 +64,10 @@ class ReportedCopy:
         now_s = self._node.now().timestamp()
         backups = (json.loads(row.value) for row in self._backups)
         return Reported(
-            {it["kind"]: max(0.0, now_s - it["time_us"] / 1e6) for it in backups},
+            {backup["kind"]: max(0.0, now_s - backup["time_us"] / 1e6) for backup in backups},
             [link_status(row, now_s) for row in self._links],
-            {it.name: now_s - it.prepared_ms / 1000 for it in self.prepared()},
-            [it.summary(now_s) for it in self.subscriptions()],
+            {entry.name: now_s - entry.prepared_ms / 1000 for entry in self.prepared()},
+            [stored.summary(now_s) for stored in self.subscriptions()],
             self.slots(),
         )
 

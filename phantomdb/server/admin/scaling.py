@@ -47,9 +47,9 @@ def _members(call: Call) -> list[dict[str, object]]:
 async def _usage(call: Call) -> Response:
     now_s = trio.current_time()
     history = [
-        {"age_s": round(now_s - it.at_s, 1), "nodes": it.nodes}
-        | {str(metric): round(it.mean(metric), 2) for metric in Metric}
-        for it in call.services.scaling.monitor.samples
+        {"age_s": round(now_s - sample.at_s, 1), "nodes": sample.nodes}
+        | {str(metric): round(sample.mean(metric), 2) for metric in Metric}
+        for sample in call.services.scaling.monitor.samples
     ]
     return Response.of({"members": _members(call), "history": history})
 
@@ -113,9 +113,13 @@ async def _plan(call: Call) -> Response:
     await scaling.monitor.survey.membership.read()
     plan = await scaling.controller.plan(state)
     advice = [
-        asdict(it.policy)
-        | {"value": it.value and round(it.value, 2), "wanted": it.wanted, "why": it.why}
-        for it in plan.advice
+        asdict(advice.policy)
+        | {
+            "value": advice.value and round(advice.value, 2),
+            "wanted": advice.wanted,
+            "why": advice.why,
+        }
+        for advice in plan.advice
     ]
     return Response.of(
         {
@@ -140,7 +144,10 @@ async def _report(call: Call) -> Response:
     body, scaling = call.body("id", "event", "victim", "message"), call.services.scaling
     number, message = taken(body, "id", 0), taken(body, "message", "")[:_MESSAGE_MAX]
     # Operators' terminals show the message, and it comes from a provider's output.
-    message = "".join(it if it.isprintable() else " " for it in message) or "no reason was given"
+    message = (
+        "".join(character if character.isprintable() else " " for character in message)
+        or "no reason was given"
+    )
     author = _author(call, body | {"message": message} if "message" in body else body)
     match taken(body, "event", ""):
         case "begun":

@@ -73,7 +73,7 @@ class SearchMetrics:
         """Return all values, and start again from zero."""
         counts = dict(self.counts)
         self.counts.clear()
-        return counts, {name: it.take() for name, it in self.timings.items()}
+        return counts, {name: timings.take() for name, timings in self.timings.items()}
 
     def add(self, increments: Increments) -> None:
         """Add the result of `take` in another process."""

@@ -18,7 +18,7 @@ async def _cancel(call: Call) -> Response:
     pid, terminates = taken(sent, "pid", 0), taken(sent, "terminate", default=False)
     if pid <= 0:
         raise UsageError('"pid" must be that of a session in /v1/sessions')
-    if all(it["pid"] != pid for it in (await sessions.listed(""))["sessions"]):
+    if all(session["pid"] != pid for session in (await sessions.listed(""))["sessions"]):
         raise NotFound(f"no session {pid} is running a statement or a transaction")
     await call.audit(sent)
     await sessions.cancel(pid, terminates=terminates)

@@ -11,11 +11,13 @@ from phantomdb.server.admin.login import Power
 async def _list_shards(call: Call) -> Response:
     node = call.services.node
     await node.barrier(ROWS_GROUP)
-    tables = [(name, Table.decode(it)) for name, it in await node.distributed_tables()]
+    tables = [(name, Table.decode(encoded)) for name, encoded in await node.distributed_tables()]
     survey = call.services.rebalancing.survey
     name_of = survey.membership.nodes.name_of
     leaders = {group: name_of(leader) for group, leader in survey.leaders().items()}
-    repairing = {it.group for it in survey.store.placements.values() if it.needs_repair}
+    repairing = {
+        placement.group for placement in survey.store.placements.values() if placement.needs_repair
+    }
     return Response.of(
         [
             {
@@ -43,7 +45,7 @@ def _column(table: Table) -> str | None:
 async def _abandon(call: Call) -> Response:
     sent, survey = call.body("groups", "dry_run"), call.services.rebalancing.survey
     groups = taken(sent, "groups", list[int]())
-    if not groups or not all(type(it) is int for it in groups):
+    if not groups or not all(type(group) is int for group in groups):
         raise UsageError('"groups" must be a list of the numbers of shard groups')
     loss = await abandoning.assess(survey, set(groups))
     if not taken(sent, "dry_run", default=False):
@@ -52,7 +54,7 @@ async def _abandon(call: Call) -> Response:
     emptied = [
         {"group": group, "tables": tables} for group, tables in loss.tables.items() if tables
     ]
-    removed = [loss.cluster.hosts[it].name for it in loss.nodes]
+    removed = [loss.cluster.hosts[node].name for node in loss.nodes]
     return Response.of({"emptied": emptied, "removed": removed})
 
 

@@ -121,8 +121,8 @@ class Verifier:
                 check.read_bytes += step.read_bytes
                 check.done = -(-check.read_bytes >> 20)
                 check.total = check.done + (sum(left_bytes.values()) >> 20)
-                failures = [f"the files of {name}: {it}" for it in step.failures]
-                check.add([f"{name}: {it}" for it in step.damage], failures)
+                failures = [f"the files of {name}: {failure}" for failure in step.failures]
+                check.add([f"{name}: {damage}" for damage in step.damage], failures)
 
         async with trio.open_nursery() as nursery:
             for node in self._peers.node.members:
@@ -147,7 +147,7 @@ class Verifier:
             for group in waiting:
                 comparison = Comparison(self._peers, group, partial(self._members, group))
                 finding = await comparison.run(count)
-                failures = [f"group {group}: {it}" for it in comparison.failures]
+                failures = [f"group {group}: {failure}" for failure in comparison.failures]
                 results[group] = [finding] if finding else [], failures
                 check.done += 1
 
@@ -182,8 +182,12 @@ class Verifier:
         # An index that was dropped or moved meanwhile needs no audit.
         if any(missed.values()):
             for node, indexes in (await self._required(check)).items():
-                names = [name for it, name in indexes.items() if it in missed.get(node, ())]
-                check.add([], [f"{it} is not open on {self._peers.name_of(node)}" for it in names])
+                names = [
+                    name for index_id, name in indexes.items() if index_id in missed.get(node, ())
+                ]
+                check.add(
+                    [], [f"{name} is not open on {self._peers.name_of(node)}" for name in names]
+                )
 
     async def _required(self, check: Check) -> dict[int, Required]:
         """Return the derived indexes that each node must have, or report why that is unknown."""
@@ -206,7 +210,7 @@ class Verifier:
         name = self._peers.name_of(node)
         indexes = await list_indexes(self._peers, node)
         with trio.move_on_after(OPEN_S):
-            while required.keys() - {it.id for it in indexes}:
+            while required.keys() - {index.id for index in indexes}:
                 await trio.sleep(OPEN_LOOK_S)
                 indexes = await list_indexes(self._peers, node)
 
@@ -222,8 +226,8 @@ class Verifier:
             check.done += 1
 
         # The audit of an index that was closed meanwhile has no findings.
-        still_open = {it.id for it in await list_indexes(self._peers, node)}
-        return required.keys() - (still_open & {it.id for it in indexes})
+        still_open = {index.id for index in await list_indexes(self._peers, node)}
+        return required.keys() - (still_open & {index.id for index in indexes})
 
     def _members(self, group: int) -> tuple[int, ...]:
         """Return the nodes with a replica. The learner of a shard is arriving or leaving."""

@@ -11,9 +11,9 @@ from phantomdb.server.admin.verification import CHECKS
 
 async def _start(call: Call) -> Response:
     named = taken(call.body("checks"), "checks", list(CHECKS))
-    if not named or any(it not in CHECKS for it in named):
+    if not named or any(check not in CHECKS for check in named):
         raise UsageError(f'"checks" must list some of {", ".join(CHECKS)}')
-    wanted = [it for it in CHECKS if it in named]
+    wanted = [check for check in CHECKS if check in named]
     await call.audit({"checks": wanted})
     run = call.services.verifier.start(wanted)
     if run.wanted != wanted:

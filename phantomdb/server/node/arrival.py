@@ -67,8 +67,10 @@ class Arrival:
 
         def explain() -> None:
             missing = self._obstacles() or {"groups 1 and 2": "this node is catching up"}
-            away = [it for it in self._roster.members() if it.state in AWAY]
-            self._health.missing = missing | {it.name: f"it is {it.state}" for it in away}
+            away = [member for member in self._roster.members() if member.state in AWAY]
+            self._health.missing = missing | {
+                member.name: f"it is {member.state}" for member in away
+            }
             if trio.current_time() - since >= QUIET_S:
                 waiting.say(self._health.missing)
 

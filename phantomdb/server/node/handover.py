@@ -78,5 +78,9 @@ class Handover:
         """Return the other nodes that could lead a group."""
         status = self._node.find_group(group)
         members = status.members if status else ()
-        able = {it.node for it in members if it.is_voter and it.is_heard and not it.too_far_behind}
+        able = {
+            member.node
+            for member in members
+            if member.is_voter and member.is_heard and not member.too_far_behind
+        }
         return self._links.connected & able

@@ -134,7 +134,7 @@ class NodeHealth:
         # Positions are sums over a node's groups, so they compare only if all have the same.
         base = own.report.position if copies else None
         views = self._roster.members()
-        others = [self._other(it, base) for it in views if it.node != own.node]
+        others = [self._other(view, base) for view in views if view.node != own.node]
 
         # Describe this node with Patroni's keys.
         if phase == "serving" and self._started is None:
@@ -160,7 +160,7 @@ class NodeHealth:
 
         # No client can log in while the catalog is replaced. An unknown lag sends them elsewhere.
         is_damaged = not own.damaged_groups.isdisjoint((SYSTEM_GROUP, ROWS_GROUP))
-        gives_way = is_damaged and any(it.state == "running" for it in views)
+        gives_way = is_damaged and any(view.state == "running" for view in views)
         why = _waiting_for(self.missing)
         if phase == "serving":
             why = json.dumps("its catalog or local tables are damaged") if gives_way else ""
@@ -226,7 +226,10 @@ class NodeHealth:
         """Return the members, in Patroni's terms, and the groups with their replicas."""
         members, system = self._membership.members, self._node.find_group(SYSTEM_GROUP)
         return ClusterHealth(
-            tuple(self._member(members[it.node], it, system) for it in self._roster.members()),
+            tuple(
+                self._member(members[member.node], member, system)
+                for member in self._roster.members()
+            ),
             self._groups(),
             self._scope,
             self._membership.own.name,
@@ -287,7 +290,11 @@ class NodeHealth:
         local = {group.id for group in self._node.status()}
         leaders, groups = self._survey.leaders(), []
         placements = self._survey.store.placements
-        planned = {it.group: names.get(it.leader) for it in placements.values() if it.is_shard}
+        planned = {
+            placement.group: names.get(placement.leader)
+            for placement in placements.values()
+            if placement.is_shard
+        }
         for number in sorted(local | placements.keys()):
             term, commit, applied = self._survey.reports.replicas(number)
             replicas = tuple(

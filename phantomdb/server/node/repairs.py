@@ -104,7 +104,9 @@ class RepairServices:
         }
 
     def _responsive(self) -> list[int]:
-        return [it for it in self._links.connected if self._roster.member(it).state not in AWAY]
+        return [
+            peer for peer in self._links.connected if self._roster.member(peer).state not in AWAY
+        ]
 
     def _hindrance(self) -> str:
         return "maintenance mode is on" if self._survey.configured.known.is_paused else ""
@@ -122,12 +124,16 @@ class RepairServices:
         if own is None and record.next_uuid:
             return  # Its own rejoin may have removed the node, and needs the recorded peers.
         is_needed = system and 2 * len(set(system.voters) - {node.id}) <= len(system.voters)
-        others = [membership.peer_address(it) for it in membership.nodes.live if it != node.id]
+        others = [
+            membership.peer_address(peer) for peer in membership.nodes.live if peer != node.id
+        ]
         record.cluster = node.cluster
         record.node = node.id
         record.is_repairing = False
         record.name = membership.own.name
         record.labels = dict(own.labels) if own else {}
-        record.peers = [str(it) for it in others if it] if own and not is_needed else []
+        record.peers = (
+            [str(address) for address in others if address] if own and not is_needed else []
+        )
         self._scrub.age_s()
         await self._stored.save()

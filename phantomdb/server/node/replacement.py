@@ -92,7 +92,7 @@ class Replacement:
     def check_not_admitted(self, nodes: NodeList) -> None:
         """Raise `Corrupted` if the node's own rejoin has removed it. A restart finishes that."""
         pending = self.record.next_uuid
-        if pending and any(it.uuid.hex() == pending for it in nodes.live.values()):
+        if pending and any(entry.uuid.hex() == pending for entry in nodes.live.values()):
             self.record.is_admitted = True
             self._is_newly_admitted = True
             raise Corrupted(_ADMITTED)
@@ -211,13 +211,13 @@ class Replacement:
 
     def _has_room(self) -> bool:
         """The former files are kept, so the copies need as much space again."""
-        needed_bytes = sum(it.stat().st_size for it in self._directory.glob("tables/*"))
+        needed_bytes = sum(path.stat().st_size for path in self._directory.glob("tables/*"))
         return shutil.disk_usage(self._directory).free > needed_bytes
 
     def _set_aside(self) -> Path:
         parent = self._directory / KEPT
         parent.mkdir(mode=0o700, exist_ok=True)
-        numbers = [int(it.name) for it in parent.iterdir() if it.name.isdecimal()]
+        numbers = [int(path.name) for path in parent.iterdir() if path.name.isdecimal()]
         kept = parent / str(max(numbers, default=0) + 1)
         kept.mkdir(mode=0o700)
         _sync(parent)

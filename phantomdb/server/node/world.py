@@ -462,15 +462,15 @@ def cores_of(affinity: int, quotas: Sequence[str]) -> int:
 
 def processors_of(affinity: int, quotas: Sequence[str]) -> float:
     """Return the least of `affinity` and the quotas; `max` and -1 are no limit."""
-    found = (re.fullmatch(r"([1-9]\d{0,19})\s+([1-9]\d{0,19})", it.strip()) for it in quotas)
-    return min([affinity, *(int(it[1]) / int(it[2]) for it in found if it)])
+    found = (re.fullmatch(r"([1-9]\d{0,19})\s+([1-9]\d{0,19})", quota.strip()) for quota in quotas)
+    return min([affinity, *(int(match[1]) / int(match[2]) for match in found if match)])
 
 
 def memory_bound_files(own_cgroups: str) -> list[str]:
     """Return the files with memory limits below `/sys/fs/cgroup`, those of parents included."""
     hard = _cgroup_files(own_cgroups, "memory", v2="memory.max", v1="memory.limit_in_bytes")
     # Above `memory.high`, the kernel throttles a process until it has all but stopped.
-    return hard + [it.removesuffix("max") + "high" for it in hard if it.endswith(".max")]
+    return hard + [path.removesuffix("max") + "high" for path in hard if path.endswith(".max")]
 
 
 def memory_of(meminfo: str, bounds: Sequence[str]) -> int:

@@ -149,7 +149,9 @@ class Truncate:
     def _restarted(self, emptied: Sequence[Table]) -> list[Table]:
         """Return the sequences to restart."""
         oids = {table.oid for table in emptied}
-        owners = [it.sequence.owner if it.sequence else None for it in self.sequences]
+        owners = [
+            sequence.sequence.owner if sequence.sequence else None for sequence in self.sequences
+        ]
         of = zip(self.sequences, owners, strict=True)
         return [sequence for sequence, owner in of if owner is not None and owner[0] in oids]
 
@@ -181,16 +183,18 @@ class Truncate:
                 table,
                 version=table.version + 1,
                 storage_id=next(unused),
-                indexes=tuple(replace(it, storage_id=next(unused)) for it in table.indexes),
+                indexes=tuple(replace(index, storage_id=next(unused)) for index in table.indexes),
                 sequence=table.sequence and replace(table.sequence, restart=None),
             )
             # The first publication may be created before this transaction commits.
             if not table.sequence:
                 new = with_truncation(new, cascades=self.cascades, restarts=self.restarts)
             tables[table.oid] = new
-        named = {it.oid for table in self.existing if table for it in draft.tree(table)}
+        named = {member.oid for table in self.existing if table for member in draft.tree(table)}
         others = [table for table in emptied if table.oid not in named]
-        notices = (Notice(SUCCESS, f'truncate cascades to table "{it.name}"') for it in others)
+        notices = (
+            Notice(SUCCESS, f'truncate cascades to table "{table.name}"') for table in others
+        )
         return Decision(tables, tuple(notices))
 
 
@@ -230,7 +234,7 @@ class AlterTable:
             return Decision()  # Nothing changes, whatever the kind of relation.
         kinds = {action.kind for action in self.actions}
         before = _require_alterable(name, before, kinds)
-        typed_tables.check_actions(before, (it.kind for it in self.actions))
+        typed_tables.check_actions(before, (action.kind for action in self.actions))
         if before.name != name and kinds == {"rename"}:
             return RenameIndex(name, self.names[1], self.if_exists, self.existing).decide(numbers)
         if before.name != name and "set_owner" in kinds:
@@ -239,7 +243,7 @@ class AlterTable:
             return self._lone_action(before, iter(numbers))
         # The table's own indexes may be dropped first, so the actions check those names.
         adds_keys = bool(kinds & {"add_index", "add_key", "use_index"})
-        taken = [None if adds_keys and it == before else it for it in self.existing[1:]]
+        taken = [None if adds_keys and table == before else table for table in self.existing[1:]]
         check_names_free(self.names[1:], taken)
         return self._applied(before, numbers)
 
@@ -254,7 +258,7 @@ class AlterTable:
                 emptied = replace(table, storage_id=next(unused), is_populated=is_populated)
                 draft.put(_with_new_entries(emptied, table.indexes, unused))
             case {"child": oid, "bound": bound}:
-                child = next(it for it in self.related if it.oid == oid)
+                child = next(other for other in self.related if other.oid == oid)
                 draft.set_partition(child, convert(bound, tuple[Any, ...]))
                 if action.fields["is_concurrent"] and (parent := draft.get(table.oid)):
                     draft.put(partitions.with_concurrent_detach(parent, oid))
@@ -263,9 +267,11 @@ class AlterTable:
     def _index_with_owner(self, table: Table, numbers: Sequence[int]) -> Decision:
         """Ignore OWNER TO with a warning, since an index belongs to the owner of its table."""
         owner = (table.access or Access(FIRST_ROLE)).owner
-        others = tuple(it for it in self.actions if it.kind != "set_owner")
+        others = tuple(action for action in self.actions if action.kind != "set_owner")
         decision = replace(self, actions=others).decide(numbers)
-        if all(it.fields["owner"] == owner for it in self.actions if it.kind == "set_owner"):
+        if all(
+            action.fields["owner"] == owner for action in self.actions if action.kind == "set_owner"
+        ):
             return decision
         message = f'cannot change owner of index "{self.names[0]}"'
         hint = "Change the ownership of the index's table, instead."
@@ -283,7 +289,7 @@ class AlterTable:
         for action in self.actions:
             kind, fields = action.kind, dict(action.fields)
             if kind == "key_is_used_by":
-                grouping = [it for it in self.related if it.oid in fields["views"]]
+                grouping = [table for table in self.related if table.oid in fields["views"]]
                 continue
             if kind == "invalidate":
                 draft.put(invalidated(draft.get(fields["table"]) or before, fields["key"]))
@@ -313,11 +319,11 @@ class AlterTable:
                     draft, self.related, table, kind, fields["name"], grouping, cascades=cascades
                 )
             if kind == "drop_column":
-                gone = [it for it in self.related if changed.get(it.oid, it) is None]
+                gone = [table for table in self.related if changed.get(table.oid, table) is None]
                 tree = draft.family(before)[1:]  # Their columns are dropped next.
                 _check_sequences_unused(
                     draft,
-                    [it for it in self.related if it not in tree],
+                    [table for table in self.related if table not in tree],
                     gone,
                     f"column {fields['name']} of table {before.name}",
                 )
@@ -357,7 +363,9 @@ def _check_readers(
 def _check_no_view_reads(related: Sequence[Table], table: Table, name: str) -> None:
     """Refuse to change the type of a column that a view or a policy reads."""
     number = column_index(table, name) + 1
-    for policy in Draft([*related, table]).drop_policies(lambda it: it.reads(table.oid, number)):
+    for policy in Draft([*related, table]).drop_policies(
+        lambda policy: policy.reads(table.oid, number)
+    ):
         raise NotSupported(
             "cannot alter type of a column used in a policy definition",
             detail=f'{policy} depends on column "{name}"',
@@ -401,20 +409,36 @@ def _drop_dependents(
         at = column_index(before, name)
         generated = before.generated_from(at)
         columns = [
-            (f"column {before.columns[it].name} of table {table.name}", on) for it in generated
+            (f"column {before.columns[position].name} of table {table.name}", on)
+            for position in generated
         ]
-        used = {it.oid: it for of in (at, *generated) for it in triggers.using_column(before, of)}
-        columns += [(triggers.described(it, table), on) for it in used.values()]
-        numbers = [it + 1 for it in (at, *generated)]
-        reading = draft.drop_policies(lambda it: any(it.reads(table.oid, of) for of in numbers))
+        used = {
+            trigger.oid: trigger
+            for of in (at, *generated)
+            for trigger in triggers.using_column(before, of)
+        }
+        columns += [(triggers.described(trigger, table), on) for trigger in used.values()]
+        numbers = [position + 1 for position in (at, *generated)]
+        reading = draft.drop_policies(
+            lambda policy: any(policy.reads(table.oid, of) for of in numbers)
+        )
         columns += [(policy, on) for policy in reading]
-        views = {it[0].oid: it for of in (at, *generated) for it in _views_of(related, before, of)}
-    lost = [it for it in draft.references(table) if not has_unique_key(table, it[1].parent_columns)]
+        views = {
+            dependent[0].oid: dependent
+            for of in (at, *generated)
+            for dependent in _views_of(related, before, of)
+        }
+    lost = [
+        reference
+        for reference in draft.references(table)
+        if not has_unique_key(table, reference[1].parent_columns)
+    ]
     if before.primary_key and not table.primary_key:
         key = f"constraint {before.primary_key_name} on table {table.name}"
         views |= {view.oid: (view, key) for view in grouping}
         views |= {
-            it.oid: (it, f"view {read.name}") for it, read in dependent_views(related, grouping)
+            table.oid: (table, f"view {read.name}")
+            for table, read in dependent_views(related, grouping)
         }
     found = list(views.values())
     return drop_dependents(
@@ -435,7 +459,10 @@ def _set_parent(table: Table, parent: int, *, inherits: bool) -> Altered:
 def _set_schema(
     table: Table, schema: str, sequences: tuple[Table, ...], linked: str | None
 ) -> Altered:
-    moved: Others = {it.oid: replace(it, version=it.version + 1, schema=schema) for it in sequences}
+    moved: Others = {
+        sequence.oid: replace(sequence, version=sequence.version + 1, schema=schema)
+        for sequence in sequences
+    }
     if table.schema == schema:
         return table, None
     _check_not_owned(table, linked, "cannot move an owned sequence into another schema")
@@ -445,7 +472,9 @@ def _set_schema(
 def _set_owner(
     table: Table, owner: int, sequences: tuple[Table, ...], linked: str | None
 ) -> Altered:
-    reowned: Others = {it.oid: _with_owner(it, owner, it.version + 1) for it in sequences}
+    reowned: Others = {
+        sequence.oid: _with_owner(sequence, owner, sequence.version + 1) for sequence in sequences
+    }
     if (table.access or Access(FIRST_ROLE)).owner != owner:
         _check_not_owned(table, linked, f'cannot change owner of sequence "{table.name}"')
     return _with_owner(table, owner, table.version), None, reowned
@@ -536,7 +565,11 @@ def without_column(table: Table, at: int) -> Table:
     # Indexes, constraints and comments that involve the column are dropped with it.
     indexes = (index for index in table.indexes if at + 1 not in (*index.columns, *index.included))
     checks = (check for check in table.checks if at + 1 not in check.columns)
-    comments = (it for it in table.comments if (it.oid, it.column) != (table.oid, at + 1))
+    comments = (
+        comment
+        for comment in table.comments
+        if (comment.oid, comment.column) != (table.oid, at + 1)
+    )
     table = without_keys(table, [key for key in table.foreign_keys if at + 1 in key.columns])
     kept = replace(table, indexes=tuple(indexes), checks=tuple(checks), comments=tuple(comments))
     kept = replace(kept, access=table.access and table.access.with_column(at + 1, None))
@@ -617,11 +650,16 @@ def _rename_constraint(table: Table, name: str, new: str) -> Altered:
         raise DuplicateObject(f'constraint "{new}" for relation "{table.name}" already exists')
     if table.constraint_trigger(name):
         return triggers.with_constraint_renamed(table, name, new), None
-    checks = tuple(replace(it, name=new) if it.name == name else it for it in table.checks)
+    checks = tuple(
+        replace(check, name=new) if check.name == name else check for check in table.checks
+    )
     if checks != table.checks:
         return replace(table, checks=checks), None
     if any(key.name == name for key in table.foreign_keys):
-        renamed = (replace(it, name=new) if it.name == name else it for it in table.foreign_keys)
+        renamed = (
+            replace(foreign_key, name=new) if foreign_key.name == name else foreign_key
+            for foreign_key in table.foreign_keys
+        )
         return replace(table, foreign_keys=tuple(renamed)), None
     index = find_index(table, name)
     is_key = bool(table.primary_key) and table.primary_key_name == name

@@ -115,7 +115,7 @@ def _index_number(table: Table, name: str) -> int:
 
 def without_type_hints(table: Table, attnum: int) -> Table:
     """Return `table` without the hints that depend on a column's type."""
-    kept = (it for it in table.hints if it.column != attnum or it.name not in _OF_TYPES)
+    kept = (hint for hint in table.hints if hint.column != attnum or hint.name not in _OF_TYPES)
     return replace(table, hints=tuple(kept))
 
 

@@ -23,7 +23,7 @@ def with_identity(table: Table, letter: str, of: int) -> Table:
             _check_index(table, index)
     kept = [hint for hint in table.hints if hint.name != HINT]
     marked = [] if letter == "d" else sorted({TABLE_ITSELF, of})
-    return replace(table, hints=(*kept, *(Hint(it, 0, HINT, letter) for it in marked)))
+    return replace(table, hints=(*kept, *(Hint(oid, 0, HINT, letter) for oid in marked)))
 
 
 def identity_of(table: Table) -> tuple[str, frozenset[int]]:
@@ -32,13 +32,17 @@ def identity_of(table: Table) -> tuple[str, frozenset[int]]:
     letter = marked.get(TABLE_ITSELF, "d")
     if letter == "d" or PRIMARY_KEY in marked:
         return letter, frozenset(table.primary_key)
-    return letter, next((it.columns for it in table.indexes if it.oid in marked), frozenset())
+    return letter, next(
+        (index.columns for index in table.indexes if index.oid in marked), frozenset()
+    )
 
 
 def check_nullable(table: Table, attnum: int) -> None:
     """Refuse DROP NOT NULL of a column in the identity's index."""
     marked = {hint.of for hint in table.hints if hint.name == HINT}
-    if any(key[0] == attnum for it in table.indexes if it.oid in marked for key in it.keys):
+    if any(
+        key[0] == attnum for index in table.indexes if index.oid in marked for key in index.keys
+    ):
         name = table.columns[attnum - 1].name
         raise InvalidDefinition(f'column "{name}" is in index used as replica identity')
 

@@ -159,9 +159,9 @@ def add_key(
         key.append(at + 1)
         keyed = with_column(keyed, at, replace(keyed.columns[at], not_null=True))
     distribution.check_primary_key(table, key)
-    for column in (it for it in included if table.find(it) is None):
+    for column in (column for column in included if table.find(column) is None):
         raise UndefinedColumn(f'column "{column}" named in key does not exist')
-    hints = (*table.hints, *(_including(column_index(table, it) + 1) for it in included))
+    hints = (*table.hints, *(_including(column_index(table, column) + 1) for column in included))
     return replace(keyed, primary_key=tuple(key), primary_key_name=name, hints=hints), None
 
 
@@ -189,12 +189,14 @@ def use_index(table: Table, index_name: str, name: str, *, is_primary: bool) -> 
         renames = f'will rename index "{index_name}" to "{name}"'
         notice = Notice(SUCCESS, f"ALTER TABLE / ADD CONSTRAINT USING INDEX {renames}")
     if is_primary:
-        hints = (it._replace(of=PRIMARY_KEY) if it.of == index.oid else it for it in table.hints)
+        hints = (
+            hint._replace(of=PRIMARY_KEY) if hint.of == index.oid else hint for hint in table.hints
+        )
         return without_index(replace(table, hints=tuple(hints)), index), notice
     if table.has_constraint(name):
         raise DuplicateObject(f'constraint "{name}" for relation "{table.name}" already exists')
     used = replace(index, name=name, is_constraint=True)
-    indexes = tuple(used if it == index else it for it in table.indexes)
+    indexes = tuple(used if other == index else other for other in table.indexes)
     return replace(table, indexes=indexes), notice
 
 
@@ -213,7 +215,10 @@ def check_documents(table: Table, before: Table | None = None) -> None:
     """Refuse a change that leaves a search index without the columns of its documents."""
 
     def is_broken(of: Table) -> bool:
-        found = [(it.name, it.type_oid, it.not_null) for it in of.columns[: len(_DOCUMENT)]]
+        found = [
+            (column.name, column.type_oid, column.not_null)
+            for column in of.columns[: len(_DOCUMENT)]
+        ]
         return of.search_mapping is not None and found != _DOCUMENT
 
     # Earlier releases allowed such changes, and a repair may take several statements.

@@ -9,12 +9,12 @@ TRUNCATED = "TRUNCATED"
 
 def with_truncation(table: Table, *, cascades: bool, restarts: bool) -> Table:
     """Record that this version of a table comes from a TRUNCATE."""
-    kept = (it for it in table.hints if it.name != TRUNCATED)
+    kept = (hint for hint in table.hints if hint.name != TRUNCATED)
     value = f"{table.version} {cascades | restarts << 1}"
     return replace(table, hints=(*kept, Hint(TABLE_ITSELF, 0, TRUNCATED, value)))
 
 
 def truncation_since(table: Table, version: int) -> int | None:
     """Return the options of a TRUNCATE after a version, as `pgoutput` numbers them."""
-    marks = (map(int, it.value.split()) for it in table.hints if it.name == TRUNCATED)
+    marks = (map(int, hint.value.split()) for hint in table.hints if hint.name == TRUNCATED)
     return next((options for truncated, options in marks if truncated > version), None)

@@ -35,9 +35,9 @@ class WithHome:
 
         decision = self.creation.decide(numbers)
         homed = {
-            oid: _with_home(it, self.first_set)
-            for oid, it in decision.objects.items()
-            if isinstance(it, Namespace | Database)
+            oid: _with_home(container, self.first_set)
+            for oid, container in decision.objects.items()
+            if isinstance(container, Namespace | Database)
         }
         notices = decision.notices
         for unit in homed.values():

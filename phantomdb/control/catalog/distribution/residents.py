@@ -51,8 +51,8 @@ def with_marked_parents(decision: Decision, related: Iterable[Table]) -> Decisio
         parents |= _parents_from_home(table) - _parents_from_home(before.get(oid))
         if oid in before and before[oid].sharding:
             # It may become local while its children stay in their homes.
-            children = (decision.objects.get(it, before.get(it)) for it in table.referenced_by)
-            if any(isinstance(it, Table) and it.home for it in children):
+            children = (decision.objects.get(oid, before.get(oid)) for oid in table.referenced_by)
+            if any(isinstance(child, Table) and child.home for child in children):
                 parents.add(oid)
 
     objects = dict(decision.objects)

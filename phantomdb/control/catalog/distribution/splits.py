@@ -55,7 +55,8 @@ class SplitShard:
         new = self.split.parent, self.first_set, self.split.points
         splits = *_sharding(self.existing[0]).splits, new
         tables = (
-            replace(it, distribution=replace(_sharding(it), splits=splits)) for it in self.existing
+            replace(table, distribution=replace(_sharding(table), splits=splits))
+            for table in self.existing
         )
         return Decision(updated(*tables).objects, (_ROUNDED,) if self.split.is_rounded else ())
 

@@ -36,7 +36,7 @@ class Colocation:
 
     def sets(self) -> list[int]:
         """Return the sets of its present shards."""
-        return [it.group - 1 for it in shards_of(self.first_set, self.count, self.splits)]
+        return [shard.group - 1 for shard in shards_of(self.first_set, self.count, self.splits)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ class ShardRequest:
 
     def used_sets(self) -> set[int]:
         """Return the sets of all tables and homes."""
-        return set(self.homes).union(*(it.sets() for it in self.in_use))
+        return set(self.homes).union(*(colocation.sets() for colocation in self.in_use))
 
     def warnings(self, subject: str) -> tuple[Notice, ...]:
         """Return a warning if `subject` has too few copies to survive the loss of a node."""
@@ -112,7 +112,7 @@ class Distribute:
     @property
     def oids_needed(self) -> int:
         """The OIDs needed: for hidden tables, and for new storage."""
-        return sum(it.oids_needed for it in self.tables)
+        return sum(table.oids_needed for table in self.tables)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors."""
@@ -206,7 +206,7 @@ def check_drop(table: Table, attnum: int) -> None:
 
 def hash_family(type_oid: int) -> frozenset[int]:
     """Return the types whose values hash like equal ones of this type."""
-    return next((it for it in _HASH_FAMILIES if type_oid in it), frozenset({type_oid}))
+    return next((family for family in _HASH_FAMILIES if type_oid in family), frozenset({type_oid}))
 
 
 def check_new_type(table: Table, attnum: int, type_oid: int) -> None:

@@ -40,25 +40,29 @@ class Access:
     def read(cls, fields: Sequence[Any]) -> Access:
         """Decode the fields of a descriptor."""
         owner, grants = fields[:2]
-        columns = tuple((at, Grant(*it[:4])) for at, it in fields[2]) if any(fields[2:3]) else ()
+        columns = (
+            tuple((at, Grant(*grant[:4])) for at, grant in fields[2]) if any(fields[2:3]) else ()
+        )
         return cls(
-            owner, None if grants is None else tuple(Grant(*it[:4]) for it in grants), columns
+            owner, None if grants is None else tuple(Grant(*grant[:4]) for grant in grants), columns
         )
 
     def write(self) -> list[Any]:
         """Return the stored form."""
-        grants = None if self.grants is None else [list(astuple(it)) for it in self.grants]
-        columns = [[number, astuple(it)] for number, it in self.columns]
+        grants = None if self.grants is None else [list(astuple(grant)) for grant in self.grants]
+        columns = [[number, astuple(grant)] for number, grant in self.columns]
         return [self.owner, grants, columns] if columns else [self.owner, grants]
 
     def of_column(self, number: int) -> Access:
         """Return the access of a column, without the grants on its table."""
-        return Access(self.owner, tuple(it for column, it in self.columns if column == number))
+        return Access(
+            self.owner, tuple(grant for column, grant in self.columns if column == number)
+        )
 
     def with_column(self, number: int, grants: Sequence[Grant] | None) -> Access:
         """Return a copy with other grants on a column."""
-        others = (it for it in self.columns if it[0] != number)
-        return replace(self, columns=(*others, *((number, it) for it in grants or ())))
+        others = (column for column in self.columns if column[0] != number)
+        return replace(self, columns=(*others, *((number, grant) for grant in grants or ())))
 
     def all_grants(self, all_rights: int) -> tuple[Grant, ...]:
         """Return all grants, including the owner's default. `all_rights` masks all privileges."""
@@ -110,7 +114,7 @@ class Access:
                 grants.append(old)
         access = replace(self, grants=tuple(grants))
         # Another grantor may have given the same grant option.
-        held = (it.options for it in grants if it.grantee == revoked.grantee)
+        held = (grant.options for grant in grants if grant.grantee == revoked.grantee)
         for options in held:
             lost &= ~options
         for other in access.granted_by(revoked.grantee, lost):

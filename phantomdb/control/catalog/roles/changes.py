@@ -133,7 +133,9 @@ class Roles:
         """Remove a role, and all memberships in it."""
         self._now[role.oid] = None
         for other in self.all():
-            left = tuple(it for it in other.member_of if it.role != role.oid)
+            left = tuple(
+                membership for membership in other.member_of if membership.role != role.oid
+            )
             if left != other.member_of:
                 self.put(replace(other, member_of=left))
 
@@ -156,7 +158,7 @@ class Roles:
                 return True
             found = self.get(oid)
             if oid not in seen and found is not None:
-                left += [it.role for it in found.member_of]
+                left += [membership.role for membership in found.member_of]
             seen.add(oid)
         return False
 
@@ -191,7 +193,7 @@ def _check_members(roles: Roles, role: Role) -> None:
         roles.check(Attribute.SUPERUSER, "must be superuser to alter superusers")
         return
     own = () if roles.caller is None else roles.caller.member_of
-    if not any(it.role == role.oid and it.is_admin for it in own):
+    if not any(membership.role == role.oid and membership.is_admin for membership in own):
         roles.check(Attribute.CREATEROLE, f'must have admin option on role "{role.name}"')
         roles.check_may_manage(role, "change the members of")
 
@@ -210,13 +212,15 @@ def _add(roles: Roles, name: str, members: Iterable[str], **options: bool) -> li
             raise PhantomError(f'role "{member.name}" cannot be a member of any role')
         if roles.is_member(role, member):
             raise InvalidGrant(f'role "{name}" is a member of role "{member.name}"')
-        old = next((it for it in member.member_of if it.role == role.oid), None)
+        old = next(
+            (membership for membership in member.member_of if membership.role == role.oid), None
+        )
         if old is not None and old == replace(old, **options):
             message = f'role "{member.name}" is already a member of role "{name}"'
             notices.append(Notice(SUCCESS, message))
             continue
         grantor = 0 if roles.caller is None else roles.caller.oid
-        others = tuple(it for it in member.member_of if it != old)
+        others = tuple(membership for membership in member.member_of if membership != old)
         new = replace(
             old or Membership(role.oid, is_admin=False, grantor=0), grantor=grantor, **options
         )
@@ -231,12 +235,14 @@ def _remove(roles: Roles, name: str, members: Iterable[str], **options: bool) ->
     _check_members(roles, role)
     notices = []
     for member in map(roles.named, members):
-        old = next((it for it in member.member_of if it.role == role.oid), None)
+        old = next(
+            (membership for membership in member.member_of if membership.role == role.oid), None
+        )
         if old is None:
             message = f'role "{member.name}" is not a member of role "{name}"'
             notices.append(Notice(WARNING, message))
             continue
-        left = [it for it in member.member_of if it != old]
+        left = [membership for membership in member.member_of if membership != old]
         if options:
             left.append(replace(old, **options))
         roles.put(replace(member, member_of=tuple(left)))
@@ -386,7 +392,9 @@ class SetRole:
             roles.check(Attribute.CREATEROLE, "permission denied")
         roles.check_may_manage(role, "alter")
         protected = {LOGIN_FROM, *(() if roles.may(Attribute.SUPERUSER) else SUPERUSER_SETTINGS)}
-        settings = {name: it for name, it in role.settings if self.setting or name in protected}
+        settings = {
+            name: value for name, value in role.settings if self.setting or name in protected
+        }
         if self.value is not None:
             settings[self.setting] = self.value
         else:

@@ -74,7 +74,10 @@ class AlterDefaultPrivileges:
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptor."""
         database = self.database
-        stored = {(it.access.owner, it.schema, it.kind): it for it in database.default_access}
+        stored = {
+            (default.access.owner, default.schema, default.kind): default
+            for default in database.default_access
+        }
         for (usual, schema), oid in zip(product(self.built_in, self.schemas), numbers, strict=True):
             # The grants for a schema add to the general ones, and so start empty.
             base = replace(usual, grants=()) if schema else usual
@@ -94,4 +97,6 @@ class AlterDefaultPrivileges:
                 if self.revokes
                 else access.granted(grant, 0)
             )
-        return replace(access, grants=tuple(sorted(access.grants or (), key=lambda it: it.grantee)))
+        return replace(
+            access, grants=tuple(sorted(access.grants or (), key=lambda grant: grant.grantee))
+        )

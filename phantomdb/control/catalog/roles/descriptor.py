@@ -76,7 +76,7 @@ class Role:
         """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, KIND, SCHEMA, self.name]
         own = [int(self.attributes), self.connection_limit, self.valid_until]
-        members = [it.write() for it in self.member_of]
+        members = [membership.write() for membership in self.member_of]
         settings = [list(setting) for setting in self.settings]
         return cbor2.dumps([*head, *own, self.password, self.comment, members, settings])
 
@@ -128,7 +128,7 @@ class Publication:
     @classmethod
     def read(cls, fields: Sequence[Any]) -> Publication:
         """Decode the stored form."""
-        tables, schemas = (tuple(map(tuple, it)) for it in fields[6:8])
+        tables, schemas = (tuple(map(tuple, field)) for field in fields[6:8])
         return replace(cls(*fields[:6]), tables=tables, schemas=schemas)
 
 
@@ -158,12 +158,18 @@ class Database:
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, DATABASE, "", self.name]
-        defaults = [[it.oid, it.schema, it.kind, it.access.write()] for it in self.default_access]
-        publications = [astuple(it) for it in self.publications]
+        defaults = [
+            [default.oid, default.schema, default.kind, default.access.write()]
+            for default in self.default_access
+        ]
+        publications = [astuple(publication) for publication in self.publications]
         later: list[object] = [self.home, publications, self.first_home]
         has_options = self.is_template or not self.allows_connections
         if has_options or self.collations or self.collation != "default":
-            created = [(it.collation.stored(), it.owner, it.comment) for it in self.collations]
+            created = [
+                (collation.collation.stored(), collation.owner, collation.comment)
+                for collation in self.collations
+            ]
             later.append([self.collation, created])
         if has_options:
             later.append([self.is_template, self.allows_connections])
@@ -178,7 +184,10 @@ class Database:
         _, oid, version, _, _, _, _, name, comment, access, *more = cbor2.loads(encoded)[:17]
         settings, stored, *later = more or [(), ()]
         collation, created = later[3] if later[3:] else ("default", ())
-        defaults = tuple(DefaultAccess(it[0], it[1], it[2], Access.read(it[3])) for it in stored)
+        defaults = tuple(
+            DefaultAccess(default[0], default[1], default[2], Access.read(default[3]))
+            for default in stored
+        )
         return cls(
             oid,
             version,
@@ -191,6 +200,9 @@ class Database:
             tuple(map(Publication.read, later[1])) if later[1:] else (),
             later[2] if later[2:] else None,
             collation,
-            tuple(UserCollation(Collation.read(it[0]), *it[1:3]) for it in created),
+            tuple(
+                UserCollation(Collation.read(collation[0]), *collation[1:3])
+                for collation in created
+            ),
             *(later[4] if later[4:] else ()),
         )

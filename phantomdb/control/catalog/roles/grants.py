@@ -219,14 +219,16 @@ class GrantRights:
             return access.owner, wanted
         best, most = self.caller, 0
         for role in (self.caller, *self.acts_for):
-            own = (it.options for it in access.all_grants(all_rights) if it.grantee == role)
+            own = (
+                grant.options for grant in access.all_grants(all_rights) if grant.grantee == role
+            )
             options = 0
-            for it in own:
-                options |= it
+            for option in own:
+                options |= option
             if (options & wanted).bit_count() > (most & wanted).bit_count():
                 best, most = role, options
         return best, most & wanted
 
     def _has_any(self, access: Access, all_rights: int) -> bool:
         own = (self.caller, PUBLIC, *self.acts_for)
-        return any(it.rights for it in access.all_grants(all_rights) if it.grantee in own)
+        return any(grant.rights for grant in access.all_grants(all_rights) if grant.grantee in own)

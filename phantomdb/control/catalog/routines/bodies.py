@@ -45,7 +45,7 @@ def compiled(routine: Routine, position: int, check_syntax: SyntaxCheck | None) 
             error.position += position - 1 if error.position else 0
             raise
 
-    parameters = tuple((it.name, it.is_output) for it in routine.parameters)
+    parameters = tuple((parameter.name, parameter.is_output) for parameter in routine.parameters)
     signature = Signature(routine.name, parameters, _returns(routine), routine.is_procedure)
     try:
         return compile_body(routine.source, signature, check)

@@ -29,16 +29,24 @@ def _notices(messages: Sequence[str]) -> tuple[Notice, ...]:
 
 def _with_callers(routine: Routine, tables: Sequence[Table]) -> dict[int, Descriptor | None]:
     """Return a routine's descriptor, and the next versions of the tables that call it."""
-    callers = (it for it in tables if routine.oid in it.routines)
-    return {routine.oid: routine, **{it.oid: replace(it, version=it.version + 1) for it in callers}}
+    callers = (table for table in tables if routine.oid in table.routines)
+    return {
+        routine.oid: routine,
+        **{routine.oid: replace(routine, version=routine.version + 1) for routine in callers},
+    }
 
 
 def _check_aggregates(old: Routine, new: Routine, routines: Sequence[Routine]) -> None:
     """Refuse to change STRICT of a transition function, on which an aggregate's body depends."""
-    for it in routines:
-        if it.aggregate and it.aggregate.transition == old.oid and old.is_strict != new.is_strict:
+    for routine in routines:
+        if (
+            routine.aggregate
+            and routine.aggregate.transition == old.oid
+            and old.is_strict != new.is_strict
+        ):
             raise AbsentFeature(
-                f"cannot change STRICT of {old.signature} because aggregate {it.signature} uses it",
+                f"cannot change STRICT of {old.signature}"
+                f" because aggregate {routine.signature} uses it",
                 hint="Drop the aggregate, change the function, and create the aggregate again.",
             )
 
@@ -46,8 +54,14 @@ def _check_aggregates(old: Routine, new: Routine, routines: Sequence[Routine]) -
 def _check_unindexed(old: Routine, new: Routine, tables: Sequence[Table]) -> None:
     """Refuse to change the results of a function whose old results are index entries."""
     behaviours = {
-        (it.language, it.source, it.is_strict, it.is_security_definer, it.settings)
-        for it in (old, new)
+        (
+            routine.language,
+            routine.source,
+            routine.is_strict,
+            routine.is_security_definer,
+            routine.settings,
+        )
+        for routine in (old, new)
     }
     if len(behaviours) == 1 and new.volatility in ("i", old.volatility):
         return
@@ -56,14 +70,16 @@ def _check_unindexed(old: Routine, new: Routine, tables: Sequence[Table]) -> Non
 
 def check_movable(routine: Routine, tables: Sequence[Table]) -> None:
     """Refuse a new name or schema for the routines of an index, if they call each other by name."""
-    _refuse_indexed(routine, tables, lambda it: it.text if it.has_indirect_calls else "")
+    _refuse_indexed(
+        routine, tables, lambda formula: formula.text if formula.has_indirect_calls else ""
+    )
 
 
 def _refuse_indexed(old: Routine, tables: Sequence[Table], part: Callable[[Formula], str]) -> None:
     """Refuse to change a routine that a part of an index's formula names."""
     for table in tables:
         for index in table.indexes:
-            if any(old.oid in named_in(part(it)) for it in index.formulas):
+            if any(old.oid in named_in(part(formula)) for formula in index.formulas):
                 name = shown(replace(table, name=index.name))
                 raise AbsentFeature(
                     f"cannot change function {old.signature} because index {name} uses it",
@@ -189,4 +205,6 @@ class DropRoutines:
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the removal of the routines."""
         assert not numbers
-        return Decision(dict.fromkeys(it.oid for it in self.existing), _notices(self.notices))
+        return Decision(
+            dict.fromkeys(routine.oid for routine in self.existing), _notices(self.notices)
+        )

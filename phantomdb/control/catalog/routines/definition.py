@@ -49,7 +49,7 @@ def with_options(routine: Routine, options: Iterable[Option]) -> Routine:
                 routine = replace(routine, is_security_definer=flag == "true")
             case Setting(name, value):
                 settings = dict(routine.settings) | {name: value}
-                kept = tuple((key, it) for key, it in settings.items() if it is not None)
+                kept = tuple((key, text) for key, text in settings.items() if text is not None)
                 routine = replace(routine, settings=kept)
             case ResetAll():
                 routine = replace(routine, settings=())
@@ -77,7 +77,9 @@ def _with_hint(routine: Routine, name: str, value: str) -> Routine:
 def _columns(routine: Routine) -> list[tuple[str, Declared]]:
     """Return the names and types of a result that output parameters define."""
     numbered = enumerate(routine.outputs, start=1)
-    return [(it.name or f"column{number}", it.declared) for number, it in numbered]
+    return [
+        (parameter.name or f"column{number}", parameter.declared) for number, parameter in numbered
+    ]
 
 
 def check_replacement(old: Routine, new: Routine) -> None:

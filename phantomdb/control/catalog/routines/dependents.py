@@ -29,7 +29,7 @@ from phantomdb.control.catalog.routines.triggers import described
 
 
 def _users(routines: Iterable[Routine], table: Table, number: int) -> list[Routine]:
-    return [it for it in routines if (table.oid, number) in it.used_columns]
+    return [routine for routine in routines if (table.oid, number) in routine.used_columns]
 
 
 def check_type_alterable(routines: Iterable[Routine], table: Table, column: str) -> None:
@@ -49,7 +49,7 @@ class _Cascade:
         self, routines: Sequence[Routine], tables: Sequence[Table], *, cascades: bool
     ) -> None:
         self.draft = Draft(tables)
-        self.left = {it.oid: it for it in routines}
+        self.left = {routine.oid: routine for routine in routines}
         self._tables = sorted(tables, key=lambda table: table.oid)
         self._cascades = cascades
 
@@ -69,9 +69,9 @@ class _Cascade:
 
     def of_domain(self, domain: UserType, routines: Iterable[Routine]) -> Iterator[tuple[str, str]]:
         """Yield the parts of a remaining domain that call a dropped routine. Refuses CASCADE."""
-        parts = [(f"type {shown(domain)}", str(it.default)) for it in domain.columns]
-        parts += [(f"constraint {it.name}", it.condition) for it in domain.checks]
-        for routine in (it for it in routines if it.oid not in self.left):
+        parts = [(f"type {shown(domain)}", str(column.default)) for column in domain.columns]
+        parts += [(f"constraint {check.name}", check.condition) for check in domain.checks]
+        for routine in (routine for routine in routines if routine.oid not in self.left):
             for part in (part for part, text in parts if routine.oid in named_in(text)):
                 if self._cascades:
                     message = f"a drop that cascades to {part} is not supported"
@@ -98,7 +98,7 @@ class _Cascade:
 
     def of_routine(self, routine: Routine) -> Iterator[tuple[str, str]]:
         description = f"function {routine.signature}"
-        views = [it for it in self._tables if it.view and self.draft.get(it.oid)]
+        views = [table for table in self._tables if table.view and self.draft.get(table.oid)]
         for table in self._tables:
             if routine.oid in table.routines:
                 yield from self._callers_in(table, routine.oid, description)
@@ -118,10 +118,12 @@ class _Cascade:
                 yield from drop_column(draft, self._tables, before, of, cascades=self._cascades)
         yield from drop_expressions(draft, before, f'pg_proc."{oid}"', description)
         table = draft.get(before.oid)
-        if table is not None and (gone := [it for it in table.triggers if it.function == oid]):
-            parents = (it for it in self._tables if table.oid in it.partitions)
-            inherited = {it.name for parent in parents for it in parent.triggers}
-            for trigger in sorted(gone, key=lambda it: it.oid):
+        if table is not None and (
+            gone := [trigger for trigger in table.triggers if trigger.function == oid]
+        ):
+            parents = (parent for parent in self._tables if table.oid in parent.partitions)
+            inherited = {trigger.name for parent in parents for trigger in parent.triggers}
+            for trigger in sorted(gone, key=lambda trigger: trigger.oid):
                 if trigger.name not in inherited:
                     yield described(trigger, table), description
             draft.put(without_triggers(table, gone))
@@ -182,22 +184,36 @@ class WithRoutines:
         self, objects: dict[int, Descriptor | None]
     ) -> tuple[dict[int, Descriptor | None], list[tuple[str, str]]]:
         """Return `objects` with the dependents dropped, and each dependent with its cause."""
-        gone = {oid for oid, it in objects.items() if it is None}
-        now = (objects.get(it.oid, it) for it in self.related)
+        gone = {oid for oid, descriptor in objects.items() if descriptor is None}
+        now = (objects.get(table.oid, table) for table in self.related)
         cascade = _Cascade(
-            [it for it in self.routines if it.oid not in gone],
-            [it for it in now if isinstance(it, Table)],
+            [routine for routine in self.routines if routine.oid not in gone],
+            [table for table in now if isinstance(table, Table)],
             cascades=self.subject is None or self.subject.cascades,
         )
-        lost = [it for name in self.schemas for it in cascade.of_schema(name)]
-        lost += [it for of in self.types if of.oid in gone for it in cascade.of_type(of)]
-        lost += [it for of in self.related if of.oid in gone for it in cascade.of_relation(of)]
-        lost += [it for of in self.routines if of.oid in gone for it in cascade.of_routine(of)]
-        lost += [it for of in self.related for it in cascade.of_dropped_columns(of)]
-        for domain in (it for it in self.types if it.oid not in gone):
+        lost = [dependent for name in self.schemas for dependent in cascade.of_schema(name)]
+        lost += [
+            dependent for of in self.types if of.oid in gone for dependent in cascade.of_type(of)
+        ]
+        lost += [
+            dependent
+            for of in self.related
+            if of.oid in gone
+            for dependent in cascade.of_relation(of)
+        ]
+        lost += [
+            dependent
+            for of in self.routines
+            if of.oid in gone
+            for dependent in cascade.of_routine(of)
+        ]
+        lost += [dependent for of in self.related for dependent in cascade.of_dropped_columns(of)]
+        for domain in (user_type for user_type in self.types if user_type.oid not in gone):
             lost += cascade.of_domain(domain, self.routines)
-        objects = objects | {it.oid: None for it in self.routines if it.oid not in cascade.left}
-        versions = {it.oid: it.version + 1 for it in self.related}
+        objects = objects | {
+            routine.oid: None for routine in self.routines if routine.oid not in cascade.left
+        }
+        versions = {table.oid: table.version + 1 for table in self.related}
         for oid, table in cascade.draft.decision().objects.items():
             objects[oid] = table and replace(table, version=versions[oid])
         return objects, lost
@@ -207,8 +223,10 @@ def _with_cascaded(notices: Sequence[Notice], names: Sequence[str]) -> tuple[Not
     """Add objects to the notice that lists those dropped by CASCADE."""
     if not names:
         return tuple(notices)
-    earlier = [name for it in notices if isinstance(it, Cascaded) for name in it.dropped]
-    others = (it for it in notices if not isinstance(it, Cascaded))
+    earlier = [
+        name for notice in notices if isinstance(notice, Cascaded) for name in notice.dropped
+    ]
+    others = (notice for notice in notices if not isinstance(notice, Cascaded))
     return (*others, *cascaded([*earlier, *names]))
 
 
@@ -229,6 +247,9 @@ class WithMovedRoutines:
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises as the wrapped change does."""
         decision = self.change.decide(numbers)
-        inside = (it for it in self.routines if it.schema == self.old)
-        moved = {it.oid: replace(it, version=it.version + 1, schema=self.new) for it in inside}
+        inside = (routine for routine in self.routines if routine.schema == self.old)
+        moved = {
+            routine.oid: replace(routine, version=routine.version + 1, schema=self.new)
+            for routine in inside
+        }
         return replace(decision, objects={**decision.objects, **moved})

@@ -116,19 +116,19 @@ class Routine:
     @property
     def inputs(self) -> list[Parameter]:
         """The parameters that a call supplies."""
-        return [it for it in self.parameters if it.is_input]
+        return [parameter for parameter in self.parameters if parameter.is_input]
 
     @property
     def outputs(self) -> list[Parameter]:
         """The parameters that form the result."""
-        return [it for it in self.parameters if it.is_output]
+        return [parameter for parameter in self.parameters if parameter.is_output]
 
     @property
     def dependencies(self) -> frozenset[int]:
         """The OIDs of the objects that its signature and defaults name, or a bound body calls."""
-        types = [it.declared.oid for it in self.parameters]
+        types = [parameter.declared.oid for parameter in self.parameters]
         types += [self.aggregate.state_type] if self.aggregate else []
-        defaults = [it.default for it in self.parameters if it.default]
+        defaults = [parameter.default for parameter in self.parameters if parameter.default]
         named = (named_in(text, of) for text in defaults for of in ("pg_proc", "pg_type"))
         called = named_in(self.source, "pg_proc") if self.standard_body or self.aggregate else ()
         return frozenset((*types, self.result.oid)).union(*named, called) - {self.oid}
@@ -141,7 +141,11 @@ class Routine:
     @property
     def named_objects(self) -> frozenset[int]:
         """The OIDs of the relations in its defaults, and of the objects in `bound_names`."""
-        oids = [oid for it in self.parameters for oid in _RELATION.findall(it.default or "")]
+        oids = [
+            oid
+            for parameter in self.parameters
+            for oid in _RELATION.findall(parameter.default or "")
+        ]
         return frozenset(map(int, oids + [oid for oid, _, _ in self.bound_names()]))
 
     @property
@@ -217,8 +221,10 @@ class Trigger:
     @classmethod
     def read(cls, fields: Sequence[Any]) -> Trigger:
         """Decode the stored form."""
-        values: list[Any] = [tuple(it) if isinstance(it, list) else it for it in fields[:10]]
-        values += [TriggerConstraint(*it[:3]) for it in fields[10:11] if it]
+        values: list[Any] = [
+            tuple(value) if isinstance(value, list) else value for value in fields[:10]
+        ]
+        values += [TriggerConstraint(*constraint[:3]) for constraint in fields[10:11] if constraint]
         return cls(*values)
 
     def fields(self) -> tuple[Any, ...]:

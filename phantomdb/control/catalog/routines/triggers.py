@@ -28,12 +28,16 @@ def described(trigger: Trigger, table: Table) -> str:
 
 def using_column(table: Table, at: int) -> list[Trigger]:
     """Return the triggers whose UPDATE OF or WHEN names the column at index `at`."""
-    found = (it for it in table.triggers if at + 1 in (*it.columns, *columns_in(it.condition)))
-    return sorted(found, key=lambda it: it.oid)
+    found = (
+        trigger
+        for trigger in table.triggers
+        if at + 1 in (*trigger.columns, *columns_in(trigger.condition))
+    )
+    return sorted(found, key=lambda trigger: trigger.oid)
 
 
 def _find(table: Table, name: str) -> Trigger | None:
-    return next((it for it in table.triggers if it.name == name), None)
+    return next((trigger for trigger in table.triggers if trigger.name == name), None)
 
 
 def _existing(table: Table, name: str) -> Trigger:
@@ -45,11 +49,11 @@ def _existing(table: Table, name: str) -> Trigger:
 
 def _with_trigger(table: Table, trigger: Trigger) -> Table:
     """Return `table` with a new or changed trigger. Raises `DuplicateObject`."""
-    others = [it for it in table.triggers if it.oid != trigger.oid]
-    if any(it.name == trigger.name for it in others):
+    others = [other for other in table.triggers if other.oid != trigger.oid]
+    if any(other.name == trigger.name for other in others):
         message = f'trigger "{trigger.name}" for relation "{table.name}" already exists'
         raise DuplicateObject(message)
-    return replace(table, triggers=tuple(sorted([*others, trigger], key=lambda it: it.name)))
+    return replace(table, triggers=tuple(sorted([*others, trigger], key=lambda other: other.name)))
 
 
 def check_constraint_droppable(table: Table, name: str) -> None:
@@ -65,10 +69,10 @@ def check_constraint_droppable(table: Table, name: str) -> None:
 def with_constraint_renamed(table: Table, name: str, new: str) -> Table:
     """Return `table` with the constraint of a trigger renamed."""
     triggers = (
-        replace(it, constraint=replace(it.constraint, name=new))
-        if it.constraint and it.constraint.name == name
-        else it
-        for it in table.triggers
+        replace(trigger, constraint=replace(trigger.constraint, name=new))
+        if trigger.constraint and trigger.constraint.name == name
+        else trigger
+        for trigger in table.triggers
     )
     return replace(table, triggers=tuple(triggers))
 
@@ -76,7 +80,10 @@ def with_constraint_renamed(table: Table, name: str, new: str) -> Table:
 def set_firing(table: Table, name: str | None, firing: str) -> tuple[Table, None]:
     """Enable or disable the named trigger, or else all. Raises `UndefinedObject`."""
     switched = table.triggers if name is None else [_existing(table, name)]
-    triggers = (replace(it, firing=firing) if it in switched else it for it in table.triggers)
+    triggers = (
+        replace(trigger, firing=firing) if trigger in switched else trigger
+        for trigger in table.triggers
+    )
     return replace(table, triggers=tuple(triggers)), None
 
 
@@ -133,7 +140,7 @@ class ChangeTrigger:
                 return _with_trigger(table, replace(_existing(table, self.name), name=new))
             case SetComment(text):
                 oid = _existing(table, self.name).oid
-                others = (it for it in table.comments if it.oid != oid)
+                others = (comment for comment in table.comments if comment.oid != oid)
                 added = [Comment(_PG_TRIGGER, oid, 0, text)] if text else []
                 return replace(table, comments=(*others, *added))
             case DropTrigger():

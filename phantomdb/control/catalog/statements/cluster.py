@@ -38,7 +38,7 @@ def cluster(context: Context, *, indexname: str, params: tuple[DefElem, ...]) ->
 
     if indexname:
         table = set_hint(table, Hinted("index", indexname), CLUSTER, "")[0]
-    if all(it.name != CLUSTER for it in table.hints):
+    if all(hint.name != CLUSTER for hint in table.hints):
         raise UndefinedObject(f'there is no previously clustered index for table "{table.name}"')
     _check_order(table)
     return updated(table)
@@ -47,14 +47,16 @@ def cluster(context: Context, *, indexname: str, params: tuple[DefElem, ...]) ->
 def _cluster_all(context: Context) -> Change:
     [database] = context.existing_databases(context.session.database)
     caller = context.caller
-    for it in context.descriptors({"database_objects": database.oid}):
-        if isinstance(it, Table) and (caller.is_superuser or it.granted.owner in caller.inherited):
-            _check_order(it)
+    for descriptor in context.descriptors({"database_objects": database.oid}):
+        if isinstance(descriptor, Table) and (
+            caller.is_superuser or descriptor.granted.owner in caller.inherited
+        ):
+            _check_order(descriptor)
     return Decision()
 
 
 def _check_order(table: Table) -> None:
-    if any(it.name == CLUSTER and it.of != PRIMARY_KEY for it in table.hints):
+    if any(hint.name == CLUSTER and hint.of != PRIMARY_KEY for hint in table.hints):
         raise AbsentFeature(
             "CLUSTER on an index other than the primary key is not supported",
             detail=f'The rows of "{table.name}" are stored in the order of their keys.',

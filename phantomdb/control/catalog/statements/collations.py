@@ -46,7 +46,7 @@ def _database(context: Context) -> Database:
 
 
 def _defined(context: Context, definition: tuple[DefElem, ...]) -> Collation:
-    options = {it.defname: it.word for it in definition}
+    options = {option.defname: option.word for option in definition}
     for name in options:
         if name == "rules":
             raise unsupported("RULES of a collation")
@@ -86,7 +86,10 @@ def _is_taken(context: Context, new: Collation) -> bool:
     if new.schema.startswith("pg_"):
         raise unsupported("a collation in a temporary or a system schema")
     context.require({"gives": {"schema": new.schema, "owner": context.session.role}})
-    names = ((it.collation.schema, it.collation.name) for it in _database(context).collations)
+    names = (
+        (collation.collation.schema, collation.collation.name)
+        for collation in _database(context).collations
+    )
     return (new.schema, new.name) in names
 
 
@@ -109,7 +112,7 @@ def _create(
 
 def _owned(context: Context) -> list[UserCollation]:
     """Return the named collations that exist. The current role must own them."""
-    created = {it.collation.oid: it for it in _database(context).collations}
+    created = {collation.collation.oid: collation for collation in _database(context).collations}
     owned = []
     for named in map(Collation.read, filter(None, context.collations or ())):
         if named.oid not in created:
@@ -125,7 +128,7 @@ def _replaced(context: Context, old: UserCollation, new: UserCollation) -> Chang
         name, schema = new.collation.name, new.collation.schema
         raise DuplicateObject(f'collation "{name}" already exists in schema "{schema}"')
     database = _database(context)
-    after = tuple(new if it == old else it for it in database.collations)
+    after = tuple(new if collation == old else collation for collation in database.collations)
     return updated(replace(database, collations=after))
 
 
@@ -163,7 +166,7 @@ def _drop(context: Context, *, objects: tuple[List, ...]) -> Change:
     if not (dropped := _owned(context)):
         return Decision(notices=notices)
     database = _database(context)
-    kept = tuple(it for it in database.collations if it not in dropped)
+    kept = tuple(collation for collation in database.collations if collation not in dropped)
     return replace(updated(replace(database, collations=kept)), notices=notices)
 
 

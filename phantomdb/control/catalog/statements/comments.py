@@ -81,9 +81,11 @@ def _index_oid(table: Table, name: str) -> int:
 
 
 def _constraint_oid(table: Table, name: str) -> int:
-    oids = {it.name: it.oid | CONSTRAINT_BIT for it in table.indexes if it.is_constraint}
-    oids |= {it.name: it.oid for it in table.foreign_keys}
-    oids |= {it.name: it.oid for it in table.checks}
+    oids = {
+        index.name: index.oid | CONSTRAINT_BIT for index in table.indexes if index.is_constraint
+    }
+    oids |= {foreign_key.name: foreign_key.oid for foreign_key in table.foreign_keys}
+    oids |= {check.name: check.oid for check in table.checks}
     if trigger := table.constraint_trigger(name):
         oids[name] = trigger.oid | CONSTRAINT_BIT
     if table.primary_key:

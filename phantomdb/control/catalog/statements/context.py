@@ -95,9 +95,9 @@ class Context:
 
     def targets(self) -> tuple[Table | Routine | UserType, ...]:
         """Return `existing`, in order to change them. Raises `Denied` for a system relation."""
-        for it in self.existing:
-            if it.oid < FIRST_USER_OID:
-                raise Denied(f'permission denied: "{it.name}" is a system catalog')
+        for descriptor in self.existing:
+            if descriptor.oid < FIRST_USER_OID:
+                raise Denied(f'permission denied: "{descriptor.name}" is a system catalog')
         return self.existing
 
     def look_up[T](self, lookup: Variant, result: type[T]) -> T:
@@ -148,12 +148,15 @@ class Context:
 
     def existing_roles(self, specified: Iterable[RoleSpec]) -> list[Role]:
         """Return the specified roles. Raises `UndefinedObject`."""
-        names = [self.role_name(it) for it in specified]
+        names = [self.role_name(spec) for spec in specified]
         return list(map(self.roles(names).named, names)) if names else []
 
     def databases(self, *names: str) -> dict[str, Database]:
         """Return those of the named databases that exist."""
-        return {it.name: it for it in self.look_up({"databases": names}, tuple[Database, ...])}
+        return {
+            database.name: database
+            for database in self.look_up({"databases": names}, tuple[Database, ...])
+        }
 
     def existing_databases(self, *names: str) -> list[Database]:
         """Return the named databases. Raises `UndefinedDatabase`."""
@@ -165,7 +168,9 @@ class Context:
 
     def schemas(self, *names: str) -> dict[str, Schema]:
         """Return those of the named schemas that exist."""
-        return {it.name: it for it in self.look_up({"schemas": names}, tuple[Schema, ...])}
+        return {
+            schema.name: schema for schema in self.look_up({"schemas": names}, tuple[Schema, ...])
+        }
 
     def existing_schemas(self, *names: str) -> list[Schema]:
         """Return the named schemas. Raises `UndefinedSchema`."""

@@ -102,7 +102,7 @@ def _read_options(
         if word and word not in _SUPPORTED.get(name, [word]):
             raise unsupported(f"{command} DATABASE with {name.upper()} {option.word}")
         words[name] = word
-    return {it.defname: words[it.defname] for it in options if it.arg}
+    return {option.defname: words[option.defname] for option in options if option.arg}
 
 
 def create(context: Context, *, dbname: str, options: tuple[DefElem, ...]) -> Change:
@@ -171,7 +171,7 @@ def alter(context: Context, *, dbname: str, options: tuple[DefElem, ...]) -> Cha
     _refuse_initial(dbname)
     database = _owned(context, dbname)
 
-    named = {it.defname for it in options}
+    named = {option.defname for option in options}
     if "is_template" in named:
         database = replace(database, is_template=BOOLEANS[words.get("is_template", "false")])
     if "allow_connections" in named:
@@ -243,8 +243,12 @@ def set_in(context: Context, name: str, role: Role | None, clause: VariableSetSt
 
     role_oid = role.oid if role else 0
     protected = () if context.caller.is_superuser else SUPERUSER_SETTINGS
-    kept = (it for it in database.settings if setting or it[0] != role_oid or it[1] in protected)
-    values = {it[:2]: it[2] for it in kept} | {(role_oid, setting): context.setting_value}
+    kept = (
+        entry
+        for entry in database.settings
+        if setting or entry[0] != role_oid or entry[1] in protected
+    )
+    values = {entry[:2]: entry[2] for entry in kept} | {(role_oid, setting): context.setting_value}
     settings = tuple((*key, value) for key, value in values.items() if value is not None)
     decision = updated(replace(database, settings=settings))
     return replace(decision, notices=setting_warnings(context, clause))

@@ -52,7 +52,7 @@ class DropOwned:
 def drop_owned(context: Context, *, roles: tuple[RoleSpec, ...], behavior: DropBehavior) -> Change:
     """DROP OWNED BY `roles`."""
     named = context.existing_roles(roles)
-    context.require(*(acts_for(it, "drop") for it in named))
+    context.require(*(acts_for(role, "drop") for role in named))
     for role in named:
         if role.oid < FIRST_USER_OID:
             raise DependentObjectsExist(
@@ -61,22 +61,26 @@ def drop_owned(context: Context, *, roles: tuple[RoleSpec, ...], behavior: DropB
             )
 
     # Tell the roles' objects from those that only name them.
-    oids = sorted({it.oid for it in named})
-    extensions = {it.marker: it.name for it in available_extensions(context).values()}
+    oids = sorted({role.oid for role in named})
+    extensions = {
+        extension.marker: extension.name for extension in available_extensions(context).values()
+    }
     owned: list[Descriptor] = []
     kept: dict[int, Descriptor] = {}
     notices: list[Notice] = []
     steps = []
-    for it in context.descriptors({"naming": oids}):
-        if isinstance(it, Database) or _access(it).owner not in oids:
-            left = _without_parts(_revoked(context.caller, it, oids, notices), oids, context)
+    for descriptor in context.descriptors({"naming": oids}):
+        if isinstance(descriptor, Database) or _access(descriptor).owner not in oids:
+            left = _without_parts(
+                _revoked(context.caller, descriptor, oids, notices), oids, context
+            )
             if isinstance(left, Table):
                 left = _out_of_policies(context.caller, left, named, notices)
-            kept |= {it.oid: left} if left != it else {}
-        elif isinstance(it, Namespace) and it.name in extensions:
-            steps.append(render_text(t"DROP EXTENSION {extensions[it.name]:i}"))
+            kept |= {descriptor.oid: left} if left != descriptor else {}
+        elif isinstance(descriptor, Namespace) and descriptor.name in extensions:
+            steps.append(render_text(t"DROP EXTENSION {extensions[descriptor.name]:i}"))
         else:
-            owned.append(it)
+            owned.append(descriptor)
 
     decision = replace(updated(*kept.values()), notices=tuple(notices), steps=tuple(steps))
     cascades = behavior is DropBehavior.CASCADE
@@ -93,8 +97,8 @@ def _revoked(
 ) -> Descriptor:
     """Apply REVOKE ALL .. CASCADE. As in PostgreSQL, the grants of other grantors stay."""
     access = _access(of)
-    grants = [*(access.grants or ()), *(it for _, it in access.columns)]
-    grantees = {it.grantee for it in grants if it.grantee in roles} - {access.owner}
+    grants = [*(access.grants or ()), *(grant for _, grant in access.columns)]
+    grantees = {grant.grantee for grant in grants if grant.grantee in roles} - {access.owner}
     if not grantees or isinstance(of, Role):
         return of
     decision = GrantRights(
@@ -135,23 +139,25 @@ def _out_of_policies(
 def _without_parts(of: Descriptor, roles: Collection[int], context: Context) -> Descriptor:
     """Remove the roles from the objects that a table or this database stores."""
     if isinstance(of, Table):
-        statistics = [it for it in of.statistics if it.owner in roles]
+        statistics = [extended for extended in of.statistics if extended.owner in roles]
         return without_statistics(of, statistics)
     if not isinstance(of, Database) or of.name != context.session.database:
         return of
 
     kinds = {letter: kind for kind, letter in DEFAULT_KINDS.items()}
     defaults = []
-    for default in (it for it in of.default_access if it.access.owner not in roles):
-        grants = tuple(it for it in default.access.grants or () if it.grantee not in roles)
+    for default in (default for default in of.default_access if default.access.owner not in roles):
+        grants = tuple(grant for grant in default.access.grants or () if grant.grantee not in roles)
         built_in = initial_access(kinds[default.kind], default.access.owner).grants
         if grants != (() if default.schema else built_in):
             defaults.append(replace(default, access=replace(default.access, grants=grants)))
     return replace(
         of,
         default_access=tuple(defaults),
-        publications=tuple(it for it in of.publications if it.owner not in roles),
-        collations=tuple(it for it in of.collations if it.owner not in roles),
+        publications=tuple(
+            publication for publication in of.publications if publication.owner not in roles
+        ),
+        collations=tuple(collation for collation in of.collations if collation.owner not in roles),
     )
 
 
@@ -159,24 +165,30 @@ def _dropping(
     context: Context, owned: Sequence[Descriptor], kept: dict[int, Descriptor], *, cascades: bool
 ) -> Change:
     """Return the drop of `owned`. `kept` has the objects that have changed already."""
-    found = context.descriptors({"reached": [it.oid for it in owned]})
+    found = context.descriptors({"reached": [descriptor.oid for descriptor in owned]})
     found += tuple(context.existing_databases(context.session.database))
-    *reached, database = (kept.get(it.oid, it) for it in found)
+    *reached, database = (kept.get(descriptor.oid, descriptor) for descriptor in found)
     assert isinstance(database, Database), "an object keeps its kind"
-    routines = [it for it in reached if isinstance(it, Routine)]
-    signatures = context.look_up({"signatures": [it.oid for it in routines]}, tuple[str, ...])
-    signed = (replace(it, signature=text) for it, text in zip(routines, signatures, strict=True))
+    routines = [routine for routine in reached if isinstance(routine, Routine)]
+    signatures = context.look_up(
+        {"signatures": [routine.oid for routine in routines]}, tuple[str, ...]
+    )
+    signed = (
+        replace(routine, signature=text) for routine, text in zip(routines, signatures, strict=True)
+    )
 
-    schemas = tuple(it for it in owned if isinstance(it, Namespace))
+    schemas = tuple(namespace for namespace in owned if isinstance(namespace, Namespace))
     drop = DropSchema(
-        tuple(it.name for it in schemas),
+        tuple(namespace.name for namespace in schemas),
         if_exists=False,
         cascades=cascades,
         existing=schemas,
-        related=tuple(it for it in reached if isinstance(it, Table)),
+        related=tuple(table for table in reached if isinstance(table, Table)),
         database=database,
-        types=tuple(it for it in reached if isinstance(it, UserType)),
-        owned=frozenset(it.oid for it in owned if not isinstance(it, Namespace)),
+        types=tuple(user_type for user_type in reached if isinstance(user_type, UserType)),
+        owned=frozenset(
+            descriptor.oid for descriptor in owned if not isinstance(descriptor, Namespace)
+        ),
     )
     forced = replace(drop, cascades=True)
     subject = Subject(MANY, cascades)

@@ -45,13 +45,16 @@ class Extension:
 
 def available_extensions(context: Context) -> dict[str, Extension]:
     """Return the extensions that can be created, by name."""
-    return {it.name: it for it in context.look_up("extensions", tuple[Extension, ...])}
+    return {
+        extension.name: extension
+        for extension in context.look_up("extensions", tuple[Extension, ...])
+    }
 
 
 def _known(context: Context, command: str, name: str) -> Extension:
     available = available_extensions(context)
     if name not in available:
-        names = ", ".join(it for it in available if it != _PLPGSQL)
+        names = ", ".join(extension for extension in available if extension != _PLPGSQL)
         # A server of PostgreSQL may lack any other extension too, so migrations catch that error.
         kind = AbsentFeature if name in _CONTRIB else NotSupported
         message = f'{command} EXTENSION "{name}" is not supported'
@@ -69,7 +72,9 @@ def create(
     """CREATE EXTENSION."""
     extension = _known(context, "CREATE", extname)
     home = "public" if extension.is_in_public else "pg_catalog"
-    if any(it.defname == "schema" and it.word not in (home, "pg_catalog") for it in options):
+    if any(
+        option.defname == "schema" and option.word not in (home, "pg_catalog") for option in options
+    ):
         raise AbsentFeature(f'extension "{extname}" must be installed in schema "{home}"')
 
     if _marker(context, extension):

@@ -54,12 +54,18 @@ def _rights(node: GrantStmt) -> int:
     if node.objtype is ObjectType.TABLE:
         # A table may turn out to be a sequence.
         word, allowed = "relation", allowed | ALL_RIGHTS["sequence"]
-    return sum({_right(it.priv_name, allowed, word) for it in node.privileges if not it.cols})
+    return sum(
+        {
+            _right(privilege.priv_name, allowed, word)
+            for privilege in node.privileges
+            if not privilege.cols
+        }
+    )
 
 
 def _column_rights(node: GrantStmt) -> Iterator[tuple[str, int]]:
     allowed = ALL_RIGHTS["column"]
-    for privilege in (it for it in node.privileges if it.cols):
+    for privilege in (privilege for privilege in node.privileges if privilege.cols):
         if node.objtype is not ObjectType.TABLE:
             raise InvalidGrant("column privileges are only valid for relations")
         rights = _right(privilege.priv_name, allowed, "column") if privilege.priv_name else allowed
@@ -67,9 +73,9 @@ def _column_rights(node: GrantStmt) -> Iterator[tuple[str, int]]:
 
 
 def _grantees(context: Context, node: GrantStmt) -> tuple[int, ...]:
-    named = [it for it in node.grantees if it.roletype is not RoleSpecType.PUBLIC]
+    named = [grantee for grantee in node.grantees if grantee.roletype is not RoleSpecType.PUBLIC]
     roles = dict(zip(named, context.existing_roles(named), strict=True))
-    return tuple(roles[it].oid if it in roles else PUBLIC for it in node.grantees)
+    return tuple(roles[grantee].oid if grantee in roles else PUBLIC for grantee in node.grantees)
 
 
 def _is_among_all(found: Descriptor, objtype: ObjectType) -> bool:
@@ -82,9 +88,11 @@ def _is_among_all(found: Descriptor, objtype: ObjectType) -> bool:
 def _all_in(context: Context, names: Sequence[str], objtype: ObjectType) -> list[Table | Routine]:
     contents = context.descriptors({"schema_contents": names})
     found = [
-        it for it in contents if isinstance(it, Table | Routine) and _is_among_all(it, objtype)
+        descriptor
+        for descriptor in contents
+        if isinstance(descriptor, Table | Routine) and _is_among_all(descriptor, objtype)
     ]
-    for schema in (it.schema for it in found if isinstance(it, Table)):
+    for schema in (table.schema for table in found if isinstance(table, Table)):
         if schema.startswith(TEMPORARY) and schema != context.session.temporary_schema:
             if not context.caller.is_superuser:
                 raise Denied(f"permission denied for schema {schema}")
@@ -97,7 +105,7 @@ def grant(context: Context, node: GrantStmt) -> Change:
     if node.grantor and context.existing_roles([node.grantor])[0].oid != context.caller.oid:
         raise NotSupported("grantor must be current user")
     kind = _kind(node.objtype)
-    names = [it.sval for it in node.objects]
+    names = [part.sval for part in node.objects]
     is_all = node.targtype is GrantTargetType.ALL_IN_SCHEMA
     schemas = context.existing_schemas(*names) if is_all or kind == "schema" else []
     databases = context.existing_databases(*names) if kind == "database" else []
@@ -109,17 +117,21 @@ def grant(context: Context, node: GrantStmt) -> Change:
     existing: Sequence[Table | Namespace | Database | Routine | UserType | None]
     accesses: list[Access] = []
     if kind == "schema":
-        existing = [it.row for it in schemas]
-        accesses = [it.access for it in schemas]
+        existing = [schema.row for schema in schemas]
+        accesses = [schema.access for schema in schemas]
     else:
         found: Sequence[Table | Routine | UserType | Database] = databases or context.targets()
         existing = found = _all_in(context, names, node.objtype) if is_all else found
-        names = [it.name for it in found]
-        for it in found:
-            if node.objtype is ObjectType.DOMAIN and isinstance(it, UserType) and it.kind != DOMAIN:
-                raise WrongObjectType(f'"{it.name}" is not a domain')
-            access = it.access or Access(FIRST_ROLE)
-            has_public_default = access.grants is None and not isinstance(it, Table)
+        names = [descriptor.name for descriptor in found]
+        for descriptor in found:
+            if (
+                node.objtype is ObjectType.DOMAIN
+                and isinstance(descriptor, UserType)
+                and descriptor.kind != DOMAIN
+            ):
+                raise WrongObjectType(f'"{descriptor.name}" is not a domain')
+            access = descriptor.access or Access(FIRST_ROLE)
+            has_public_default = access.grants is None and not isinstance(descriptor, Table)
             accesses.append(initial_access(kind, access.owner) if has_public_default else access)
 
     caller = context.caller
@@ -132,7 +144,9 @@ def grant(context: Context, node: GrantStmt) -> Change:
         revokes=not node.is_grant,
         cascades=node.behavior is DropBehavior.CASCADE,
         caller=caller.oid,
-        acts_for=tuple({it.owner for it in accesses}) if caller.is_superuser else caller.inherited,
+        acts_for=tuple({access.owner for access in accesses})
+        if caller.is_superuser
+        else caller.inherited,
         accesses=tuple(accesses),
         existing=tuple(existing),
         columns=columns,
@@ -144,12 +158,12 @@ def alter_defaults(context: Context, *, options: tuple[DefElem, ...], action: Gr
     kind = _kind(action.objtype)
     rights = _rights(action)
     grantees = _grantees(context, action)
-    owners = context.existing_roles(role for it in options for role in it.roles)
-    schemas = context.existing_schemas(*(name for it in options for name in it.names))
+    owners = context.existing_roles(role for option in options for role in option.roles)
+    schemas = context.existing_schemas(*(name for option in options for name in option.names))
 
     if kind == "schema" and schemas:
         raise InvalidGrant("cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS")
-    if any(it.cols for it in action.privileges):
+    if any(privilege.cols for privilege in action.privileges):
         raise InvalidGrant("default privileges cannot be set for columns")
     if rights & ~valid_rights(kind):
         raise InvalidGrant("invalid privilege type USAGE for relation")

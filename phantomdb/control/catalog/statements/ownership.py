@@ -36,18 +36,21 @@ def reassign_owned(context: Context, *, roles: tuple[RoleSpec, ...], newrole: Ro
     # As in PostgreSQL, only databases, schemas and routines need the rights of ALTER .. OWNER TO.
     # A schema with a reserved name records an extension.
     owned = context.descriptors({"owned": [role.oid for role in old if role != new]})
-    if any(isinstance(it, Database) for it in owned):
+    if any(isinstance(descriptor, Database) for descriptor in owned):
         context.require({"creates_databases": "change owner of database"})
-    schemas = {it.name for it in owned if isinstance(it, Namespace)}
+    schemas = {namespace.name for namespace in owned if isinstance(namespace, Namespace)}
     if any(not name.startswith("pg_") for name in schemas):
         context.require("creates_schemas")
-    others = sorted({it.schema for it in owned if isinstance(it, Routine)} - schemas)
+    others = sorted({routine.schema for routine in owned if isinstance(routine, Routine)} - schemas)
     context.require(*({"gives": {"schema": name, "owner": new.name}} for name in others))
 
     oids = {role.oid for role in old}
-    changed = {it.oid: _with_owner(it, oids, new) for it in owned}
+    changed = {descriptor.oid: _with_owner(descriptor, oids, new) for descriptor in owned}
     [current] = context.existing_databases(context.session.database)
-    given = (it._replace(owner=new.oid) if it.owner in oids else it for it in current.collations)
+    given = (
+        collation._replace(owner=new.oid) if collation.owner in oids else collation
+        for collation in current.collations
+    )
     database = replace(publications.reassigned(context, old, new) or current, collations=(*given,))
     if database != current:
         changed[database.oid] = _with_owner(database, oids, new)
@@ -57,7 +60,10 @@ def reassign_owned(context: Context, *, roles: tuple[RoleSpec, ...], newrole: Ro
 def _with_owner(owned: Descriptor, old: set[int], owner: Role) -> Descriptor:
     assert not isinstance(owned, Role), "a role has no owner"
     if isinstance(owned, Table):
-        given = (replace(it, owner=owner.oid) if it.owner in old else it for it in owned.statistics)
+        given = (
+            replace(extended, owner=owner.oid) if extended.owner in old else extended
+            for extended in owned.statistics
+        )
         owned = replace(owned, statistics=tuple(given))
     if owned.access is None or owned.access.owner not in old:
         return owned

@@ -71,7 +71,7 @@ class _Store:
             tuple(sorted((member, oid or next(unused)) for member, oid in members))
             for members in (new.tables, new.schemas)
         )
-        by_oid = {it.oid: it for it in self.database.publications}
+        by_oid = {publication.oid: publication for publication in self.database.publications}
         by_oid[new.oid] = replace(new, tables=tables, schemas=schemas)
         return updated(replace(self.database, publications=tuple(by_oid.values())))
 
@@ -96,20 +96,20 @@ def _require_owner(context: Context, access: Access, description: str) -> None:
 
 
 def _check_unused(context: Context, name: str) -> None:
-    if any(it.name == name for it in _database(context).publications):
+    if any(publication.name == name for publication in _database(context).publications):
         raise DuplicateObject(f'publication "{name}" already exists')
 
 
 def _with_options(publication: Publication, options: Sequence[DefElem]) -> Publication:
-    if len({it.defname for it in options}) < len(options):
+    if len({option.defname for option in options}) < len(options):
         raise InvalidSyntax("conflicting or redundant options")
     for option in options:
         word = option.word.lower()
         if option.defname == "publish":
             if option.arg is None:
                 raise InvalidSyntax("publish requires a parameter")
-            named = [it.strip() for it in word.split(",")] if word.strip() else []
-            if unknown := [it for it in named if it not in _ACTIONS]:
+            named = [action.strip() for action in word.split(",")] if word.strip() else []
+            if unknown := [action for action in named if action not in _ACTIONS]:
                 raise InvalidSyntax(
                     f'unrecognized value for publication option "publish": "{unknown[0]}"'
                 )
@@ -143,8 +143,8 @@ def _check_table(context: Context, table: Table) -> None:
 
 
 def _schemas(context: Context, objects: Sequence[PublicationObjSpec]) -> dict[int, str]:
-    names = (it.name for it in objects if it.pubobjtype is PublicationObjSpecType.SCHEMA)
-    return {it.oid: it.name for it in context.existing_schemas(*names)}
+    names = (spec.name for spec in objects if spec.pubobjtype is PublicationObjSpecType.SCHEMA)
+    return {schema.oid: schema.name for schema in context.existing_schemas(*names)}
 
 
 def _changed(
@@ -171,7 +171,7 @@ def _changed(
 def _with_objects(
     context: Context, old: Publication, schemas: Mapping[int, str], action: AlterPublicationAction
 ) -> Publication:
-    tables = [it for it in context.existing if isinstance(it, Table)]
+    tables = [table for table in context.existing if isinstance(table, Table)]
     if action is not AlterPublicationAction.DROP:
         for table in tables:
             _check_table(context, table)
@@ -179,7 +179,7 @@ def _with_objects(
             if not is_publishable(name):
                 detail = "This operation is not supported for system schemas."
                 raise UsageError(f'cannot add schema "{name}" to publication', detail=detail)
-    named = {it.oid: it.name for it in tables}
+    named = {table.oid: table.name for table in tables}
     return replace(
         old,
         tables=_changed(old.name, dict(old.tables), named, action, _TABLE_ERRORS),
@@ -260,9 +260,10 @@ def set_owner(context: Context, name: str, role: RoleSpec) -> Change:
 def reassigned(context: Context, old: Iterable[Role], new: Role) -> Database | None:
     """Return the current database after REASSIGN OWNED, if its publications change."""
     database = _database(context)
-    oids = {it.oid for it in old}
+    oids = {role.oid for role in old}
     after = tuple(
-        _with_owner(context, it, new) if it.owner in oids else it for it in database.publications
+        _with_owner(context, publication, new) if publication.owner in oids else publication
+        for publication in database.publications
     )
     return None if after == database.publications else replace(database, publications=after)
 
@@ -279,6 +280,8 @@ def drop(context: Context, *, objects: tuple[String, ...], missing_ok: bool) -> 
                 raise
             notices.append(skipped(error.message))
     database = _database(context)
-    kept = tuple(it for it in database.publications if it.oid not in dropped)
+    kept = tuple(
+        publication for publication in database.publications if publication.oid not in dropped
+    )
     decision = updated(replace(database, publications=kept)) if dropped else Decision()
     return replace(decision, notices=tuple(notices))

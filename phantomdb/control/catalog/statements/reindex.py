@@ -30,22 +30,26 @@ class Reindex:
 
     def _rebuilt(self, table: Table, unused: Iterator[int]) -> Table:
         oids = {
-            it.oid: next(unused) if self.renumbers else it.oid
-            for it in table.indexes
-            if it.oid in self.indexes
+            index.oid: next(unused) if self.renumbers else index.oid
+            for index in table.indexes
+            if index.oid in self.indexes
         }
         # An index keeps its text and its position, which pair it with that of a parent table.
         indexes = tuple(
-            replace(it, oid=oids[it.oid], storage_id=next(unused)) if it.oid in oids else it
-            for it in table.indexes
+            replace(index, oid=oids[index.oid], storage_id=next(unused))
+            if index.oid in oids
+            else index
+            for index in table.indexes
         )
-        hints = tuple(it._replace(of=oids.get(it.of, it.of)) for it in table.hints)
+        hints = tuple(hint._replace(of=oids.get(hint.of, hint.of)) for hint in table.hints)
         oids |= {old | CONSTRAINT_BIT: new | CONSTRAINT_BIT for old, new in oids.items()}
-        comments = tuple(replace(it, oid=oids.get(it.oid, it.oid)) for it in table.comments)
+        comments = tuple(
+            replace(comment, oid=oids.get(comment.oid, comment.oid)) for comment in table.comments
+        )
         return replace(table, indexes=indexes, hints=hints, comments=comments)
 
 
 def reindex(context: Context) -> Reindex:
     """REINDEX."""
-    tables = [it for it in context.targets() if isinstance(it, Table)]
+    tables = [table for table in context.targets() if isinstance(table, Table)]
     return Reindex(tables, frozenset(context.rebuilt_indexes), renumbers=False)

@@ -139,7 +139,7 @@ def drop(context: Context, *, roles: tuple[RoleSpec, ...], missing_ok: bool) -> 
     if any(role.roletype is not RoleSpecType.CSTRING for role in roles):
         raise UsageError("cannot use special role specifier in DROP ROLE")
     names = tuple(role.rolename for role in roles)
-    found = {it.name: it.oid for it in context.roles(names).all() if it.name in names}
+    found = {role.name: role.oid for role in context.roles(names).all() if role.name in names}
 
     oids = list(found.values())
     members = context.look_up({"members": oids}, tuple[Role, ...])

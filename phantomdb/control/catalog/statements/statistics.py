@@ -44,7 +44,10 @@ class _Found(NamedTuple):
 
     def changed(self, **fields: Any) -> Decision:
         old = self.statistics
-        objects = (replace(it, **fields) if it == old else it for it in self.table.statistics)
+        objects = (
+            replace(extended, **fields) if extended == old else extended
+            for extended in self.table.statistics
+        )
         return updated(replace(self.table, statistics=tuple(objects)))
 
 
@@ -58,7 +61,9 @@ def _schemas_of(context: Context, name: Sequence[str]) -> Sequence[str]:
     """Return the schemas in which a possibly qualified name is looked up."""
     match name:
         case [_]:
-            return [it for it in context.search_path if not it.startswith(TEMPORARY)]
+            return [
+                searched for searched in context.search_path if not searched.startswith(TEMPORARY)
+            ]
         case [schema, _] | [context.session.database, schema, _]:
             return [context.session.temporary_schema if schema == "pg_temp" else schema]
         case [_, _, _]:
@@ -70,7 +75,11 @@ def _find(context: Context, *names: Sequence[str]) -> list[_Found | None]:
     places = [[(schema, name[-1]) for schema in _schemas_of(context, name)] for name in names]
     wanted = [place for of_name in places for place in of_name]
     tables = context.look_up({"statistics": wanted}, tuple[Table, ...])
-    found = {(it.schema, it.name): _Found(table, it) for table in tables for it in table.statistics}
+    found = {
+        (extended.schema, extended.name): _Found(table, extended)
+        for table in tables
+        for extended in table.statistics
+    }
     return [next(filter(None, map(found.get, of_name)), None) for of_name in places]
 
 
@@ -79,7 +88,7 @@ def _missing(name: Sequence[str]) -> str:
 
 
 def _undefined(context: Context, name: Sequence[str]) -> UndefinedObject:
-    context.existing_schemas(*(it for it in name[-2:-1] if it != "pg_temp"))
+    context.existing_schemas(*(qualifier for qualifier in name[-2:-1] if qualifier != "pg_temp"))
     return UndefinedObject(_missing(name))
 
 
@@ -135,9 +144,9 @@ def _create(
             raise DuplicateObject(message)
         return Decision(notices=(Notice(DuplicateObject.sqlstate, f"{message}, skipping"),))
 
-    kinds = _kinds([it.sval for it in stat_types], context.keys)
-    columns = sorted(at for it in context.keys if it.name for at in columns_in(it.formula.text))
-    expressions = tuple(it for it in context.keys if not it.name)
+    kinds = _kinds([kind.sval for kind in stat_types], context.keys)
+    columns = sorted(at for key in context.keys if key.name for at in columns_in(key.formula.text))
+    expressions = tuple(key for key in context.keys if not key.name)
     if len(set(columns)) < len(columns):
         raise DuplicateColumn("duplicate column name in statistics definition")
     if len(set(expressions)) < len(expressions):
@@ -151,7 +160,7 @@ def _create(
 
 def _kinds(named: Sequence[str], keys: Sequence[KeyExpression]) -> str:
     """Return the letters of an object's kinds."""
-    of_expressions = "" if all(it.name for it in keys) else "e"
+    of_expressions = "" if all(key.name for key in keys) else "e"
     if len(keys) == 1 and of_expressions:
         if named:
             when = "when building statistics on a single expression"
@@ -162,16 +171,16 @@ def _kinds(named: Sequence[str], keys: Sequence[KeyExpression]) -> str:
             raise InvalidSyntax(f'unrecognized statistics kind "{kind}"')
     if len(keys) == 1:
         raise InvalidObjectDefinition("extended statistics require at least 2 columns")
-    return "".join(sorted({_KINDS[it] for it in named or _KINDS})) + of_expressions
+    return "".join(sorted({_KINDS[kind] for kind in named or _KINDS})) + of_expressions
 
 
 def _free_name(context: Context, table: Table) -> str:
     """Name an object after its table and keys, as PostgreSQL 16 does."""
-    stem = "_".join([table.name, *(it.name or "expr" for it in context.keys)]).encode()
-    taken = {it.name for it in table.statistics}
+    stem = "_".join([table.name, *(key.name or "expr" for key in context.keys)]).encode()
+    taken = {extended.name for extended in table.statistics}
     labels = (f"_stat{number or ''}" for number in count())
-    names = (stem[: _NAME_BYTES - len(it)].decode(errors="ignore") + it for it in labels)
-    return next(it for it in names if it not in taken)
+    names = (stem[: _NAME_BYTES - len(label)].decode(errors="ignore") + label for label in labels)
+    return next(name for name in names if name not in taken)
 
 
 def _set_target(
@@ -184,7 +193,7 @@ def _set_target(
     target = stxstattarget.ival if stxstattarget else -1
     if target < -1:
         raise UsageError(f"statistics target {target} is too low")
-    name = [it.sval for it in defnames]
+    name = [part.sval for part in defnames]
     if missing_ok and not any(_find(context, name)):
         return Decision(notices=(skipped(_missing(name)),))
     decision = _owned(context, name, ".".join(name)).changed(target=min(target, TARGET_MAX))
@@ -215,7 +224,9 @@ def _set_schema(context: Context, *, object_: List, newschema: str) -> Change:
 
 def _set_owner(context: Context, *, object_: List, newowner: RoleSpec) -> Change:
     [owner] = context.existing_roles([newowner])
-    if any(it and it.statistics.owner == owner.oid for it in _find(context, object_.names)):
+    if any(
+        match and match.statistics.owner == owner.oid for match in _find(context, object_.names)
+    ):
         return Decision()
     found = _owned(context, object_.names)
     context.require({"gives": {"schema": found.statistics.schema, "owner": owner.name}})
@@ -228,8 +239,10 @@ def _comment(context: Context, *, object_: List, comment: str) -> Change:
 
 
 def _drop(context: Context, *, objects: tuple[List, ...], missing_ok: bool) -> Change:
-    names = [it.names for it in objects]
-    schemas = context.schemas(*sorted({it for name in names for it in _schemas_of(context, name)}))
+    names = [named.names for named in objects]
+    schemas = context.schemas(
+        *sorted({schema for name in names for schema in _schemas_of(context, name)})
+    )
     tables: dict[int, Table] = {}
     notices = []
     for name, found in zip(names, _find(context, *names), strict=True):

@@ -159,7 +159,7 @@ class List(SyntaxNode):
     @property
     def names(self) -> list[str]:
         """The items that are names."""
-        return [it.sval for it in self.items if isinstance(it, String)]
+        return [item.sval for item in self.items if isinstance(item, String)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,7 +179,7 @@ class DefElem(SyntaxNode):
             case Integer(value) | Boolean(value):
                 return str(value).lower()
             case TypeName(names):
-                return ".".join(it.sval for it in names)
+                return ".".join(name.sval for name in names)
         return ""
 
     @property
@@ -191,7 +191,7 @@ class DefElem(SyntaxNode):
     def roles(self) -> list[RoleSpec]:
         """The roles that it lists."""
         items = self.arg.items if isinstance(self.arg, List) else ()
-        return [it for it in items if isinstance(it, RoleSpec)]
+        return [spec for spec in items if isinstance(spec, RoleSpec)]
 
 
 @dataclass(frozen=True, slots=True)

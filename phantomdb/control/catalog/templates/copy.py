@@ -38,12 +38,14 @@ class CopyDatabase:
         new = Renumbering(self.objects, numbers[1:])
         database = self._database(numbers[0], new)
         objects: dict[int, Descriptor | None] = {database.oid: database}
-        objects |= {new.oid(it.oid): self._at_home(new.copy(it)) for it in self.objects}
+        objects |= {
+            new.oid(original.oid): self._at_home(new.copy(original)) for original in self.objects
+        }
 
         tables = [
-            (it.oid, new.oid(it.oid))
-            for it in self.objects
-            if isinstance(it, Table) and it.kind in {"table", "materialized view"}
+            (table.oid, new.oid(table.oid))
+            for table in self.objects
+            if isinstance(table, Table) and table.kind in {"table", "materialized view"}
         ]
         sequences = [(new.oid(oid), *position) for oid, position in self.positions.items()]
         return Decision(objects, template=TemplateCopy(database.oid, tables, sequences))
@@ -55,10 +57,16 @@ class CopyDatabase:
             return tuple(sorted((new.oid(member), own) for member, own in old))
 
         template = self.template
-        defaults = (replace(it, schema=new.oid(it.schema)) for it in template.default_access)
+        defaults = (
+            replace(default, schema=new.oid(default.schema)) for default in template.default_access
+        )
         publications = (
-            replace(it, tables=members(it.tables), schemas=members(it.schemas))
-            for it in template.publications
+            replace(
+                publication,
+                tables=members(publication.tables),
+                schemas=members(publication.schemas),
+            )
+            for publication in template.publications
         )
         return replace(
             self.creation.database(oid),

@@ -40,23 +40,29 @@ def refusal(feature: str, holder: str) -> NotSupported:
 
 class _Template:
     def __init__(self, objects: Sequence[Content]) -> None:
-        self._objects = {it.oid: it for it in objects}
+        self._objects = {descriptor.oid: descriptor for descriptor in objects}
         #: The types whose stored values have OIDs, in words. A row lists the types of its fields.
         self._with_oids = {oid: f"type {name}" for oids, name in _ALIASES.items() for oid in oids}
         for of in objects:
             if isinstance(of, UserType) and of.kind == COMPOSITE:
-                fields = (it.type_oid for it in of.columns)
-                if any(it >= FIRST_USER_OID or it in self._with_oids for it in fields):
+                fields = (column.type_oid for column in of.columns)
+                if any(field >= FIRST_USER_OID or field in self._with_oids for field in fields):
                     words = "a composite type over a user's type or an OID alias"
                     self._with_oids |= dict.fromkeys((of.oid, of.oid + 1), words)
 
     def obstacles(self) -> Iterator[tuple[str, str]]:
         """Yield each feature that cannot be copied, and the object that has it."""
-        for it in self._objects.values():
-            if isinstance(it, Table):
-                yield from ((what, f"{it.kind} {shown(it)}") for what in self._in_table(it))
-            elif isinstance(it, Routine):
-                yield from ((what, f"{it.kind} {it.name}") for what in self._in_routine(it))
+        for descriptor in self._objects.values():
+            if isinstance(descriptor, Table):
+                yield from (
+                    (what, f"{descriptor.kind} {shown(descriptor)}")
+                    for what in self._in_table(descriptor)
+                )
+            elif isinstance(descriptor, Routine):
+                yield from (
+                    (what, f"{descriptor.kind} {descriptor.name}")
+                    for what in self._in_routine(descriptor)
+                )
 
     def _in_table(self, table: Table) -> Iterator[str]:
         if any(table.prefixes):
@@ -64,19 +70,25 @@ class _Template:
         if table.search_mapping:
             yield "a search mapping"
 
-        bounded = [it.type_oid for it in table.partitioning.keys] if table.partitioning else []
-        stored = [it.type_oid for it in table.columns if not it.is_dropped and table.kind != "view"]
-        stored += [it.type_oid for index in table.indexes for it in index.expressions]
+        bounded = [key.type_oid for key in table.partitioning.keys] if table.partitioning else []
+        stored = [
+            column.type_oid
+            for column in table.columns
+            if not column.is_dropped and table.kind != "view"
+        ]
+        stored += [
+            expression.type_oid for index in table.indexes for expression in index.expressions
+        ]
         for type_oid in self._with_oids.keys() & {*stored, *bounded}:
             yield f"stored values of {self._with_oids[type_oid]}"
-        if any(it >= FIRST_USER_OID and it % 2 for it in bounded):
+        if any(type_oid >= FIRST_USER_OID and type_oid % 2 for type_oid in bounded):
             yield "a partition key that is an array of a user's type"
 
         # Nothing tells a constant of `regtype` from a text with the same digits.
         queries = [query for policy in table.security.policies for query in policy.queries]
         for query in filter(None, [table.view, *queries]):
             numbers = map(int, re.findall(r"\b\d{5,10}\b", " ".join(_UNCAST.findall(query.text))))
-            if any(it in self._objects or self._is_type(it - 1) for it in numbers):
+            if any(number in self._objects or self._is_type(number - 1) for number in numbers):
                 yield "an object's OID as a constant without a cast in a view or policy"
 
     def _is_type(self, oid: int) -> bool:
@@ -89,6 +101,6 @@ class _Template:
             if int(oid) in self._with_oids and int(part):
                 yield f"a standard body that uses {self._with_oids[int(oid)]}"
             if isinstance(named, Table) and marked_hash.endswith("i"):
-                formulas = (it.text for index in named.indexes for it in index.formulas)
+                formulas = (formula.text for index in named.indexes for formula in index.formulas)
                 if any(map(_NAMES_OID.search, formulas)):
                     yield "a standard body that names an index over a user's function or type"

@@ -52,12 +52,12 @@ def _own_numbers(owner: Content) -> Iterator[int]:
     yield owner.oid & ~COMPOSITE_BITS
     if isinstance(owner, UserType):
         yield (owner.oid & ~COMPOSITE_BITS) + 1
-        yield from (it.oid for parts in (owner.labels, owner.checks) for it in parts)
+        yield from (part.oid for parts in (owner.labels, owner.checks) for part in parts)
     elif isinstance(owner, Table):
-        yield from filter(None, [owner.storage_id, *(it.storage_id for it in owner.indexes)])
-        yield from (it.branch or it.oid for it in owner.foreign_keys)
+        yield from filter(None, [owner.storage_id, *(index.storage_id for index in owner.indexes)])
+        yield from (foreign_key.branch or foreign_key.oid for foreign_key in owner.foreign_keys)
         rules = (owner.indexes, owner.checks, owner.triggers, owner.security.policies)
-        yield from (it.oid for parts in (*rules, owner.statistics) for it in parts)
+        yield from (part.oid for parts in (*rules, owner.statistics) for part in parts)
 
 
 def shown_oids(owner: Content) -> Iterator[int]:
@@ -71,8 +71,8 @@ def shown_oids(owner: Content) -> Iterator[int]:
 
 def replaced_in(text: str) -> list[str]:
     """Return the constants of a stored text whose OIDs a copy replaces."""
-    tokens = (it["oids"] or "" for it in _TOKEN.finditer(text))
-    return [it for it in tokens if it.startswith("'")]
+    tokens = (match["oids"] or "" for match in _TOKEN.finditer(text))
+    return [token for token in tokens if token.startswith("'")]
 
 
 class Renumbering:
@@ -80,10 +80,16 @@ class Renumbering:
 
     def __init__(self, objects: Sequence[Content], numbers: Sequence[int]) -> None:
         """`numbers` are as many consecutive OIDs as `oids_needed` has returned."""
-        types = {it.oid & ~COMPOSITE_BITS for it in objects if isinstance(it, UserType)}
+        types = {
+            user_type.oid & ~COMPOSITE_BITS
+            for user_type in objects
+            if isinstance(user_type, UserType)
+        }
         unused = iter(numbers)
         self._new: dict[int, int] = {}
-        for old in sorted({number for it in objects for number in _own_numbers(it)}):
+        for old in sorted(
+            {number for descriptor in objects for number in _own_numbers(descriptor)}
+        ):
             # A type's OID is even, and that of its array type follows it.
             new = next(unused)
             self._new[old] = next(unused) if old in types and new % 2 else new
@@ -91,7 +97,10 @@ class Renumbering:
     @staticmethod
     def oids_needed(objects: Sequence[Content]) -> int:
         """Return the number of fresh OIDs that the copies of these objects need."""
-        return sum(len(set(_own_numbers(it))) + isinstance(it, UserType) for it in objects)
+        return sum(
+            len(set(_own_numbers(descriptor))) + isinstance(descriptor, UserType)
+            for descriptor in objects
+        )
 
     def oid(self, old: int) -> int:
         """Return the new OID, with the same high bits. That of any other object stays."""
@@ -130,8 +139,8 @@ class Renumbering:
 
     def _keys(self, keys: Iterable[KeyExpression]) -> tuple[KeyExpression, ...]:
         return tuple(
-            replace(it, type_oid=self.oid(it.type_oid), formula=self._formula(it.formula))
-            for it in keys
+            replace(key, type_oid=self.oid(key.type_oid), formula=self._formula(key.formula))
+            for key in keys
         )
 
     def _column(self, column: Column) -> Column:
@@ -190,8 +199,10 @@ class Renumbering:
         return replace(
             view,
             text=self._text(view.text),
-            tables=tuple(replace(it, oid=self.oid(it.oid)) for it in view.tables),
-            types=tuple(replace(it, oid=self.oid(it.oid)) for it in view.types),
+            tables=tuple(replace(table, oid=self.oid(table.oid)) for table in view.tables),
+            types=tuple(
+                replace(used_type, oid=self.oid(used_type.oid)) for used_type in view.types
+            ),
         )
 
     def _policy(self, policy: Policy) -> Policy:
@@ -200,7 +211,7 @@ class Renumbering:
             return [self._view(View.read(query)).fields(), formula]
 
         definition = list(policy.definition)
-        definition[3:5] = [it and condition(*it) for it in definition[3:5]]
+        definition[3:5] = [clause and condition(*clause) for clause in definition[3:5]]
         return replace(policy, oid=self.oid(policy.oid), definition=tuple(definition))
 
     def _hints(self, hints: Iterable[Hint]) -> Iterator[Hint]:
@@ -212,8 +223,10 @@ class Renumbering:
     def _table(self, table: Table) -> Table:
         policies = tuple(map(self._policy, table.security.policies))
         statistics = (
-            replace(it, oid=self.oid(it.oid), expressions=self._keys(it.expressions))
-            for it in table.statistics
+            replace(
+                extended, oid=self.oid(extended.oid), expressions=self._keys(extended.expressions)
+            )
+            for extended in table.statistics
         )
         return replace(
             table,
@@ -222,7 +235,9 @@ class Renumbering:
             indexes=tuple(map(self._index, table.indexes)),
             checks=tuple(map(self._check, table.checks)),
             foreign_keys=tuple(map(self._foreign_key, table.foreign_keys)),
-            comments=tuple(replace(it, oid=self.oid(it.oid)) for it in table.comments),
+            comments=tuple(
+                replace(comment, oid=self.oid(comment.oid)) for comment in table.comments
+            ),
             view=table.view and self._view(table.view),
             hints=tuple(self._hints(table.hints)),
             triggers=tuple(map(self._trigger, table.triggers)),
@@ -256,18 +271,18 @@ class Renumbering:
     def _type(self, of: UserType) -> UserType:
         return replace(
             of,
-            labels=tuple(replace(it, oid=self.oid(it.oid)) for it in of.labels),
+            labels=tuple(replace(label, oid=self.oid(label.oid)) for label in of.labels),
             columns=tuple(map(self._column, of.columns)),
             checks=tuple(map(self._check, of.checks)),
         )
 
     def _routine(self, routine: Routine) -> Routine:
         parameters = (
-            it._replace(
-                declared=it.declared._replace(oid=self.oid(it.declared.oid)),
-                default=it.default and self._text(it.default),
+            parameter._replace(
+                declared=parameter.declared._replace(oid=self.oid(parameter.declared.oid)),
+                default=parameter.default and self._text(parameter.default),
             )
-            for it in routine.parameters
+            for parameter in routine.parameters
         )
         aggregate = routine.aggregate and routine.aggregate._replace(
             state_type=self.oid(routine.aggregate.state_type),

@@ -51,16 +51,16 @@ class StoredOids:
     """The places in a template that may hold the OID of an object that the copy renumbers."""
 
     def __init__(self, objects: Sequence[Content]) -> None:
-        self._objects = {it.oid: it for it in objects}
-        self._tables = [it for it in objects if isinstance(it, Table)]
+        self._objects = {descriptor.oid: descriptor for descriptor in objects}
+        self._tables = [table for table in objects if isinstance(table, Table)]
         #: The OIDs that change in the copy.
-        self.renumbered = frozenset(oid for it in objects for oid in shown_oids(it))
+        self.renumbered = frozenset(oid for descriptor in objects for oid in shown_oids(descriptor))
 
     def large_objects_query(self) -> str | None:
         """Return a query for the large objects whose OIDs are in `$1`, if there may be any."""
         name = (_LARGE_OBJECTS_SCHEMA, "objects")
-        tables = (it for it in self._tables if (it.schema, it.name) == name)
-        return next((render_text(_search(it, "oid")) for it in tables), None)
+        tables = (table for table in self._tables if (table.schema, table.name) == name)
+        return next((render_text(_search(table, "oid")) for table in tables), None)
 
     def probes(self) -> Iterator[tuple[str, NotSupported]]:
         """Yield each query that finds a stored OID of `$1`, with the error if it returns a row."""
@@ -68,7 +68,7 @@ class StoredOids:
             has_rows = (table.kind == "table" and not table.partitioning) or table.is_populated
             if not has_rows or table.schema == _LARGE_OBJECTS_SCHEMA:
                 continue
-            for column in (it for it in table.columns if not it.is_dropped):
+            for column in (column for column in table.columns if not column.is_dropped):
                 holder = f"column {column.name} of {table.kind} {shown(table)}"
                 for path in self._paths(column.type_oid):
                     error = refusal("an object's OID in a column of type oid", holder)
@@ -76,13 +76,19 @@ class StoredOids:
 
     def check_constants(self, oids: frozenset[int]) -> None:
         """Raise `NotSupported` if a definition has one of these OIDs as a constant."""
-        for it in self._objects.values():
-            if isinstance(it, Table):
-                numbers, holder = self._in_table(it), f"{it.kind} {shown(it)}"
-            elif isinstance(it, UserType):
-                numbers, holder = self._in_rules(it), f"type {it.name}"
-            elif isinstance(it, Routine):
-                numbers, holder = self._in_routine(it), f"{it.kind} {it.name}"
+        for descriptor in self._objects.values():
+            if isinstance(descriptor, Table):
+                numbers, holder = (
+                    self._in_table(descriptor),
+                    f"{descriptor.kind} {shown(descriptor)}",
+                )
+            elif isinstance(descriptor, UserType):
+                numbers, holder = self._in_rules(descriptor), f"type {descriptor.name}"
+            elif isinstance(descriptor, Routine):
+                numbers, holder = (
+                    self._in_routine(descriptor),
+                    f"{descriptor.kind} {descriptor.name}",
+                )
             else:
                 continue
             if not oids.isdisjoint(numbers):
@@ -95,20 +101,20 @@ class StoredOids:
         of = self._objects.get(type_oid & ~1)
         if isinstance(of, UserType) and of.kind == COMPOSITE:
             to_row = () if type_oid == of.oid else (_UNNEST,)
-            for it in (it for it in of.columns if not it.is_dropped):
-                to_field = (*to_row, t"(o).{it.name:i}")
-                yield from ((*to_field, *path) for path in self._paths(it.type_oid))
+            for column in (column for column in of.columns if not column.is_dropped):
+                to_field = (*to_row, t"(o).{column.name:i}")
+                yield from ((*to_field, *path) for path in self._paths(column.type_oid))
 
     def _has_oids(self, type_oid: int) -> bool:
         of = self._objects.get(type_oid & ~1)
         parts = of.columns if isinstance(of, UserType) else ()
-        return type_oid in _ELEMENTS or any(self._has_oids(it.type_oid) for it in parts)
+        return type_oid in _ELEMENTS or any(self._has_oids(part.type_oid) for part in parts)
 
     def _routine_types(self, oid: int) -> list[int]:
         routine = self._objects.get(oid)
         if not isinstance(routine, Routine):
             return []
-        return [routine.result.oid, *(it.declared.oid for it in routine.parameters)]
+        return [routine.result.oid, *(parameter.declared.oid for parameter in routine.parameters)]
 
     def _numbers(self, text: str, types: Iterable[int], *, is_bound: bool = True) -> Iterator[int]:
         """Yield the numbers that the copy of a text keeps, if the text deals with OIDs.
@@ -116,7 +122,7 @@ class StoredOids:
         A text does not show the type of each constant, so all count. `types` are those of its
         result and of the columns that it reads.
         """
-        called = (it for oid in named_in(text) for it in self._routine_types(oid))
+        called = (type_oid for oid in named_in(text) for type_oid in self._routine_types(oid))
         involved = [*types, *called, *named_in(text, "pg_type")]
         if _ABOUT_OIDS.search(text) or any(map(self._has_oids, involved)):
             for replaced in replaced_in(text) if is_bound else ():
@@ -125,12 +131,12 @@ class StoredOids:
 
     def _in_formula(self, text: str, columns: Sequence[Column], *types: int) -> Iterator[int]:
         read = columns_in(text)
-        inputs = (it.type_oid for number, it in enumerate(columns, 1) if number in read)
+        inputs = (column.type_oid for number, column in enumerate(columns, 1) if number in read)
         return self._numbers(text, [*types, *inputs])
 
     def _in_rules(self, owner: Table | UserType) -> Iterator[int]:
         """Yield the numbers in defaults, generated columns and CHECK constraints."""
-        for column in (it for it in owner.columns if not it.is_dropped):
+        for column in (column for column in owner.columns if not column.is_dropped):
             text = column.generated.text if column.generated else column.default
             if isinstance(text, str):
                 yield from self._in_formula(text, owner.columns, column.type_oid)
@@ -139,29 +145,33 @@ class StoredOids:
 
     def _in_table(self, table: Table) -> Iterator[int]:
         yield from self._in_rules(table)
-        keys = [it for index in table.indexes for it in index.expressions]
+        keys = [expression for index in table.indexes for expression in index.expressions]
         keys += table.partitioning.keys if table.partitioning else ()
-        texts = [it.formula.text for it in keys] + [it.condition for it in table.triggers]
-        texts += [it.condition.text for it in table.indexes if it.condition]
+        texts = [key.formula.text for key in keys] + [
+            trigger.condition for trigger in table.triggers
+        ]
+        texts += [index.condition.text for index in table.indexes if index.condition]
         for text in texts:
             yield from self._in_formula(text, table.columns)
 
         # Even a constant that is renumbered may have left its old value in the stored keys.
-        for key in (it for it in keys if self._has_oids(it.type_oid)):
+        for key in (key for key in keys if self._has_oids(key.type_oid)):
             yield from map(int, filter(None, _NUMBER.findall(key.formula.text)))
 
         if table.view:
-            yield from self._in_query(table.view, [it.type_oid for it in table.columns])
+            yield from self._in_query(table.view, [column.type_oid for column in table.columns])
         for policy in table.security.policies:
             for query in policy.queries:
                 yield from self._in_query(query, [])
         yield from self._in_bounds(table)
 
     def _in_query(self, query: View, results: list[int]) -> Iterator[int]:
-        types = [*results, *(it.oid for it in query.types)]
+        types = [*results, *(used_type.oid for used_type in query.types)]
         for read in query.tables:
             if isinstance(table := self._objects.get(read.oid), Table):
-                types += [it.type_oid for n, it in enumerate(table.columns, 1) if n in read.used]
+                types += [
+                    column.type_oid for n, column in enumerate(table.columns, 1) if n in read.used
+                ]
         return self._numbers(query.text, types)
 
     def _in_bounds(self, table: Table) -> Iterator[int]:
@@ -169,19 +179,21 @@ class StoredOids:
         if not (table.partition and isinstance(parent, Table) and parent.partitioning):
             return
         keys = parent.partitioning.keys
-        for values in (it for it in table.partition[2:] if isinstance(it, Sequence)):
+        for values in (bound for bound in table.partition[2:] if isinstance(bound, Sequence)):
             for at, value in enumerate(values):
                 # A list has one key. In an array or a row, an OID may begin at any byte.
                 if isinstance(value, bytes) and self._has_oids(keys[at % len(keys)].type_oid):
                     starts = range(len(value) - _OID_BYTES + 1)
-                    yield from (int.from_bytes(value[it : it + _OID_BYTES]) for it in starts)
+                    yield from (
+                        int.from_bytes(value[start : start + _OID_BYTES]) for start in starts
+                    )
 
     def _in_routine(self, routine: Routine) -> Iterator[int]:
-        for it in routine.parameters:
-            yield from self._numbers(it.default or "", [it.declared.oid])
+        for parameter in routine.parameters:
+            yield from self._numbers(parameter.default or "", [parameter.declared.oid])
         types = self._routine_types(routine.oid)
         for oid, number in routine.used_columns:
             if isinstance(table := self._objects.get(oid), Table):
-                types += [it.type_oid for it in table.columns[number - 1 : number]]
+                types += [column.type_oid for column in table.columns[number - 1 : number]]
         is_bound = bool(routine.standard_body or routine.aggregate)
         yield from self._numbers(routine.source, types, is_bound=is_bound)

@@ -37,6 +37,6 @@ class CitusActivity:
         shares = await self._peers.gather(TOPIC, role)
         rows = [row for share in shares.answers.values() for row in cbor2.loads(share)]
         missed = (
-            f"{it} has not answered, so its sessions are not included" for it in shares.missing
+            f"{node} has not answered, so its sessions are not included" for node in shares.missing
         )
         return rows, [Notice(WARNING, message) for message in missed]

@@ -73,6 +73,10 @@ class DatabaseUsers:
         rows = (row for share in shares.answers.values() for row in cbor2.loads(share))
         sessions = (dict(zip(COLUMNS, row, strict=True)) for row in rows)
         # A node's internal sessions have no start time.
-        inside = (it for it in sessions if it["datid"] == str(database) and it["backend_start"])
+        inside = (
+            session
+            for session in sessions
+            if session["datid"] == str(database) and session["backend_start"]
+        )
         silent = [name for name in shares.missing if self._peers.is_linked(name)]
-        return {int(it["pid"]) for it in inside}, silent
+        return {int(session["pid"]) for session in inside}, silent

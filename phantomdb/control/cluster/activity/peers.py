@@ -69,7 +69,9 @@ class Peers:
     def is_linked(self, name: str) -> bool:
         """Whether the member with a name is connected."""
         return any(
-            name == it for node, (it, _) in self.node.members.items() if node in self._linked()
+            name == member_name
+            for node, (member_name, _) in self.node.members.items()
+            if node in self._linked()
         )
 
     def on_message(self, nursery: trio.Nursery, peer: int, message: ActivityMessage) -> None:

@@ -46,10 +46,14 @@ class Sessions:
 
     async def _own(self, role: str) -> bytes:
         with await self._node.connect(role, WAIT_S) as session:
-            await session.execute_many([(it, ()) for it in _SETTINGS])
+            await session.execute_many([(setting, ()) for setting in _SETTINGS])
             sessions = _records(await session.execute(_SESSIONS))
-            progress = {it.pop("pid"): it for it in _records(await session.execute(_PROGRESS))}
-        return cbor2.dumps([it | {"progress": progress.get(it["pid"])} for it in sessions])
+            progress = {
+                record.pop("pid"): record for record in _records(await session.execute(_PROGRESS))
+            }
+        return cbor2.dumps(
+            [session | {"progress": progress.get(session["pid"])} for session in sessions]
+        )
 
     async def listed(self, role: str) -> dict[str, Any]:
         """Return the sessions, the oldest statement first, and the nodes that have not answered.
@@ -60,11 +64,11 @@ class Sessions:
         for wait in await self._node.lock_waits():
             blockers.setdefault(wait.pid, set()).update(wait.blockers)
         sessions = [
-            it | {"node": node, "blockers": sorted(blockers.get(it["pid"], ()))}
+            session | {"node": node, "blockers": sorted(blockers.get(session["pid"], ()))}
             for node, share in shares.answers.items()
-            for it in cbor2.loads(share)
+            for session in cbor2.loads(share)
         ]
-        sessions.sort(key=lambda it: -(it["statement_s"] or 0))
+        sessions.sort(key=lambda session: -(session["statement_s"] or 0))
         return {"sessions": sessions, "missing": shares.missing}
 
     async def cancel(self, pid: int, *, terminates: bool) -> None:

@@ -57,8 +57,14 @@ class Counters:
         times = (self.total_ns, self.min_ns, self.max_ns, mean_ns, deviation_ns)
         query_id, text = (self.query_id, self.text) if is_visible else (None, _HIDDEN)
         head = (self.role, self.database, True, query_id, text if shows_text else None, self.calls)
-        values = (*head, *(it / _NS_PER_MS for it in times), self.rows, self.rows_read, self.errors)
-        return [None if it is None else str(it) for it in values]
+        values = (
+            *head,
+            *(time_ns / _NS_PER_MS for time_ns in times),
+            self.rows,
+            self.rows_read,
+            self.errors,
+        )
+        return [None if value is None else str(value) for value in values]
 
 
 def merged(shares: Iterable[bytes]) -> list[Counters]:
@@ -67,10 +73,10 @@ def merged(shares: Iterable[bytes]) -> list[Counters]:
     for share in shares:
         _, entries, *_ = cbor2.loads(share)
         # A newer node may have appended fields.
-        for new in (Counters(*it[: len(Counters.__slots__)]) for it in entries):
+        for new in (Counters(*entry[: len(Counters.__slots__)]) for entry in entries):
             if (known := found.setdefault((new.role, new.database, new.query_id), new)) is not new:
                 known.add(new)
-    return sorted(found.values(), key=lambda it: (-it.total_ns, it.text))
+    return sorted(found.values(), key=lambda counters: (-counters.total_ns, counters.text))
 
 
 class Statements:
@@ -90,15 +96,15 @@ class Statements:
             visible = dict(map(tuple, (await session.execute(_VISIBLE)).rows))
         shares, sees_all = await self._peers.gather("statements"), any(visible.values())
         rows = [
-            it.row(is_visible=sees_all or it.role in visible, shows_text=shows_text)
-            for it in merged(shares.answers.values())
+            counters.row(is_visible=sees_all or counters.role in visible, shows_text=shows_text)
+            for counters in merged(shares.answers.values())
         ]
-        return rows, [_missed(it, "are not included") for it in shares.missing]
+        return rows, [_missed(node, "are not included") for node in shares.missing]
 
     async def reset(self) -> list[Notice]:
         """Discard the counters of all nodes."""
         shares = await self._peers.gather("reset of statements")
-        return [_missed(it, "may not have been reset") for it in shares.missing]
+        return [_missed(node, "may not have been reset") for node in shares.missing]
 
 
 def _missed(node: str, consequence: str) -> Notice:

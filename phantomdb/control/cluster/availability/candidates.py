@@ -40,11 +40,13 @@ def choose(
     """Choose the eligible voter with the least lag. If `wanted` names one, only that counts."""
     others = [member for member in members if member.node != former]
     against = {
-        it.name: _objection(it, wanted, lag_bytes_max) if it.is_voter else "it does not vote"
-        for it in others
+        member.name: _objection(member, wanted, lag_bytes_max)
+        if member.is_voter
+        else "it does not vote"
+        for member in others
     }
     fit = [member for member in others if not against[member.name]]
-    chosen = min(fit, key=lambda it: (it.lag, it.node), default=None)
+    chosen = min(fit, key=lambda member: (member.lag, member.node), default=None)
     rest = [member.name for member in others if member is not chosen]
     return Choice(
         chosen,

@@ -148,7 +148,10 @@ class EventHistory:
             entry = self._waiting[0]
             recent = await decisions.read(_RECENT)
             # The outcome of the last try may have been unknown.
-            if not any((it["time"], it["what"]) == (entry["time"], entry["what"]) for it in recent):
+            if not any(
+                (recorded["time"], recorded["what"]) == (entry["time"], entry["what"])
+                for recorded in recent
+            ):
                 is_primary = entry["kind"] == "primary"
                 entry |= _asked_for(entry, recent) if is_primary else {}
                 await decisions.append(entry, await history.writes(entry) if is_primary else ())

@@ -153,8 +153,8 @@ class Roster:
         return groups
 
     def _lag_bytes(self, groups: Sequence[GroupStatus]) -> int:
-        behind = (it for it in groups if self._meters[it.id].is_behind)
-        return sum(max(0, self._positions.get(it.id, 0) - it.position) for it in behind)
+        behind = (group for group in groups if self._meters[group.id].is_behind)
+        return sum(max(0, self._positions.get(group.id, 0) - group.position) for group in behind)
 
     def send_report(self, phase: str) -> None:
         """Measure this node's lag, and send its report to the others."""
@@ -169,7 +169,7 @@ class Roster:
             has_caught_up=None not in lags,
             lag_bytes=self._lag_bytes(groups),
             lag_ms=round(1_000 * max(lag or 0 for lag in lags)),
-            linked=[it.node for it in self.members() if it.state not in AWAY],
+            linked=[member.node for member in self.members() if member.state not in AWAY],
         )
         for peer in self._links.connected:
             self._node.send_control(peer, messages.encode(self._own))

@@ -83,7 +83,9 @@ class Switcher:
 
     def transfer_target(self) -> int:
         """Return the member that should get this node's groups, or 0 if any will do."""
-        is_open = not any(it.is_nofailover or it.damaged_groups for it in self._roster.members())
+        is_open = not any(
+            member.is_nofailover or member.damaged_groups for member in self._roster.members()
+        )
         chosen = None if is_open else self._choose(self._node.id, "").chosen
         return chosen.node if chosen else 0
 
@@ -106,7 +108,9 @@ class Switcher:
         )
         with trio.move_on_after(PATIENCE_SUPPORTS * node.stats()["support_ms"] / 1_000):
             while left := [
-                it for it in node.status() if it.id <= ROWS_GROUP and it.leader != target.node
+                group
+                for group in node.status()
+                if group.id <= ROWS_GROUP and group.leader != target.node
             ]:
                 self._check_unrivalled(plan)
                 for group in left:

@@ -75,7 +75,10 @@ class Detours:
         found = {
             (min(node, peer), max(node, peer)): via
             for node, report in reports.items()
-            for peer, via in [*report.routes.items(), *((it, None) for it in report.down)]
+            for peer, via in [
+                *report.routes.items(),
+                *((unreached, None) for unreached in report.down),
+            ]
             if via != DIRECT
         }
         return [ImpairedLink(ends, found[ends]) for ends in sorted(found)]

@@ -59,7 +59,7 @@ def decide(nodes: NodeList, join: Join) -> NodeList:
     A node that the joiner replaces is removed, whether or not it is reachable. Raises
     `JoinRefused`.
     """
-    twin = next((it for it in nodes.live.values() if it.uuid == join.uuid), None)
+    twin = next((entry for entry in nodes.live.values() if entry.uuid == join.uuid), None)
     if twin and twin.name != join.name:
         raise JoinRefused("COPIED", f"its data directory is a copy of that of {twin.name}")
     # A node that has served may have voted, so with an empty directory it is a new node.
@@ -71,8 +71,8 @@ def decide(nodes: NodeList, join: Join) -> NodeList:
         raise JoinRefused("REMOVED", why)
     if former and not join.replaces:
         raise JoinRefused("NAME_TAKEN", f"the cluster already has a node named {join.name}")
-    if join.replaces and all(it.name != join.name for it in nodes.entries):
-        names = ", ".join(it.name for it in nodes.live.values())
+    if join.replaces and all(entry.name != join.name for entry in nodes.entries):
+        names = ", ".join(entry.name for entry in nodes.live.values())
         raise JoinRefused("NO_SUCH_NAME", f"there is no {join.name} to replace, only {names}")
     if former:
         nodes = nodes.with_state(former.id, NodeState.REMOVED)
@@ -135,7 +135,7 @@ class Admission:
         node = self._node
         return Welcome(
             node.cluster.to_bytes(8, "big"),
-            next(it.id for it in nodes.live.values() if it.uuid == join.uuid),
+            next(entry.id for entry in nodes.live.values() if entry.uuid == join.uuid),
             [list(founder) for founder in node.formation],
             node.bootstrap_record,
             nodes.encode(),
@@ -153,8 +153,12 @@ class Admission:
             return
         if self._roster.member(former.id).state not in AWAY:
             raise JoinRefused("RUNNING", f"{former.name} is running, so it cannot be replaced")
-        others = [it for it in self._roster.members() if it.report and it.state not in AWAY]
-        is_heard = any(it.report and former.id in it.report.linked for it in others)
+        others = [
+            member
+            for member in self._roster.members()
+            if member.report and member.state not in AWAY
+        ]
+        is_heard = any(member.report and former.id in member.report.linked for member in others)
         if is_heard or self._roster.away_s(former.id) < REPLACE_AFTER_S:
             raise JoinRefused("NOT_READY", f"has to make sure that the former {join.name} is gone")
         try:

@@ -137,13 +137,13 @@ class Joining:
     async def _form(self, own: Self, addresses: Sequence[Address]) -> None:
         def accept(form: Form) -> None:
             nodes = NodeList.founding(form)
-            number = next(it.id for it in nodes.entries if it.uuid == own.uuid)
-            voters = [it for it in nodes.entries if it.state == NodeState.UP]
+            number = next(entry.id for entry in nodes.entries if entry.uuid == own.uuid)
+            voters = [entry for entry in nodes.entries if entry.state == NodeState.UP]
             Node.form(
                 self._settings.directory,
                 cluster_of(form),
                 number,
-                [(it.id, it.name, it.address) for it in voters],
+                [(voter.id, voter.name, voter.address) for voter in voters],
                 bootstrap_record=messages.encode(form),
                 peers=nodes.for_core() if len(voters) < len(nodes.entries) else None,
             )
@@ -166,8 +166,10 @@ class Joining:
 
     async def _check_cluster(self, node: Node, own: Self) -> None:
         """Refuse a directory that has a cluster already, if `--join` clearly leads elsewhere."""
-        peers = {it.address for it in stored_list(node).live.values() if it.id != node.id}
-        addresses = [it for it in (await self._discovery.find()).addresses if it != own.peer]
+        peers = {entry.address for entry in stored_list(node).live.values() if entry.id != node.id}
+        addresses = [
+            address for address in (await self._discovery.find()).addresses if address != own.peer
+        ]
         if any(str(address) in peers for address in addresses):
             return
         answers = await probe_all(self._ask, addresses)

@@ -120,8 +120,8 @@ class Discovery:
             self._beacons[address] = (beacon.lan, trio.current_time())
             if len(self._beacons) > ADDRESSES_MAX:
                 # The oldest of the busiest host goes, so that its flood hides no other host.
-                counts = Counter(it.host for it in self._beacons)
-                del self._beacons[max(self._beacons, key=lambda it: counts[it.host])]
+                counts = Counter(address.host for address in self._beacons)
+                del self._beacons[max(self._beacons, key=lambda address: counts[address.host])]
 
     async def announce(self) -> None:
         """Send beacons until cancelled, if this node was started with a `lan:` entry."""

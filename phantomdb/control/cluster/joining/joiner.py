@@ -50,8 +50,8 @@ async def probe_all(ask: Ask, addresses: list[Address]) -> dict[Address, int | s
 async def has_cluster(discovery: Discovery, ask: Ask, own: Address) -> bool:
     """Whether discovery leads to a running cluster now."""
     await trio.sleep(discovery.warm_up_s)
-    others = [it for it in (await discovery.find()).addresses if it != own]
-    return any(isinstance(it, int) for it in (await probe_all(ask, others)).values())
+    others = [address for address in (await discovery.find()).addresses if address != own]
+    return any(isinstance(answer, int) for answer in (await probe_all(ask, others)).values())
 
 
 def join_request(own: Self, labels: dict[str, str], *, replaces: bool) -> Join:
@@ -105,7 +105,7 @@ class Joiner:
 
     async def _round(self) -> tuple[Welcome, NodeList] | None:
         found = await self._discovery.find()
-        others = [it for it in found.addresses if str(it) != self._join.address]
+        others = [address for address in found.addresses if str(address) != self._join.address]
         answers = await probe_all(self._ask, others)
         for at, cluster in answers.items():
             if isinstance(cluster, int) and self._rejoins not in (0, cluster):
@@ -119,7 +119,7 @@ class Joiner:
                 f"--join leads to different clusters: {which}", hint="Name the nodes of only one."
             )
         missing = found.problems | {
-            str(at): it for at, it in answers.items() if isinstance(it, str)
+            str(at): answer for at, answer in answers.items() if isinstance(answer, str)
         }
         for address in members:
             answer = await self._request(address, found.addresses[address])

@@ -89,11 +89,16 @@ def _expr(raw: Raw) -> Expr:
     tag, type_, typmod, *fields = raw
     if tag == Tag.SUBQUERY:
         query, outer = fields[2]
-        names, values = tuple((it[0], it[1]) for it in outer), _exprs([it[2] for it in outer])
+        names, values = (
+            tuple((reference[0], reference[1]) for reference in outer),
+            _exprs([reference[2] for reference in outer]),
+        )
         return Expr(tag, type_, typmod, tuple(fields[:2]), values, _query(query), names)
     if tag == Tag.CASE:
         whens, otherwise = fields
-        operands = [it for when in whens for it in when] + ([otherwise] if otherwise else [])
+        operands = [operand for when in whens for operand in when] + (
+            [otherwise] if otherwise else []
+        )
         return Expr(tag, type_, typmod, (), _exprs(operands))
     plain, has_list = _LAYOUTS[tag]
     operands = [*fields[plain:-1], *fields[-1]] if has_list else fields[plain:]
@@ -138,10 +143,10 @@ def _query(raw: Raw) -> Query:
     format_, command, _, items, filter_, grouping, targets, is_distinct = padded[:8]
     sort, limit, offset, _, commons, locks, distinct_on, windows = padded[8:]
     assert format_ == FORMAT, "the core and the planner must use the same format"
-    written = (Target(_expr(it), is_hidden=True) for it in _written_values(command))
+    written = (Target(_expr(value), is_hidden=True) for value in _written_values(command))
     return Query(
         items=tuple(map(_item, items)),
-        targets=(*(Target(_expr(it[0]), it[2]) for it in targets), *written),
+        targets=(*(Target(_expr(target[0]), target[2]) for target in targets), *written),
         filter=_maybe(filter_),
         grouping=grouping and _grouping(grouping),
         windows=tuple(map(_window, windows)),
@@ -210,7 +215,10 @@ def _item(raw: Raw) -> Item:
     match rows:
         case Rows.QUERY:
             query, outer = fields[0]
-            names, values = tuple((it[0], it[1]) for it in outer), _exprs([it[2] for it in outer])
+            names, values = (
+                tuple((reference[0], reference[1]) for reference in outer),
+                _exprs([reference[2] for reference in outer]),
+            )
             return Derived(*start, names, (values,), (_query(query),))
         case Rows.VALUES:
             return Derived(*start, (), tuple(map(_exprs, fields[0])))
@@ -219,7 +227,9 @@ def _item(raw: Raw) -> Item:
         case Rows.CALLS:
             calls, is_counted = fields
             functions = tuple((function, tuple(types)) for function, _, types in calls)
-            return Derived(*start, (functions, is_counted), tuple(_exprs(it[1]) for it in calls))
+            return Derived(
+                *start, (functions, is_counted), tuple(_exprs(call[1]) for call in calls)
+            )
         case _:
             return Derived(*start, tuple(fields))
 
@@ -229,7 +239,10 @@ def _raw_item(item: Item) -> Raw:
         return [_SCAN, item.relation]
     if isinstance(item, Join):
         return [_JOIN, item.kind, _raw_item(item.left), _raw_item(item.right), _raw_maybe(item.on)]
-    exprs, queries = [_raws(row) for row in item.exprs], [_raw_query(it) for it in item.queries]
+    exprs, queries = (
+        [_raws(row) for row in item.exprs],
+        [_raw_query(query) for query in item.queries],
+    )
     fields: Raw
     match item.rows:
         case Rows.QUERY:
@@ -282,7 +295,7 @@ def _window(raw: Raw) -> Window:
         _sort(sort),
         is_by_rows,
         tuple((kind, _expr(offset[0]) if offset else None) for kind, *offset in (start, end)),
-        tuple(Call(it[0], _exprs(it[1]), it[3], _maybe(it[2])) for it in calls),
+        tuple(Call(call[0], _exprs(call[1]), call[3], _maybe(call[2])) for call in calls),
         tuple(frame_options),
     )
 

@@ -76,7 +76,9 @@ class Expr:
         """Apply `change` to all operands, from the leaves up, and then to the expression."""
         if not self.operands:
             return change(self)
-        return change(replace(self, operands=tuple(it.rewrite(change) for it in self.operands)))
+        return change(
+            replace(self, operands=tuple(operand.rewrite(change) for operand in self.operands))
+        )
 
 
 class JoinKind(IntEnum):
@@ -318,7 +320,7 @@ class Query:
         return replace(
             self,
             items=tuple(_map_item(item, change) for item in self.items),
-            targets=tuple(Target(change(it.expr), it.is_hidden) for it in self.targets),
+            targets=tuple(Target(change(target.expr), target.is_hidden) for target in self.targets),
             filter=self.filter and change(self.filter),
             grouping=grouping,
             windows=tuple(window.map(change) for window in self.windows),
@@ -351,7 +353,7 @@ def conjuncts(condition: Expr | None) -> list[Expr]:
     """Return the conditions that must all hold for `condition` to hold."""
     if condition is None or condition.tag != Tag.AND:
         return present(condition)
-    return [it for operand in condition.operands for it in conjuncts(operand)]
+    return [expression for operand in condition.operands for expression in conjuncts(operand)]
 
 
 def all_of(conditions: Iterable[Expr]) -> Expr | None:

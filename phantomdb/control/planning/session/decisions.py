@@ -191,7 +191,8 @@ class Decisions:
             decision = self._decide(change, await self._numbers.take(wanted) if wanted else ())
             decision = await search_names.guarded(self._node, encoded, decision)
             objects = {
-                oid: None if it is None else it.encode() for oid, it in decision.objects.items()
+                oid: None if descriptor is None else descriptor.encode()
+                for oid, descriptor in decision.objects.items()
             }
         except LookupsNeeded as needed:
             self._node.request_lookups(session, event, needed.lookups)

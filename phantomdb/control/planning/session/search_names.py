@@ -39,14 +39,18 @@ async def guarded(node: Node, request: bytes, decision: Decision) -> Decision:
     if not (claims := _claims(decision.objects.values())):
         return decision
     message = cbor2.loads(request)
-    before = set(_claims(decode_any(it) for it in message.get("existing", ()) if it))
-    if not (wanted := [it for it in claims if it not in before]):
+    before = set(_claims(decode_any(encoded) for encoded in message.get("existing", ()) if encoded))
+    if not (wanted := [claim for claim in claims if claim not in before]):
         return decision
 
     needed = requirements(wanted, await _committed(node))
     if message.get("change", {}).get("kind") == "distribute":
-        return replace(decision, steps=(*decision.steps, *(it.step() for it in needed)))
-    if needed := [it for it in needed if it.owners != {it.claimant}]:
+        return replace(
+            decision, steps=(*decision.steps, *(requirement.step() for requirement in needed))
+        )
+    if needed := [
+        requirement for requirement in needed if requirement.owners != {requirement.claimant}
+    ]:
         with await node.connect() as session:
             for requirement in needed:
                 if not await _is_met(session, requirement, decision):
@@ -74,7 +78,12 @@ async def _is_met(session: SqlSession, requirement: Requirement, decision: Decis
 
 
 def _claims(descriptors: Iterable[Descriptor | None]) -> list[Claim]:
-    return [claim for it in descriptors if isinstance(it, Table) for claim in claims_of(it)]
+    return [
+        claim
+        for descriptor in descriptors
+        if isinstance(descriptor, Table)
+        for claim in claims_of(descriptor)
+    ]
 
 
 async def _committed(node: Node) -> list[Claim]:

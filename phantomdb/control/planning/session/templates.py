@@ -32,7 +32,7 @@ async def check_stored_oids(node: Node, copy: CopyDatabase) -> None:
 
 async def positions(node: Node, copy: CopyDatabase) -> dict[int, tuple[int, bool]]:
     """Return `last_value` and `is_called` by OID, for the sequences that have left their start."""
-    sequences = [it for it in copy.objects if isinstance(it, Table) and it.sequence]
+    sequences = [table for table in copy.objects if isinstance(table, Table) and table.sequence]
     if not sequences:
         return {}
 
@@ -54,7 +54,7 @@ async def positions(node: Node, copy: CopyDatabase) -> dict[int, tuple[int, bool
 
     # Only the stored row shows the value of `setval(.., false)`.
     for group, inside in uncalled.items():
-        spans = [RowSpan(keys.sequences(group), [it.storage_id]) for it in inside]
+        spans = [RowSpan(keys.sequences(group), [table.storage_id]) for table in inside]
         for sequence, rows in zip(inside, await node.read_rows(group, spans), strict=True):
             for row in rows:
                 value = int.from_bytes(row.value[:_POSITION_BYTES], "big", signed=True)

@@ -51,13 +51,17 @@ class Catalog:
         #: The former descriptor of each table that the last commit has altered.
         self.altered: dict[int, Table] = {}
 
-        rows = (it for of in (FORMER_TABLES, TABLES) for it in source.system_rows(of, None, at))
+        rows = (row for of in (FORMER_TABLES, TABLES) for row in source.system_rows(of, None, at))
         found = self.advance({key: row for _, key, row in rows})
-        self.published = {oid: it for oid, it in found.items() if it}
+        self.published = {oid: table for oid, table in found.items() if table}
 
     def publication_names(self) -> set[tuple[int, str]]:
         """Return the database and the name of each publication."""
-        return {(oid, it.name) for oid, own in self._publications.items() for it, _ in own}
+        return {
+            (oid, publication.name)
+            for oid, own in self._publications.items()
+            for publication, _ in own
+        }
 
     def advance(self, rows: Mapping[bytes, bytes]) -> dict[int, Published | None]:
         """Apply one commit's descriptors. Returns the state of each table that it may concern."""
@@ -75,10 +79,15 @@ class Catalog:
                 self._encoded[new.oid] = row
                 changed.append(new)
 
-        if not all(isinstance(it, Table) for it in changed):
+        if not all(isinstance(descriptor, Table) for descriptor in changed):
             self._index()
             changed += self._objects.values()
-        oids = {oid for it in changed if isinstance(it, Table) for oid in self._tree(it.oid)}
+        oids = {
+            oid
+            for descriptor in changed
+            if isinstance(descriptor, Table)
+            for oid in self._tree(descriptor.oid)
+        }
         return {oid: self._describe(oid) for oid in sorted(oids)}
 
     def _is_relevant(self, descriptor: Descriptor) -> bool:
@@ -92,11 +101,16 @@ class Catalog:
 
     def _index(self) -> None:
         objects = self._objects.values()
-        self._schemas = {_place(it.name): it.oid for it in objects if isinstance(it, Namespace)}
+        self._schemas = {
+            _place(namespace.name): namespace.oid
+            for namespace in objects
+            if isinstance(namespace, Namespace)
+        }
         self._schemas |= {(database, PUBLIC): PUBLIC_OID for database in self.databases}
         self._publications = {
             database.oid: [
-                (it, {*dict(it.tables), *dict(it.schemas)}) for it in database.publications
+                (publication, {*dict(publication.tables), *dict(publication.schemas)})
+                for publication in database.publications
             ]
             for database in objects
             if isinstance(database, Database)
@@ -119,23 +133,29 @@ class Catalog:
             return None
         database, _ = _place(table.schema)
         lineage = list(self._lineage(oid))
-        places = [{it.oid, self._schemas.get((database, it.schema))} for it in lineage]
+        places = [{table.oid, self._schemas.get((database, table.schema))} for table in lineage]
 
         routes = []
-        for it, members in self._publications.get(database, ()):
-            if levels := [at for at, of in enumerate(places) if it.has_all_tables or of & members]:
-                level = levels[-1] if it.is_via_root else 0
+        for publication, members in self._publications.get(database, ()):
+            if levels := [
+                at for at, of in enumerate(places) if publication.has_all_tables or of & members
+            ]:
+                level = levels[-1] if publication.is_via_root else 0
                 if UNLOGGED not in table.hints or oid in members:
-                    routes.append((it.name, level, it.actions))
-                elif level and "T" in it.actions:
-                    routes.append((it.name, level, "T"))  # Its root's TRUNCATE is still sent.
+                    routes.append((publication.name, level, publication.actions))
+                elif level and "T" in publication.actions:
+                    routes.append(
+                        (publication.name, level, "T")
+                    )  # Its root's TRUNCATE is still sent.
         if not routes:
             return None
 
         type_name = partial(self._type_name, database)
         levels = sorted({level for _, level, _ in routes})
-        targets = tuple(Target.of(lineage, it, routes, type_name) for it in levels)
-        types = tuple(self._encoded[it] for it in sorted(set(self._types_in(table.columns))))
+        targets = tuple(Target.of(lineage, level, routes, type_name) for level in levels)
+        types = tuple(
+            self._encoded[type_oid] for type_oid in sorted(set(self._types_in(table.columns)))
+        )
         return Published(database, table, self._encoded[oid], types, targets)
 
     def _user_type(self, oid: int) -> UserType | None:

@@ -57,7 +57,7 @@ class _UniqueKey:
     def __init__(self, table: Table, index: Index) -> None:
         self._index = index
         positions = positions_of(table)
-        self._read = [positions[it] for it in index.columns]
+        self._read = [positions[column] for column in index.columns]
         self._parts: list[tuple[int, Callable[[str], object]]] = []
         for number in filter(None, dict(index.keys)):
             oid = table.columns[number - 1].type_oid
@@ -83,7 +83,7 @@ class _UniqueKey:
 
 def ordered(table: Table, updates: Iterable[bytes]) -> Iterator[tuple[Row | None, Row | None]]:
     """Yield the old and the new rows of updates, each of which is given as a pair in JSON."""
-    keys = [_UniqueKey(table, it) for it in table.indexes if it.is_unique]
+    keys = [_UniqueKey(table, index) for index in table.indexes if index.is_unique]
     with closing(sqlite3.connect("")) as db:
         db.executescript(_SCHEMA)
         for number, rows in enumerate(updates):

@@ -44,7 +44,7 @@ class Source:
         Each group is read as one range, so idle tables cost no requests. If a page has too much
         text, its range is read again from a single change on, with pages that double.
         """
-        by_storage = {it.table.storage_id: it for it in tables}
+        by_storage = {table.table.storage_id: table for table in tables}
         stored: dict[int, list[int]] = {}
         for number in sorted(by_storage):
             for group in by_storage[number].table.groups:
@@ -56,9 +56,14 @@ class Source:
             ranges = [unread.popleft() for _ in range(min(len(unread), _GROUPS_AT_ONCE))]
             for (keys, size), page in zip(ranges, self._read(ranges, after, upto), strict=True):
                 found = [
-                    (by_storage[it], rows) for it, rows in page.by_relation() if it in by_storage
+                    (by_storage[storage_id], rows)
+                    for storage_id, rows in page.by_relation()
+                    if storage_id in by_storage
                 ]
-                calls = [(it.database, it.encoded, it.types, rows, size) for it, rows in found]
+                calls = [
+                    (table.database, table.encoded, table.types, rows, size)
+                    for table, rows in found
+                ]
                 texts = self._call("text", calls) if calls else []
                 if None in texts:
                     unread.append((keys, PAGE_BYTES_MIN))
@@ -76,7 +81,9 @@ class Source:
         return {oid: (schema, name) for oid, schema, name in rows}
 
     def _read(self, ranges: list[tuple[KeyRange, int]], after: int | None, upto: int) -> list[Page]:
-        pages = self._call("read", [(astuple(it), after, upto, size) for it, size in ranges])
+        pages = self._call(
+            "read", [(astuple(key_range), after, upto, size) for key_range, size in ranges]
+        )
         return [Page(versions, rest and KeyRange(*rest)) for versions, rest in pages]
 
 

@@ -48,7 +48,9 @@ def entry_of(table: Published, at: int, old: Row | None, new: Row | None) -> Ent
         phase, body = Phase.INSERT, table.records(b"I", old, new)
     elif new is None:
         phase, body = Phase.DELETE, table.records(b"D", old, new)
-    elif any(old[it] != new[it] for it in table.unique_positions):
+    elif any(
+        old[unique_position] != new[unique_position] for unique_position in table.unique_positions
+    ):
         phase, body = Phase.REKEY, json.dumps([old, new]).encode()
     else:
         phase, body = Phase.UPDATE, table.records(b"U", old, new)

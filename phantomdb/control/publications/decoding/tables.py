@@ -21,7 +21,7 @@ _FIRST_NAMED_TYPE = 10_000
 
 def positions_of(table: Table) -> dict[int, int]:
     """Return the position in a `Row` of each column, by its number."""
-    numbers = (number for number, it in enumerate(table.columns, 1) if not it.is_dropped)
+    numbers = (number for number, column in enumerate(table.columns, 1) if not column.is_dropped)
     return {number: at for at, number in enumerate(numbers)}
 
 
@@ -53,29 +53,31 @@ class Target:
             key = frozenset()
         columns = [
             pgoutput.Column(
-                it.name,
+                column.name,
                 letter == "f" or number in key,
-                it.domain or shown_type_oid(it.type_oid),
-                -1 if it.domain else it.typmod,
+                column.domain or shown_type_oid(column.type_oid),
+                -1 if column.domain else column.typmod,
             )
-            for number, it in enumerate(table.columns, 1)
-            if not it.is_dropped and not it.generated
+            for number, column in enumerate(table.columns, 1)
+            if not column.is_dropped and not column.generated
         ]
-        named = (it.type_oid for it in columns if it.type_oid >= _FIRST_NAMED_TYPE)
+        named = (column.type_oid for column in columns if column.type_oid >= _FIRST_NAMED_TYPE)
         types = [pgoutput.encode_type(oid, *type_name(oid)) for oid in named]
 
         # A foreign key's action can change a table without an identity, which then counts as FULL.
         relation = pgoutput.Relation(table.oid, table.schema, table.name, letter, columns)
-        full = replace(relation, identity="f", columns=[replace(it, is_key=True) for it in columns])
+        full = replace(
+            relation, identity="f", columns=[replace(column, is_key=True) for column in columns]
+        )
         plain, identified = (
-            record(b"R", cbor2.dumps([table.oid, [*types, it], publications]), leaf.oid, level)
-            for it in map(pgoutput.encode_relation, (relation, relation if key else full))
+            record(b"R", cbor2.dumps([table.oid, [*types, encoded], publications]), leaf.oid, level)
+            for encoded in map(pgoutput.encode_relation, (relation, relation if key else full))
         )
         by_name = {leaf.columns[number - 1].name: at for number, at in positions_of(leaf).items()}
         return cls(
             table,
             level,
-            tuple(by_name[it.name] for it in columns),
+            tuple(by_name[column.name] for column in columns),
             frozenset(by_name[table.columns[number - 1].name] for number in key),
             (plain, identified),
         )
@@ -109,16 +111,18 @@ class Published:
     @cached_property
     def routes(self) -> tuple[bytes, ...]:
         """The routes of all targets: for inserts, and for changes with an old row."""
-        return tuple(map(b"".join, zip(*(it.routes for it in self.targets), strict=True)))
+        return tuple(map(b"".join, zip(*(target.routes for target in self.targets), strict=True)))
 
     @cached_property
     def unique_positions(self) -> frozenset[int]:
         """The positions of the columns that its unique indexes read."""
         positions = positions_of(self.table)
-        unique = (it for it in self.table.indexes if it.is_unique)
+        unique = (index for index in self.table.indexes if index.is_unique)
         return frozenset(positions[number] for index in unique for number in index.columns)
 
     def records(self, kind: bytes, old: Row | None, new: Row | None) -> bytes:
         """Return the records of a change."""
         oid = self.table.oid
-        return b"".join([record(kind, it.message(old, new), oid, it.level) for it in self.targets])
+        return b"".join(
+            [record(kind, target.message(old, new), oid, target.level) for target in self.targets]
+        )

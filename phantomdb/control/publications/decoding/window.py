@@ -70,7 +70,11 @@ class _Window:
         for at, rows in sorted(commits.items()):
             names = catalog.publication_names()
             concerned = catalog.advance(rows)
-            changed = {oid: it for oid, it in concerned.items() if it != catalog.published.get(oid)}
+            changed = {
+                oid: table
+                for oid, table in concerned.items()
+                if table != catalog.published.get(oid)
+            }
             gone = sorted({database for database, _ in names - catalog.publication_names()})
             if changed or gone:
                 self._write_upto(at - 1, {})
@@ -83,7 +87,7 @@ class _Window:
         """Write the next commits. `replaced` has the entries of tables that need no plain read."""
         catalog = self._catalog
         if upto > catalog.at:
-            tables = (it for oid, it in catalog.published.items() if oid not in replaced)
+            tables = (table for oid, table in catalog.published.items() if oid not in replaced)
             changes = starmap(entry_of, self._source.changes(tables, catalog.at, upto))
             entries = chain(self._messages(catalog.at, upto), changes, *replaced.values())
             write_sorted(entries, catalog.published, self._writer)
@@ -141,7 +145,7 @@ class _Window:
     def _may_have_written(self, table: Published, at: int) -> bool:
         """Whether the commit of a rewrite may also have changed rows of its table."""
         lists = [oids for _, (_, oids, *message) in self._notes(at - 1, at) if not message]
-        return not lists or any(table.table.oid in it for it in lists)
+        return not lists or any(table.table.oid in oids for oids in lists)
 
 
 def _truncation(table: Published, level: int, at: int, options: int) -> Entry:

@@ -48,12 +48,15 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
     # Find the tables in each shard group.
     await survey.node.barrier(ROWS_GROUP)
     found = [
-        (db, Table.decode(it))
-        for db, it in await survey.node.distributed_tables(with_sequences=True)
+        (db, Table.decode(encoded))
+        for db, encoded in await survey.node.distributed_tables(with_sequences=True)
     ]
     cluster = await survey.look()
-    hosts, shards = cluster.hosts, [it for it in cluster.placements.values() if it.is_shard]
-    tables: dict[int, list[str]] = {it.group: [] for it in shards}
+    hosts, shards = (
+        cluster.hosts,
+        [placement for placement in cluster.placements.values() if placement.is_shard],
+    )
+    tables: dict[int, list[str]] = {shard.group: [] for shard in shards}
     for database, table in found:
         for group in table.sharding.groups if table.sharding else ():
             tables[group].append(f"{database}.{table.schema}.{table.name}")
@@ -66,31 +69,39 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
 
     # Refuse if a needed copy survives, or if the request omits another lost shard.
     led = survey.leaders()
-    electing = {it.group for it in shards if has_quorum(it.voters, hosts) and cluster.can_elect(it)}
-    dead = {it.group for it in shards} - led.keys() - electing
-    holders = {it: _holders(survey, cluster.placements[it]) for it in dead | set(groups)}
-    for group in sorted(it for it in holders if tables[it] or it not in dead):
-        if alive := sorted(it for it in holders[group] if survey.is_heard(it)):
+    electing = {
+        shard.group
+        for shard in shards
+        if has_quorum(shard.voters, hosts) and cluster.can_elect(shard)
+    }
+    dead = {shard.group for shard in shards} - led.keys() - electing
+    holders = {
+        number: _holders(survey, cluster.placements[number]) for number in dead | set(groups)
+    }
+    for group in sorted(holder for holder in holders if tables[holder] or holder not in dead):
+        if alive := sorted(holder for holder in holders[group] if survey.is_heard(holder)):
             job = survey.store.state.running
             hint = _AWAIT_THE_MOVE if job and group in job.previous else _KEEP_THE_COPY
             message = f"{survey.membership.nodes.name_of(alive[0])} has a copy of group {group}"
             raise CannotAbandon(message, hint=hint if group in dead else "")
-    if others := sorted(it for it in dead if tables[it] and it not in groups):
+    if others := sorted(number for number in dead if tables[number] and number not in groups):
         named = " ".join(map(str, sorted([*groups, *others])))
         message = f"the copies of group {', '.join(map(str, others))} are lost too"
         raise CannotAbandon(message, hint=f"Start their nodes, or abandon all of: {named}")
 
     # The unreachable holders of these shards will be removed.
     live = survey.membership.nodes.live
-    lost = sorted(it for it in live if any(it in of for of in holders.values()))
-    lost = [it for it in lost if not survey.is_heard(it)]
+    lost = sorted(node for node in live if any(node in of for of in holders.values()))
+    lost = [node for node in lost if not survey.is_heard(node)]
     # A member that missed the removal could still link to a lost node that comes back.
     if away := [
-        it.name for it in live.values() if it.id not in lost and not survey.is_heard(it.id)
+        entry.name
+        for entry in live.values()
+        if entry.id not in lost and not survey.is_heard(entry.id)
     ]:
         raise CannotAbandon(f"{away[0]} is unreachable", hint="Start it, or remove it first.")
     # A group that has just lost its quorum still has a leader, so it does not count as dead.
-    kept = [it for it in cluster.needed() if it.group not in holders]
+    kept = [placement for placement in cluster.needed() if placement.group not in holders]
     for node in lost:
         safety.check_removal(node, cluster, kept, led)
     return Loss(cluster, {group: sorted(tables[group]) for group in sorted(holders)}, lost)
@@ -115,7 +126,9 @@ async def abandon(survey: Survey, groups: Collection[int], author: str) -> Loss:
         # It would restore the lost placements if it failed. Its moves are planned again.
         job, restored = jobs.cancel(state.running, loss.cluster)
         state = replace(state, job=job)
-    placements = {it.group: it for it in restored} | _founded_again(survey, loss, now)
+    placements = {placement.group: placement for placement in restored} | _founded_again(
+        survey, loss, now
+    )
     rows = survey.store.writes(state, list(placements.values()))
     names = ", ".join(map(nodes.name_of, loss.nodes)) or "removed nodes"
     what = f"the shards in group {', '.join(map(str, sorted(groups)))} are abandoned"
@@ -131,9 +144,13 @@ async def abandon(survey: Survey, groups: Collection[int], author: str) -> Loss:
 
 def _founded_again(survey: Survey, loss: Loss, now: int) -> dict[int, Placement]:
     cluster, new = loss.cluster, dict[int, Placement]()
-    removed = {it: replace(cluster.hosts[it], condition=Condition.REMOVED) for it in loss.nodes}
+    removed = {
+        node: replace(cluster.hosts[node], condition=Condition.REMOVED) for node in loss.nodes
+    }
     hosts = {**cluster.hosts, **removed}
-    kept = [it for it in cluster.placements.values() if it.group not in loss.tables]
+    kept = [
+        placement for placement in cluster.placements.values() if placement.group not in loss.tables
+    ]
     for group in loss.tables:
         old, reported = cluster.placements[group], survey.reports.groups.get(group)
         additions = reported.members.additions if reported else 0

@@ -103,7 +103,9 @@ class Controller:
             return set(), set()
         self._load_round = survey.loads.rounds
         remote = [
-            it for it in survey.homes if (load := survey.loads.current(it)) and is_remote(load)
+            home
+            for home in survey.homes
+            if (load := survey.loads.current(home)) and is_remote(load)
         ]
         return self._hot.observe(survey.hot_nodes(), now), self._remote.observe(remote, now)
 
@@ -128,7 +130,9 @@ class Controller:
     def _is_settled(self, hosts: Hosts) -> bool:
         now = trio.current_time()
         is_settled = now >= min(self._changed_at + SETTLE_S, self._unsettled_at + SETTLE_S_MAX)
-        basis = " ".join(f"{it.id}:{it.condition}:{it.is_reachable}" for it in hosts.values())
+        basis = " ".join(
+            f"{host.id}:{host.condition}:{host.is_reachable}" for host in hosts.values()
+        )
         if basis == self._basis:
             return is_settled
         self._basis, self._changed_at = basis, now
@@ -142,7 +146,9 @@ class Controller:
         for node, removes in state.leaving.items():
             if state.running or (node in nodes.live and not jobs.is_empty(node, cluster)):
                 continue
-            leaving = {other: it for other, it in state.leaving.items() if other != node}
+            leaving = {
+                other: is_removal for other, is_removal in state.leaving.items() if other != node
+            }
             rows = survey.store.writes(replace(state, leaving=leaving))
             if removes and node in nodes.live:
                 await survey.membership.set_state(node, NodeState.REMOVED, seen=nodes, writes=rows)
@@ -189,5 +195,7 @@ class Controller:
     ) -> Rebalancing:
         """Record which nodes have their share. One that lost its copies gets them back later."""
         up = frozenset(host.id for host in cluster.hosts.values() if host.is_up)
-        absent = {it.id for it in cluster.hosts.values() if it.condition is Condition.UNAVAILABLE}
+        absent = {
+            host.id for host in cluster.hosts.values() if host.condition is Condition.UNAVAILABLE
+        }
         return replace(state, balanced=up if is_balanced else self._balanced(state) & (up | absent))

@@ -34,14 +34,14 @@ def describe_nodes(survey: Survey, cluster: ClusterState, moves: Sequence[Move])
     by_group: dict[int, list[Move]] = {}
     for move in moves:
         by_group.setdefault(move.group, []).append(move)
-    shards = [it for it in cluster.placements.values() if it.is_shard]
+    shards = [placement for placement in cluster.placements.values() if placement.is_shard]
     for placement in shards:
         planned.update(apply(placement, by_group.get(placement.group, ())).nodes)
         for node in survey.holders(placement.group):
             copies[node] += 1
             sizes[node] += cluster.sizes.get(placement.group, 0)
     leaders = survey.leaders()
-    leads = Counter(leaders.get(it.group) for it in shards)
+    leads = Counter(leaders.get(shard.group) for shard in shards)
     loads = NodeLoads(cluster.hosts, shards, survey.loads.last).by_node if survey.loads.last else {}
     return [
         {
@@ -75,7 +75,7 @@ def describe_move(survey: Survey, move: Move) -> Json:
 def describe_job(survey: Survey, job: Job) -> Json:
     """Return a job with its progress and its moves."""
     sizes = {
-        state: sum(it.move.size_bytes for it in job.tasks if it.state is state)
+        state: sum(task.move.size_bytes for task in job.tasks if task.state is state)
         for state in Progress
     }
     reports = survey.reports.groups
@@ -93,7 +93,9 @@ def describe_job(survey: Survey, job: Job) -> Json:
         "moves_total": len(job.tasks),
         "bytes_done": sizes[Progress.FINISHED] + min(sent_bytes, sizes[Progress.RUNNING]),
         "bytes_total": sum(sizes.values()),
-        "moves": [describe_move(survey, it.move) | {"state": str(it.state)} for it in job.tasks],
+        "moves": [
+            describe_move(survey, task.move) | {"state": str(task.state)} for task in job.tasks
+        ],
     }
 
 
@@ -109,7 +111,7 @@ def describe_status(survey: Survey, cluster: ClusterState) -> Json:
         "draining": [survey.membership.nodes.name_of(node) for node in state.leaving],
         "waiting": _awaited(survey, job) if job else _obstacle(state.leaving, cluster),
         "job": state.job and describe_job(survey, state.job),
-        "nodes": describe_nodes(survey, cluster, [it for moves in scheduled for it in moves]),
+        "nodes": describe_nodes(survey, cluster, [move for moves in scheduled for move in moves]),
     }
 
 
@@ -125,16 +127,16 @@ def describe_regions(survey: Survey, cluster: ClusterState) -> Json:
     copies = Counter(node for group in groups for node in survey.holders(group))
     leads = Counter(leaders.get(group) for group in groups)
     regions = []
-    for name in sorted({it.region for it in members(hosts)}):
-        nodes = [it for it in members(hosts) if it.region == name]
+    for name in sorted({host.region for host in members(hosts)}):
+        nodes = [host for host in members(hosts) if host.region == name]
         regions.append(
             {
                 "name": name or None,
-                "zones": sorted({it.labels["zone"] for it in nodes if it.zone}),
-                "nodes": [it.name for it in nodes],
-                "up": sum(it.is_up for it in nodes),
-                "copies": sum(copies[it.id] for it in nodes),
-                "leaders": sum(leads[it.id] for it in nodes),
+                "zones": sorted({node.labels["zone"] for node in nodes if node.zone}),
+                "nodes": [node.name for node in nodes],
+                "up": sum(node.is_up for node in nodes),
+                "copies": sum(copies[node.id] for node in nodes),
+                "leaders": sum(leads[node.id] for node in nodes),
             }
         )
     return {
@@ -167,7 +169,9 @@ def _awaited(survey: Survey, job: Job) -> str | None:
             reasons.append(f"group {group} waits for its leader to {action}")
     if not job.previous:
         targets = {task.move.target for task in job.tasks if task.state is Progress.SCHEDULED}
-        reasons = [f"a move waits for {state_of(it)}" for it in sorted(targets & survey.excused())]
+        reasons = [
+            f"a move waits for {state_of(target)}" for target in sorted(targets & survey.excused())
+        ]
     return "; ".join(reasons[:_REASONS_MAX]) or None
 
 

@@ -144,12 +144,12 @@ class ClusterFunctions:
         shown = describe_job(self._survey, job)
         # Citus calls a finished task "done", and lists only those that run.
         states = Counter(
-            "done" if it.state is Progress.FINISHED else str(it.state) for it in job.tasks
+            "done" if task.state is Progress.FINISHED else str(task.state) for task in job.tasks
         )
-        running = [it for moves in job.moves(Progress.RUNNING).values() for it in moves]
+        running = [move for moves in job.moves(Progress.RUNNING).values() for move in moves]
         details = {key: shown[key] for key in ("bytes_done", "bytes_total", "error", "waiting")}
         details |= {
-            "tasks": [describe_move(self._survey, it) for it in running],
+            "tasks": [describe_move(self._survey, move) for move in running],
             "task_state_counts": states,
         }
         description = f"{job.kind} ({job.author})"
@@ -209,22 +209,28 @@ class ClusterFunctions:
         if "relation" in given and table is None:
             raise Refused("the table is not distributed")
         listed = given.get("excluded_shard_list", "").rpartition("=")[2].replace("{", "")
-        shards = [int(it) for it in listed.replace("}", "").split(",") if it not in ("", "NULL")]
+        shards = [
+            int(number)
+            for number in listed.replace("}", "").split(",")
+            if number not in ("", "NULL")
+        ]
         excluded = {_group_of(shard, tables) for shard in shards}
 
         def choose(cluster: ClusterState) -> list[Move]:
             groups = frozenset(table.groups if table else cluster.placements) - excluded
             rules = Rules(given.get("drain_only") != "t", threshold, groups=groups)
-            moves = [it for it in cluster.plan(rules) if it.group in groups]
-            kept = set(list(dict.fromkeys(it.group for it in moves))[: int(most) if most else None])
-            return [it for it in moves if it.group in kept]
+            moves = [move for move in cluster.plan(rules) if move.group in groups]
+            kept = set(
+                list(dict.fromkeys(move.group for move in moves))[: int(most) if most else None]
+            )
+            return [move for move in moves if move.group in kept]
 
         return choose
 
     async def _move(self, call: CallWanted) -> Result:
         group = _group_of(int(call.arguments.get("shard_id", 0)), await self._tables(call.database))
         await self._survey.membership.learn()
-        source, target = (self._node_of(call, f"{it}_node_") for it in ("source", "target"))
+        source, target = (self._node_of(call, f"{side}_node_") for side in ("source", "target"))
 
         def choose(cluster: ClusterState) -> list[Move]:
             if not {source, target} <= cluster.hosts.keys():
@@ -236,7 +242,11 @@ class ClusterFunctions:
 
     async def _move_schema(self, call: CallWanted) -> Result:
         tables = await self._tables(call.database)
-        groups = {oid: it for oid, it, _ in await self._node.shard_sizes() if oid not in tables}
+        groups = {
+            oid: size_bytes
+            for oid, size_bytes, _ in await self._node.shard_sizes()
+            if oid not in tables
+        }
         if (group := groups.get(int(call.arguments.get("schema_id", 0)))) is None:
             raise Refused("the schema is not distributed", hint="See citus_schemas.")
         await self._survey.membership.learn()
@@ -252,7 +262,7 @@ class ClusterFunctions:
             if target not in placement.voters:
                 moves = single_move(cluster, group, placement.leader, target)
             lead = Move(group, Kind.LEAD, placement.leader, target, f"{call.role} has asked for it")
-            return [*(it for it in moves if it.kind is not Kind.LEAD), lead]
+            return [*(move for move in moves if move.kind is not Kind.LEAD), lead]
 
         await self._operations.run(call.role, choose, pins=True)
         return Result()
@@ -323,7 +333,9 @@ class ClusterFunctions:
 
     def _node_of(self, call: CallWanted, prefix: str) -> int:
         """Return the member that arguments name, by its id or by its SQL address."""
-        number, host, port = (call.arguments.get(prefix + it) for it in ("id", "name", "port"))
+        number, host, port = (
+            call.arguments.get(prefix + suffix) for suffix in ("id", "name", "port")
+        )
         for member in self._survey.membership.nodes.live.values():
             own_host, own_port = self._address(member.id)
             hosts = {member.name, own_host, "localhost" if own_host in _LOOPBACK else member.name}

@@ -37,7 +37,7 @@ class Rates:
 
     def report(self, counts: Mapping[tuple[int, int], Counts], now: float) -> LoadReport:
         """Take the counts by group and term, and return their rates."""
-        self._readings = {it: self._readings.get(it, deque(maxlen=_INTERVALS)) for it in counts}
+        self._readings = {key: self._readings.get(key, deque(maxlen=_INTERVALS)) for key in counts}
         groups = []
         for leader, readings in self._readings.items():
             if readings:
@@ -58,8 +58,10 @@ class Senders:
 
     def main(self, led: Sequence[LeaderLoad]) -> dict[int, int]:
         """Take a reading, and return the main sender of each group that has one."""
-        terms = ((it.group, it.term) for it in led)
-        self._readings = {it: self._readings.get(it, deque(maxlen=_INTERVALS)) for it in terms}
+        terms = ((load.group, load.term) for load in led)
+        self._readings = {
+            term: self._readings.get(term, deque(maxlen=_INTERVALS)) for term in terms
+        }
         found = {}
         for leader in led:
             counts = Counter(dict(leader.senders))
@@ -99,17 +101,17 @@ class Loads:
         async def send_report() -> None:
             led = await node.leader_loads()
             counts = {
-                (it.group, it.term): (it.requests, it.keys, status.position)
-                for it in led
-                if (status := node.find_group(it.group))
+                (load.group, load.term): (load.requests, load.keys, status.position)
+                for load in led
+                if (status := node.find_group(load.group))
             }
             main = senders.main(led)
             others = {
-                it.group: [main.get(it.group, 0), int(it.has_advisory_locks), *it.samples]
-                for it in led
+                load.group: [main.get(load.group, 0), int(load.has_advisory_locks), *load.samples]
+                for load in led
             }
             groups = rates.report(counts, trio.current_time()).groups
-            report = LoadReport([[*it, *others[it[0]]] for it in groups])
+            report = LoadReport([[*group, *others[group[0]]] for group in groups])
             self.heard(node.id, report)
             self.rounds += 1
             encoded = messages.encode(report)

@@ -95,7 +95,7 @@ class Operations:
                 raise Refused(f"job {job.id} is moving shards", hint=hint)
             moves = choose(cluster)
             if pins:
-                state = replace(state, pinned=state.pinned | {it.group for it in moves})
+                state = replace(state, pinned=state.pinned | {move.group for move in moves})
             return (
                 await self._begin(jobs.begin(state, cluster, moves, None, author))
                 if moves
@@ -166,7 +166,7 @@ class Operations:
         nodes = self.survey.membership.nodes
         if entry := nodes.named(name):
             return entry
-        names = ", ".join(it.name for it in nodes.live.values())
+        names = ", ".join(entry.name for entry in nodes.live.values())
         raise UsageError(f"{name} is not a member", hint=f"The members are {names}.")
 
     async def drain(
@@ -196,7 +196,9 @@ class Operations:
             entry = self.member(name)
             if entry.state != NodeState.DRAINING:
                 raise Refused(f"{name} is not draining")
-            leaving = {node: it for node, it in state.leaving.items() if node != entry.id}
+            leaving = {
+                node: is_removal for node, is_removal in state.leaving.items() if node != entry.id
+            }
             balanced = (state.balanced or frozenset()) - {entry.id}
             state = replace(state, leaving=leaving, balanced=balanced)
             await self._set_state(
@@ -253,7 +255,7 @@ def single_move(cluster: ClusterState, group: int, source: int, target: int) -> 
         raise Refused("the shard cannot move: its group has no quorum")
     policy, nodes = cluster.policy, placement.nodes
     before, after = (
-        policy.crowding(it, cluster.hosts) for it in (nodes, nodes - {source} | {target})
+        policy.crowding(holders, cluster.hosts) for holders in (nodes, nodes - {source} | {target})
     )
     if not policy.ignores_location and after > before:
         message = f"the copy cannot move to {new.name}: the placement rules would move it back"

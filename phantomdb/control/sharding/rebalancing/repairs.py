@@ -60,7 +60,11 @@ class Repairs:
         self._obstacle = ""
 
     def _pending(self) -> set[int]:
-        return {it.group for it in self._survey.store.placements.values() if it.needs_repair}
+        return {
+            placement.group
+            for placement in self._survey.store.placements.values()
+            if placement.needs_repair
+        }
 
     async def step(self) -> None:
         """Repair all that is pending, if this node leads. Raises `PhantomError`."""
@@ -78,13 +82,15 @@ class Repairs:
             with await self._node.connect("", STATEMENT_S, database=database) as session:
                 await session.execute("SET search_path = pg_catalog")
                 own = [table for of, table in tables if of == database]
-                found += [f"{database}: {it}" for it in await self._repair(session, own)]
+                found += [f"{database}: {finding}" for finding in await self._repair(session, own)]
         await survey.store.refresh()
         done = [
-            it for it in survey.store.placements.values() if emptied.get(it.group) == it.emptied_at
+            placement
+            for placement in survey.store.placements.values()
+            if emptied.get(placement.group) == placement.emptied_at
         ]
         rows = survey.store.writes(
-            survey.store.state, [replace(it, needs_repair=False) for it in done]
+            survey.store.state, [replace(placement, needs_repair=False) for placement in done]
         )
         what = f"the tables in group {', '.join(map(str, sorted(groups)))} are repaired"
         await survey.commit(rows, _decision(what, "; ".join(found) or "no row is orphaned"))
@@ -92,10 +98,14 @@ class Repairs:
     async def _tables(self, groups: set[int]) -> list[tuple[str, Table]]:
         await self._node.barrier(ROWS_GROUP)
         found = (
-            (db, Table.decode(it))
-            for db, it in await self._node.distributed_tables(with_sequences=True)
+            (db, Table.decode(encoded))
+            for db, encoded in await self._node.distributed_tables(with_sequences=True)
         )
-        return [(db, it) for db, it in found if it.sharding and groups & set(it.sharding.groups)]
+        return [
+            (db, table)
+            for db, table in found
+            if table.sharding and groups & set(table.sharding.groups)
+        ]
 
     async def _write_schema_keys(self, group: int) -> None:
         # This read waits for a schema change that the loss has left prepared in the catalog.
@@ -115,7 +125,7 @@ class Repairs:
         """Repair the tables of one database, and return what was done and found."""
         found = []
         for table in tables:
-            for index in (it for it in table.indexes if table.is_placed_by_its_key(it)):
+            for index in (index for index in table.indexes if table.is_placed_by_its_key(index)):
                 try:
                     await _rebuild(session, index)
                 except PhantomError as error:

@@ -89,8 +89,8 @@ class Splitter:
 
     def _has_room(self, proposal: Proposal) -> bool:
         hosts, holders = self._survey.hosts(), self._survey.holders(proposal.shard.group)
-        spare_bytes = [it.free - it.reserve for it in map(self._disk_of, holders)]
-        are_up = all(it in hosts and hosts[it].is_up for it in holders)
+        spare_bytes = [report.free - report.reserve for report in map(self._disk_of, holders)]
+        are_up = all(holder in hosts and hosts[holder].is_up for holder in holders)
         return are_up and proposal.fits(spare_bytes)
 
     async def _split(self, proposal: Proposal) -> None:

@@ -85,10 +85,10 @@ class Survey:
             else:
                 found[descriptor] = Table.decode(descriptor).sharding
                 await trio.lowlevel.checkpoint()
-        shardings = {it for it in found.values() if it}
+        shardings = {sharding for sharding in found.values() if sharding}
         # Only the sizes list the homes without tables, which may have the locks of a database.
         self.used = frozenset(group for _, group, _ in await self.node.shard_sizes())
-        self.homes = frozenset(it.groups[0] for it in shardings if it.is_home)
+        self.homes = frozenset(sharding.groups[0] for sharding in shardings if sharding.is_home)
         self._catalog_version = version
         self._shardings = found
 
@@ -99,7 +99,7 @@ class Survey:
         """
         if self.used is None:
             return None
-        working = {it.node for it in self._roster.members() if it.state in _WORKING}
+        working = {member.node for member in self._roster.members() if member.state in _WORKING}
         spare = []
         for group in (SYSTEM_GROUP, ROWS_GROUP, *self.used):
             reported = self.reports.groups.get(group)
@@ -130,7 +130,7 @@ class Survey:
 
     def damage(self) -> dict[int, frozenset[int]]:
         """Return the damaged groups by node."""
-        return {it.node: it.damaged_groups for it in self._roster.members()}
+        return {member.node: member.damaged_groups for member in self._roster.members()}
 
     def leaders(self) -> dict[int, int]:
         """Return the leader of each group that has a known one."""
@@ -152,18 +152,20 @@ class Survey:
                 hosts[node] = Host(node, nodes.name_of(node), condition, is_reachable=False)
         now, since = trio.current_time(), self._unavailable_since
         self._unavailable_since = {
-            it.id: since.get(it.id, now)
-            for it in hosts.values()
-            if it.condition is Condition.UNAVAILABLE
+            host.id: since.get(host.id, now)
+            for host in hosts.values()
+            if host.condition is Condition.UNAVAILABLE
         }
         return hosts
 
     def _named_nodes(self) -> set[int]:
         store = self.store
         if store.placements and self._named[0] != (store.version, store.end):
-            named = {node for it in store.placements.values() for node in it.nodes}
+            named = {node for placement in store.placements.values() for node in placement.nodes}
             if job := store.state.running:
-                named |= {node for it in job.tasks for node in (it.move.source, it.move.target)}
+                named |= {
+                    node for task in job.tasks for node in (task.move.source, task.move.target)
+                }
             self._named = (store.version, store.end), named - {0}
         return self._named[1]
 
@@ -185,13 +187,18 @@ class Survey:
 
     def is_heard(self, node: int) -> bool:
         """Whether a node is a member that this node, or any that it reaches, has a link to."""
-        members = [it for it in self._roster.members() if it.state not in AWAY]
-        return any(it.node == node or (it.report and node in it.report.linked) for it in members)
+        members = [member for member in self._roster.members() if member.state not in AWAY]
+        return any(
+            member.node == node or (member.report and node in member.report.linked)
+            for member in members
+        )
 
     def preferred_nodes(self) -> set[int]:
         """Return the members in the preferred region; none if there is no such region."""
         region, live = self.store.state.policy.prefer, self.membership.nodes.live
-        return {it.id for it in live.values() if region and it.labels.get("region") == region}
+        return {
+            entry.id for entry in live.values() if region and entry.labels.get("region") == region
+        }
 
     def repair_after_s(self) -> float:
         """Return the value of `phantom.repair_after`."""
@@ -216,9 +223,11 @@ class Survey:
             sizes[group] += size_bytes
         await self.store.refresh()
         await self.membership.read()
-        actual = {group: it.actual for group, it in self.reports.groups.items()}
+        actual = {group: report.actual for group, report in self.reports.groups.items()}
         hosts, placements = self.hosts(), dict(self.store.placements)
-        copies = catalog_copies((it for it in placements.values() if it.group in sizes), hosts)
+        copies = catalog_copies(
+            (placement for placement in placements.values() if placement.group in sizes), hosts
+        )
         placements[SYSTEM_GROUP] = replace(placements[SYSTEM_GROUP], copies=copies)
         return ClusterState(
             self.node.now().isoformat(timespec="milliseconds"),
@@ -246,7 +255,7 @@ class Survey:
         if inputs != self._uneven[0]:
             shards = (group for group in self.store.placements if group > ROWS_GROUP)
             held = ((group - 1, self.holders(group)) for group in shards)
-            self._uneven = inputs, [it for it in held if it[1] != everyone]
+            self._uneven = inputs, [holding for holding in held if holding[1] != everyone]
         return self._uneven[1]
 
     def holders(self, group: int) -> Sequence[int]:

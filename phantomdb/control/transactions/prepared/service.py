@@ -71,25 +71,25 @@ class PreparedTransactions:
 
     async def rows(self) -> TextRows:
         """Return the rows of `pg_prepared_xacts`."""
-        entries = [it for it in await self._store.entries() if it.is_listed]
+        entries = [entry for entry in await self._store.entries() if entry.is_listed]
         if not entries:
             return []
         roles = await self._names("SELECT oid, rolname FROM pg_catalog.pg_roles")
         databases = await self._databases()
         return [
             [
-                str(it.number & 0xFFFF_FFFF),
-                it.name,
-                datetime.fromtimestamp(it.prepared_ms / 1000, UTC).isoformat(),
-                roles.get(it.owner),
-                databases.get(it.database),
+                str(entry.number & 0xFFFF_FFFF),
+                entry.name,
+                datetime.fromtimestamp(entry.prepared_ms / 1000, UTC).isoformat(),
+                roles.get(entry.owner),
+                databases.get(entry.database),
             ]
-            for it in entries
+            for entry in entries
         ]
 
     async def check_unused(self, database: int, name: str) -> None:
         """Raise `InUse` if a database has prepared transactions."""
-        count = sum(it.database == database for it in await self._store.entries())
+        count = sum(entry.database == database for entry in await self._store.entries())
         if count:
             some = (
                 f"are {count} prepared transactions" if count > 1 else "is 1 prepared transaction"
@@ -110,12 +110,15 @@ class PreparedTransactions:
         """Finish the statements that make no progress, if this node is the primary."""
         now = trio.current_time()
         unfinished = {
-            (it.transaction, it.stage): it for it in self.known if it.stage in _PATIENCE_S
+            (entry.transaction, entry.stage): entry
+            for entry in self.known
+            if entry.stage in _PATIENCE_S
         }
         self._due = {
-            key: self._due.get(key, now + _PATIENCE_S[it.stage]) for key, it in unfinished.items()
+            key: self._due.get(key, now + _PATIENCE_S[entry.stage])
+            for key, entry in unfinished.items()
         }
-        overdue = [it for key, it in unfinished.items() if self._due[key] <= now]
+        overdue = [entry for key, entry in unfinished.items() if self._due[key] <= now]
         if overdue and SYSTEM_GROUP in self._node.led():
             async with trio.open_nursery() as nursery:
                 for entry in overdue:

@@ -63,7 +63,7 @@ class Store:
         """Return all entries, oldest first."""
         [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(RELATION)])
         found = (entry for row in rows for entry in decode(row.value))
-        return sorted(found, key=lambda it: it.prepared_ms)
+        return sorted(found, key=lambda entry: entry.prepared_ms)
 
     async def find(self, name: str) -> Entry | None:
         """Return the entry with a name, if there is one."""
@@ -80,7 +80,7 @@ class Store:
                 return False
             if swap.new is not Stage.ABSENT:
                 entries[entry.name] = replace(entry, stage=swap.new)
-            value = cbor2.dumps([astuple(it) for it in entries.values()]) if entries else None
+            value = cbor2.dumps([astuple(kept) for kept in entries.values()]) if entries else None
             write = RowWrite(RELATION, key_of(entry.name), value, version)
             # The concurrent write may be that of another name.
             with attempt:
@@ -92,4 +92,4 @@ class Store:
         [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(RELATION, key_of(name))])
         if not rows:
             return {}, 0
-        return {it.name: it for it in decode(rows[0].value)}, rows[0].version
+        return {entry.name: entry for entry in decode(rows[0].value)}, rows[0].version

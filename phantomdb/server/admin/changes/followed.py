@@ -48,12 +48,13 @@ class Followed:
     def shown(self) -> dict[str, object]:
         """Return its description in a response."""
         table = self.table
-        columns = [it for it in table.columns if not it.is_dropped]
+        columns = [column for column in table.columns if not column.is_dropped]
         return {
             "name": self.name,
             "oid": table.oid,
             "columns": [
-                [it.name, shown_type_oid(it.type_oid), it.typmod, it.not_null] for it in columns
+                [column.name, shown_type_oid(column.type_oid), column.typmod, column.not_null]
+                for column in columns
             ],
             "numbers": list(_numbers(table).values()),
             "key": [table.columns[number - 1].name for number in table.primary_key],
@@ -64,7 +65,7 @@ class Followed:
     def reset_if_emptied(self, placements: Mapping[int, Placement], upto: int) -> Self:
         """Send all rows if a shard was abandoned in the window, which has left no versions."""
         groups = {group for leaf in self.leaves for group in leaf.sources(self.after)}
-        emptied = (placements[it].emptied_at for it in groups if it in placements)
+        emptied = (placements[group].emptied_at for group in groups if group in placements)
         is_emptied = any(self.after is not None and self.after <= at < upto for at in emptied if at)
         return replace(self, after=None) if is_emptied else self
 
@@ -73,7 +74,9 @@ async def resolve(node: Node, database: str, names: Sequence[str]) -> list[int]:
     """Return the present OIDs of the database and of the tables."""
     await node.barrier(ROWS_GROUP)
     with await node.connect(database=database) as session:
-        results = await session.execute_many([(_DATABASE, ()), *((_RESOLVE, [it]) for it in names)])
+        results = await session.execute_many(
+            [(_DATABASE, ()), *((_RESOLVE, [name]) for name in names)]
+        )
     return [result.rows[0][0] for result in results]
 
 
@@ -112,7 +115,7 @@ async def follow(
             tree = Tree(changes, start, upto, partial(_is_continued, by_number=by_number))
             leaves = await tree.read(oid)
             altered, start = tree.altered, tree.after
-        leaves = [await with_splits(changes, it, start) for it in leaves]
+        leaves = [await with_splits(changes, leaf, start) for leaf in leaves]
         tables.append(Followed(name, table, leaves, altered, start))
     return tables
 
@@ -122,7 +125,7 @@ async def has_row_security(changes: Changes, tables: Sequence[Followed], now: in
     for followed in tables:
         newest = await descriptor(changes, followed.table.oid, now)
         versions = [followed.table, *([Table.decode(newest[1])] if newest else [])]
-        if any(it.security.is_enabled for it in versions):
+        if any(version.security.is_enabled for version in versions):
             return True
     return False
 
@@ -150,8 +153,8 @@ async def _has_renamed_label(
 ) -> bool:
     """Whether an enumerated type in these columns, at any depth, has a new text for old values."""
     # The OID of an array type is that of its elements with the lowest bit set.
-    types = {it.type_oid & ~1 for it in columns if not it.is_dropped}
-    for oid in sorted(it for it in types if it >= FIRST_USER_OID):
+    types = {column.type_oid & ~1 for column in columns if not column.is_dropped}
+    for oid in sorted(type_oid for type_oid in types if type_oid >= FIRST_USER_OID):
         if (found := await descriptor(changes, oid, upto)) is None:
             raise by_sqlstate("42704", f"type {oid} does not exist at timestamp {upto}")
         altered, new = found[0], UserType.decode(found[1])
@@ -168,14 +171,22 @@ def _has_name_of(old: Table, new: Table) -> bool:
 
 
 def _numbers(table: Table) -> dict[str, int]:
-    return {it.name: number for number, it in enumerate(table.columns, 1) if not it.is_dropped}
+    return {
+        column.name: number
+        for number, column in enumerate(table.columns, 1)
+        if not column.is_dropped
+    }
 
 
 def _is_continued(old: Table, new: Table, *, by_number: bool) -> bool:
-    has_filled_column = any(it.missing is not None for it in new.columns[len(old.columns) :])
+    has_filled_column = any(
+        column.missing is not None for column in new.columns[len(old.columns) :]
+    )
     # Only a split changes the shards and keeps the storage id.
-    storage = [(it.storage_id, it.primary_key) for it in (old, new)]
+    storage = [(table.storage_id, table.primary_key) for table in (old, new)]
     if storage[0] != storage[1] or has_filled_column or not _has_name_of(old, new):
         return False
     before = _numbers(old)
-    return by_number or all(before.get(name, it) == it for name, it in _numbers(new).items())
+    return by_number or all(
+        before.get(name, number) == number for name, number in _numbers(new).items()
+    )

@@ -78,7 +78,9 @@ async def take(call: Call) -> Response:
     if not await _exists(node, name):
         holds = await list_holds(node)
         writes = [
-            RowWrite(HOLDS, [it["name"]], None, None) for it in holds if it["expires_in_s"] <= 0
+            RowWrite(HOLDS, [hold["name"]], None, None)
+            for hold in holds
+            if hold["expires_in_s"] <= 0
         ]
         if len(holds) - len(writes) >= _HOLDS_MAX:
             hint = "See `phantomdb hold list`."
@@ -86,7 +88,7 @@ async def take(call: Call) -> Response:
         await call.audit({"name": name, "kind": kind, "ts": str(at)})
     fields = {"name": name, "kind": kind, "detail": detail, "role": call.caller.role}
     value = encode_hold(fields, at, now + (ttl_s * 1_000 << COUNTER_BITS))
-    writes = [it for it in writes if it.key != [name]]
+    writes = [write for write in writes if write.key != [name]]
     await node.write_rows(ROWS_GROUP, [*writes, RowWrite(HOLDS, [name], value, None)])
     return Response.of({"name": name, "ts": str(at)})
 

@@ -92,7 +92,7 @@ class Tree:
         New ones come last, because a key can pass to them from a default partition.
         """
         await self._visit(await _history(self.changes, oid, self.after, self.upto), 0)
-        self._leaves.sort(key=lambda it: it[0])
+        self._leaves.sort(key=lambda change: change[0])
         for created, leaf in self._leaves:
             # One commit could have moved a key, which would give it two changes at one timestamp.
             if created and self._has_default and await self._has_rows(leaf, created):
@@ -113,7 +113,7 @@ class Tree:
             own = await _history(self.changes, oid, self.after, self.upto)
             first, present = own[0], own[-1].table
             renamed = replace(first.table, schema=present.schema, name=present.name)
-            was_attached = any(it.table.partition != present.partition for it in own)
+            was_attached = any(version.table.partition != present.partition for version in own)
             if was_attached or not self.is_continued(renamed, present):
                 self.after = None
             self._has_default |= present.is_default_partition
@@ -134,7 +134,8 @@ def as_parent(text: bytes, partition: Table, parent: Table) -> bytes:
     if not text or partition.oid == parent.oid:
         return text
     own, wanted = (
-        [it.name for it in of.columns if not it.is_dropped] for of in (partition, parent)
+        [column.name for column in of.columns if not column.is_dropped]
+        for of in (partition, parent)
     )
     if own == wanted and parent.primary_key:
         return text

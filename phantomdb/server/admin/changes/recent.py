@@ -37,14 +37,14 @@ async def read_recent(
     oids = [database, *names]
     tables = await follow(changes, list(names.values()), oids, (after, upto), by_number=False)
     await survey.store.refresh()
-    tables = [it.reset_if_emptied(survey.store.placements, upto) for it in tables]
+    tables = [table.reset_if_emptied(survey.store.placements, upto) for table in tables]
 
     pages = None
-    if all(it.after is not None and it.altered <= it.after for it in tables):
+    if all(table.after is not None and table.altered <= table.after for table in tables):
         pages = await _read(changes, database, tables, upto)
     if pages is None:
         # A read waits for the commits in flight, which the next window would leave out.
-        await _read(changes, database, [replace(it, after=upto) for it in tables], upto)
+        await _read(changes, database, [replace(table, after=upto) for table in tables], upto)
     return RecentChanges(upto, list(map(_key_position, tables)), pages)
 
 
@@ -64,4 +64,4 @@ async def _read(
 def _key_position(followed: Followed) -> int:
     table = followed.table
     number = table.primary_key[0] if table.primary_key else 1
-    return sum(not it.is_dropped for it in table.columns[: number - 1])
+    return sum(not column.is_dropped for column in table.columns[: number - 1])

@@ -34,12 +34,14 @@ async def _abandoned(survey: Survey) -> list[int]:
     """Return the groups that no table uses, and that have lost their majority for good."""
     hosts, dead = survey.hosts(), []
     for placement in survey.store.placements.values():
-        kept = [it for it in placement.voters if hosts[it].condition is not Condition.REMOVED]
+        kept = [
+            voter for voter in placement.voters if hosts[voter].condition is not Condition.REMOVED
+        ]
         if 2 * len(kept) <= len(placement.voters) and placement.group not in survey.leaders():
             dead.append(placement.group)
     for _, encoded in await survey.node.distributed_tables(with_sequences=True) if dead else ():
         if sharding := Table.decode(encoded).sharding:
-            dead = [it for it in dead if it not in sharding.groups]
+            dead = [group for group in dead if group not in sharding.groups]
     return dead
 
 
@@ -80,7 +82,7 @@ async def plan(call: Call) -> Response:
     await survey.store.refresh()
     skipped = await _abandoned(survey)
     inherited: list[object] = taken(body, "skipped", [])
-    if after is not None and (lost := [it for it in skipped if it not in inherited]):
+    if after is not None and (lost := [number for number in skipped if number not in inherited]):
         raise by_sqlstate("72000", f"the last changes of group {lost[0]} were lost with its nodes")
     await _audit(call, after, upto)  # The bounds of the parts are keys of rows.
     parts, total_bytes = [], 0

@@ -121,7 +121,7 @@ class Reading:
 
 def _names(body: dict[str, object]) -> list[str]:
     names: list[Any] = taken(body, "tables", [])
-    if not 0 < len(names) <= _TABLES_MAX or not all(isinstance(it, str) for it in names):
+    if not 0 < len(names) <= _TABLES_MAX or not all(isinstance(name, str) for name in names):
         raise UsageError(f'"tables" must be a list of 1 to {_TABLES_MAX} names')
     return names
 
@@ -149,9 +149,9 @@ async def read_changes(call: Call) -> Response:
 
     # Handle shards that were emptied and tables that were renamed.
     store = call.services.rebalancing.survey.store
-    if any(it.table.sharding and it.after is not None for it in tables):
+    if any(table.table.sharding and table.after is not None for table in tables):
         await store.refresh()
-        tables = [it.reset_if_emptied(store.placements, upto) for it in tables]
+        tables = [table.reset_if_emptied(store.placements, upto) for table in tables]
     if not position and (renamed := await find_renamed(changes, tables, node.hlc())):
         message = f'table "{renamed.name}" had another name at timestamp {upto}'
         if body.get("to") is None:
@@ -159,7 +159,7 @@ async def read_changes(call: Call) -> Response:
         if after is not None:
             raise by_sqlstate("42P01", message)
     # A cursor carries OIDs, so the names in the request prove nothing.
-    read = {str(it.table.oid): it.qualified_name for it in tables}
+    read = {str(table.table.oid): table.qualified_name for table in tables}
     await call.audit_read({"read": "feed", "database": oids[0], "tables": read})
 
     # Read the next pages from the cursor's position.
@@ -169,7 +169,7 @@ async def read_changes(call: Call) -> Response:
     pages = await reading.read(1 if position or after is None else _WIDTH_MAX)
     head = {
         "to": str(upto),
-        "tables": [it.shown() for it in tables],
+        "tables": [table.shown() for table in tables],
         "cursor": reading.cursor(oids),
     }
     # The pages are JSON already, and too large to parse here.

@@ -49,15 +49,19 @@ async def constraints_of(
 ) -> list[Constraint]:
     """Return the valid foreign keys, deferrable keys and exclusions. `only` selects one OID."""
     indexes = () if table.partitioning else table.indexes
-    deferrable = (it for it in indexes if it.deferrable and not it.exclusion)
-    found = [_unique_key(table, it) for it in deferrable if only in (None, it.oid)]
-    found += [_exclusion(table, it) for it in indexes if it.exclusion and only in (None, it.oid)]
+    deferrable = (index for index in indexes if index.deferrable and not index.exclusion)
+    found = [_unique_key(table, index) for index in deferrable if only in (None, index.oid)]
+    found += [
+        _exclusion(table, index)
+        for index in indexes
+        if index.exclusion and only in (None, index.oid)
+    ]
 
     # One join at the partitioned table covers all partitions, and reads the referenced table once.
-    keys = [it for it in _valid_keys(table) if only in (None, it.oid)]
+    keys = [key for key in _valid_keys(table) if only in (None, key.oid)]
     if keys and table.partition and (above := await snapshot.table(table.partition[0])):
-        covered = [_meaning(above, it) for it in _valid_keys(above)]
-        keys = [it for it in keys if _meaning(table, it) not in covered]
+        covered = [_meaning(above, key) for key in _valid_keys(above)]
+        keys = [key for key in keys if _meaning(table, key) not in covered]
 
     for key in keys:
         parent = await snapshot.table(key.parent)
@@ -69,7 +73,11 @@ async def constraints_of(
 
 def _valid_keys(table: Table) -> list[ForeignKey]:
     # A branch references one partition, while most rows have their parents in the others.
-    return [it for it in table.foreign_keys if not (it.branch or it.flags & NOT_VALID)]
+    return [
+        foreign_key
+        for foreign_key in table.foreign_keys
+        if not (foreign_key.branch or foreign_key.flags & NOT_VALID)
+    ]
 
 
 def _meaning(table: Table, key: ForeignKey) -> object:

@@ -20,9 +20,9 @@ async def required_indexes(node: Node) -> Required:
     pacer = Pacer()
 
     async def add(page: Page) -> None:
-        for it in map(decode_any, page.rows()):
-            if isinstance(it, Table) and not it.partitioning:
-                found.update(_required_of(it))
+        for descriptor in map(decode_any, page.rows()):
+            if isinstance(descriptor, Table) and not descriptor.partitioning:
+                found.update(_required_of(descriptor))
             await pacer.pause()
 
     async with snapshot_now(node) as snapshot:
@@ -32,7 +32,9 @@ async def required_indexes(node: Node) -> Required:
 
 def _required_of(table: Table) -> Required:
     stored = stored_indexes(table)
-    names = {it.storage_id: f"index {it.name}" for it in table.indexes if it not in stored}
+    names = {
+        index.storage_id: f"index {index.name}" for index in table.indexes if index not in stored
+    }
     if table.search_mapping and table.distribution is not None:
         names[0] = "the search index"
 

@@ -26,7 +26,7 @@ class _Digest:
 def stored_indexes(table: Table) -> list[Index]:
     """Return the indexes that have entries. Those of a partitioned table are in its partitions."""
     indexes = () if table.partitioning else table.indexes
-    return [it for it in indexes if it.method is None or it.is_inverted]
+    return [index for index in indexes if index.method is None or index.is_inverted]
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ class IndexComparison:
         """Read one relation in all shards. Returns a digest for each index, by storage id."""
         table = self.table
         encoded = table.encode()
-        oids = [it.oid for it in indexes]
+        oids = [index.oid for index in indexes]
         digests: dict[int, _Digest] = defaultdict(_Digest)
 
         async def add(page: Page) -> None:

@@ -60,12 +60,12 @@ async def _list_tables(node: Node) -> dict[int, str]:
     pacer = Pacer()
 
     async def add(page: Page) -> None:
-        for it in map(decode_any, page.rows()):
-            if isinstance(it, Database):
-                databases[it.oid] = it.name
-            elif isinstance(it, Table) and (it.indexes or it.foreign_keys):
-                schema, database = schema_of(it)
-                tables.append((it.oid, database, f"{schema}.{it.name}"))
+        for descriptor in map(decode_any, page.rows()):
+            if isinstance(descriptor, Database):
+                databases[descriptor.oid] = descriptor.name
+            elif isinstance(descriptor, Table) and (descriptor.indexes or descriptor.foreign_keys):
+                schema, database = schema_of(descriptor)
+                tables.append((descriptor.oid, database, f"{schema}.{descriptor.name}"))
             await pacer.pause()
 
     # The descriptors in `FORMER_TABLES` predate indexes and foreign keys.
@@ -112,15 +112,17 @@ class _TableCheck:
 
         if indexes := stored_indexes(table):
             await self._attempt(
-                ", ".join(f"index {it.name}" for it in indexes), self._check_indexes
+                ", ".join(f"index {index.name}" for index in indexes), self._check_indexes
             )
-        for it in constraints:
+        for constraint in constraints:
             if table.schema.startswith("pg_temp_"):
-                self._skip(it.object, "only its own session can query a temporary table")
-            elif it.obstacle:
-                self._skip(it.object, it.obstacle)
+                self._skip(constraint.object, "only its own session can query a temporary table")
+            elif constraint.obstacle:
+                self._skip(constraint.object, constraint.obstacle)
             else:
-                await self._attempt(it.object, partial(self._check_constraint, it.oid))
+                await self._attempt(
+                    constraint.object, partial(self._check_constraint, constraint.oid)
+                )
 
     def _skip(self, what: str, why: str) -> None:
         self._report.add(skipped=[f"{what} of {self._name}: {why}"])
@@ -139,11 +141,11 @@ class _TableCheck:
             try:
                 differences = await comparison.differences()
             except PhantomError:
-                await self._require_indexes({it.storage_id for it in table.indexes})
+                await self._require_indexes({index.storage_id for index in table.indexes})
                 raise
 
         if differences:
-            await self._require_indexes({it.storage_id for it in differences})
+            await self._require_indexes({difference.storage_id for difference in differences})
         self._report.counts["indexes"] += len(stored_indexes(table))
         for index, message in differences.items():
             self._report.add([f"index {index.name} of {self._name}: {message}. {_REBUILD}"])
@@ -156,7 +158,7 @@ class _TableCheck:
         """An index gets new storage whenever the meaning of its entries changes."""
         async with snapshot_now(self._node) as snapshot:
             table = await snapshot.table(self._oid)
-        if table is None or not storage_ids <= {it.storage_id for it in table.indexes}:
+        if table is None or not storage_ids <= {index.storage_id for index in table.indexes}:
             raise _Disturbed
 
     async def _check_constraint(self, oid: int) -> None:

@@ -248,11 +248,11 @@ class Child:
 
     def _changed_points(self) -> list[str] | None:
         points = self._search.service.scroll_points() if self._search else []
-        names: list[object] = [it.pin.id for it in points]
+        names: list[object] = [point.pin.id for point in points]
         if names == self._points:
             return None
         self._points = names
-        return [it.encode() for it in points]
+        return [point.encode() for point in points]
 
     async def _page(self, number: int, visit: Mapping[str, Any]) -> bytes:
         route = partial(self._calls.call, "route", number)

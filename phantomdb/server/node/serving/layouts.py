@@ -30,7 +30,7 @@ class Layouts:
         if version != known:
             numbers = {SYSTEM_GROUP, ROWS_GROUP, *store.placements, *survey.reports.groups}
             groups = {number: self._group(number) for number in sorted(numbers)}
-        names = {it.id: it.name for it in survey.membership.nodes.entries}
+        names = {entry.id: entry.name for entry in survey.membership.nodes.entries}
         return ClusterLayout(members, names, survey.leaders(), self.lag_ms(), version, groups)
 
     def _group(self, number: int) -> GroupLayout:

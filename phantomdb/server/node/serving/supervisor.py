@@ -166,7 +166,9 @@ class Supervisor:
 
     def used_s(self) -> float:
         """Return the processor time of all serving processes so far."""
-        self._used_s = max(self._used_s, sum(it.process.sample().cpu_s for it in self._current))
+        self._used_s = max(
+            self._used_s, sum(child.process.sample().cpu_s for child in self._current)
+        )
         return self._retired_s + self._used_s
 
     def stats(self) -> dict[str, int]:
@@ -244,7 +246,7 @@ class Supervisor:
                 child.calls.close()
                 child.route.close()
             patience_s = 0 if any(why for _, why in ended) else EXIT_S
-            exits = [await it.end(patience_s) for it in processes]
+            exits = [await process.end(patience_s) for process in processes]
         first, why = ended[0]
         return why or exits[first.rank]
 
@@ -330,4 +332,4 @@ class Supervisor:
             self._has_started.set()
 
     def _is_ready(self) -> bool:
-        return bool(self._current) and all(it.is_ready for it in self._current)
+        return bool(self._current) and all(child.is_ready for child in self._current)

@@ -76,6 +76,6 @@ def _may_interrupt(frame: FrameType | None) -> bool:
     while frame is not None:
         modules.append(frame.f_globals.get("__name__", ""))
         frame = frame.f_back
-    innermost = next((it for it in modules if it.startswith(_PROTECTED_CODE)), "")
-    is_importing = any(it.startswith("importlib") for it in modules)
+    innermost = next((module for module in modules if module.startswith(_PROTECTED_CODE)), "")
+    is_importing = any(module.startswith("importlib") for module in modules)
     return innermost.startswith(_REQUEST_CODE) and not (innermost in _SHARED_CODE or is_importing)

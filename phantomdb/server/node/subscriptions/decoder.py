@@ -51,7 +51,7 @@ class DecoderSupervisor:
         """Run rounds until no slot needs them, or another node leads. Raises `PhantomError`."""
         service = self._service
         head = service.journal.head
-        has_slots = any(it.is_temporary or not it.loss for it in service.slots.known)
+        has_slots = any(slot.is_temporary or not slot.loss for slot in service.slots.known)
         has_work = has_slots or head.mark or head.first_chunk < head.end_chunk
         if not (has_work and self._is_primary()):
             self._failures = 0

@@ -58,10 +58,12 @@ class Supervisor:
                 nursery.start_soon(_Supervised(self, stored).run, self._running[key])
 
     def _wanted(self) -> dict[tuple[int, int], Stored]:
-        enabled = [it for it in self.store.known if it.subscription.is_enabled]
+        enabled = [stored for stored in self.store.known if stored.subscription.is_enabled]
         if not enabled or ROWS_GROUP not in self.node.led():
             return {}
-        return {(it.subscription.oid, it.subscription.generation): it for it in enabled}
+        return {
+            (stored.subscription.oid, stored.subscription.generation): stored for stored in enabled
+        }
 
     def _end_unwanted(self) -> None:
         for key in sorted(self._running.keys() - self._wanted().keys()):
@@ -138,8 +140,11 @@ class _Supervised:
             is_written = True
         finally:
             # The supervisor cancels this task once it reads the pause, perhaps before the reply.
-            read = (it.subscription for it in store.known)
-            if is_written or any((it.oid, it.failure) == (old.oid, failure) for it in read):
+            read = (stored.subscription for stored in store.known)
+            if is_written or any(
+                (subscription.oid, subscription.failure) == (old.oid, failure)
+                for subscription in read
+            ):
                 logger.error("subscription_paused %s: %s", old.name, why)
 
     def _on_progress(self, progress: Progress) -> None:
