@@ -1,12 +1,13 @@
 """The source's publications and slots, and the requests that statements make about them."""
 
 import json
-import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from string.templatelib import Template
 
-from phantomdb.base.errors import NotSupported, Refused
+from tenacity import Retrying, retry_if_exception, stop_after_delay, wait_fixed
+
+from phantomdb.base.errors import InUse, NotSupported, Refused
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.sql_templates import identifiers, join
 from phantomdb.logical.jobs import Subscription
@@ -132,16 +133,17 @@ def create_slot(subscription: Subscription) -> int:
 
 def drop_slot(subscription: Subscription) -> bool:
     """Drop the slot, and return whether it existed."""
-    deadline = time.monotonic() + _RELEASE_S
+    retrying = Retrying(
+        retry=retry_if_exception(lambda error: getattr(error, "sqlstate", "") == InUse.sqlstate),
+        stop=stop_after_delay(_RELEASE_S),
+        wait=wait_fixed(0.05),
+        reraise=True,
+    )
     with Connection.to_source(subscription.conninfo, subscription.name) as db:
-        while True:
-            try:
-                db.run("SELECT pg_drop_replication_slot($1)", subscription.slot)
-            except SqlError as error:
-                if error.sqlstate == "42704":
-                    return False
-                if error.sqlstate != "55006" or time.monotonic() > deadline:
-                    raise
-                time.sleep(0.05)
-            else:
-                return True
+        try:
+            retrying(db.run, "SELECT pg_drop_replication_slot($1)", subscription.slot)
+        except SqlError as error:
+            if error.sqlstate != "42704":
+                raise
+            return False
+    return True
