@@ -10,14 +10,14 @@ import trio
 
 from phantomdb.base.errors import Corrupted, UsageError
 from phantomdb.base.world import Address
-from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.formation import LocalIdentity
 from phantomdb.control.cluster.joining import admission
 from phantomdb.control.repair.plan import REPAIRS_MAX
 from phantomdb.control.repair.record import Record
 from phantomdb.core.messages import Refusal
 from phantomdb.server.node import replacement
 
-OWN = Self(b"", "n3", *[Address("h", 3)] * 3)
+OWN = LocalIdentity(b"", "n3", *[Address("h", 3)] * 3)
 DAMAGE = Corrupted("a bad frame")
 EIO = Corrupted("CURRENT is damaged at byte 0: input/output error")
 

@@ -55,7 +55,7 @@ class NotAMember(PhantomError, sqlstate="08004"):
 
 
 @dataclass(frozen=True, slots=True)
-class Self:
+class LocalIdentity:
     """The local node's identity and advertised addresses."""
 
     uuid: bytes
@@ -129,7 +129,7 @@ class Formation:
 
     def __init__(
         self,
-        own: Self,
+        own: LocalIdentity,
         members: Sequence[Address],
         random: Random,
         accept: Callable[[Form], None],

@@ -21,7 +21,7 @@ from phantomdb.base.periodic import every
 from phantomdb.base.retries import retrying
 from phantomdb.base.world import Address
 from phantomdb.control.catalog.keys import NODE_LIST, NODES, Key
-from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.formation import LocalIdentity
 from phantomdb.control.cluster.nodes import NodeEntry, NodeList, NodeState
 from phantomdb.core import FEATURES, REQUIRED_FEATURES, Node, messages
 from phantomdb.core.messages import Form, MalformedMessage
@@ -76,7 +76,7 @@ async def _allow_removal(_node: int) -> None:
 class Membership:
     """The members, as far as this node knows them."""
 
-    def __init__(self, node: Node, own: Self) -> None:
+    def __init__(self, node: Node, own: LocalIdentity) -> None:
         """Start with the stored list, and this node's addresses from `own`."""
         self._node = node
         #: The newest committed list that this node has seen.

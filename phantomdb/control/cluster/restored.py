@@ -17,7 +17,7 @@ SOURCE_BYTES = RANDOM_BYTES = 4
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class RestorePart:
     """Part `number` of `count`, from 1. The parts of one restore have the same `source`."""
 
     number: int
@@ -43,14 +43,14 @@ class Part:
 
 def number_of(uuid: bytes) -> int:
     """Return the node id that a directory must get, or 0 if it can have any."""
-    part = Part.of_directory(uuid)
+    part = RestorePart.of_directory(uuid)
     return part.number if part else 0
 
 
 def misfits[Key](own: bytes, uuids: Mapping[Key, bytes]) -> dict[Key, str]:
     """Return why some directories cannot form a cluster with `own`, which is among them."""
-    wanted = Part.of_directory(own)
-    parts = {key: Part.of_directory(uuid) for key, uuid in uuids.items()}
+    wanted = RestorePart.of_directory(own)
+    parts = {key: RestorePart.of_directory(uuid) for key, uuid in uuids.items()}
     if wanted is None:
         why = "of a restore, and this node has none"
         return {key: f"has {part} {why}" for key, part in parts.items() if part}

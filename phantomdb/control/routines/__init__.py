@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from phantomdb.control.routines.blocks import block, read_label
 from phantomdb.control.routines.errors import TOO_LARGE, CompileError
-from phantomdb.control.routines.program import INLINE, Place, Program, Scope, Signature
+from phantomdb.control.routines.program import INLINE, Program, Scope, Signature, StatementLocation
 
 __all__ = ["INLINE", "CompileError", "Signature", "compile_body"]
 
@@ -61,9 +61,9 @@ def _routine(program: Program) -> None:
         raise reader.error()
     program.land(*scope.exits)
     if signature.returns in {"value", "trigger"}:
-        program.emit(Place(reader.peek().line, "RETURN"), "no_return")
+        program.emit(StatementLocation(reader.peek().line, "RETURN"), "no_return")
     else:
-        program.emit(Place(reader.peek().line, "RETURN"), "return", value=None)
+        program.emit(StatementLocation(reader.peek().line, "RETURN"), "return", value=None)
 
 
 def _options(program: Program) -> None:

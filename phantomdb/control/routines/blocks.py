@@ -3,7 +3,7 @@
 from phantomdb.control.routines import loops
 from phantomdb.control.routines.declarations import declarations
 from phantomdb.control.routines.errors import SYNTAX
-from phantomdb.control.routines.program import Json, Place, Program, Scope
+from phantomdb.control.routines.program import Json, Program, Scope, StatementLocation
 from phantomdb.control.routines.raising import emit_error, read_conditions
 from phantomdb.control.routines.statements import is_assignment, simple_statement
 from phantomdb.control.routines.targets import whole
@@ -28,7 +28,7 @@ def block(program: Program, label: str) -> None:
     with program.scope(Scope(label, "block")) as scope:
         if reader.accept("declare"):
             declarations(program)
-        place = Place(reader.peek().line, "statement block")
+        place = StatementLocation(reader.peek().line, "statement block")
         reader.expect("begin")
         start = program.emit(place, "try")
         scope.savepoint = [start]
@@ -44,7 +44,7 @@ def block(program: Program, label: str) -> None:
     _end_label(program, label)
 
 
-def _handlers(program: Program, scope: Scope, place: Place, start: Json) -> None:
+def _handlers(program: Program, scope: Scope, place: StatementLocation, start: Json) -> None:
     """Compile a block's handlers, and list them in its `try` instruction."""
     reader = program.reader
     handlers: list[Json] = []
@@ -110,7 +110,9 @@ def _loop(program: Program, label: str) -> None:
     _end_label(program, label)
 
 
-def _arm(program: Program, place: Place, condition: Json, *, is_exhaustive: bool) -> list[Json]:
+def _arm(
+    program: Program, place: StatementLocation, condition: Json, *, is_exhaustive: bool
+) -> list[Json]:
     """Compile THEN and the statements that a condition guards. Return the jump past later arms.
 
     An IF without ELSE is not exhaustive, so its last arm needs no jump.
@@ -126,7 +128,7 @@ def _arm(program: Program, place: Place, condition: Json, *, is_exhaustive: bool
 
 def _if(program: Program) -> None:
     reader = program.reader
-    place = Place(reader.take().line, "IF")
+    place = StatementLocation(reader.take().line, "IF")
     jumps = _arm(program, place, program.read_expression("then"), is_exhaustive=False)
     while reader.accept("elsif", "elseif"):
         jumps += _arm(program, place, program.read_expression("then"), is_exhaustive=False)
@@ -139,7 +141,7 @@ def _if(program: Program) -> None:
 
 def _case(program: Program) -> None:
     reader = program.reader
-    place = Place(reader.take().line, "CASE")
+    place = StatementLocation(reader.take().line, "CASE")
     with program.scope(Scope("", "block")):
         # A simple CASE evaluates its operand once, into a variable of the operand's type.
         operand = ""

@@ -5,7 +5,7 @@ A bound cursor leaves no trace in the program: each use assigns its arguments an
 
 from phantomdb.control.routines.declarations import read_scroll
 from phantomdb.control.routines.errors import MISMATCH, SYNTAX, UNSUPPORTED
-from phantomdb.control.routines.program import Json, Place, Program
+from phantomdb.control.routines.program import Json, Program, StatementLocation
 from phantomdb.control.routines.targets import read_targets, whole
 
 #: The count of `MOVE ALL`.
@@ -23,7 +23,7 @@ _DIRECTIONS = (*_FIXED, "absolute", "relative", "forward", "backward")
 
 def open_cursor(program: Program, line: int) -> None:
     """Compile OPEN."""
-    place, slot = Place(line, "OPEN"), _read_cursor(program)
+    place, slot = StatementLocation(line, "OPEN"), _read_cursor(program)
     if slot in program.cursors:
         scroll = program.cursors[slot].scroll
         query = bound_query(program, place, slot)
@@ -35,7 +35,7 @@ def open_cursor(program: Program, line: int) -> None:
     program.emit(place, "open", slot=slot, query=query, scroll=scroll)
 
 
-def bound_query(program: Program, place: Place, slot: int) -> Json:
+def bound_query(program: Program, place: StatementLocation, slot: int) -> Json:
     """Read and assign the arguments of a bound cursor, and return its query."""
     reader, cursor = program.reader, program.cursors[slot]
     title = f'cursor "{program.variables[slot]["name"]}"'
@@ -72,7 +72,7 @@ def fetch(program: Program, line: int) -> None:
     program.reader.expect(";")
     if direction in {"forward", "backward"}:
         raise program.error(UNSUPPORTED, "FETCH statement cannot return multiple rows")
-    place = Place(line, "FETCH")
+    place = StatementLocation(line, "FETCH")
     program.emit(place, "fetch", slot=slot, targets=targets, direction=direction, count=count)
 
 
@@ -81,13 +81,13 @@ def move(program: Program, line: int) -> None:
     direction, count = _read_direction(program)
     slot = _read_cursor(program)
     program.reader.expect(";")
-    place = Place(line, "MOVE")
+    place = StatementLocation(line, "MOVE")
     program.emit(place, "fetch", slot=slot, targets=[], direction=direction, count=count)
 
 
 def close(program: Program, line: int) -> None:
     """Compile CLOSE."""
-    program.emit(Place(line, "CLOSE"), "close", slot=_read_cursor(program))
+    program.emit(StatementLocation(line, "CLOSE"), "close", slot=_read_cursor(program))
     program.reader.expect(";")
 
 

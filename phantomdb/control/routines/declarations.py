@@ -1,7 +1,7 @@
 """Compiles a block's DECLARE section: variables, aliases and bound cursors."""
 
 from phantomdb.control.routines.errors import SYNTAX, UNDEFINED
-from phantomdb.control.routines.program import BoundCursor, Json, Place, Program, Scope
+from phantomdb.control.routines.program import BoundCursor, Json, Program, Scope, StatementLocation
 from phantomdb.control.routines.tokens import Token
 
 _TYPE_ENDS = frozenset({";", "collate", "not", "=", ":=", "default", ",", ")"})
@@ -62,7 +62,7 @@ def _variable(program: Program, name: Token) -> None:
     slot = program.declare(name.value, not_null=not_null, **declared)
     if is_constant:
         program.constants.add(slot)
-    program.emit(Place(name.line, "initialization"), "init", slot=slot, value=value)
+    program.emit(StatementLocation(name.line, "initialization"), "init", slot=slot, value=value)
 
 
 def _type(program: Program) -> Json:
@@ -104,7 +104,7 @@ def _copied_type(program: Program, names: list[str]) -> Json:
 
 
 def _cursor(program: Program, name: Token) -> None:
-    reader, place = program.reader, Place(name.line, "initialization")
+    reader, place = program.reader, StatementLocation(name.line, "initialization")
     scroll = read_scroll(program)
     reader.expect("cursor")
     with program.scope(Scope(name.value, "block")) as scope:

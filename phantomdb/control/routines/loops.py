@@ -2,18 +2,18 @@
 
 from phantomdb.control.routines.cursors import bound_query
 from phantomdb.control.routines.errors import MISMATCH, SYNTAX
-from phantomdb.control.routines.program import Json, Place, Program, Scope
+from phantomdb.control.routines.program import Json, Program, Scope, StatementLocation
 from phantomdb.control.routines.targets import check_assignable, read_targets, whole
 
 #: PostgreSQL's limit on the dimensions of an array.
 _DIMENSIONS_MAX = 6
 
 
-def loop_head(program: Program, scope: Scope) -> Place:
+def loop_head(program: Program, scope: Scope) -> StatementLocation:
     """Compile a loop up to the keyword LOOP, and set the scope's `top` and `loop`."""
     reader = program.reader
     first = reader.take()
-    place = Place(first.line, first.key.upper())
+    place = StatementLocation(first.line, first.key.upper())
     scope.top = len(program.code)
     if first.key == "while":
         condition = program.read_expression("loop")
@@ -29,7 +29,7 @@ def loop_head(program: Program, scope: Scope) -> Place:
     return place
 
 
-def loop_tail(program: Program, scope: Scope, place: Place) -> None:
+def loop_tail(program: Program, scope: Scope, place: StatementLocation) -> None:
     """Emit the end of a loop's body, and the place that its exits jump to."""
     program.emit(place, "jump", to=scope.top)
     program.land(*scope.exits)
@@ -57,14 +57,14 @@ def _assignable(program: Program, targets: list[Json]) -> list[Json]:
     return targets
 
 
-def _for(program: Program, line: int) -> tuple[Place, Json, list[Json]]:
+def _for(program: Program, line: int) -> tuple[StatementLocation, Json, list[Json]]:
     reader = program.reader
     name, targets = _read_variables(program)
     reader.expect("in")
     first = reader.peek()
     found = program.find([first.value]) if first.is_identifier else None
     if found is not None and program.variables[found[0]]["kind"] == "cursor":
-        return _for_cursor(program, Place(line, "FOR over cursor"), name, found[0])
+        return _for_cursor(program, StatementLocation(line, "FOR over cursor"), name, found[0])
     if first.key == "execute":
         what, sqlstate = "FOR over EXECUTE statement", MISMATCH
         query = program.read_query("loop")
@@ -72,7 +72,7 @@ def _for(program: Program, line: int) -> tuple[Place, Json, list[Json]]:
         is_reversed = found is None and bool(reader.accept("reverse"))
         text = reader.text_until({"..", "loop"}, "LOOP")
         if reader.take().key == "..":
-            place = Place(line, "FOR with integer loop variable")
+            place = StatementLocation(line, "FOR with integer loop variable")
             over = _range(program, text) | {"reverse": is_reversed}
             if name is None:
                 raise program.error(SYNTAX, "integer FOR loop must have only one target variable")
@@ -86,7 +86,11 @@ def _for(program: Program, line: int) -> tuple[Place, Json, list[Json]]:
             "loop variable of loop over rows must be a record variable or list of scalar variables"
         )
         raise program.error(sqlstate, message)
-    return Place(line, what), {"kind": "query", "query": query}, _assignable(program, targets)
+    return (
+        StatementLocation(line, what),
+        {"kind": "query", "query": query},
+        _assignable(program, targets),
+    )
 
 
 def _range(program: Program, lower: str) -> Json:
@@ -99,8 +103,8 @@ def _range(program: Program, lower: str) -> Json:
 
 
 def _for_cursor(
-    program: Program, place: Place, name: str | None, slot: int
-) -> tuple[Place, Json, list[Json]]:
+    program: Program, place: StatementLocation, name: str | None, slot: int
+) -> tuple[StatementLocation, Json, list[Json]]:
     if name is None:
         raise program.error(SYNTAX, "cursor FOR loop must have only one target variable")
     if slot not in program.cursors:
@@ -112,7 +116,7 @@ def _for_cursor(
     return place, over, [whole(program.declare(name, "record"))]
 
 
-def _foreach(program: Program, line: int) -> tuple[Place, Json, list[Json]]:
+def _foreach(program: Program, line: int) -> tuple[StatementLocation, Json, list[Json]]:
     reader = program.reader
     _, targets = _read_variables(program)
     dimensions = 0
@@ -131,14 +135,14 @@ def _foreach(program: Program, line: int) -> tuple[Place, Json, list[Json]]:
     if targets is None:
         message = "loop variable of FOREACH must be a known variable or list of variables"
         raise program.error(SYNTAX, message)
-    return Place(line, "FOREACH over array"), over, _assignable(program, targets)
+    return StatementLocation(line, "FOREACH over array"), over, _assignable(program, targets)
 
 
 def leave(program: Program) -> None:
     """Compile EXIT or CONTINUE, which first ends the loops and savepoints that it jumps out of."""
     reader = program.reader
     first = reader.take()
-    place = Place(first.line, first.key.upper())
+    place = StatementLocation(first.line, first.key.upper())
     label = reader.take().value if reader.peek().is_identifier else None
     condition = program.read_expression(";") if reader.accept("when") else None
     reader.expect(";")

@@ -40,7 +40,7 @@ class Signature:
 INLINE = Signature("inline_code_block", (), "void", is_procedure=True)
 
 
-class Place(NamedTuple):
+class StatementLocation(NamedTuple):
     """The line and the kind of a statement, as an error's CONTEXT names them."""
 
     line: int
@@ -198,7 +198,7 @@ class Program:
             (scope.error for scope in reversed(self.scopes) if scope.error is not None), None
         )
 
-    def emit(self, place: Place, op: str, **fields: object) -> Json:
+    def emit(self, place: StatementLocation, op: str, **fields: object) -> Json:
         """Append an instruction, and return it so that its jump can be filled in later."""
         if len(self.code) == INSTRUCTIONS_MAX:
             message = f"a routine can have at most {INSTRUCTIONS_MAX} instructions"

@@ -7,7 +7,7 @@ import re
 
 from phantomdb.base.conditions import CONDITIONS
 from phantomdb.control.routines.errors import SYNTAX, UNDEFINED
-from phantomdb.control.routines.program import Json, Place, Program
+from phantomdb.control.routines.program import Json, Program, StatementLocation
 from phantomdb.control.routines.targets import check_scalar, read_target
 
 _LEVELS = ("debug", "log", "info", "notice", "warning", "exception")
@@ -24,7 +24,9 @@ _SQLSTATE = re.compile(r"[0-9A-Z]{5}")
 _PLACEHOLDER = re.compile(r"(%%?)")
 
 
-def emit_error(program: Program, place: Place, sqlstate: str, message: str, hint: str = "") -> None:
+def emit_error(
+    program: Program, place: StatementLocation, sqlstate: str, message: str, hint: str = ""
+) -> None:
     """Emit an instruction that raises a fixed error. The hint must not contain a quote."""
     options = [{"name": "hint", "value": program.sql(f"'{hint}'")}] if hint else []
     fields = {"sqlstate": sqlstate, "condition": None, "pieces": [message], "arguments": []}
@@ -33,7 +35,7 @@ def emit_error(program: Program, place: Place, sqlstate: str, message: str, hint
 
 def raise_(program: Program, line: int) -> None:
     """Compile RAISE."""
-    reader, place = program.reader, Place(line, "RAISE")
+    reader, place = program.reader, StatementLocation(line, "RAISE")
     if reader.accept(";"):
         program.emit(place, "reraise", error=program.handled_error())
         return
@@ -125,7 +127,7 @@ def assert_(program: Program, line: int) -> None:
     condition = program.read_expression(",", ";")
     message = program.read_expression(";") if program.reader.accept(",") else None
     program.reader.expect(";")
-    program.emit(Place(line, "ASSERT"), "assert", condition=condition, message=message)
+    program.emit(StatementLocation(line, "ASSERT"), "assert", condition=condition, message=message)
 
 
 def diagnostics(program: Program, line: int) -> None:
@@ -133,7 +135,7 @@ def diagnostics(program: Program, line: int) -> None:
     reader = program.reader
     is_stacked = reader.accept("current", "stacked") == "stacked"
     reader.expect("diagnostics")
-    place = Place(line, "GET STACKED DIAGNOSTICS" if is_stacked else "GET DIAGNOSTICS")
+    place = StatementLocation(line, "GET STACKED DIAGNOSTICS" if is_stacked else "GET DIAGNOSTICS")
     error = program.handled_error() if is_stacked else None
     is_misplaced = is_stacked and error is None
     if is_misplaced:

@@ -5,7 +5,7 @@ from functools import partial
 
 from phantomdb.control.routines import cursors, raising
 from phantomdb.control.routines.errors import MISMATCH, SYNTAX
-from phantomdb.control.routines.program import INLINE, Json, Place, Program
+from phantomdb.control.routines.program import INLINE, Json, Program, StatementLocation
 from phantomdb.control.routines.targets import read_element, read_targets
 from phantomdb.control.routines.tokens import Reader, Token
 
@@ -24,7 +24,9 @@ def simple_statement(program: Program) -> None:
         reader.expect(":=", "=")
         value = program.read_expression(";")
         reader.take()
-        program.emit(Place(first.line, "assignment"), "assign", target=target, value=value)
+        program.emit(
+            StatementLocation(first.line, "assignment"), "assign", target=target, value=value
+        )
     elif first.key in _BY_KEYWORD:
         _BY_KEYWORD[reader.take().key](program, first.line)
     elif first.key in {"call", "do"}:
@@ -35,7 +37,7 @@ def simple_statement(program: Program) -> None:
         raise reader.error()
 
 
-def _emit_run(program: Program, place: Place, query: Json, **fields: object) -> None:
+def _emit_run(program: Program, place: StatementLocation, query: Json, **fields: object) -> None:
     defaults: Json = {
         "into": None,
         "strict": False,
@@ -74,7 +76,9 @@ def _sql(program: Program) -> None:
             before, start = reader.source[start : token.start], reader.peek().start
         previous = token
     text = (before + reader.source[start : reader.peek(-2).end]).rstrip()
-    _emit_run(program, Place(first.line, "SQL statement"), program.static_query(text), **into)
+    _emit_run(
+        program, StatementLocation(first.line, "SQL statement"), program.static_query(text), **into
+    )
 
 
 def _perform(program: Program, line: int) -> None:
@@ -82,7 +86,7 @@ def _perform(program: Program, line: int) -> None:
     text = "" if reader.peek().key == ";" else reader.text_until({";"}, ";")
     reader.take()
     query = program.static_query(f"SELECT {text}")
-    _emit_run(program, Place(line, "PERFORM"), query, discards=True)
+    _emit_run(program, StatementLocation(line, "PERFORM"), query, discards=True)
 
 
 def _execute(program: Program, line: int) -> None:
@@ -98,7 +102,7 @@ def _execute(program: Program, line: int) -> None:
         else:
             raise reader.error()
     query = {"kind": "dynamic", "text": text, "using": using}
-    _emit_run(program, Place(line, "EXECUTE"), query, **into)
+    _emit_run(program, StatementLocation(line, "EXECUTE"), query, **into)
 
 
 def _call(program: Program) -> None:
@@ -114,7 +118,7 @@ def _call(program: Program) -> None:
         else:
             outputs.append(_output(program, argument))
     reader.take()
-    place = Place(first.line, first.key.upper())
+    place = StatementLocation(first.line, first.key.upper())
     _emit_run(program, place, query, outputs=outputs, named_outputs=named)
 
 
@@ -150,7 +154,7 @@ def _return(program: Program, line: int) -> None:
     # RETURN of a set takes no value, so there these words cannot mean variables.
     if word in {"next", "query"} and (signature.returns == "set" or program.find([word]) is None):
         reader.take()
-        _return_rows(program, Place(line, f"RETURN {word.upper()}"))
+        _return_rows(program, StatementLocation(line, f"RETURN {word.upper()}"))
         return
     value = None
     if signature.returns in {"value", "trigger"}:
@@ -165,10 +169,10 @@ def _return(program: Program, line: int) -> None:
         if signature.is_procedure and signature != INLINE:
             raise program.error(SYNTAX, f"{refusal} a procedure")
         raise program.error(MISMATCH, f"{refusal} function returning void")
-    program.emit(Place(line, "RETURN"), "return", value=value)
+    program.emit(StatementLocation(line, "RETURN"), "return", value=value)
 
 
-def _return_rows(program: Program, place: Place) -> None:
+def _return_rows(program: Program, place: StatementLocation) -> None:
     if program.signature.returns != "set":
         raise program.error(MISMATCH, f"cannot use {place.what} in a non-SETOF function")
     if place.what == "RETURN QUERY":
@@ -188,7 +192,9 @@ def _end_transaction(what: str, program: Program, line: int) -> None:
         chain = not reader.accept("no")
         reader.expect("chain")
     reader.expect(";")
-    program.emit(Place(line, what), "end_transaction", commits=what == "COMMIT", chain=chain)
+    program.emit(
+        StatementLocation(line, what), "end_transaction", commits=what == "COMMIT", chain=chain
+    )
 
 
 def _null(program: Program, _line: int) -> None:

@@ -12,7 +12,7 @@ from dataclasses import replace
 from phantomdb.control.sharding.jobs import ClusterState
 from phantomdb.control.sharding.load import CALM, GROUP_LOAD_MIN, NODE_LOAD_MIN, Load, NodeLoads
 from phantomdb.control.sharding.placement import Placement
-from phantomdb.control.sharding.planner import BASE_BYTES, THRESHOLD, Kind, Move
+from phantomdb.control.sharding.planner import BASE_BYTES, THRESHOLD, Move, MoveKind
 from phantomdb.control.sharding.relief import may_take_over
 
 
@@ -38,10 +38,10 @@ def follow(cluster: ClusterState, due: Collection[int]) -> list[Move]:
         old = cluster.placements[group]
         reason = f"most of its requests come from {cluster.hosts[new.leader].name}"
         moves += [
-            Move(group, Kind.MOVE, source, new.leader, reason, cluster.sizes.get(group, 0))
+            Move(group, MoveKind.MOVE, source, new.leader, reason, cluster.sizes.get(group, 0))
             for source in old.nodes - new.nodes
         ]
-        moves.append(Move(group, Kind.LEAD, old.leader, new.leader, reason))
+        moves.append(Move(group, MoveKind.LEAD, old.leader, new.leader, reason))
     return moves
 
 

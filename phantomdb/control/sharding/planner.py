@@ -25,7 +25,7 @@ THRESHOLD = 0.1
 _GAP_SHARE = 2 / 3
 
 
-class Kind(StrEnum):
+class MoveKind(StrEnum):
     """What a move does to a group."""
 
     ADD = "add"
@@ -39,7 +39,7 @@ class Move:
     """A change of one copy or of the leader. `source` is 0 for ADD, and `target` for DROP."""
 
     group: int
-    kind: Kind
+    kind: MoveKind
     source: int
     target: int
     reason: str
@@ -48,7 +48,7 @@ class Move:
     @property
     def copies_data(self) -> bool:
         """Whether the target gets a new copy."""
-        return self.kind in (Kind.ADD, Kind.MOVE)
+        return self.kind in (MoveKind.ADD, MoveKind.MOVE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +67,7 @@ def apply(placement: Placement, moves: Iterable[Move]) -> Placement:
     """Return a group's placement after its moves."""
     nodes, leader = set(placement.nodes), placement.leader
     for move in moves:
-        if move.kind is Kind.LEAD:
+        if move.kind is MoveKind.LEAD:
             leader = move.target
         else:
             nodes = (nodes - {move.source}) | ({move.target} - {0})
@@ -297,7 +297,7 @@ class _Board:
         moves = []
         while sources or targets:
             source, target = sources.pop() if sources else 0, targets.pop() if targets else 0
-            kind = Kind.MOVE if source and target else Kind.ADD if target else Kind.DROP
+            kind = MoveKind.MOVE if source and target else MoveKind.ADD if target else MoveKind.DROP
             size_bytes = self._sizes.get(group, 0) if target else 0
             reason = self._reasons[group][source or target]
             moves.append(Move(group, kind, source, target, reason, size_bytes))
@@ -308,7 +308,7 @@ class _Board:
                 reason = f"{old.name} gives up its vote"
             elif after.leader in self.preferred and old.id not in self.preferred:
                 reason = f"leaders belong in {self.policy.prefer}"
-            moves.append(Move(group, Kind.LEAD, old.id, after.leader, reason))
+            moves.append(Move(group, MoveKind.LEAD, old.id, after.leader, reason))
         return moves
 
 

@@ -10,7 +10,7 @@ from dataclasses import replace
 from phantomdb.control.sharding.jobs import ClusterState
 from phantomdb.control.sharding.load import CALM, NodeLoads
 from phantomdb.control.sharding.placement import Placement
-from phantomdb.control.sharding.planner import Kind, Move
+from phantomdb.control.sharding.planner import Move, MoveKind
 
 #: The share by which the greatest load must fall.
 GAIN_MIN = 0.1
@@ -58,11 +58,11 @@ def relieve(cluster: ClusterState, due: Collection[int], pinned: Collection[int]
         reason = f"the load of {cluster.hosts[source].name} is {excess:.0%} above the mean"
         size_bytes = cluster.sizes.get(old.group, 0)
         moves += [
-            Move(old.group, Kind.MOVE, source, target, reason, size_bytes)
+            Move(old.group, MoveKind.MOVE, source, target, reason, size_bytes)
             for target in new.nodes - old.nodes
         ]
         if new.leader != old.leader:
-            moves.append(Move(old.group, Kind.LEAD, source, new.leader, reason))
+            moves.append(Move(old.group, MoveKind.LEAD, source, new.leader, reason))
 
     is_worth_it = moves and max(loads.by_node.values()) <= (1 - GAIN_MIN) * max(first.values())
     return moves if is_worth_it else []

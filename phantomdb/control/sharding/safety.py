@@ -10,7 +10,7 @@ from dataclasses import replace
 from phantomdb.base.errors import NoLeader, Refused
 from phantomdb.control.sharding.jobs import ClusterState
 from phantomdb.control.sharding.placement import Condition, Hosts, Placement, has_quorum
-from phantomdb.control.sharding.planner import Kind, Move, Rules, apply, awaited_hosts, plan
+from phantomdb.control.sharding.planner import Move, MoveKind, Rules, apply, awaited_hosts, plan
 from phantomdb.control.sharding.policy import DEFAULT_POLICY, Policy
 
 _START_THEM = "Start the unreachable nodes, or remove them first."
@@ -43,7 +43,7 @@ def check_drain(
         after = apply(before, moves.get(before.group, ()))
         if node in after.nodes or not has_quorum(after.nodes, hosts):
             raise _obstacle(node, hosts, before)
-        if any(move.kind is Kind.DROP for move in moves[before.group]):
+        if any(move.kind is MoveKind.DROP for move in moves[before.group]):
             fewest = min(fewest or len(after.nodes), len(after.nodes))
     if not fewest:
         return []

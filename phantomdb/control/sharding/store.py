@@ -18,7 +18,7 @@ from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.catalog.keys import FIRST_SHARD_SET, PLACEMENTS, REBALANCING, SHARD_RANGES
 from phantomdb.control.sharding.jobs import Job, Progress, Rebalancing, Task
 from phantomdb.control.sharding.placement import Placement
-from phantomdb.control.sharding.planner import Kind, Move, Rules
+from phantomdb.control.sharding.planner import Move, MoveKind, Rules
 from phantomdb.control.sharding.policy import DEFAULT_POLICY, Policy, Survive
 from phantomdb.core import Node
 from phantomdb.core.rows import Row, RowSpan, RowWrite
@@ -145,7 +145,7 @@ def _job_from_wire(fields: list[Any]) -> Job:
         author,
         started_at,
         tuple(
-            Task(Move(group, Kind(action), *rest[:4]), Progress(progress))
+            Task(Move(group, MoveKind(action), *rest[:4]), Progress(progress))
             for progress, group, action, *rest in tasks
         ),
         rules and Rules(rules[0], rules[1], groups=_set_of(rules[2])),

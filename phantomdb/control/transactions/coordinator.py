@@ -57,7 +57,7 @@ type Command = tuple[Action, tuple[int, ...]]
 
 
 @dataclass(frozen=True, slots=True)
-class State:
+class CommitState:
     """The coordinator's state of one commit."""
 
     origin: Origin
@@ -81,15 +81,15 @@ class State:
         return self.finished == self.participants
 
 
-def begin(origin: Origin, participants: Iterable[int], *, is_strict: bool) -> State:
+def begin(origin: Origin, participants: Iterable[int], *, is_strict: bool) -> CommitState:
     """Return the state of a commit of which no reply has been seen."""
     groups = frozenset(participants)
     if origin is Origin.CLIENT:
-        return State(origin, groups, is_strict, waiting=groups)
-    return State(origin, groups, is_strict, is_answered=True)
+        return CommitState(origin, groups, is_strict, waiting=groups)
+    return CommitState(origin, groups, is_strict, is_answered=True)
 
 
-def step(state: State, replies: Mapping[int, Reply]) -> tuple[State, list[Command]]:
+def step(state: CommitState, replies: Mapping[int, Reply]) -> tuple[CommitState, list[Command]]:
     """Return the next state and the commands to send, given new replies by group.
 
     A lost vote leads to a status query, never to a second Prepare: a refusal of the second one
@@ -118,7 +118,7 @@ def close_committed(origin: Origin) -> list[Command]:
     return [(Action.FORGET, ()), (Action.CLOSE, ())]
 
 
-def _with_replies(state: State, replies: Mapping[int, Reply]) -> State:
+def _with_replies(state: CommitState, replies: Mapping[int, Reply]) -> CommitState:
     def those(reply: Reply) -> set[int]:
         return {group for group, received in replies.items() if received is reply}
 
@@ -136,7 +136,7 @@ def _with_replies(state: State, replies: Mapping[int, Reply]) -> State:
     )
 
 
-def _next_request(state: State) -> tuple[Action, frozenset[int]]:
+def _next_request(state: CommitState) -> tuple[Action, frozenset[int]]:
     unfinished = state.participants - state.finished
     if state.is_committed:
         if state.is_strict and ROWS_GROUP in unfinished:

@@ -1,7 +1,7 @@
 """Connects the coordinator and the deadlock detector to the events of a node's core."""
 
 from phantomdb.control.transactions import coordinator
-from phantomdb.control.transactions.coordinator import Origin, Reply, State
+from phantomdb.control.transactions.coordinator import CommitState, Origin, Reply
 from phantomdb.control.transactions.deadlock import DeadlockDetector
 from phantomdb.core import Node
 from phantomdb.core.events import CommitExpired, CommitReplies, CommitsResolved, LongLockWait
@@ -13,7 +13,7 @@ class TransactionService:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._detector = DeadlockDetector(node)
-        self._open: dict[int, State] = {}
+        self._open: dict[int, CommitState] = {}
 
     async def run(self) -> None:
         """Break deadlocks until cancelled."""

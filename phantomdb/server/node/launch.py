@@ -21,7 +21,7 @@ from phantomdb.base.periodic import every
 from phantomdb.base.settings import NodeSettings, Slots
 from phantomdb.base.world import Address, Request, World
 from phantomdb.control.cluster.dialling import Dialler
-from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.formation import LocalIdentity
 from phantomdb.control.cluster.greetings import Greetings, MemberServices
 from phantomdb.control.cluster.joining.admission import Admission
 from phantomdb.control.cluster.joining.directory import Joining
@@ -39,7 +39,7 @@ from phantomdb.server.node.health import NodeHealth, Starting
 from phantomdb.server.node.listeners.addresses import advertised, check_reachable, is_any
 from phantomdb.server.node.listeners.certificates import Certificates
 from phantomdb.server.node.listeners.listening import Listeners, check_descriptors
-from phantomdb.server.node.parts import Parts
+from phantomdb.server.node.parts import NodeServices
 from phantomdb.server.node.replacement import Replacement
 from phantomdb.server.node.serving.supervisor import Listening
 from phantomdb.server.node.stopping import Stopping
@@ -75,7 +75,7 @@ class Launcher:
         self._joining: Joining | None = None
         self._replacement = Replacement(settings, world)
         self._node: Node | None = None
-        self._parts: Parts | None = None
+        self._parts: NodeServices | None = None
         self._backlog: list[Event] = []
         self._is_serving = False
         self._health: Starting | NodeHealth
@@ -169,7 +169,7 @@ class Launcher:
         scratch.prepare(settings.directory)
         node.resp.has_shortcut = settings.resp_shortcut
         read_port = listeners.readers[0].address.port if listeners.readers else 0
-        parts = self._parts = Parts(
+        parts = self._parts = NodeServices(
             node,
             reactor,
             world,
@@ -209,7 +209,7 @@ class Launcher:
         self._replacement.check_not_admitted(membership.nodes)
         membership.check_not_removed()
 
-    def _serving(self, listeners: Listeners, own: Self) -> Listening:
+    def _serving(self, listeners: Listeners, own: LocalIdentity) -> Listening:
         return Listening(
             self._settings.name,
             listeners.resp[0].address.port if listeners.resp else 0,
@@ -219,7 +219,7 @@ class Launcher:
             self._serving_processes,
         )
 
-    def _open_admin(self, admin: AdminApi, parts: Parts, nursery: trio.Nursery) -> None:
+    def _open_admin(self, admin: AdminApi, parts: NodeServices, nursery: trio.Nursery) -> None:
         """Give the admin API and the console the services of the open node."""
         services = admin.services = Services(
             parts.node,
@@ -245,14 +245,14 @@ class Launcher:
         )
         nursery.start_soon(self._console.run, facts)
 
-    def _own(self, listeners: Listeners) -> Self:
+    def _own(self, listeners: Listeners) -> LocalIdentity:
         """Return this node's name and advertised addresses."""
         settings, network = self._settings, self._world.network
 
         def published(bound: Address, advertise: Address | None) -> Address:
             return advertised(bound, advertise, settings.join, network.is_own, network.host_name)
 
-        return Self(
+        return LocalIdentity(
             b"",
             settings.name,
             published(listeners.peers[0].address, settings.advertise_peer),
@@ -270,7 +270,7 @@ class Launcher:
             raise
 
     def _open_core(self, reactor: Reactor) -> Node:
-        """Open the data directory. The core's events wait in the backlog until `Parts` exists."""
+        """Open the data directory. The core's events wait in the backlog for `NodeServices`."""
         settings = self._settings
         self._world.extend_start(RECOVERY_S, "opening the data directory")
         node = Node.open(

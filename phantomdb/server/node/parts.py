@@ -26,7 +26,7 @@ from phantomdb.control.cluster.detours.relay import Relay
 from phantomdb.control.cluster.detours.service import Detours
 from phantomdb.control.cluster.dialling import Dialler
 from phantomdb.control.cluster.disks import Disks
-from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.formation import LocalIdentity
 from phantomdb.control.cluster.links import AddressSources, Links
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.orphaned_schemas import OrphanedSchemas
@@ -81,7 +81,7 @@ def _first_report(software: str, read_port: int, settings: NodeSettings) -> Node
     )
 
 
-class Parts:
+class NodeServices:
     """The services of one node."""
 
     def __init__(
@@ -91,7 +91,7 @@ class Parts:
         world: World,
         settings: NodeSettings,
         *,
-        own: Self,
+        own: LocalIdentity,
         read_port: int,
         listening: Listening,
         stopping: Stopping,
@@ -183,7 +183,7 @@ class Parts:
         await self._slots.slots.inactive_in(database, name)
 
     def _make_links(
-        self, world: World, settings: NodeSettings, own: Self, software: str
+        self, world: World, settings: NodeSettings, own: LocalIdentity, software: str
     ) -> tuple[Links, Detours, Relay]:
         dialler = Dialler(self._reactor, world.network)
         links = Links(

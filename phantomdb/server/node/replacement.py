@@ -24,7 +24,7 @@ from phantomdb.base.paths import exists
 from phantomdb.base.retries import retrying
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import Address, World
-from phantomdb.control.cluster.formation import Ask, Self
+from phantomdb.control.cluster.formation import Ask, LocalIdentity
 from phantomdb.control.cluster.joining.discovery import Discovery
 from phantomdb.control.cluster.joining.joiner import (
     Joiner,
@@ -116,7 +116,7 @@ class Replacement:
         return True
 
     async def open_or_rejoin(
-        self, open_node: Callable[[Self], Awaitable[Node]], own: Self, ask: Ask
+        self, open_node: Callable[[LocalIdentity], Awaitable[Node]], own: LocalIdentity, ask: Ask
     ) -> Node:
         """Open the data directory. If it is damaged, rejoin the cluster with an empty one."""
         pauses_s = iter(REOPEN_PAUSES_S)
@@ -140,7 +140,7 @@ class Replacement:
                 await self.rejoin(damage, own, ask)
                 return await open_node(own)
 
-    async def rejoin(self, damage: Corrupted, own: Self, ask: Ask) -> None:
+    async def rejoin(self, damage: Corrupted, own: LocalIdentity, ask: Ask) -> None:
         """Make the directory that of a new member. Raises `Corrupted` if that is not allowed.
 
         Raises `NotAdmitted` when it is time to try an unreadable directory again.
@@ -181,7 +181,7 @@ class Replacement:
         )
 
     async def _ask_to_join(
-        self, damage: Corrupted, own: Self, ask: Ask
+        self, damage: Corrupted, own: LocalIdentity, ask: Ask
     ) -> tuple[Welcome, NodeList]:
         settings, record = self._settings, self.record
         known = tuple(dict.fromkeys([*map(Address.parse, record.peers), *settings.join]))

@@ -27,7 +27,7 @@ from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.paths import exists, is_dir
 from phantomdb.control.catalog import keys
 from phantomdb.control.cluster.nodes import founder_count
-from phantomdb.control.cluster.restored import SOURCE_BYTES, Part
+from phantomdb.control.cluster.restored import SOURCE_BYTES, RestorePart
 from phantomdb.control.sharding.placement import Placement
 from phantomdb.core import claim
 from phantomdb.core.changes.restorer import RESTORED, Restorer
@@ -97,11 +97,11 @@ def first_whole(
     raise Corrupted(next(iter(damage.values())).message, hint=hint)
 
 
-def part_of(folder: Folder, at: Moment, number: int, count: int) -> Part | None:
+def part_of(folder: Folder, at: Moment, number: int, count: int) -> RestorePart | None:
     """Return one part of the restore of a moment, or `None` if it is the only one."""
     source = f"{folder.index().cluster} {at.ts} {version('phantomdb')}"
     digest = hashlib.sha256(source.encode()).digest()
-    return Part(number, count, digest[:SOURCE_BYTES]) if count > 1 else None
+    return RestorePart(number, count, digest[:SOURCE_BYTES]) if count > 1 else None
 
 
 def restore(
@@ -111,7 +111,7 @@ def restore(
     directory: Path,
     progress: Progress,
     *,
-    part: Part | None = None,
+    part: RestorePart | None = None,
 ) -> list[omissions.Omission]:
     """Write the state at a moment of a chain, and return what it lacks.
 
@@ -133,7 +133,7 @@ def restore(
 
 
 @contextmanager
-def new_cluster(directory: Path, part: Part | None = None) -> Iterator[Restorer]:
+def new_cluster(directory: Path, part: RestorePart | None = None) -> Iterator[Restorer]:
     """Yield the writer of an empty directory. The block writes pages, and then calls `finish`."""
     prefix = part.name_prefix if part else RESTORED
     with (

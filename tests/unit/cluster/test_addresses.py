@@ -10,7 +10,7 @@ import trio.testing
 
 from phantomdb.base.errors import NoLeader, PhantomError
 from phantomdb.base.world import Address
-from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.formation import LocalIdentity
 from phantomdb.control.cluster.membership import LEARN_S, Membership
 from phantomdb.core.rows import Row, RowSpan
 from phantomdb.server.node.arrival import Arrival
@@ -48,7 +48,9 @@ def core() -> Core:
 
 def membership_of(core: Core) -> Membership:
     node: Any = core
-    return Membership(node, Self(b"", "n1", Address("p", 1), Address("q", 2), Address("r", 3)))
+    return Membership(
+        node, LocalIdentity(b"", "n1", Address("p", 1), Address("q", 2), Address("r", 3))
+    )
 
 
 async def test_a_failure_and_its_end_are_each_logged_once(

@@ -14,7 +14,7 @@ from phantomdb.base.errors import Conflict, NoLeader, Refused, UsageError
 from phantomdb.base.settings import Source
 from phantomdb.base.world import Address
 from phantomdb.control.cluster.availability.roster import MemberView
-from phantomdb.control.cluster.formation import Self, cluster_of
+from phantomdb.control.cluster.formation import LocalIdentity, cluster_of
 from phantomdb.control.cluster.joining.admission import Admission
 from phantomdb.control.cluster.joining.discovery import ADDRESSES_MAX, Discovery
 from phantomdb.control.cluster.joining.joiner import Joiner, has_cluster
@@ -55,7 +55,7 @@ class Founded:
             send_control=lambda *_: None,
         )
         address = Address(f"{prefix}{number}", 1)
-        membership = Membership(node, Self(b"", "", address, address, address))
+        membership = Membership(node, LocalIdentity(b"", "", address, address, address))
         roster = SimpleNamespace(
             member=lambda n: MemberView(
                 n, "", "unreachable" if n in self.away else "running", None

@@ -10,14 +10,14 @@ from phantomdb.base.errors import UsageError
 from phantomdb.base.world import Address
 from phantomdb.control.cluster.formation import (
     Formation,
+    LocalIdentity,
     NotAMember,
-    Self,
     answer_as_member,
     check_list,
     cluster_of,
     hash_of_list,
 )
-from phantomdb.control.cluster.restored import Part
+from phantomdb.control.cluster.restored import RestorePart
 from phantomdb.core import HandshakeFailed
 from phantomdb.core.messages import Form, Formed, Hello, MalformedMessage, Message, Probe
 
@@ -59,7 +59,7 @@ class Starting:
         uuid: bytes | None = None,
     ) -> None:
         self.peer = MEMBERS[at]
-        own = Self(
+        own = LocalIdentity(
             uuid or bytes([at]) * 16, f"n{at}", self.peer, Address("h", at), Address("a", at)
         )
         self.accepted: list[Form] = []
@@ -281,7 +281,7 @@ def test_the_order_of_a_list_means_nothing() -> None:
 
 
 def part(number: int, count: int = 3, source: bytes = b"noon", end: bytes = b"1234") -> bytes:
-    return Part(number, count, source).name_prefix + end
+    return RestorePart(number, count, source).name_prefix + end
 
 
 async def test_the_parts_of_a_restore_get_their_own_numbers(autojump_clock: MockClock) -> None:

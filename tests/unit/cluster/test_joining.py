@@ -7,7 +7,7 @@ import pytest
 import trio
 
 from phantomdb.base.world import Address
-from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.formation import LocalIdentity
 from phantomdb.control.cluster.joining.directory import Joining
 from phantomdb.control.cluster.joining.discovery import Discovery
 from phantomdb.core import messages
@@ -15,7 +15,7 @@ from phantomdb.core.messages import Form, MalformedMessage, Probe
 
 FORM = Form(b"nonce", b"list", [[1, bytes(16), "n1", "a:2", "a:1", "a:3"]])
 PROBE = Probe(b"", b"", 1, 1)
-OWN = Self(b"", "n1", Address("a", 2), Address("a", 1), Address("a", 3))
+OWN = LocalIdentity(b"", "n1", Address("a", 2), Address("a", 1), Address("a", 3))
 
 
 class Core:

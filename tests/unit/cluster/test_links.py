@@ -17,7 +17,7 @@ from phantomdb.base.world import Address
 from phantomdb.control.cluster.detours.relay import Relay
 from phantomdb.control.cluster.detours.service import Detours
 from phantomdb.control.cluster.dialling import Dialler
-from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.formation import LocalIdentity
 from phantomdb.control.cluster.greetings import Greetings, MemberServices
 from phantomdb.control.cluster.links import STREAMS, AddressSources, Links
 from phantomdb.control.cluster.membership import Membership
@@ -53,7 +53,7 @@ class Fixture:
         self.rows: dict[int, Address] = {}
         self.list = [HERE, THERE]
         self.peer = THERE
-        self.membership = Membership(self.node, Self(b"", "", HERE, HERE, HERE))
+        self.membership = Membership(self.node, LocalIdentity(b"", "", HERE, HERE, HERE))
         self.links = Links(
             self.node,
             self.reactor,

@@ -8,11 +8,11 @@ import trio
 from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.world import Address
 from phantomdb.control.catalog.keys import NODE_LIST, NODES
-from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.formation import LocalIdentity
 from phantomdb.control.cluster.membership import Member, Membership
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 
-OWN = Self(b"", "called.otherwise", Address("a", 2), Address("a", 1), Address("a", 3))
+OWN = LocalIdentity(b"", "called.otherwise", Address("a", 2), Address("a", 1), Address("a", 3))
 FIRST = Member(1, "n1", "a:2", "a:1", "a:3")
 SECOND = Member(2, "n2", "b:2", "", "")
 

@@ -14,7 +14,7 @@ from phantomdb.base.world import Address
 from phantomdb.control.cluster.availability.configuration import Configured
 from phantomdb.control.cluster.availability.roster import SILENT_S, Roster
 from phantomdb.control.cluster.disks import Disks
-from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.formation import LocalIdentity
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.reports import Reported, Reports
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -58,7 +58,9 @@ class StubbornNode:
 REPORT = NodeReport(
     "serving", "", 0, has_caught_up=False, lag_bytes=0, lag_ms=0, read_port=0, tags={}
 )
-OWN = Self(b"", "n1", Address("127.0.0.1", 4), Address("127.0.0.1", 1), Address("127.0.0.1", 3))
+OWN = LocalIdentity(
+    b"", "n1", Address("127.0.0.1", 4), Address("127.0.0.1", 1), Address("127.0.0.1", 3)
+)
 
 
 class HealthRig:

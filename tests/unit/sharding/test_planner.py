@@ -10,7 +10,7 @@ from kit.unit.placements import applied, founded, hosts_of
 
 from phantomdb.control.consensus.elections import succession
 from phantomdb.control.sharding.placement import Condition, Host, Placement
-from phantomdb.control.sharding.planner import BASE_BYTES, Kind, Rules, found, plan
+from phantomdb.control.sharding.planner import BASE_BYTES, MoveKind, Rules, found, plan
 from phantomdb.control.sharding.safety import CannotLeave, check_drain, check_loss
 
 
@@ -118,7 +118,9 @@ def test_only_a_lost_node_is_replaced_and_only_if_another_is_free():
     assert plan(hosts_of(4, n1="unavailable"), founded(4), {}, Rules()) == []
     assert plan(hosts_of(3, n1="lost"), founded(3), {}, Rules()) == []
     moves = plan(hosts_of(4, n1="lost"), founded(4), {}, Rules(balances=False))
-    assert {(it.source, it.reason) for it in moves if it.kind is Kind.MOVE} == {(1, "n1 is lost")}
+    assert {(it.source, it.reason) for it in moves if it.kind is MoveKind.MOVE} == {
+        (1, "n1 is lost")
+    }
     assert {it.voters for it in applied(founded(4), moves)} == {(2, 3, 4)}
 
 

@@ -14,7 +14,7 @@ from phantomdb.control.sharding.following import follow
 from phantomdb.control.sharding.jobs import ClusterState, Rebalancing
 from phantomdb.control.sharding.load import HOT, Load, NodeLoads
 from phantomdb.control.sharding.placement import Condition, Host, Placement
-from phantomdb.control.sharding.planner import Kind, Rules, apply
+from phantomdb.control.sharding.planner import MoveKind, Rules, apply
 from phantomdb.control.sharding.policy import Policy
 from phantomdb.control.sharding.rebalancing.loads import Loads, Rates, Senders
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -67,7 +67,7 @@ def simulate(cluster, seconds):
 def test_three_hot_groups_spread_after_five_minutes_and_stay_for_an_hour(nodes):
     cluster, made = simulate(cluster_of(nodes, *[((1, 2, 3), BUSY)] * 3), 3_900)
     assert {it.leader for it in cluster.placements.values()} == {1, 2, 3}
-    assert [(at, it.kind) for at, it in made] == [(300, Kind.LEAD)] * 2
+    assert [(at, it.kind) for at, it in made] == [(300, MoveKind.LEAD)] * 2
 
 
 def test_one_hot_group_does_not_circle():

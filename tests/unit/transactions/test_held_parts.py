@@ -19,7 +19,14 @@ from typing import NamedTuple
 import pytest
 from kit.unit.model_checking import reachable_ends, replaced
 
-from phantomdb.control.transactions.coordinator import Action, Origin, Reply, State, begin, step
+from phantomdb.control.transactions.coordinator import (
+    Action,
+    CommitState,
+    Origin,
+    Reply,
+    begin,
+    step,
+)
 from phantomdb.control.transactions.prepared import protocol
 from phantomdb.control.transactions.prepared.protocol import End, Round, Swap
 from phantomdb.control.transactions.prepared.protocol import Stage as Row
@@ -47,7 +54,7 @@ class Request(NamedTuple):
 
 class Actor(NamedTuple):
     in_flight: frozenset
-    coordinator: State | None = None
+    coordinator: CommitState | None = None
 
 
 class World(NamedTuple):

@@ -20,8 +20,8 @@ from phantomdb.base.world import Address, Random
 from phantomdb.control.cluster.formation import (
     Ask,
     Formation,
+    LocalIdentity,
     NotAMember,
-    Self,
     answer_as_member,
     check_list,
     cluster_of,
@@ -36,7 +36,7 @@ from phantomdb.control.cluster.joining.joiner import (
 )
 from phantomdb.control.cluster.membership import stored_list
 from phantomdb.control.cluster.nodes import NodeList, NodeState
-from phantomdb.control.cluster.restored import Part
+from phantomdb.control.cluster.restored import RestorePart
 from phantomdb.core import Node, claim, messages
 from phantomdb.core.changes.restorer import RESTORED
 from phantomdb.core.messages import Form, MalformedMessage, Message, Probe, Refusal
@@ -71,7 +71,7 @@ class Joining:
         """Addresses that keep this node from having a cluster, and why."""
         return self._search.missing if self._search else {}
 
-    async def join(self, own: Self) -> Node:
+    async def join(self, own: LocalIdentity) -> Node:
         """Return the opened node. `own` has no UUID yet. Raises `Refused` or `UsageError`."""
         try:
             node = self._open_core()
@@ -80,7 +80,7 @@ class Joining:
             if uuid.startswith(RESTORED):
                 await self._form(replace(own, uuid=uuid), (own.peer,))
                 return await self.join(own)
-            if part := Part.of_directory(uuid):
+            if part := RestorePart.of_directory(uuid):
                 await self._form_with_parts(replace(own, uuid=uuid), part)
                 return await self.join(own)
             async with trio.open_nursery() as nursery:
@@ -106,14 +106,14 @@ class Joining:
         # Until the directory is open there is no record, and the sender retries.
         raise MalformedMessage(f"unexpected {type(message).__name__} before this node is open")
 
-    async def _find_cluster(self, own: Self) -> None:
+    async def _find_cluster(self, own: LocalIdentity) -> None:
         if await self._may_form(own):
             with suppress(NotAMember):
                 await self._form(own, self._settings.join or (own.peer,))
                 return
         await self._join(own)
 
-    async def _may_form(self, own: Self) -> bool:
+    async def _may_form(self, own: LocalIdentity) -> bool:
         settings = self._settings
         if not settings.join:
             return not settings.discovery
@@ -122,7 +122,7 @@ class Joining:
         # A first node that has lost its disk must not found a rival of the cluster that it began.
         return len(settings.join) > 1 or not await has_cluster(self._discovery, self._ask, own.peer)
 
-    async def _form_with_parts(self, own: Self, part: Part) -> None:
+    async def _form_with_parts(self, own: LocalIdentity, part: RestorePart) -> None:
         addresses = self._settings.join
         what = f"{self._settings.directory} is {part} of a restore"
         if len(addresses) != part.count or own.peer not in addresses:
@@ -134,7 +134,7 @@ class Joining:
             hint = "To add this machine there, start it with an empty data directory."
             raise Refused(f"{what}, but {error.message}", hint=hint) from error
 
-    async def _form(self, own: Self, addresses: Sequence[Address]) -> None:
+    async def _form(self, own: LocalIdentity, addresses: Sequence[Address]) -> None:
         def accept(form: Form) -> None:
             nodes = NodeList.founding(form)
             number = next(entry.id for entry in nodes.entries if entry.uuid == own.uuid)
@@ -153,7 +153,7 @@ class Joining:
         self._search = Formation(own, members, self._random, accept, self._ask)
         await self._search.run()
 
-    async def _join(self, own: Self) -> None:
+    async def _join(self, own: LocalIdentity) -> None:
         settings = self._settings
         request = join_request(own, dict(settings.labels or ()), replaces=settings.replaces)
         if len(settings.join) > 1 and own.peer not in settings.join:
@@ -164,7 +164,7 @@ class Joining:
         store_welcome(settings.directory, welcome, nodes)
         logger.info("joined cluster %016x as node %d", cluster, welcome.node)
 
-    async def _check_cluster(self, node: Node, own: Self) -> None:
+    async def _check_cluster(self, node: Node, own: LocalIdentity) -> None:
         """Refuse a directory that has a cluster already, if `--join` clearly leads elsewhere."""
         peers = {entry.address for entry in stored_list(node).live.values() if entry.id != node.id}
         addresses = [

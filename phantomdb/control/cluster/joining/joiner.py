@@ -11,7 +11,14 @@ import trio
 
 from phantomdb.base.errors import Refused, UsageError
 from phantomdb.base.world import Address
-from phantomdb.control.cluster.formation import ROUND_S, Ask, Self, Waiting, cluster_of, try_asking
+from phantomdb.control.cluster.formation import (
+    ROUND_S,
+    Ask,
+    LocalIdentity,
+    Waiting,
+    cluster_of,
+    try_asking,
+)
 from phantomdb.control.cluster.joining.admission import ADMIT_S
 from phantomdb.control.cluster.joining.discovery import Discovery
 from phantomdb.control.cluster.nodes import NodeList
@@ -54,7 +61,7 @@ async def has_cluster(discovery: Discovery, ask: Ask, own: Address) -> bool:
     return any(isinstance(answer, int) for answer in (await probe_all(ask, others)).values())
 
 
-def join_request(own: Self, labels: dict[str, str], *, replaces: bool) -> Join:
+def join_request(own: LocalIdentity, labels: dict[str, str], *, replaces: bool) -> Join:
     """Return this node's request to join."""
     protocols = messages.PROTOCOL_MIN, messages.PROTOCOL_MAX
     return Join(own.uuid, own.name, str(own.peer), labels, FEATURES, *protocols, replaces)

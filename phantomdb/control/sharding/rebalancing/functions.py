@@ -27,7 +27,7 @@ from phantomdb.control.cluster.availability.configuration import check_parameter
 from phantomdb.control.cluster.journal import Journal
 from phantomdb.control.cluster.large_objects import prepare_tables
 from phantomdb.control.sharding.jobs import ClusterState, Progress
-from phantomdb.control.sharding.planner import THRESHOLD, Kind, Move, Rules
+from phantomdb.control.sharding.planner import THRESHOLD, Move, MoveKind, Rules
 from phantomdb.control.sharding.rebalancing.display import describe_job, describe_move
 from phantomdb.control.sharding.rebalancing.operations import Operations, single_move
 from phantomdb.control.transactions.prepared.service import PreparedTransactions
@@ -261,8 +261,10 @@ class ClusterFunctions:
             moves = []
             if target not in placement.voters:
                 moves = single_move(cluster, group, placement.leader, target)
-            lead = Move(group, Kind.LEAD, placement.leader, target, f"{call.role} has asked for it")
-            return [*(move for move in moves if move.kind is not Kind.LEAD), lead]
+            lead = Move(
+                group, MoveKind.LEAD, placement.leader, target, f"{call.role} has asked for it"
+            )
+            return [*(move for move in moves if move.kind is not MoveKind.LEAD), lead]
 
         await self._operations.run(call.role, choose, pins=True)
         return Result()

@@ -19,7 +19,7 @@ from phantomdb.control.cluster.nodes import NodeEntry, NodeState
 from phantomdb.control.sharding import jobs, safety
 from phantomdb.control.sharding.jobs import ClusterState, Job, Progress, Rebalancing
 from phantomdb.control.sharding.placement import has_quorum
-from phantomdb.control.sharding.planner import Kind, Move, Rules
+from phantomdb.control.sharding.planner import Move, MoveKind, Rules
 from phantomdb.control.sharding.policy import Policy, Survive
 from phantomdb.control.sharding.rebalancing.controller import decision_of
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -263,7 +263,7 @@ def single_move(cluster: ClusterState, group: int, source: int, target: int) -> 
             message, hint="Choose a node in the same zone. See `phantomdb region status`."
         )
     reason = "it was asked for"
-    moves = [Move(group, Kind.MOVE, source, target, reason, cluster.sizes.get(group, 0))]
+    moves = [Move(group, MoveKind.MOVE, source, target, reason, cluster.sizes.get(group, 0))]
     # The new copy takes the old one's place, so the leaders stay spread.
     is_leader = placement.leader == source and not placement.learners
-    return moves + [Move(group, Kind.LEAD, source, target, reason)] * is_leader
+    return moves + [Move(group, MoveKind.LEAD, source, target, reason)] * is_leader

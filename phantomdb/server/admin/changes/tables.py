@@ -34,7 +34,7 @@ _WIDTH_MAX = 16
 _TABLES_MAX = 256
 
 
-class Part(NamedTuple):
+class UnreadRange(NamedTuple):
     """The unread keys of one shard of `leaf`, which stores rows of the table at `position`."""
 
     position: int
@@ -43,10 +43,10 @@ class Part(NamedTuple):
     after: int | None
 
 
-def parts_of(tables: Sequence[Followed]) -> list[Part]:
+def parts_of(tables: Sequence[Followed]) -> list[UnreadRange]:
     """Return all parts of a window."""
     return [
-        Part(at, leaf, KeyRange.of_relation(group, leaf.table.storage_id), after)
+        UnreadRange(at, leaf, KeyRange.of_relation(group, leaf.table.storage_id), after)
         for at, table in enumerate(tables)
         for leaf in table.leaves
         for group, after in leaf.sources(table.after).items()
@@ -61,7 +61,7 @@ class Reading:
     database: int
     tables: list[Followed]
     upto: int
-    parts: list[Part]
+    parts: list[UnreadRange]
     done: int = 0
 
     async def read(self, width: int) -> list[bytes]:
@@ -81,11 +81,11 @@ class Reading:
                     break
         return pages
 
-    async def _read_all(self, parts: list[Part]) -> list[tuple[bytes, KeyRange | None]]:
+    async def _read_all(self, parts: list[UnreadRange]) -> list[tuple[bytes, KeyRange | None]]:
         results: list[tuple[bytes, KeyRange | None]] = [(b"", None)] * len(parts)
         errors: list[PhantomError] = []
 
-        async def read(at: int, part: Part) -> None:
+        async def read(at: int, part: UnreadRange) -> None:
             table = self.tables[part.position]
             try:
                 page = await self.changes.read(
