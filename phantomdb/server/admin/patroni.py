@@ -1,4 +1,4 @@
-"""Patroni 4's routes, except the health checks, which `rust_core/server/session/src/health` answers.
+"""Patroni 4's routes, except the health checks (`rust_core/server/session/src/health`).
 
 An action is validated, then audited, then performed. It never runs without its audit row, except
 for a stop: a node without a quorum can write none, and logs the request instead.

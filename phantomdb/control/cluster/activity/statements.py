@@ -1,6 +1,7 @@
 """`pg_stat_statements`: the sum of all nodes' counters, by role, database and normalized text.
 
-Each node counts the statements of its own clients (`rust_core/server/session/src/driver/statistics`).
+Each node counts the statements of its own clients
+(`rust_core/server/session/src/driver/statistics`).
 """
 
 import math

@@ -1,8 +1,8 @@
 """Retention holds: each keeps the row versions of all tables from a timestamp on, until it expires.
 
 A hold is a row of group 2, which the core of every node follows
-(`rust_core/txn/leader/src/catalog/holds.rs`). It promises nothing by itself: a read of changes fails if
-the versions were gone already.
+(`rust_core/txn/leader/src/catalog/holds.rs`). It promises nothing by itself: a read of changes
+fails if the versions were gone already.
 """
 
 import json
