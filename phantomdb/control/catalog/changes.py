@@ -21,8 +21,9 @@ from phantomdb.control.catalog import (
     namespaces,
     statements,
 )
-from phantomdb.control.catalog.alter import AlterTable, Truncate
+from phantomdb.control.catalog.alter import AlterTable
 from phantomdb.control.catalog.alter.rules import check_documents
+from phantomdb.control.catalog.alter.truncation import Truncate
 from phantomdb.control.catalog.branches import WithBranches
 from phantomdb.control.catalog.decisions import (
     SUCCESS,

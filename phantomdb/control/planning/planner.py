@@ -301,7 +301,7 @@ class _Planner:
         query, rows = self._gather(
             query, scan, own, "the gateway joins, since unmatched rows matter"
         )
-        join = next(join for join in query.nodes() if isinstance(join, Join) and join.right == scan)
+        join = next(node for node in query.nodes() if isinstance(node, Join) and node.right == scan)
         return _with_right_side(query, scan, rows, join.on)
 
     def _gather_outer_side(self, query: Query) -> Query:

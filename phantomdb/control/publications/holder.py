@@ -80,7 +80,9 @@ class Holder:
                 await self.renew()
                 await self._pause(2 * POLL_S)
             self.check_not_interrupted()
-            slot = await self.change(slot, lambda slot: replace(slot, is_temporary=is_temporary))
+            slot = await self.change(
+                slot, lambda stored: replace(stored, is_temporary=is_temporary)
+            )
             stays_held = is_temporary
         finally:
             if not stays_held:
@@ -177,7 +179,9 @@ class Holder:
         """Give up a slot, and drop it if it is temporary. After an error, its lease runs out."""
         if slot := self.held.pop(name, None):
             with suppress(InUse, UndefinedObject):
-                slot = await self.change(slot, lambda slot: replace(slot, holder=None, sender={}))
+                slot = await self.change(
+                    slot, lambda stored: replace(stored, holder=None, sender={})
+                )
                 if slot.is_temporary:
                     with suppress(Conflict):  # The primary drops it instead.
                         await self.slots.remove(slot)

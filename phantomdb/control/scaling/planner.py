@@ -70,9 +70,9 @@ def decide(samples: Sequence[Sample], policies: Sequence[Policy], situation: Sit
         return Plan(
             nodes, "no policy is automatic" if advice else "there is no policy", None, advice
         )
-    tightest = min((advice.policy for advice in automatic), key=lambda policy: policy.max_nodes)
-    largest = max(automatic, key=lambda advice: advice.wanted)
-    smallest = min(automatic, key=lambda advice: (advice.wanted, advice.policy is not tightest))
+    tightest = min((item.policy for item in automatic), key=lambda policy: policy.max_nodes)
+    largest = max(automatic, key=lambda item: item.wanted)
+    smallest = min(automatic, key=lambda item: (item.wanted, item.policy is not tightest))
     if largest.wanted > nodes and nodes <= tightest.max_nodes:
         wanted, why = min(largest.wanted, tightest.max_nodes), largest.why
         if wanted < largest.wanted:
@@ -81,9 +81,7 @@ def decide(samples: Sequence[Sample], policies: Sequence[Policy], situation: Sit
     if smallest.wanted >= nodes:
         return Plan(nodes, smallest.why, None, advice)
     needing = [
-        advice.policy.name
-        for advice in automatic
-        if advice.wanted >= nodes and not advice.can_spare_node
+        item.policy.name for item in automatic if item.wanted >= nodes and not item.can_spare_node
     ]
     if needing and nodes <= smallest.policy.max_nodes:
         why = f"{smallest.why}, but policy {needing[0]} cannot spare a node"

@@ -121,7 +121,9 @@ class LeaderBalancer:
         targets = {group: target for target, groups in moves.items() for group in groups}
         # Spreading is not worth the sessions that would lose their advisory locks in a home.
         targets = {
-            led: to for led, to in targets.items() if led == ROWS_GROUP or not self._has_locks(led)
+            moving: to
+            for moving, to in targets.items()
+            if moving == ROWS_GROUP or not self._has_locks(moving)
         }
         self._transfers.keep_only(targets)
         new = {target for group, target in targets.items() if group not in self._transfers}

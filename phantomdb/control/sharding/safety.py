@@ -106,7 +106,7 @@ def _obstacle(node: int, hosts: Hosts, placement: Placement) -> CannotLeave:
         other = awaited[0]
         message = f"{cannot}: its copy of {what} needs {other.name}, which is {other.condition}"
         return CannotLeave(message, hint=f"Wait until {other.name} is up, or remove it first.")
-    if not any(not hosts[other].is_leaving for other in rest) and has_quorum(
+    if not any(not hosts[holder].is_leaving for holder in rest) and has_quorum(
         placement.voters, hosts
     ):
         message = f"{cannot}: it has the last copy of {what}, and no other node can take it"

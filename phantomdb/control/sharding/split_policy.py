@@ -107,8 +107,8 @@ def _is_divisible(shard: Shard, sharding: Sharding, sizes: Mapping[Shard, int]) 
     for at, (parent_set, first_set, points) in enumerate(sharding.splits):
         if first_set <= shard.group - 1 <= first_set + len(points):
             before = shards_of(sharding.first_set, sharding.count, sharding.splits[:at])
-            [bits] = (shard.bits for shard in before if shard.group - 1 == parent_set)
-            parent_bytes = sum(size for shard, size in sizes.items() if shard.bits.start in bits)
+            [bits] = (former.bits for former in before if former.group - 1 == parent_set)
+            parent_bytes = sum(size for part, size in sizes.items() if part.bits.start in bits)
             is_wide = 2 * len(shard.bits) > len(bits) + 1
             return is_wide or sizes[shard] <= _PARENT_SHARE_MAX * parent_bytes
     return True

@@ -1,7 +1,7 @@
-"""ALTER TABLE and TRUNCATE as changes to a table's descriptor. Rows are not touched.
+"""ALTER TABLE as a change to a table's descriptor. Rows are not touched.
 
 An added column has one value in all older rows, which the descriptor stores. A dropped column keeps
-its position, so that the others do not move. A truncated table gets a new storage ID.
+its position, so that the others do not move.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -18,9 +18,8 @@ from phantomdb.control.catalog.alter.rules import (
     with_column,
     without_key,
 )
-from phantomdb.control.catalog.alter.truncation import with_truncation
+from phantomdb.control.catalog.alter.truncation import require_table
 from phantomdb.control.catalog.decisions import (
-    SUCCESS,
     WARNING,
     Decision,
     DuplicateColumn,
@@ -28,8 +27,6 @@ from phantomdb.control.catalog.decisions import (
     InvalidDefinition,
     UndefinedColumn,
     UndefinedObject,
-    UndefinedTable,
-    WrongObjectType,
     skipped,
 )
 from phantomdb.control.catalog.descriptors import (
@@ -86,15 +83,6 @@ _ANY_RELATION_ACTIONS = frozenset(("comment", "rename", "set_schema", "set_owner
 _INDEX_ACTIONS = frozenset(("comment", "rename", "set_parameters", "set_hint", "set_owner"))
 
 
-def _require_table(name: str, table: Table | None) -> Table:
-    """Return `table`. Raises `UndefinedTable` if missing, `WrongObjectType` if not a table."""
-    if table is None:
-        raise UndefinedTable(f'relation "{name}" does not exist')
-    if table.kind != "table" or table.name != name:
-        raise WrongObjectType(f'"{name}" is not a table')
-    return table
-
-
 def _require_alterable(name: str, table: Table | None, kinds: set[str]) -> Table:
     """Return the relation that ALTER TABLE names, or its table if that is an index."""
     if table is not None and table.name != name and kinds <= _INDEX_ACTIONS:
@@ -113,89 +101,7 @@ def _require_alterable(name: str, table: Table | None, kinds: set[str]) -> Table
             return table
         if (table.kind, *kinds) in (("view", "set_default"), ("sequence", "set_hint")):
             return table
-    return _require_table(name, table)
-
-
-@dataclass(frozen=True, slots=True)
-class Truncate:
-    """TRUNCATE of tables and their indexes. `existing` has the relation of each name, or `None`.
-
-    `related` has the tables that foreign keys connect with these. A sequence in `sequences` is
-    restarted if a column of a truncated table owns it.
-    """
-
-    names: tuple[str, ...]
-    cascades: bool
-    sequences: tuple[Table, ...]
-    existing: tuple[Table | None, ...]
-    related: tuple[Table, ...] = ()
-    restarts: bool = False
-    #: Whether a subscription applies it. Its worker then checks the foreign keys.
-    is_replicated: bool = False
-
-    def _emptied(self) -> list[Table]:
-        """Return the named tables, their partitions, and with CASCADE the referencing tables."""
-        draft = Draft([*self.related, *self.existing])
-        tables = {table.oid: table for table in self.existing if table is not None}
-        found = list(tables.values())
-        for table in found:  # The list grows during the loop.
-            referring = [child for child, _ in draft.references(table) if self.cascades]
-            for child in (*draft.tree(table), *referring):
-                if child.oid not in tables:
-                    tables[child.oid] = child
-                    found.append(child)
-        return found
-
-    def _restarted(self, emptied: Sequence[Table]) -> list[Table]:
-        """Return the sequences to restart."""
-        oids = {table.oid for table in emptied}
-        owners = [
-            sequence.sequence.owner if sequence.sequence else None for sequence in self.sequences
-        ]
-        of = zip(self.sequences, owners, strict=True)
-        return [sequence for sequence, owner in of if owner is not None and owner[0] in oids]
-
-    @property
-    def oids_needed(self) -> int:
-        """The OIDs needed: one for the new storage of each table, index and sequence."""
-        emptied = self._emptied()
-        return sum(1 + len(table.indexes) for table in (*emptied, *self._restarted(emptied)))
-
-    def decide(self, numbers: Sequence[int]) -> Decision:
-        """Return the descriptors. Raises `UndefinedTable`, `WrongObjectType`, `NotSupported`."""
-        for name, existing in zip(self.names, self.existing, strict=True):
-            _require_table(name, existing)
-        emptied = self._emptied()
-        oids = [table.oid for table in emptied]
-        draft = Draft([*self.related, *self.existing])
-        for table in emptied:
-            for child, _ in draft.references(table):
-                if child.oid not in oids and not self.is_replicated:
-                    message = "cannot truncate a table referenced in a foreign key constraint"
-                    at_once = f'Truncate table "{child.name}" at the same time'
-                    hint = f"{at_once}, or use TRUNCATE ... CASCADE."
-                    detail = f'Table "{child.name}" references "{table.name}".'
-                    raise NotSupported(message, hint=hint, detail=detail)
-        tables: dict[int, Descriptor | None] = {}
-        unused = iter(numbers)
-        for table in (*emptied, *self._restarted(emptied)):
-            new = replace(
-                table,
-                version=table.version + 1,
-                storage_id=next(unused),
-                indexes=tuple(replace(index, storage_id=next(unused)) for index in table.indexes),
-                sequence=table.sequence and replace(table.sequence, restart=None),
-            )
-            # The first publication may be created before this transaction commits.
-            if not table.sequence:
-                new = with_truncation(new, cascades=self.cascades, restarts=self.restarts)
-            tables[table.oid] = new
-        named = {member.oid for table in self.existing if table for member in draft.tree(table)}
-        others = [table for table in emptied if table.oid not in named]
-        notices = (
-            Notice(SUCCESS, f'truncate cascades to table "{table.name}"') for table in others
-        )
-        return Decision(tables, tuple(notices))
+    return require_table(name, table)
 
 
 @dataclass(frozen=True, slots=True)
@@ -319,11 +225,11 @@ class AlterTable:
                     draft, self.related, table, kind, fields["name"], grouping, cascades=cascades
                 )
             if kind == "drop_column":
-                gone = [table for table in self.related if changed.get(table.oid, table) is None]
+                gone = [other for other in self.related if changed.get(other.oid, other) is None]
                 tree = draft.family(before)[1:]  # Their columns are dropped next.
                 _check_sequences_unused(
                     draft,
-                    [table for table in self.related if table not in tree],
+                    [other for other in self.related if other not in tree],
                     gone,
                     f"column {fields['name']} of table {before.name}",
                 )
@@ -437,8 +343,8 @@ def _drop_dependents(
         key = f"constraint {before.primary_key_name} on table {table.name}"
         views |= {view.oid: (view, key) for view in grouping}
         views |= {
-            table.oid: (table, f"view {read.name}")
-            for table, read in dependent_views(related, grouping)
+            reader.oid: (reader, f"view {read.name}")
+            for reader, read in dependent_views(related, grouping)
         }
     found = list(views.values())
     return drop_dependents(

@@ -51,7 +51,10 @@ def with_marked_parents(decision: Decision, related: Iterable[Table]) -> Decisio
         parents |= _parents_from_home(table) - _parents_from_home(before.get(oid))
         if oid in before and before[oid].sharding:
             # It may become local while its children stay in their homes.
-            children = (decision.objects.get(oid, before.get(oid)) for oid in table.referenced_by)
+            children = (
+                decision.objects.get(child_oid, before.get(child_oid))
+                for child_oid in table.referenced_by
+            )
             if any(isinstance(child, Table) and child.home for child in children):
                 parents.add(oid)
 

@@ -201,8 +201,8 @@ class Database:
             later[2] if later[2:] else None,
             collation,
             tuple(
-                UserCollation(Collation.read(collation[0]), *collation[1:3])
-                for collation in created
+                UserCollation(Collation.read(definition[0]), *definition[1:3])
+                for definition in created
             ),
             *(later[4] if later[4:] else ()),
         )

@@ -32,7 +32,7 @@ def _with_callers(routine: Routine, tables: Sequence[Table]) -> dict[int, Descri
     callers = (table for table in tables if routine.oid in table.routines)
     return {
         routine.oid: routine,
-        **{routine.oid: replace(routine, version=routine.version + 1) for routine in callers},
+        **{caller.oid: replace(caller, version=caller.version + 1) for caller in callers},
     }
 
 

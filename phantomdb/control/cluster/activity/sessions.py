@@ -51,9 +51,7 @@ class Sessions:
             progress = {
                 record.pop("pid"): record for record in _records(await session.execute(_PROGRESS))
             }
-        return cbor2.dumps(
-            [session | {"progress": progress.get(session["pid"])} for session in sessions]
-        )
+        return cbor2.dumps([row | {"progress": progress.get(row["pid"])} for row in sessions])
 
     async def listed(self, role: str) -> dict[str, Any]:
         """Return the sessions, the oldest statement first, and the nodes that have not answered.

@@ -121,7 +121,7 @@ class Discovery:
             if len(self._beacons) > ADDRESSES_MAX:
                 # The oldest of the busiest host goes, so that its flood hides no other host.
                 counts = Counter(address.host for address in self._beacons)
-                del self._beacons[max(self._beacons, key=lambda address: counts[address.host])]
+                del self._beacons[max(self._beacons, key=lambda heard: counts[heard.host])]
 
     async def announce(self) -> None:
         """Send beacons until cancelled, if this node was started with a `lan:` entry."""

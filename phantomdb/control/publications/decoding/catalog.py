@@ -133,7 +133,7 @@ class Catalog:
             return None
         database, _ = _place(table.schema)
         lineage = list(self._lineage(oid))
-        places = [{table.oid, self._schemas.get((database, table.schema))} for table in lineage]
+        places = [{level.oid, self._schemas.get((database, level.schema))} for level in lineage]
 
         routes = []
         for publication, members in self._publications.get(database, ()):

@@ -166,7 +166,7 @@ class Operations:
         nodes = self.survey.membership.nodes
         if entry := nodes.named(name):
             return entry
-        names = ", ".join(entry.name for entry in nodes.live.values())
+        names = ", ".join(listed.name for listed in nodes.live.values())
         raise UsageError(f"{name} is not a member", hint=f"The members are {names}.")
 
     async def drain(
