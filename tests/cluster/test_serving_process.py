@@ -277,3 +277,8 @@ def test_a_node_without_those_listeners_has_no_child_until_a_page_is_loaded(tmp_
         assert fetch(node, "/ui")[0] == 200
         restart(node)
         assert fetch(node, "/ui/search")[0] == 200
+
+
+@pytest.mark.parametrize("task", ["report to peers", "report to the node"], ids=["node", "child"])
+def test_the_periodic_tasks_of_both_processes_show_their_last_success(node, task):
+    assert 0 <= metric(node, f'phantomdb_task_success_age_seconds{{task="{task}"}}') < 30

@@ -75,7 +75,7 @@ def series(node: NodeProcess, name: str) -> dict[str, int]:
 
 def metric(node: NodeProcess, name: str) -> int:
     """Return one number of a node's `/metrics`."""
-    values = [line.split()[1] for line in _metric_lines(node) if line.startswith(f"{name} ")]
+    values = [line.split()[-1] for line in _metric_lines(node) if line.startswith(f"{name} ")]
     assert len(values) == 1, f"{node.name} tells {name} {len(values)} times"
     return int(float(values[0]))
 
