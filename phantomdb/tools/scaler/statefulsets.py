@@ -324,6 +324,8 @@ def _pods(name: str, replicas: int) -> list[str]:
 def _failing(what: str) -> Iterator[None]:
     try:
         yield
+    except _Outdated:
+        raise
     except client.ApiException as error:
         raise ProviderFailed(f"cannot {what}: {_reason(error)}") from error
     except Exception as error:  # The client passes on whatever its HTTP library raises.
