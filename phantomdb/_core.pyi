@@ -205,16 +205,8 @@ class Reactor:
     def wakefd(self) -> int:
         """Return a file descriptor that is readable while events wait, or once the thread ends."""
 
-    def take_events(self, limit: int = 256) -> list[tuple[object, ...]]:
-        """Return the oldest events, each a tuple that begins with its kind.
-
-        `core`, CBOR | `election_due`, groups | `control`, peer, message | `ended`, token, CBOR |
-        `session`, session, event, kind, CBOR | `session_gone`, session | `first`, connection,
-        address, certified, message | `answer`, token, connection, certified, message |
-        `dial_failed`, token, why |
-        `link_up`, peer, link | `link_down`, peer, link, why | `door_full`, listener |
-        `accept_failed`, listener, why | `clients_gone` | `slow_turn`, ms, parts |
-        `http`, connection, address, trust, its role or reason, method, path, query, headers, body.
+    def take_events(self, limit: int = 256) -> list[dict[str, object]]:
+        """Return the oldest events, as `phantomdb.core.events.decode_event` takes them.
 
         Listeners are numbered in the order given to `start`.
         """

@@ -1,20 +1,20 @@
 """The events that a node's reactor sends to the control plane, and their decoding.
 
-An event arrives as a tuple that begins with its kind (`rust_core/py/src/reactor.rs`). Events of the
-core carry CBOR inside that tuple (`encode_event`, `encode_disk` and `encode_clock` in
-`rust_core/server/node/src/control.rs`, `encode` in `rust_core/server/session/src/driver/slow.rs`).
+An event arrives as a dictionary with the name of its class under `kind`, and with its fields
+(`rust_core/server/reactor/src/traffic/encoding.rs`). An event of the core is such a dictionary as
+CBOR, inside an event of the kind `Core` (`rust_core/server/node/src/control/events.rs`).
 Both sides ship in one wheel, so an unknown kind is a bug.
 """
 
-from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, get_args
 
 import cbor2
+import msgspec
 
 from phantomdb._core import Payload as Payload  # noqa: PLC0414, TID251 - only this package may import it
 from phantomdb.base.settings import Network
-from phantomdb.core.resp.events import DECODERS, RespEvent
+from phantomdb.core.resp.events import RespEvent
 from phantomdb.core.session_events import SessionEvent, decode_session_event
 from phantomdb.core.status import Members
 
@@ -367,77 +367,17 @@ Event = (
 )
 
 
-def decode_event(raw: tuple[Any, ...]) -> Event | Reply:
-    """Decode one of the tuples that `take_events` returns."""
-    kind, *fields = raw
-    match kind:
-        case "session":
-            session, *wanted = fields
-            return SessionRequest(session, decode_session_event(*wanted))
-        case "election_due":
-            return ElectionDue(tuple(fields[0]))
-        case "core":
-            return _of_core(fields[0])
-    found = _PLAIN.get(kind)
-    assert found is not None, f"unknown event kind {kind}"
-    return found(*fields)
+_CLASSES: dict[str, type[Event | Reply]] = {cls.__name__: cls for cls in get_args(Event | Reply)}
 
 
-_PLAIN: dict[str, Callable[..., Event | Reply]] = {
-    **DECODERS,
-    "control": ControlReceived,
-    "first": FirstMessage,
-    "http": HttpRequest,
-    "search": lambda *fields: SearchRequest(HttpRequest(*fields)),
-    "distrusted": Distrusted,
-    "link_up": LinkUp,
-    "link_down": LinkDown,
-    "door_full": ListenerFull,
-    "accept_failed": AcceptFailed,
-    "clients_gone": ClientsGone,
-    "slow_turn": SlowTurn,
-    "panic": Panic,
-    "ended": Ended,
-    "answer": Answered,
-    "dial_failed": DialFailed,
-}
-
-
-def _of_core(encoded: bytes) -> Event:
-    kind, *fields = cbor2.loads(encoded)
-    match kind:
-        case "commit":
-            return CommitReplies(*fields)
-        case "commits_resolved":
-            return CommitsResolved(*fields)
-        case "commit_expired":
-            return CommitExpired(*fields)
-        case "long_lock_wait":
-            return LongLockWait()
-        case "became_leader":
-            return BecameLeader(*fields)
-        case "lost_leadership":
-            return LostLeadership(*fields)
-        case "members_changed":
-            return MembersChanged(fields[0], Members.from_wire(fields[1]))
-        case "member_too_far_behind":
-            return MemberTooFarBehind(*fields)
-        case "disk_room":
-            return DiskChanged(*fields)
-        case "clock":
-            return ClockChanged(*fields)
-        case "slow_statement":
-            return SlowStatement(**fields[0])
-        case "slow_statements_left_out":
-            return SlowStatementsLeftOut(*fields)
-        case "shards_allocated":
-            return ShardsAllocated()
-        case "tables_left":
-            return TablesLeft()
-        case "support_withdrawn":
-            return SupportWithdrawn(*fields)
-        case "leader_lost":
-            return LeaderLost(tuple(fields[0]))
-        case "network":
-            return NetworkChanged(Network(fields[0]))
-    raise AssertionError(f"unknown event kind {kind}")
+def decode_event(fields: dict[str, Any]) -> Event | Reply:
+    """Decode one of the dictionaries that `take_events` returns."""
+    match fields["kind"]:
+        case "Core":
+            return decode_event(cbor2.loads(fields["message"]))
+        case "Session":
+            wanted = decode_session_event(fields["event"], fields["request"], fields["body"])
+            return SessionRequest(fields["session"], wanted)
+        case kind:
+            assert kind in _CLASSES, f"unknown event kind {kind}"
+            return msgspec.convert(fields, _CLASSES[kind])

@@ -4,17 +4,16 @@ The encoding is in `rust_core/server/node/src/core/integrity/mod.rs`.
 """
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 from typing import Any
 
 import cbor2
+import msgspec
 
 from phantomdb.core.changes import KeyRange
 from phantomdb.core.reactor import Reactor
 
 
-@dataclass(frozen=True, slots=True)
-class File:
+class File(msgspec.Struct, frozen=True, array_like=True):
     """A file of the kind `index`, `log`, `manifest` or `table`. Only a table names groups."""
 
     kind: str
@@ -33,8 +32,7 @@ class File:
         return self.first_group <= group <= self.last_group and not is_purged
 
 
-@dataclass(frozen=True, slots=True)
-class DamagedTable:
+class DamagedTable(msgspec.Struct, frozen=True, array_like=True):
     """A table file of which a read has failed."""
 
     file: File
@@ -53,31 +51,40 @@ class Integrity:
 
     async def take_incidents(self) -> list[tuple[str | None, str]]:
         """Return the errors since the last call, each with its job; `None` is a damaged file."""
-        return [(job, message) for job, message in await self._ask("incidents")]
+        return msgspec.convert(await self._ask("incidents"), list[tuple[str | None, str]])
 
     async def damaged(self) -> list[DamagedTable]:
         """Return the tables that are marked as damaged."""
-        return [DamagedTable(File(*file), *rest) for file, *rest in await self._ask("damaged")]
+        return msgspec.convert(await self._ask("damaged"), list[DamagedTable])
 
     async def files(self) -> list[File]:
         """Return all files."""
-        return [File(*it) for it in await self._ask("files")]
+        return msgspec.convert(await self._ask("files"), list[File])
 
     async def verify(self, file: File) -> str:
         """Read a file from the disk, and return its damage. A file that is gone has none.
 
         The core marks a damaged table, and itself replaces a manifest or the file of an index.
         """
-        return str(await self._ask("verify", file.kind, file.number) or "")
+        return str(await self._ask("verify", kind=file.kind, number=file.number) or "")
 
     async def tables(self, first: int, last: int) -> dict[int, str]:
         """Return the table of each named relation in a range, by the relation's number."""
-        found = await self._ask("tables", [first, last])
+        found = await self._ask("tables", first=first, last=last)
         return {number: f"{database}.{table}" for number, database, table in found}
 
     async def digest(self, keys: KeyRange, at: int, bytes_max: int) -> list[Any]:
         """Return the fields of a `Digest` of the local replica. A `bytes_max` of 0 is no limit."""
-        return list(await self._ask("digest", keys.group, at, keys.start, keys.end, bytes_max))
+        return list(
+            await self._ask(
+                "digest",
+                group=keys.group,
+                at=at,
+                start=keys.start,
+                end=keys.end,
+                bytes_max=bytes_max,
+            )
+        )
 
     async def indexes(self) -> list[Any]:
         """Return the relation, the storage id and the name of each search or vector index."""
@@ -88,7 +95,9 @@ class Integrity:
 
         Returns nothing while it runs, and then the rows, the unmatched rows and the wrong segments.
         """
-        return list(await self._ask("audit", relation, storage_id, is_new) or ())
+        return list(
+            await self._ask("audit", relation=relation, storage_id=storage_id, is_new=is_new) or ()
+        )
 
     async def flush(self) -> None:
         """Write the memtables to tables, so that the log can release its older segments."""
@@ -103,24 +112,24 @@ class Integrity:
         `None`. Otherwise the read is repeated elsewhere, or fails with 40001.
         """
         files = None if last_copies is None else sorted(last_copies)
-        await self._ask("quarantine", sorted(groups), files)
+        await self._ask("quarantine", groups=sorted(groups), last_copies=files)
 
     async def empty(self, group: int) -> None:
         """Make a replica install a snapshot. Raises `Refused` unless it follows a leader."""
-        await self._ask("empty", group)
+        await self._ask("empty", group=group)
 
     async def discard(self, table: int) -> None:
         """Start to delete a damaged table. Raises `Refused` until all its replicas are emptied."""
-        await self._ask("discard", table)
+        await self._ask("discard", table=table)
 
     async def set_aside(self, table: int) -> None:
         """Start to take a table out of its level, so that compactions and purges pass it by."""
-        await self._ask("set aside", table)
+        await self._ask("set_aside", table=table)
 
     async def save(self, record: bytes) -> None:
         """Durably replace the file `integrity` in the data directory."""
-        await self._ask("save", record)
+        await self._ask("save", record=record)
 
-    async def _ask(self, *command: object) -> Any:
-        encoded = cbor2.dumps(["integrity", *command])
+    async def _ask(self, command: str, **arguments: object) -> Any:
+        encoded = cbor2.dumps({"integrity": {command: arguments} if arguments else command})
         return await self._reactor.ask(lambda token: self._reactor.core.replica(token, encoded))

@@ -7,12 +7,13 @@ Cancelling a wait discards the reply. A cancelled write may still be applied.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any, cast
 
 import cbor2
+import msgspec
 
 from phantomdb import _core  # noqa: TID251 - only this package may import it
 from phantomdb.base.errors import NotFormed, Notice, PhantomError, Refused
@@ -40,8 +41,7 @@ def claim(directory: str, fresh: bytes) -> bytes:
         return bytes(_core.NodeCore.claim(directory, fresh))
 
 
-@dataclass(frozen=True, slots=True)
-class TemporarySchema:
+class TemporarySchema(msgspec.Struct, frozen=True, array_like=True):
     """A session's schema of temporary tables; `life` is the incarnation of the session's node.
 
     `lives` says whether the session is still open. It is known only for the current incarnation of
@@ -69,6 +69,18 @@ class LeaderLoad:
     has_advisory_locks: bool
 
 
+class Identity(msgspec.Struct, frozen=True):
+    """The facts that an open data directory stores. `Node` describes them."""
+
+    cluster: int
+    node: int
+    incarnation: int
+    founders: list[tuple[int, str, str]]
+    bootstrap_record: bytes
+    stored_nodes: bytes
+    announced: dict[int, int]
+
+
 class Node:
     """The core of one node."""
 
@@ -79,23 +91,21 @@ class Node:
         self._core = reactor.core
         #: The Redis listener.
         self.resp = Resp(_core.Resp(reactor.core))
-        cluster, node, incarnation, members, bootstrap_record, stored_nodes, announced = (
-            cbor2.loads(identity)
-        )
-        self.cluster: int = cluster
-        self.id: int = node
-        self.incarnation: int = incarnation
+        stored = msgspec.convert(cbor2.loads(identity), Identity)
+        self.cluster = stored.cluster
+        self.id = stored.node
+        self.incarnation = stored.incarnation
         #: The id, name and peer address of each founder: the first voters of groups 1 and 2.
-        self.formation: list[tuple[int, str, str]] = [(n, name, at) for n, name, at in members]
-        self.founders: tuple[int, ...] = tuple(n for n, _, _ in members)
+        self.formation = stored.founders
+        self.founders: tuple[int, ...] = tuple(node for node, _, _ in stored.founders)
         #: The list of nodes that the directory held when it was opened; empty if it had none.
-        self.stored_nodes: bytes = stored_nodes
+        self.stored_nodes = stored.stored_nodes
         #: The features that each peer announced when it was last linked.
-        self.announced: dict[int, int] = dict(announced)
+        self.announced = stored.announced
         #: Node id to (name, peer address). `Membership` keeps it equal to the list of nodes.
-        self.members: dict[int, tuple[str, str]] = {n: (name, at) for n, name, at in members}
+        self.members = {node: (name, address) for node, name, address in stored.founders}
         #: The bootstrap record: the message that formed the cluster. Empty if none is stored.
-        self.bootstrap_record: bytes = bootstrap_record
+        self.bootstrap_record = stored.bootstrap_record
         self._status = StatusCache(self._core.status)
         #: Colocation set to the group that holds its rows.
         self.groups: dict[int, int] = {of: group for of, [[group, _]] in cbor2.loads(placement)}
@@ -150,18 +160,18 @@ class Node:
         seed = world.random.randbytes(32)
         with answers():
             settings = cbor2.dumps(
-                [
-                    memory_bytes,
-                    cores,
-                    sessions_max,
-                    sql_memory_bytes,
-                    slow_statement_ms,
-                    str(network),
-                    log_bytes,
-                    tracked_statements,
-                    session_threads,
-                    open_tables_max,
-                ]
+                {
+                    "memory_bytes": memory_bytes,
+                    "cores": cores,
+                    "sessions_max": sessions_max,
+                    "sql_memory_bytes": sql_memory_bytes,
+                    "slow_statement_ms": slow_statement_ms,
+                    "network": str(network),
+                    "log_bytes": log_bytes,
+                    "tracked_statements": tracked_statements,
+                    "session_threads": session_threads,
+                    "open_tables_max": open_tables_max,
+                }
             )
             try:
                 core = _core.NodeCore.open(directory, settings, seed)
@@ -229,11 +239,11 @@ class Node:
         Returns false if the node has or had that replica. An older one is dropped first, and
         `Refused` is raised until it is purged.
         """
-        return bool(await self._replica("add_replica", group, members.to_wire()))
+        return bool(await self._replica("add_replica", group=group, members=asdict(members)))
 
     async def drop_replica(self, group: int, members: Members) -> bool:
         """Drop the local replica if a committed list proves its removal; return whether it did."""
-        return bool(await self._replica("drop_replica", group, members.to_wire()))
+        return bool(await self._replica("drop_replica", group=group, members=asdict(members)))
 
     async def follow_members(self, group: int, members: Members) -> bool:
         """Make or drop the local replica to match a committed list; return whether it did."""
@@ -247,11 +257,13 @@ class Node:
         The new list is in this leader's log, and not yet committed. Raises `Refused`, and changes
         nothing, unless this node leads the group and the step is safe now.
         """
-        index = await self._replica("change_members", group, expected_index, str(step), node)
+        index = await self._replica(
+            "change_members", group=group, expected_index=expected_index, step=str(step), node=node
+        )
         return cast("int", index)
 
-    async def _replica(self, *command: object) -> object:
-        encoded = cbor2.dumps(command)
+    async def _replica(self, command: str, **arguments: object) -> object:
+        encoded = cbor2.dumps({command: arguments})
         return await self._reactor.ask(lambda token: self._core.replica(token, encoded))
 
     def campaign(self, groups: Sequence[int]) -> None:
@@ -281,25 +293,24 @@ class Node:
 
     async def prepare_install(self, group: int) -> tuple[int, int, int, int]:
         """Empty a replica that is too far behind, and return its request for `open_snapshot`."""
-        replica, term, index, its_term = cast("Any", await self._replica("prepare_install", group))
-        return replica, term, index, its_term
+        request = await self._replica("prepare_install", group=group)
+        return msgspec.convert(request, tuple[int, int, int, int])
 
     async def open_snapshot(self, group: int, request: tuple[int, int, int, int]) -> int:
         """Pin the local replica's state for another replica, and return the snapshot's name."""
-        return cast("int", await self._replica("open_snapshot", group, request))
+        return cast("int", await self._replica("open_snapshot", group=group, request=request))
 
     async def read_snapshot(self, name: int) -> tuple[bytes, bool]:
         """Return the next chunk of a snapshot, and whether it is the last."""
-        chunk, is_last = cast("Any", await self._replica("read_snapshot", name))
-        return chunk, is_last
+        return msgspec.convert(await self._replica("read_snapshot", name=name), tuple[bytes, bool])
 
     def close_snapshot(self, name: int) -> None:
         """Abandon a snapshot before its last chunk."""
-        self._core.replica(0, cbor2.dumps(["close_snapshot", name]))
+        self._core.replica(0, cbor2.dumps({"close_snapshot": {"name": name}}))
 
     async def install_chunk(self, group: int, chunk: bytes) -> bool:
         """Write the next chunk into an emptied replica; return whether the snapshot is whole."""
-        return bool(await self._replica("install_chunk", group, chunk))
+        return bool(await self._replica("install_chunk", group=group, chunk=chunk))
 
     # Other nodes.
 
@@ -362,7 +373,7 @@ class Node:
     async def temporary_schemas(self) -> list[TemporarySchema]:
         """Return the schemas of temporary tables that this node knows of."""
         found = await self._reactor.ask(self._core.temporary_schemas)
-        return [TemporarySchema(*fields) for fields in cbor2.loads(cast("bytes", found))]
+        return msgspec.convert(cbor2.loads(cast("bytes", found)), list[TemporarySchema])
 
     async def distributed_tables(self, *, with_sequences: bool = False) -> list[tuple[str, bytes]]:
         """Return the database and the descriptor of each distributed or reference table.
@@ -431,11 +442,7 @@ class Node:
 
     async def lock_waits(self) -> list[LockWait]:
         """Return the requests that wait for locks, from all groups that have a leader."""
-        found = cast("list[list[Any]]", await self._reactor.ask(self._core.lock_waits))
-        return [
-            LockWait(group, request, transaction, pid, wants_table, frozenset(blockers))
-            for group, request, transaction, pid, wants_table, blockers in found
-        ]
+        return msgspec.convert(await self._reactor.ask(self._core.lock_waits), list[LockWait])
 
     async def break_deadlock(self, wait: LockWait) -> None:
         """Fail a request with 40P01 if it still waits."""

@@ -3,7 +3,7 @@
 The core decodes these fields by position (`rust_core/server/session/src/health/mod.rs`).
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from phantomdb import _core  # noqa: TID251 - only this package may import it
@@ -62,7 +62,7 @@ class Profile(NamedTuple):
     #: The members that get no shards.
     shardless: Sequence[int] = ()
     #: The nodes that hold each set. A set that is not listed is on every node.
-    copies: Sequence[tuple[int, Sequence[int]]] = ()
+    copies: Mapping[int, Sequence[int]] = frozendict()
     #: Whether this node has no vote in the system group.
     is_learner: bool = False
     #: The most that a ready replica may lag, unless the check names its own limit.

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 import cbor2
+import msgspec
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,29 +130,25 @@ SessionEvent = (
     | TwoPhaseWanted
 )
 
+#: The requests whose body has their fields, if they have any but `event`.
+_CLASSES: dict[str, type[SessionEvent]] = {
+    "call": CallWanted,
+    "compile": CompileWanted,
+    "interrupt": InterruptWanted,
+    "positions": PositionsWanted,
+    "prefixes": PrefixesChanged,
+    "release": ReleaseWanted,
+    "replication": ReplicationWanted,
+    "two_phase": TwoPhaseWanted,
+}
+
 
 def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
     """Return the request of the given kind."""
-    match kind:
-        case "plan":
-            return PlanWanted(event, body)
-        case "schema":
-            return SchemaWanted(event, body)
-        case "prefixes":
-            return PrefixesChanged(event)
-        case "compile":
-            return CompileWanted(event, body.decode())
-        case "two_phase":
-            return TwoPhaseWanted(event, *cbor2.loads(body))
-        case "replication":
-            return ReplicationWanted(event, *cbor2.loads(body))
-        case "interrupt":
-            return InterruptWanted(event, cbor2.loads(body))
-        case "release":
-            return ReleaseWanted(event)
-        case "positions":
-            return PositionsWanted(event, bool(body[0]), bool(body[1]))
-        case "call":
-            function, role, database, arguments = cbor2.loads(body)
-            return CallWanted(event, function, role, database, dict(arguments))
-    raise AssertionError(f"unknown kind of session request: {kind}")
+    if kind == "plan":
+        return PlanWanted(event, body)
+    if kind == "schema":
+        return SchemaWanted(event, body)
+    assert kind in _CLASSES, f"unknown kind of session request: {kind}"
+    fields = cbor2.loads(body) if body else {}
+    return msgspec.convert({"event": event, **fields}, _CLASSES[kind])

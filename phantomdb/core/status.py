@@ -1,8 +1,7 @@
 """The member lists and the status of the core's Raft groups, and lock waits.
 
-The core encodes the status (`append_status` in `rust_core/server/node/src/control.rs`). The fields
-have the same names and order there, here, and in the report that an operator requests with a
-signal.
+The core encodes the status (`rust_core/server/node/src/control/status.rs`). The fields have the
+same names and order there, here, and in the report that an operator requests with a signal.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -12,6 +11,7 @@ from functools import lru_cache
 from typing import Any
 
 import cbor2
+import msgspec
 
 #: A replica id is `additions << 16 | node`.
 _NODE_BITS = 16
@@ -21,6 +21,8 @@ _INDEX_MAX = 1 << 62
 #: The limits of the core (`rust_core/replication/raft/src/members.rs`).
 _VOTERS_MAX = 6
 _MEMBERS_MAX = 64
+
+_SentMembers = tuple[int, int, tuple[int, ...], tuple[int, ...]]
 
 
 class Step(StrEnum):
@@ -98,11 +100,9 @@ class Members:
 
     @staticmethod
     def from_wire(value: Any) -> Members:
-        """Read the form of `to_wire`. Raises `TypeError` or `ValueError` if it is invalid."""
-        index, additions, voters, learners = value
-        replicas = [*voters, *learners]
-        if not all(type(number) is int for number in [index, additions, *replicas]):
-            raise TypeError("a member list must contain only integers")
+        """Read the form of `to_wire`. Raises `ValueError` if it is invalid."""
+        index, additions, voters, learners = msgspec.convert(value, _SentMembers)
+        replicas = voters + learners
         is_in_range = 0 <= index <= _INDEX_MAX and 0 <= additions <= _NODE_MAX
         if not is_in_range or not all(0 < it <= _REPLICA_MAX and node_of(it) for it in replicas):
             raise ValueError("a member list has a number out of range")
@@ -110,7 +110,7 @@ class Members:
             raise ValueError(f"a member list has {len(voters)} voters of {len(replicas)} members")
         if len(set(map(node_of, replicas))) < len(replicas):
             raise ValueError("a member list has two replicas on one node")
-        return Members(index, additions, tuple(voters), tuple(learners))
+        return Members(index, additions, voters, learners)
 
 
 #: The list of a status that was not read from the core.
@@ -173,8 +173,7 @@ class GroupStatus:
         return self.membership.voters
 
 
-@dataclass(frozen=True, slots=True)
-class LockWait:
+class LockWait(msgspec.Struct, frozen=True, array_like=True):
     """A request that waits for locks of other sessions."""
 
     group: int
@@ -211,7 +210,7 @@ class StatusCache:
         """Return one group, if this node has a replica of it."""
         self._take_changes()
         if fields := self._unread.pop(number, None):
-            self._groups[number] = _group(fields)
+            self._groups[number] = msgspec.convert(fields, GroupStatus)
         return self._groups.get(number)
 
     def _take_changes(self) -> None:
@@ -229,13 +228,6 @@ class StatusCache:
             self._groups = dict(sorted(self._groups.items()))
 
     def _build_all(self) -> None:
-        self._groups.update((number, _group(fields)) for number, fields in self._unread.items())
+        for number, fields in self._unread.items():
+            self._groups[number] = msgspec.convert(fields, GroupStatus)
         self._unread.clear()
-
-
-def _group(fields: dict[str, Any]) -> GroupStatus:
-    fields["members"] = tuple(MemberStatus(**member) for member in fields["members"])
-    for name in ("membership", "committed"):
-        index, additions, voters, learners = fields[name]
-        fields[name] = Members(index, additions, tuple(voters), tuple(learners))
-    return GroupStatus(**fields)

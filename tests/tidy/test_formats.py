@@ -21,7 +21,7 @@ def test_the_feature_words_are_those_of_the_core():
 
 
 def test_every_descriptor_format_is_listed():
-    [source] = [text for text in RUST if "const FORMAT_WITH_RULES" in text]
-    newest = max(numbers(r"const FORMAT\w*: u32 = (\d+);", [source]))
+    [source] = [text for text in RUST if "const FIELDS_MIN" in text]
+    [newest] = numbers(r"const FORMAT: u32 = (\d+);", [source])
     [row] = re.findall(r"^\| descriptor \| (.*?) \|", PAGE, re.MULTILINE)
     assert numbers(r"(?:^|; )(\d+)", [row]) == set(range(1, newest + 1))

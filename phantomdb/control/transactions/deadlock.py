@@ -9,7 +9,7 @@ Several nodes may look at once: they choose the same victim.
 
 import logging
 from collections.abc import Collection, Iterable
-from dataclasses import replace
+from copy import replace
 from graphlib import CycleError, TopologicalSorter
 
 import trio

@@ -108,9 +108,17 @@ class Changes:
 
         A page is either for `text`, or compressed for a backup.
         """
-        span = [keys.start, keys.end]
-        read = [span, after, upto, keys.resume, for_text, size_bytes, not for_text]
-        versions, following = await self._ask("read", keys.group, read)
+        versions, following = await self._ask(
+            "read",
+            group=keys.group,
+            start=keys.start,
+            end=keys.end,
+            after=after,
+            upto=upto,
+            resume=keys.resume,
+            size_bytes=size_bytes,
+            for_text=for_text,
+        )
         return Page(
             versions, following and KeyRange(keys.group, following[0], keys.end, following[1])
         )
@@ -122,8 +130,12 @@ class Changes:
 
         `types` are descriptors that replace the present ones. With them, names are qualified.
         """
-        versions = bytes(page.versions)
-        return versions and bytes(await self._ask("text", database, descriptor, versions, types))
+        if not (versions := bytes(page.versions)):
+            return b""
+        text = await self._ask(
+            "text", database=database, descriptor=descriptor, versions=versions, types=types
+        )
+        return bytes(text)
 
     async def entry_hashes(
         self, database: int | None, descriptor: bytes, indexes: Sequence[int], versions: bytes
@@ -134,7 +146,9 @@ class Changes:
         """
         if not versions:
             return {}
-        found = await self._ask("entries", database, descriptor, indexes, versions)
+        found = await self._ask(
+            "entries", database=database, descriptor=descriptor, indexes=indexes, versions=versions
+        )
         return {storage_id: memoryview(packed).cast("Q") for storage_id, packed in found.items()}
 
     async def row_at(self, relation: int, number: int, at: int) -> bytes | None:
@@ -144,7 +158,7 @@ class Changes:
 
     async def version_at(self, relation: int, number: int, at: int) -> tuple[int, bytes] | None:
         """Like `row_at`, but return the row's commit timestamp with it."""
-        payload, _ = await self._ask("row", relation, number, at)
+        payload, _ = await self._ask("row", relation=relation, number=number, at=at)
         if not (versions := bytes(payload)):
             return None
         *_, key_bytes, _ = _HEAD.unpack_from(versions)
@@ -154,12 +168,12 @@ class Changes:
 
     async def size_bytes(self, group: int, at: int) -> int:
         """Estimate a group's stored bytes. `at` is a recent timestamp."""
-        return int(await self._ask("size", group, at))
+        return int(await self._ask("size", group=group, at=at))
 
     async def split(self, group: int, at: int, pieces: int) -> list[bytes]:
         """Return keys that split a group into at most `pieces` ranges of about equal size."""
-        return list(await self._ask("split", group, at, pieces))
+        return list(await self._ask("split", group=group, at=at, pieces=pieces))
 
-    async def _ask(self, *command: object) -> Any:
-        encoded = cbor2.dumps(command)
+    async def _ask(self, command: str, **arguments: object) -> Any:
+        encoded = cbor2.dumps({command: arguments} if arguments else command)
         return await self._reactor.ask(lambda token: self._reactor.core.changes(token, encoded))

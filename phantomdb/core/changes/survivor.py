@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Self
 
 import cbor2
+import msgspec
 
 from phantomdb import _core  # noqa: TID251 - only this package may import it
 from phantomdb.core.answers import answers
@@ -13,8 +14,7 @@ from phantomdb.core.answers import answers
 NEWEST = (1 << 64) - 1
 
 
-@dataclass(frozen=True, slots=True)
-class Part:
+class Part(msgspec.Struct, frozen=True, array_like=True):
     """One group's record of a commit across groups."""
 
     transaction: bytes
@@ -59,7 +59,15 @@ class Survivor:
         #: The node has issued no later timestamp.
         self.bound: int = bound
         self.replicas = [
-            Replica(node, group, (term, index), frontier, floor, newest, tuple(map(_part, parts)))
+            Replica(
+                node,
+                group,
+                (term, index),
+                frontier,
+                floor,
+                newest,
+                msgspec.convert(parts, tuple[Part, ...]),
+            )
             for group, term, index, frontier, floor, newest, parts in replicas
         ]
 
@@ -93,8 +101,3 @@ class Survivor:
         """Return how many rows were written after a timestamp, by storage id."""
         with answers():
             return self._core.count_after(group, after)
-
-
-def _part(fields: tuple[list[int], int, list[int], bool, bool]) -> Part:
-    transaction, ts, participants, is_prepared, is_held = fields
-    return Part(bytes(transaction), ts, tuple(participants), is_prepared, is_held)

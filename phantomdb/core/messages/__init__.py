@@ -5,11 +5,12 @@ has a default, so that the older form still decodes.
 """
 
 import dataclasses
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, fields
-from typing import Any, ClassVar, cast, dataclass_transform, get_origin
+from typing import Any, ClassVar, cast, dataclass_transform
 
 import cbor2
+import msgspec
 
 from phantomdb.base.world import Address
 
@@ -25,8 +26,9 @@ LEVEL_2 = 1 << 61
 MESSAGE_BYTES_MAX = 1 << 20
 
 
-#: A member's name and its three addresses.
-_MEMBER_TEXTS = 4
+#: The fields of each `FormedMember`, and of each `LedGroup`.
+_SentMembers = list[tuple[int, bytes, str, str, str, str]]
+_SentGroups = list[tuple[int, int, int, list[tuple[int, int]]]]
 #: The longest name or address that a formation record can store.
 _TEXT_BYTES_MAX = (1 << 16) - 1
 #: The core takes 64 bits at most.
@@ -46,8 +48,8 @@ class Message:
 
 
 _BY_TAG: dict[int, type[Message]] = {}
-#: The name, the outermost type and the default of each field, by tag.
-_FIELDS: dict[int, list[tuple[str, Any, object]]] = {}
+#: The default of each field in order, by tag and name.
+_FIELDS: dict[int, dict[str, object]] = {}
 
 
 @dataclass_transform(frozen_default=True)
@@ -59,10 +61,7 @@ def message[M: Message](tag: int) -> Callable[[type[M]], type[M]]:
         made.tag = tag
         assert tag not in _BY_TAG, f"tag {tag} belongs to {_BY_TAG[tag]}"
         _BY_TAG[tag] = made
-        _FIELDS[tag] = [
-            (it.name, get_origin(it.type) or it.type, it.default)
-            for it in fields(cast("Any", made))
-        ]
+        _FIELDS[tag] = {field.name: field.default for field in fields(cast("Any", made))}
         return made
 
     return register
@@ -70,9 +69,11 @@ def message[M: Message](tag: int) -> Callable[[type[M]], type[M]]:
 
 def encode(value: Message) -> bytes:
     """Encode a message, omitting trailing default fields so that it matches the older form."""
-    known = _FIELDS[value.tag]
-    values = [getattr(value, name) for name, _, _ in known]
-    while values and values[-1] == known[len(values) - 1][2]:
+    defaults = _FIELDS[value.tag]
+    values = [getattr(value, name) for name in defaults]
+    for default in reversed(defaults.values()):
+        if values[-1] != default:
+            break
         values.pop()
     return cbor2.dumps([value.tag, *values])
 
@@ -81,26 +82,22 @@ def decode(frame: bytes) -> Message:
     """Decode a message. Raises `MalformedMessage` for any invalid input."""
     try:
         tag, *values = cbor2.loads(frame)
-        made = _BY_TAG[tag](*values[: len(_FIELDS[tag])])
-        _check_types(made)
+        named = dict(zip(_FIELDS[tag], values, strict=False))
+        _check_numbers(value for value in named.values() if type(value) is int)
+        # Without `builtin_types`, a text would pass for bytes in Base64.
+        return msgspec.convert(named, _BY_TAG[tag], builtin_types=(bytes,))
     except (cbor2.CBORDecodeError, KeyError, TypeError, ValueError, RecursionError) as error:
         raise MalformedMessage(f"{len(frame)} bytes starting {frame[:8].hex()}") from error
-    return made
 
 
-def _check_types(value: Message) -> None:
-    for name, wanted, _ in _FIELDS[value.tag]:
-        found = getattr(value, name)
-        if not isinstance(found, wanted) or (isinstance(found, bool) and wanted is not bool):
-            raise TypeError(f"{name} has the wrong type {type(found).__name__}")
-        if isinstance(found, int) and not 0 <= found <= _NUMBER_MAX:
-            raise ValueError(f"{name} is out of range: {found}")
+def _check_numbers(numbers: Iterable[int]) -> None:
+    for number in numbers:
+        if not 0 <= number <= _NUMBER_MAX:
+            raise ValueError(f"{number} does not fit in 64 bits")
 
 
-def _check_texts(texts: Sequence[object]) -> None:
-    if not all(isinstance(text, str) for text in texts):
-        raise TypeError("a name or an address is not text")
-    if any(len(str(text).encode()) > _TEXT_BYTES_MAX for text in texts):
+def _check_texts(texts: Sequence[str]) -> None:
+    if any(len(text.encode()) > _TEXT_BYTES_MAX for text in texts):
         raise ValueError(f"a name or an address has more than {_TEXT_BYTES_MAX} bytes")
 
 
@@ -158,10 +155,7 @@ class Form(Message):
 
     def __post_init__(self) -> None:
         """Validate the members, which are read before the sender is trusted."""
-        for number, uuid, *texts in self.members:
-            shapes = isinstance(number, int), isinstance(uuid, bytes), len(texts) == _MEMBER_TEXTS
-            if not all(shapes) or not all(isinstance(text, str) for text in texts):
-                raise TypeError("a member is [node id, uuid, name, peer, pg, admin address]")
+        for _, _, *texts in msgspec.convert(self.members, _SentMembers, builtin_types=(bytes,)):
             _check_texts(texts)
 
     def listed(self) -> list[FormedMember]:
@@ -258,14 +252,10 @@ class GroupReport(Message):
         )
 
     def led(self) -> list[LedGroup]:
-        """Return the groups. Raises `ValueError` or `TypeError` for an invalid report."""
+        """Return the groups. Raises `ValueError` for an invalid report."""
         led = []
-        for group, term, commit, members in self.groups:
-            numbers = [group, term, commit, *(number for pair in members for number in pair)]
-            if not all(type(number) is int for number in numbers):
-                raise TypeError("a group report must contain only integers")
-            if not all(0 <= number <= _NUMBER_MAX for number in numbers):
-                raise ValueError("a group report has a number out of range")
+        for group, term, commit, members in msgspec.convert(self.groups, _SentGroups):
+            _check_numbers([group, term, commit, *(number for pair in members for number in pair)])
             led.append(LedGroup(group, term, commit, dict(members)))
         return led
 
@@ -315,10 +305,9 @@ class NodeReport(Message):
     def __post_init__(self) -> None:
         """Reject values that could not be displayed."""
         _check_texts([text for pair in dict(self.tags).items() for text in pair])
-        if not all(type(node) is int and 0 <= node <= _KEY_MAX for node in self.linked):
+        if not all(0 <= node <= _KEY_MAX for node in self.linked):
             raise ValueError("a node id must fit in 32 bits")
-        if not all(type(it) is int and 0 <= it <= _NUMBER_MAX for it in self.usage):
-            raise ValueError("a usage figure must fit in 64 bits")
+        _check_numbers(self.usage)
         if len(self.damaged_groups) % 4 or len(self.suspect_groups) % 4:
             raise ValueError("a group number must have 32 bits")
         if self.position > _NUMBER_MAX >> 1 or self.lag_ms > _NUMBER_MAX >> 11:
@@ -342,9 +331,8 @@ class LoadReport(Message):
     new samples of its requests.
     """
 
-    groups: list[Any]
+    groups: list[list[int]]
 
     def __post_init__(self) -> None:
         """Reject anything but counts."""
-        if not all(type(it) is int and 0 <= it <= _NUMBER_MAX for row in self.groups for it in row):
-            raise ValueError("a load must fit in 64 bits")
+        _check_numbers(count for row in self.groups for count in row)

@@ -1,13 +1,6 @@
 """Control messages between the Redis services of nodes (`phantomdb/server/redis/peers.py`)."""
 
-from collections.abc import Sequence
-
 from phantomdb.core.messages import Message, message
-
-
-def _check_values(values: Sequence[object]) -> None:
-    if not all(type(value) in (int, bytes) for value in values):
-        raise TypeError("a cache message must contain only integers and bytes")
 
 
 @message(tag=50)
@@ -18,10 +11,6 @@ class CacheRequest(Message):
     topic: str
     values: list[int | bytes]
 
-    def __post_init__(self) -> None:
-        """Reject values of other types."""
-        _check_values(self.values)
-
 
 @message(tag=51)
 class CacheAnswer(Message):
@@ -29,7 +18,3 @@ class CacheAnswer(Message):
 
     token: int
     values: list[int | bytes]
-
-    def __post_init__(self) -> None:
-        """Reject values of other types."""
-        _check_values(self.values)

@@ -17,13 +17,6 @@ class LinkReport(Message):
     routes: dict[int, int]
     down: list[int]
 
-    def __post_init__(self) -> None:
-        """Reject anything but node IDs."""
-        if any(
-            type(it) is not int for it in (*self.routes, *dict(self.routes).values(), *self.down)
-        ):
-            raise TypeError("a link report must contain only node IDs")
-
 
 @message(tag=13)
 class LinkProbe(Message):

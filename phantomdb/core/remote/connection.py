@@ -17,11 +17,11 @@ _QUEUED_BYTES_MAX = 256 << 10
 _HEAD = struct.Struct(">BI")
 _ARRAY_OF_32_BITS = 0x9A
 #: The commands that nearly every request has are packed without an encoder:
-#: an array's head with the name, then a number of eight bytes, and the head of a byte string.
-_SQL, _REPLY = b"\x83\x63sql", b"\x84\x65reply"
+#: a map from the name to an array, then a number of eight bytes, and the head of a byte string.
+_SQL, _REPLY = b"\xa1\x63sql\x82", b"\xa1\x65reply\x83"
 _NUMBER_AND_LENGTH = struct.Struct(">BQBI")
-_SEARCH, _RESPOND = b"\x85\x66search", b"\x85\x67respond"
-_CONTROL = b"\x83\x67control"
+_SEARCH, _RESPOND = b"\xa1\x66search\x84", b"\xa1\x67respond\x84"
+_CONTROL = b"\xa1\x67control\x82"
 _PEER_AND_LENGTH = struct.Struct(">BIBI")
 #: A token, a group, a pair of a table's OID and version, and the head of a request.
 _SHARD = struct.Struct(">BQBQBBIBIBI")
@@ -29,6 +29,13 @@ _NUMBER_AND_STATUS = struct.Struct(">BQBH")
 _U16, _U32, _U64, _BYTES, _PAIR = 0x19, 0x1A, 0x1B, 0x5A, 0x82
 #: For modes and headers, of which few occur.
 _encode_repeated = lru_cache(256)(cbor2.dumps)
+
+
+def _call(name: str, arguments: Sequence[object]) -> object:
+    """Return a variant of `Call` in `rust_core/py/src/serving/codec.rs`, as serde reads it."""
+    if not arguments:
+        return name
+    return {name: arguments if len(arguments) > 1 else arguments[0]}
 
 
 class FrameSocket(Protocol):
@@ -70,9 +77,9 @@ class CoreConnection:
             self._queued, self._queued_bytes = [], 0
             self.events.send(_HEAD.pack(_ARRAY_OF_32_BITS, len(queued)), *queued)
 
-    def _post(self, *command: object) -> None:
+    def _post(self, name: str, *arguments: object) -> None:
         # Encoded now, so that an invalid argument fails its caller and not the whole batch.
-        self._queue(cbor2.dumps(command))
+        self._queue(cbor2.dumps(_call(name, arguments)))
 
     def _queue(self, encoded: bytes) -> None:
         self._queued.append(encoded)
@@ -80,8 +87,8 @@ class CoreConnection:
         if self._queued_bytes > _QUEUED_BYTES_MAX:
             self.flush()
 
-    def _query(self, *command: object) -> Any:
-        return cbor2.loads(self._queries.call(cbor2.dumps([command])))
+    def _query(self, name: str, *arguments: object) -> Any:
+        return cbor2.loads(self._queries.call(cbor2.dumps([_call(name, arguments)])))
 
     def subscribe(self, tags: Sequence[int], start: bytes = b"") -> None:
         """Receive the peers' messages with these tags whose encoded fields begin with `start`."""

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import cast
+from typing import Any, cast
 
 import cbor2
 
@@ -19,6 +19,7 @@ from phantomdb.core.resp import Mode, RespCommands
 #: For how long a lone batch of Redis commands blocks for a result, and for how many results.
 _BLOCKING_MS = 1
 _BLOCKING_ASKS_MAX = 3
+_COMMAND_KINDS = ("RespCommands", "SharedCommands")
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +77,7 @@ class RemoteReactor(Reactor):
             self.connection.flush()
             frame = events.peek(_BLOCKING_MS)
             match frame and cbor2.loads(frame):
-                case [["ended", ended, outcome, *_]] if ended == token:
+                case [{"kind": "Ended", "token": ended, "outcome": outcome}] if ended == token:
                     events.skip(frame)
                     self._replies.put(Ended(token, outcome))
                 case _:
@@ -87,23 +88,26 @@ class RemoteReactor(Reactor):
         while True:
             for frame in await self.connection.events.receive():
                 events = cbor2.loads(frame)
-                is_lone = len(events) == 1 and events[0][0] in ("resp_commands", "shared_commands")
+                is_lone = len(events) == 1 and events[0]["kind"] in _COMMAND_KINDS
                 self._blocking_asks_left = _BLOCKING_ASKS_MAX if is_lone else 0
-                for raw in events:
-                    match raw[0]:
-                        case "resp_commands":
-                            self.on_event(RespCommands(raw[1], raw[2]))
-                        case "ended":
-                            self._replies.put(Ended(raw[1], raw[2]))
-                        case "catalog_version":
-                            self.catalog_version = raw[1]
-                        case "search_left":
-                            self.on_event(SearchLeft(raw[1]))
-                        case "shared_commands":
-                            role, database, protocol = raw[2]
-                            mode = Mode(role, database, protocol, shortcut=True)
-                            self.on_event(SharedCommands(raw[1], mode, raw[3]))
-                        case "node":
-                            self.on_event(FromNode(raw[1]))
-                        case _:
-                            self.on_event(cast("Event", decode_event(raw)))
+                for fields in events:
+                    self._dispatch(fields)
+
+    def _dispatch(self, fields: dict[str, Any]) -> None:
+        # The most frequent events are built directly: a conversion would copy their commands.
+        match fields["kind"]:
+            case "RespCommands":
+                self.on_event(RespCommands(fields["connection"], fields["commands"]))
+            case "Ended":
+                self._replies.put(Ended(fields["token"], fields["outcome"]))
+            case "SharedCommands":
+                mode = Mode(fields["role"], fields["database"], fields["protocol"], shortcut=True)
+                self.on_event(SharedCommands(fields["connection"], mode, fields["commands"]))
+            case "CatalogVersion":
+                self.catalog_version = fields["version"]
+            case "SearchLeft":
+                self.on_event(SearchLeft(fields["connection"]))
+            case "Core":
+                self.on_event(FromNode(fields["message"]))
+            case _:
+                self.on_event(cast("Event", decode_event(fields)))

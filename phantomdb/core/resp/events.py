@@ -1,8 +1,6 @@
-"""The events of the Redis listener (`rust_core/py/src/resp.rs`)."""
+"""The events of the Redis listener (`rust_core/server/reactor/src/traffic/resp.rs`)."""
 
-from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,18 +61,3 @@ class RespBindings:
 
 
 RespEvent = RespOpened | RespCommands | RespEnded | RespClosed | RespBindings
-
-
-def _bindings(number: int, tables: list[tuple[Any, ...]]) -> RespBindings:
-    fields: list[tuple[Any, ...]] = [(*row[:-1], tuple(map(tuple, row[-1]))) for row in tables]
-    return RespBindings(number, tuple(Binding(*it) for it in fields))
-
-
-#: The constructor of each kind of event.
-DECODERS: dict[str, Callable[..., RespEvent]] = {
-    "resp_opened": RespOpened,
-    "resp_commands": RespCommands,
-    "resp_ended": RespEnded,
-    "resp_closed": RespClosed,
-    "resp_bindings": _bindings,
-}

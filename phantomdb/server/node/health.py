@@ -174,7 +174,7 @@ class NodeHealth:
             settings,
             members,
             shardless,
-            copies,
+            dict(copies),
             is_learner=not own.is_voter,
             lag_bytes_max=min(known.lag_bytes_max, sys.maxsize),
         )

@@ -7,6 +7,8 @@ use std::borrow::Cow;
 use std::fmt;
 use std::panic::Location;
 
+use minicbor::{Decode, Encode};
+
 /// A five-character SQLSTATE.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SqlState(pub [u8; 5]);
@@ -278,17 +280,23 @@ pub mod sqlstate {
 }
 
 /// The severity of an error or notice, with PostgreSQL's levels.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
 pub enum Severity {
     /// Information that the client requested; always sent.
+    #[n(4)]
     Info,
     /// A notice; the statement continues.
+    #[n(0)]
     Notice,
     /// A warning about a likely problem; the statement continues.
+    #[n(1)]
     Warning,
     /// The statement failed; the session continues.
+    #[n(2)]
     Error,
     /// The session ends.
+    #[n(3)]
     Fatal,
 }
 

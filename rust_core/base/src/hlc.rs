@@ -7,6 +7,9 @@
 
 use std::fmt;
 
+use minicbor::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+
 use crate::sync::{AtomicU64, Ordering};
 
 const COUNTER_BITS: u32 = 16;
@@ -15,7 +18,22 @@ const COUNTER_BITS: u32 = 16;
 pub const OFFSET_MAX_MS: u64 = 250;
 
 /// A point of hybrid logical time: `milliseconds << 16 | counter`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Default,
+    Encode,
+    Decode,
+    Serialize,
+    Deserialize,
+)]
+#[cbor(transparent)]
+#[serde(transparent)]
 pub struct Timestamp(pub u64);
 
 impl Timestamp {

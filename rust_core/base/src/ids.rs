@@ -2,10 +2,16 @@
 
 use std::fmt;
 
+use minicbor::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident($raw:ty), $prefix:literal) => {
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+        #[derive(Encode, Decode, Serialize, Deserialize)]
+        #[cbor(transparent)]
+        #[serde(transparent)]
         pub struct $name(pub $raw);
 
         impl fmt::Debug for $name {

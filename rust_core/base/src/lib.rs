@@ -8,9 +8,11 @@
 //!   never be iterated where the order can affect a result, a file or a message.
 
 pub mod bytes;
+pub mod cbor;
 mod collections;
 mod error;
 pub mod fuzz;
+pub mod golden;
 mod histogram;
 mod hlc;
 mod ids;

@@ -15,10 +15,10 @@ use phantom_reactor::traffic::{Command, LinkName, Peer};
 use phantom_runtime::real::{RealClock, RealSpawner, end_at_once};
 use phantom_session::health::Profile;
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyDict, PyTuple};
+use pyo3::types::{PyBytes, PyDict};
 
 use crate::errors::{CoreError, raise};
-use crate::events::tuple_of;
+use crate::events::dictionary_of;
 use crate::node::NodeCore;
 use crate::payload::Payload;
 use crate::security::Security;
@@ -103,12 +103,8 @@ impl Reactor {
     }
 
     #[pyo3(signature = (limit = 256))]
-    fn take_events<'py>(
-        &self,
-        py: Python<'py>,
-        limit: usize,
-    ) -> PyResult<Vec<Bound<'py, PyTuple>>> {
-        self.0.take_events(limit).into_iter().map(|event| tuple_of(py, event)).collect()
+    fn take_events<'py>(&self, py: Python<'py>, limit: usize) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        self.0.take_events(limit).into_iter().map(|event| dictionary_of(py, event)).collect()
     }
 
     /// Raises the error that ended the thread, if any.

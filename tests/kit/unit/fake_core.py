@@ -3,20 +3,24 @@
 world = FakeWorld()
 core = FakeCore(world)
 reactor = core.reactor()
-core.emit("link_up", 2, NAME)
+core.emit(LinkUp(2, NAME))
 assert core.take("adopt") == [(7, 2, 1, NAME, 0, None)]
 """
 
+import dataclasses
 from collections.abc import Callable
 from typing import Any, cast
 from unittest.mock import patch
 
 import cbor2
 from kit.unit.fake_world import FakeWorld
+from msgspec.structs import asdict
 
 from phantomdb import _core
 from phantomdb.base.world import World
 from phantomdb.core import Node, Reactor
+from phantomdb.core.events import Event, Reply
+from phantomdb.core.node import Identity
 
 #: The id of the three-node cluster.
 CLUSTER = 0x0123456789ABCDEF
@@ -27,7 +31,7 @@ PLACEMENT = cbor2.dumps([[of, [[of + 1, [1, 2, 3]]]] for of in range(3)])
 def identity(node: int = 1, *, nodes: int = 3, incarnation: int = 1) -> bytes:
     """Return the identity of a node, whose peers are at 127.0.0.1:700N."""
     members = [[n, f"n{n}", f"127.0.0.1:{7000 + n}"] for n in range(1, nodes + 1)]
-    return cbor2.dumps([CLUSTER, node, incarnation, members, b"", b"", []])
+    return cbor2.dumps(asdict(Identity(CLUSTER, node, incarnation, members, b"", b"", {})))
 
 
 class FakeCore:
@@ -35,7 +39,7 @@ class FakeCore:
 
     def __init__(self, world: FakeWorld) -> None:
         self._world = world
-        self._events: list[tuple[Any, ...]] = []
+        self._events: list[dict[str, Any]] = []
         self.said: list[tuple[Any, ...]] = []
         #: Its fatal error: (SQLSTATE, message).
         self.failure: tuple[str, str] | None = None
@@ -62,9 +66,9 @@ class FakeCore:
         self.said = [fields for fields in self.said if fields[0] != command]
         return taken
 
-    def emit(self, *event: object) -> None:
+    def emit(self, event: Event | Reply) -> None:
         """Queue an event for the control plane."""
-        self._events.append(event)
+        self._events.append({"kind": type(event).__name__, **dataclasses.asdict(event)})
         self._world.wake()
 
     def fail(self, sqlstate: str, message: str) -> None:
@@ -78,7 +82,7 @@ class FakeCore:
         """Return no descriptor: the world does not look at it."""
         return -1
 
-    def take_events(self) -> list[tuple[Any, ...]]:
+    def take_events(self) -> list[dict[str, Any]]:
         """Return the queued events."""
         taken, self._events = self._events, []
         return taken

@@ -23,7 +23,7 @@ from phantomdb.control.cluster.links import STREAMS, AddressSources, Links
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.nodes import NodeEntry, NodeState
 from phantomdb.core import FEATURES, REQUIRED_FEATURES, messages
-from phantomdb.core.events import FirstMessage, LinkDown, LinkUp
+from phantomdb.core.events import Answered, DialFailed, FirstMessage, LinkDown, LinkUp
 from phantomdb.core.messages import Hello, MalformedMessage, Message, Refusal
 from phantomdb.core.messages.detours import Splice, Spliced
 
@@ -114,7 +114,7 @@ class Fixture:
         """Answer the pending dial, and return its Hello."""
         token, said = await self.dialled()
         self._connection += 1
-        self.core.emit("answer", token, self._connection, self.certified, messages.encode(answer))
+        self.core.emit(Answered(token, self._connection, self.certified, messages.encode(answer)))
         await wait_all_tasks_blocked()
         return said
 
@@ -286,7 +286,7 @@ async def up(fixture: Fixture) -> bytes:
     second = await fixture.answer(hello(3, link=b"of its own"))
     assert (first.link, first.stream, second.stream) == (second.link, 0, 1)
     assert [(peer, at) for _, peer, at in fixture.adopted()] == [(3, 0), (3, 1)]
-    fixture.core.emit("link_up", 3, first.link)
+    fixture.core.emit(LinkUp(3, first.link))
     await wait_all_tasks_blocked()
     assert fixture.links.connected == {3}
     return first.link
@@ -306,7 +306,7 @@ async def test_a_link_that_fails_is_dialled_again(
     link = await up(dialling)
     await trio.sleep(1_000)
     assert dialling.core.take("dial") == []
-    dialling.core.emit("link_down", 3, link, "the peer has hung up")
+    dialling.core.emit(LinkDown(3, link, "the peer has hung up"))
     await trio.sleep(1)
     assert await up(dialling) != link
 
@@ -317,8 +317,8 @@ async def test_a_peer_that_has_connected_meanwhile_is_not_dialled_again(
     token, _ = await dialling.dialled()
     for stream in STREAMS:
         assert dialling.greet(hello(3, stream)) is None
-    dialling.core.emit("link_up", 3, NAME)
-    dialling.core.emit("dial_failed", token, "refused")
+    dialling.core.emit(LinkUp(3, NAME))
+    dialling.core.emit(DialFailed(token, "refused"))
     await trio.sleep(1_000)
     assert dialling.core.take("dial") == []
     assert dialling.links.connected == {3}
@@ -332,7 +332,7 @@ async def test_a_failed_dial_is_retried_with_backoff(
         before = trio.current_time()
         token, _ = await dialling.dialled()
         waits.append(trio.current_time() - before)
-        dialling.core.emit("dial_failed", token, "refused")
+        dialling.core.emit(DialFailed(token, "refused"))
         await wait_all_tasks_blocked()
     assert waits[0] < 0.1 < max(waits[1:3]) < 0.5
     assert all(1.4 < wait < 4.6 for wait in waits[7:])
@@ -372,7 +372,7 @@ async def test_a_link_that_does_not_come_up_is_given_up(
 ) -> None:
     first = await dialling.answer(hello(3))
     await dialling.answer(hello(3))
-    dialling.core.emit("link_down", 3, first.link, "it timed out")
+    dialling.core.emit(LinkDown(3, first.link, "it timed out"))
     await wait_all_tasks_blocked()
     assert len(dialling.core.take("close")) == 2
     await trio.sleep(1)
@@ -411,7 +411,7 @@ async def test_finishing_waits_for_peers_to_disconnect_and_accepts_no_new_link(
         assert dialling.core.take("finish_links") == [()]
         assert dialling.greet(hello(1)) is None
         assert len(dialling.core.take("close")) == 1
-        dialling.core.emit("link_down", 3, link, "the peer has hung up")
+        dialling.core.emit(LinkDown(3, link, "the peer has hung up"))
     await trio.sleep(100)
     assert dialling.core.take("dial") == []
 
@@ -456,7 +456,7 @@ async def test_a_relay_cannot_pose_as_the_node_behind_it(nursery, autojump_clock
     for command, answer in (("dial", Spliced()), ("dial_through", hello(3))):
         await trio.sleep(0.1)
         for connection, (token, *_) in enumerate(made.core.take(command)):
-            made.core.emit("answer", token, connection, "n1", messages.encode(answer))
+            made.core.emit(Answered(token, connection, "n1", messages.encode(answer)))
     await trio.sleep(0.1)
     assert (made.adopted(), len(made.core.take("close"))) == ([], 2)
     assert "the certificate is for n1, but node 3 is n3" in caplog.text

@@ -1,6 +1,9 @@
 """Events from the core are decoded into Python's types."""
 
-from dataclasses import asdict
+import dataclasses
+import re
+from pathlib import Path
+from typing import get_args
 
 import cbor2
 import pytest
@@ -8,79 +11,79 @@ import pytest
 from phantomdb.base.settings import Network
 from phantomdb.core import events, session_events
 from phantomdb.core.events import decode_event
+from phantomdb.core.resp.events import Binding, RespBindings
 from phantomdb.core.session_events import decode_session_event
+from phantomdb.core.status import Members
 
-SLOW = events.SlowStatement(
-    ms=812,
-    session=2_097_160,
-    user="shop",
-    database="postgres",
-    application_name="till",
-    client="10.0.0.7:51234",
-    statement="SELECT 1",
-    rows=1,
-    sqlstate="",
-    waited_ms={"leader": 790},
-)
-CHANGE = session_events.SchemaWanted(5, b"\x82")
+RUST = Path(__file__).parents[3] / "rust_core"
+#: The enums that declare events, by their files.
+DECLARATIONS = {
+    "server/node/src/control/events.rs": "CoreEvent",
+    "server/reactor/src/traffic/encoding.rs": "NamedEvent",
+    "server/session/src/driver/slow.rs": "SlowEvent",
+    "txn/gateway/src/commit/mod.rs": "CommitEvent",
+}
+
+
+def declared_fields(path, enum):
+    """Return the names of the fields of each variant of a Rust enum, unless it wraps a struct."""
+    body = re.search(rf"enum {enum}\b.*?\n(.*?)\n}}", (RUST / path).read_text(), re.DOTALL)[1]
+    variants = re.findall(r"^    (\w+)(?: {(.*?)})?,", body, re.DOTALL | re.MULTILINE)
+    return {name: re.findall(r"(\w+): ", fields) for name, fields in variants}
+
+
+def test_each_class_has_the_fields_that_the_core_sends():
+    declared = {}
+    for path, enum in DECLARATIONS.items():
+        declared |= declared_fields(path, enum)
+    # The first is a struct of its own, and the second is decoded apart.
+    classes = set(get_args(events.Event | events.Reply)) - {
+        events.HttpRequest,
+        events.SessionRequest,
+    }
+    for cls in classes:
+        names = [field.name for field in dataclasses.fields(cls) if field.name != "payload"]
+        assert declared[cls.__name__] == names, cls
+
+
+def test_each_request_of_a_session_has_the_fields_that_the_core_sends():
+    declared = declared_fields("server/session/src/driver/decisions/requests.rs", "RequestBody")
+    assert declared
+    for variant, names in declared.items():
+        cls = getattr(session_events, f"{variant}Wanted")
+        assert [field.name for field in dataclasses.fields(cls)] == ["event", *names]
 
 
 @pytest.mark.parametrize(
-    ("encoded", "event"),
+    "event",
     [
-        (["became_leader", 2, 7], events.BecameLeader(2, 7)),
-        (["lost_leadership", 2, 7, "Asked"], events.LostLeadership(2, 7, "Asked")),
-        (["member_too_far_behind", 2, 3, 9], events.MemberTooFarBehind(2, 3, 9)),
-        (["disk_room", "short", 4, 20, 5], events.DiskChanged("short", 4, 20, 5)),
-        (["clock", "waits", 8_000], events.ClockChanged("waits", 8_000)),
-        (["slow_statement", asdict(SLOW)], SLOW),
-        (["slow_statements_left_out", 3], events.SlowStatementsLeftOut(3)),
-        (["tables_left"], events.TablesLeft()),
-        (["support_withdrawn", 2], events.SupportWithdrawn(2)),
-        (["leader_lost", [1, 2]], events.LeaderLost((1, 2))),
-        (["network", "wan"], events.NetworkChanged(Network.WAN)),
+        events.TablesLeft(),
+        events.LeaderLost((1, 2)),
+        events.NetworkChanged(Network.WAN),
+        events.MembersChanged(3, Members(7, 1, (1,), (65_538,))),
+        events.CommitReplies(
+            4, "client", is_strict=False, participants=[3], replies=[(3, "prepared")]
+        ),
+        RespBindings(1, (Binding(7, "public", "t", "k:", None, "id", (("id", "int4"),)),)),
     ],
 )
-def test_each_event_of_the_core_is_read(encoded: list[object], event: events.Event) -> None:
-    assert decode_event(("core", cbor2.dumps(encoded))) == event
+def test_the_fields_of_an_event_get_their_types(event):
+    message = cbor2.dumps({"kind": type(event).__name__, **dataclasses.asdict(event)})
+    assert decode_event({"kind": "Core", "message": message}) == event
 
 
-@pytest.mark.parametrize(
-    ("told", "event"),
-    [
-        (("election_due", [2, 1]), events.ElectionDue((2, 1))),
-        (("control", 2, b"m"), events.ControlReceived(2, b"m")),
-        (("session", 4, 5, "schema", b"\x82"), events.SessionRequest(4, CHANGE)),
-        (
-            ("first", 7, "1.2.3.4:5", "n2", b"m"),
-            events.FirstMessage(7, "1.2.3.4:5", "n2", b"m"),
-        ),
-        (("link_up", 2, b"name"), events.LinkUp(2, b"name")),
-        (("link_down", 2, b"name", "why"), events.LinkDown(2, b"name", "why")),
-        (("door_full", 1), events.ListenerFull(1)),
-        (("accept_failed", 1, "why"), events.AcceptFailed(1, "why")),
-        (("clients_gone",), events.ClientsGone()),
-        (("slow_turn", 60, "reading"), events.SlowTurn(60, "reading")),
-        (("ended", 3, b"cbor"), events.Ended(3, b"cbor")),
-        (("answer", 3, 7, None, b"m"), events.Answered(3, 7, None, b"m")),
-        (("dial_failed", 3, "why", True), events.DialFailed(3, "why", is_refused=True)),
-        (
-            ("distrusted", "1.2.3.4:5", False, "why"),
-            events.Distrusted("1.2.3.4:5", dialled=False, why="why"),
-        ),
-    ],
-)
-def test_each_event_of_the_reactor_is_read(
-    told: tuple[object, ...], event: events.Event | events.Reply
-) -> None:
-    assert decode_event(told) == event
+def test_the_request_of_a_session_gets_its_number():
+    body = cbor2.dumps({"source": "BEGIN END"})
+    sent = {"kind": "Session", "session": 4, "event": 5, "request": "compile", "body": body}
+    assert decode_event(sent) == events.SessionRequest(
+        4, session_events.CompileWanted(5, "BEGIN END")
+    )
+    assert decode_session_event(5, "release", b"") == session_events.ReleaseWanted(5)
 
 
 def test_an_unknown_event_is_a_bug() -> None:
-    with pytest.raises(AssertionError, match="unknown event kind weather"):
-        decode_event(("core", cbor2.dumps(["weather", 1])))
-    with pytest.raises(AssertionError, match="unknown event kind snow"):
-        decode_event(("snow", 1))
+    with pytest.raises(AssertionError, match="unknown event kind Snow"):
+        decode_event({"kind": "Snow"})
     with pytest.raises(AssertionError, match="unknown kind of session request: rain"):
         decode_session_event(1, "rain", b"")
 

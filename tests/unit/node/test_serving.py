@@ -169,11 +169,11 @@ def test_packed_commands_are_cbor(number, data):
         connection.flush()
         [frame] = Frames(theirs).poll()
     assert cbor2.loads(frame) == [
-        ["sql", number, data],
-        ["reply", number, data, [None, 3, 2, True]],
-        ["search", number, number, [2**32 - 1, 7], data[:9]],
-        ["control", 3, data[:9]],
-        ["respond", number, 404, [["a", "b"]], data[:9]],
+        {"sql": [number, data]},
+        {"reply": [number, data, [None, 3, 2, True]]},
+        {"search": [number, number, [2**32 - 1, 7], data[:9]]},
+        {"control": [3, data[:9]]},
+        {"respond": [number, 404, [["a", "b"]], data[:9]]},
     ]
 
 
@@ -186,8 +186,8 @@ async def test_blocking_for_a_result_loses_no_event_and_lets_other_tasks_run(oth
     reactor.on_event = seen.append
 
     def submit(token):
-        ended = ["ended", token, cbor2.dumps([True, "x" * size])]
-        core.send(cbor2.dumps([["search_left", 2]] * others + [ended]))
+        ended = {"kind": "Ended", "token": token, "outcome": cbor2.dumps([True, "x" * size])}
+        core.send(cbor2.dumps([{"kind": "SearchLeft", "connection": 2}] * others + [ended]))
 
     async def take_turn():
         turns.append(asked)
@@ -195,7 +195,9 @@ async def test_blocking_for_a_result_loses_no_event_and_lets_other_tasks_run(oth
     with ours, theirs, trio.fail_after(10):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(reactor.run)
-            core.send(cbor2.dumps([["resp_commands", 1, [[b"PING"]]]]))
+            core.send(
+                cbor2.dumps([{"kind": "RespCommands", "connection": 1, "commands": [[b"PING"]]}])
+            )
             await trio.testing.wait_all_tasks_blocked()
             nursery.start_soon(take_turn)
             asked = 0

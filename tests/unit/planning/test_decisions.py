@@ -14,7 +14,7 @@ from trio.testing import wait_all_tasks_blocked
 from phantomdb.control.catalog.descriptors import Column, Table
 from phantomdb.control.planning.plan import FORMAT
 from phantomdb.control.planning.session.decisions import Decisions
-from phantomdb.core.events import SessionRequest
+from phantomdb.core.events import Ended, SessionRequest
 from phantomdb.core.session_events import PlanWanted, SchemaWanted
 
 SESSION = 4
@@ -72,7 +72,7 @@ class Fixture:
     async def _end(self, command: str, outcome: list[object]) -> None:
         await wait_all_tasks_blocked()
         [(token, *_)] = self.core.take(command)
-        self.core.emit("ended", token, cbor2.dumps(outcome))
+        self.core.emit(Ended(token, cbor2.dumps(outcome)))
         await wait_all_tasks_blocked()
 
 

@@ -1,6 +1,6 @@
 """Which waits the deadlock detector fails."""
 
-from dataclasses import replace
+from copy import replace
 
 import trio
 import trio.testing

@@ -1,18 +1,18 @@
 //! The CBOR from a serving process. A frame is an array of commands.
 //!
-//! A command is the name of a method of `Reactor` or `Resp`, followed by its arguments. Payloads
-//! are copied, never decoded.
+//! Payloads are copied, never decoded.
 
-use minicbor::decode::Error;
-use minicbor::{Decoder, Encoder};
+use minicbor::Decoder;
+use phantom_base::cbor::named::{self, Bytes};
+use phantom_base::cbor::{self, Malformed, Read};
 use phantom_base::{GroupId, NodeId};
 use phantom_protocol::http::Response;
 use phantom_reactor::net::ConnId;
 use phantom_reactor::traffic::{Command, RespCommand, Sharing};
+use serde::Deserialize;
 
 use crate::resp::{Resp, mode_of};
 
-const WRITES: &str = "writing to a Vec cannot fail";
 /// The operations on sessions (`rust_core/server/session/src/driver/own/control.rs`).
 const OPEN: u8 = 0;
 const CLOSE: u8 = 2;
@@ -27,69 +27,104 @@ pub struct Batch {
     pub answer: Vec<u8>,
 }
 
+/// A method of `Reactor` or `Resp` with its arguments. See `phantomdb/core/remote/connection.py`.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Call<'a> {
+    Subscribe(#[serde(borrow)] Vec<&'a [u8]>),
+    Touch(#[serde(borrow)] Vec<&'a [u8]>),
+    Configure(bool, bool),
+    Uses(#[serde(borrow)] Vec<&'a [u8]>),
+    Counters,
+    Stats,
+    Status(u64),
+    Sql(u64, &'a [u8]),
+    Search(u64, GroupId, (u32, u32), &'a [u8]),
+    SearchIndexes(u64),
+    Barrier(u64, GroupId),
+    Role(u64, String, String),
+    ReadRows(u64, GroupId, &'a [u8]),
+    DistributedTables(u64),
+    Control(NodeId, &'a [u8]),
+    Bulk(NodeId, &'a [u8]),
+    Respond(u64, u16, Vec<(String, String)>, &'a [u8]),
+    Reply(u64, &'a [u8], (Option<String>, u8, u8, bool)),
+    Send(u64, &'a [u8]),
+    Push(Vec<u64>, &'a [u8]),
+    Share(#[serde(borrow)] Vec<&'a [u8]>, Vec<String>, Vec<String>),
+    Close(u64),
+    SetBoundGets(u64, Vec<(String, String)>),
+}
+
 impl Batch {
     /// Decodes a frame. Queries, and commands on the uses of keys, are executed at once.
-    pub fn decode(frame: &[u8], resp: &Resp) -> Result<Self, Error> {
-        let (input, mut batch) = (&mut Decoder::new(frame), Self::default());
-        for _ in 0..input.array()?.unwrap_or(0) {
-            input.array()?;
-            let out = &mut Encoder::new(&mut batch.answer);
-            let view = || resp.reactor().view().ok_or_else(|| Error::message("no core is open"));
-            match input.str()? {
-                "subscribe" => batch.tags = Some(byte_strings(input)?),
-                "touch" => resp.touch_all(&byte_strings(input)?),
-                "configure" => batch.commands.push(resp.configured(input.bool()?, input.bool()?)),
-                "uses" => _ = out.encode(resp.uses_of(&byte_strings(input)?)).expect(WRITES),
-                "counters" => _ = out.encode(resp.counters()).expect(WRITES),
-                "stats" => _ = out.bytes(&view()?.metrics.stats()).expect(WRITES),
-                "status" => _ = out.bytes(&view()?.status.since(input.u64()?)).expect(WRITES),
-                name => batch.commands.push(command(name, input)?),
-            }
-        }
+    pub fn decode(frame: &[u8], resp: &Resp) -> Read<Self> {
+        let mut batch = Self::default();
+        named::decode_each(frame, |call| batch.add(call, resp))?;
         Ok(batch)
     }
-}
 
-fn command(name: &str, input: &mut Decoder<'_>) -> Result<Command, Error> {
-    let bytes = |input: &mut Decoder<'_>| input.bytes().map(<[u8]>::to_vec);
-    let conn = |input: &mut Decoder<'_>| input.u64().map(ConnId::of);
-    Ok(match name {
-        "sql" => Command::Sql(input.u64()?, bytes(input)?),
-        "search" => {
-            Command::Search(input.u64()?, GroupId(input.u64()?), input.decode()?, bytes(input)?)
-        }
-        "search_indexes" => Command::SearchIndexes(input.u64()?),
-        "barrier" => Command::Barrier(input.u64()?, GroupId(input.u64()?)),
-        "role" => Command::Role(input.u64()?, input.decode()?, input.decode()?),
-        "read_rows" => Command::ReadRows(input.u64()?, GroupId(input.u64()?), bytes(input)?),
-        "distributed_tables" => Command::DistributedTables(input.u64()?),
-        "control" => Command::Control(NodeId(input.u32()?), bytes(input)?),
-        "bulk" => Command::Bulk(NodeId(input.u32()?), bytes(input)?),
-        "respond" => Command::Respond(
-            conn(input)?,
-            Response { status: input.u16()?, headers: input.decode()?, body: bytes(input)? },
-        ),
-        _ => Command::Resp(match name {
-            "reply" => RespCommand::Reply(conn(input)?, bytes(input)?, mode_of(input.decode()?)),
-            "send" => RespCommand::Send(conn(input)?, bytes(input)?),
-            "push" => {
-                let conns = input.decode::<Vec<u64>>()?.into_iter().map(ConnId::of).collect();
-                RespCommand::Push(conns, bytes(input)?)
+    fn add(&mut self, call: Call<'_>, resp: &Resp) -> Read<()> {
+        let view = || resp.reactor().view().ok_or_else(|| Malformed::message("no core is open"));
+        let owned =
+            |strings: Vec<&[u8]>| strings.into_iter().map(<[u8]>::to_vec).collect::<Vec<_>>();
+        let answer = &mut self.answer;
+        let mut post = |command| self.commands.push(command);
+        match call {
+            Call::Subscribe(tags) => self.tags = Some(owned(tags)),
+            Call::Touch(ids) => resp.touch_all(&owned(ids)),
+            Call::Uses(ids) => cbor::append(resp.uses_of(&owned(ids)), answer),
+            Call::Counters => cbor::append(resp.counters(), answer),
+            Call::Stats => named::append(&Bytes(view()?.metrics.stats()), answer),
+            Call::Status(since) => named::append(&Bytes(view()?.status.since(since)), answer),
+            Call::Configure(is_full, tracks_uses) => post(resp.configured(is_full, tracks_uses)),
+            Call::Sql(token, command) => post(Command::Sql(token, command.into())),
+            Call::Search(token, group, table, request) => {
+                post(Command::Search(token, group, table, request.into()));
             }
-            "share" => RespCommand::Share(Sharing {
-                commands: byte_strings(input)?.into_iter().collect(),
-                segments: input.decode::<Vec<String>>()?.into_iter().collect(),
-                reserved_texts: input.decode()?,
-            }),
-            "close" => RespCommand::Close(conn(input)?),
-            "set_bound_gets" => RespCommand::SetBoundGets(input.u64()?, input.decode()?),
-            _ => return Err(Error::message(format!("unknown command {name}"))),
-        }),
-    })
-}
-
-fn byte_strings(input: &mut Decoder<'_>) -> Result<Vec<Vec<u8>>, Error> {
-    (0..input.array()?.unwrap_or(0)).map(|_| input.bytes().map(<[u8]>::to_vec)).collect()
+            Call::SearchIndexes(token) => post(Command::SearchIndexes(token)),
+            Call::Barrier(token, group) => post(Command::Barrier(token, group)),
+            Call::Role(token, name, whence) => post(Command::Role(token, name, whence)),
+            Call::ReadRows(token, group, spans) => {
+                post(Command::ReadRows(token, group, spans.into()));
+            }
+            Call::DistributedTables(token) => post(Command::DistributedTables(token)),
+            Call::Control(peer, message) => post(Command::Control(peer, message.into())),
+            Call::Bulk(peer, message) => post(Command::Bulk(peer, message.into())),
+            Call::Respond(conn, status, headers, body) => {
+                post(Command::Respond(
+                    ConnId::of(conn),
+                    Response { status, headers, body: body.into() },
+                ));
+            }
+            Call::Reply(conn, data, mode) => post(Command::Resp(RespCommand::Reply(
+                ConnId::of(conn),
+                data.into(),
+                mode_of(mode),
+            ))),
+            Call::Send(conn, data) => {
+                post(Command::Resp(RespCommand::Send(ConnId::of(conn), data.into())));
+            }
+            Call::Push(conns, data) => {
+                let conns = conns.into_iter().map(ConnId::of).collect();
+                post(Command::Resp(RespCommand::Push(conns, data.into())));
+            }
+            Call::Share(commands, segments, reserved_texts) => {
+                let commands = owned(commands).into_iter().collect();
+                let segments = segments.into_iter().collect();
+                post(Command::Resp(RespCommand::Share(Sharing {
+                    commands,
+                    segments,
+                    reserved_texts,
+                })));
+            }
+            Call::Close(conn) => post(Command::Resp(RespCommand::Close(ConnId::of(conn)))),
+            Call::SetBoundGets(number, texts) => {
+                post(Command::Resp(RespCommand::SetBoundGets(number, texts)));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// The handle of the session that a command opens (`true`) or closes (`false`).
@@ -102,5 +137,5 @@ pub fn session_change(command: &Command) -> Option<(u64, bool)> {
 
 /// The command that closes a session, and rolls back its transaction.
 pub fn close_session(handle: u64) -> Command {
-    Command::Sql(0, minicbor::to_vec((CLOSE, handle)).expect(WRITES))
+    Command::Sql(0, cbor::encode((CLOSE, handle)))
 }

@@ -15,7 +15,9 @@
 
 use std::sync::Arc;
 
+use minicbor::{Decode, Encode};
 use phantom_base::bytes::{Reader, Truncated};
+use phantom_base::cbor;
 use phantom_base::{GroupId, Timestamp};
 use phantom_lsm::{Batch, Ops};
 use phantom_mvcc::Fate;
@@ -66,13 +68,17 @@ pub enum EntryKind {
 pub type TxnId = [u8; 16];
 
 /// A table that a batch was bound to, and the version of its descriptor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct BoundTable {
     /// The table's oid.
+    #[n(0)]
     pub oid: u32,
     /// The version that the writes were made for.
+    #[n(1)]
     pub version: u32,
 }
+
+cbor::record!(BoundTable, 2);
 
 /// The body of a batch, borrowed from its entry.
 #[derive(Clone, Debug, PartialEq, Eq)]

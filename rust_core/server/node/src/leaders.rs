@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use phantom_base::cbor;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Nanos, NodeId, Set};
 use phantom_groups::entry::NewEntry;
@@ -71,7 +72,7 @@ impl Leaders {
                 Load::has_advisory_locks(leader),
             ))
         });
-        minicbor::to_vec(loads.collect::<Vec<_>>()).expect("writing to a Vec cannot fail")
+        cbor::encode(loads.collect::<Vec<_>>())
     }
 
     /// Wraps a leader's task for a worker. Each call runs a turn, and returns whether another must follow.

@@ -3,16 +3,12 @@
 //! A participant logs a *prepared* record when it votes. Resolving a commit replaces that record by
 //! an *outcome*, which stays until no other participant can ask for it. An abort deletes the record.
 //! The part of a client's PREPARE TRANSACTION is *held*: it is logged without a vote, and again with one.
-//!
-//! ```text
-//! key       group u64, big endian | transaction id, 16 bytes
-//! prepared  [0, vote, [participant..], is serializable, [[key, row | null]..], [[key, mode]..], [intents..]]
-//! outcome   [1, commit timestamp, [participant..]]
-//! held      [2, timestamp, the other fields of a prepared record, has voted, [read..], [span of intents..], [deleted key..]]
-//! ```
+//! A record's key is its group as a big-endian u64, then the transaction's id.
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder};
+use std::borrow::Cow;
+
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, Read, field};
 use phantom_base::sync::{Arc, AtomicUsize, Mutex, Ordering};
 use phantom_base::{Error, GroupId, Map, Timestamp, sqlstate};
 use phantom_groups::entry::TxnId;
@@ -20,11 +16,6 @@ use phantom_groups::{Applied, Observer, Replaced, records_span};
 use phantom_lsm::{Batch, Direction, Engine, KeySpan, Keyspace, OpKind, Ops, Span};
 use phantom_mvcc::key::{DATA, value_of};
 use phantom_mvcc::{Fate, Horizon, Mode};
-
-use crate::cbor::{
-    Out, Read, WRITES, Written, counted, expect_fields, list, maybe, read_mode, write_list,
-    write_maybe,
-};
 
 const KEYSPACE: Keyspace = Keyspace::PREPARED;
 
@@ -73,30 +64,37 @@ pub struct Hold {
     pub removals: Vec<Vec<u8>>,
 }
 
-impl Hold {
-    fn write(&self, out: &mut Out<'_>) -> Written {
-        out.bool(self.has_voted)?;
-        for spans in [&self.reads, &self.intent_keys] {
-            write_list(spans, out, |(start, end), out| {
-                out.array(2)?.bytes(start)?.bytes(end).map(drop)
-            })?;
-        }
-        write_list(&self.removals, out, |key, out| out.bytes(key).map(drop))
-    }
-
-    fn read(input: &mut Decoder<'_>) -> Read<Self> {
-        let span = |input: &mut Decoder<'_>| {
-            expect_fields(input, 2)?;
-            Ok((input.bytes()?.to_vec(), input.bytes()?.to_vec()))
-        };
-        Ok(Self {
-            has_voted: input.bool()?,
-            reads: list(input, span)?,
-            intent_keys: list(input, span)?,
-            removals: list(input, |input| input.bytes().map(<[u8]>::to_vec))?,
-        })
-    }
+/// The fields of a `Record`, then those of its `Part` and of its `Hold`, each in the order of their struct.
+#[derive(Encode, Decode)]
+#[cbor(flat)]
+enum StoredRecord<'a> {
+    #[n(0)]
+    Prepared(
+        #[n(0)] Timestamp,
+        #[cbor(n(1), with = "field")] Cow<'a, [GroupId]>,
+        #[n(2)] bool,
+        #[cbor(n(3), with = "field")] Cow<'a, [(Vec<u8>, NewRow)]>,
+        #[cbor(n(4), with = "field")] Cow<'a, [(Vec<u8>, Mode)]>,
+        #[cbor(n(5), with = "field")] Cow<'a, [Timestamp]>,
+    ),
+    #[n(1)]
+    Outcome(#[n(0)] Timestamp, #[cbor(n(1), with = "field")] Cow<'a, [GroupId]>),
+    #[n(2)]
+    Held(
+        #[n(0)] Timestamp,
+        #[cbor(n(1), with = "field")] Cow<'a, [GroupId]>,
+        #[n(2)] bool,
+        #[cbor(n(3), with = "field")] Cow<'a, [(Vec<u8>, NewRow)]>,
+        #[cbor(n(4), with = "field")] Cow<'a, [(Vec<u8>, Mode)]>,
+        #[cbor(n(5), with = "field")] Cow<'a, [Timestamp]>,
+        #[n(6)] bool,
+        #[cbor(n(7), with = "field")] Cow<'a, [KeySpan]>,
+        #[cbor(n(8), with = "field")] Cow<'a, [KeySpan]>,
+        #[cbor(n(9), with = "field")] Cow<'a, [Vec<u8>]>,
+    ),
 }
+
+cbor::variants!(StoredRecord<'_>, (0, 7) | (1, 3) | (2, 11));
 
 impl Record {
     /// Whether it is a part that waits for its client, and has no vote.
@@ -120,9 +118,7 @@ impl Record {
 
     /// Adds the record to an entry.
     pub fn put(&self, group: GroupId, txn: TxnId, ops: &mut Batch) {
-        let mut value = Vec::new();
-        self.write(&mut Encoder::new(&mut value)).expect(WRITES);
-        ops.put(KEYSPACE, &key_of(group, txn), &value);
+        ops.put(KEYSPACE, &key_of(group, txn), &self.encode());
     }
 
     /// Adds the deletion of a record to an entry.
@@ -130,46 +126,73 @@ impl Record {
         ops.delete(KEYSPACE, &key_of(group, txn));
     }
 
-    fn write(&self, out: &mut Out<'_>) -> Written {
-        let (fields, tag) = match &self.part {
-            Some(Part { hold: None, .. }) => (7, 0),
-            None => (3, 1),
-            Some(_) => (11, 2),
+    fn encode(&self) -> Vec<u8> {
+        let stamp = self.stamp;
+        let participants = Cow::from(&self.participants);
+        let Some(Part { is_serializable, rows, locks, intents, hold }) = &self.part else {
+            return cbor::encode(StoredRecord::Outcome(stamp, participants));
         };
-        out.array(fields)?.u8(tag)?.u64(self.stamp.0)?.array(self.participants.len() as u64)?;
-        for group in &self.participants {
-            out.u64(group.0)?;
-        }
-        let Some(part) = &self.part else { return Ok(()) };
-        out.bool(part.is_serializable)?.array(part.rows.len() as u64)?;
-        for (key, row) in &part.rows {
-            write_maybe(row.as_deref(), out.array(2)?.bytes(key)?)?;
-        }
-        out.array(part.locks.len() as u64)?;
-        for (key, mode) in &part.locks {
-            out.array(2)?.bytes(key)?.u8(*mode as u8)?;
-        }
-        out.array(part.intents.len() as u64)?;
-        part.intents.iter().try_for_each(|at| out.u64(at.0).map(drop))?;
-        part.hold.as_ref().map_or(Ok(()), |hold| hold.write(out))
+        let (rows, locks, intents) = (rows.into(), locks.into(), intents.into());
+        cbor::encode(match hold {
+            None => {
+                StoredRecord::Prepared(stamp, participants, *is_serializable, rows, locks, intents)
+            }
+            Some(hold) => StoredRecord::Held(
+                stamp,
+                participants,
+                *is_serializable,
+                rows,
+                locks,
+                intents,
+                hold.has_voted,
+                Cow::from(&hold.reads),
+                Cow::from(&hold.intent_keys),
+                Cow::from(&hold.removals),
+            ),
+        })
     }
 
     fn read(value: &[u8]) -> Read<Self> {
-        let input = &mut Decoder::new(value);
-        let (is_prepared, has_hold) = match (counted(input)?, input.u8()?) {
-            (7, 0) => (true, false),
-            (3, 1) => (false, false),
-            (11, 2) => (true, true),
-            (fields, tag) => {
-                return Err(DecodeError::message(format!(
-                    "unknown record {tag} with {fields} fields"
-                )));
+        let part = |is_serializable,
+                    rows: Cow<'_, [_]>,
+                    locks: Cow<'_, [_]>,
+                    intents: Cow<'_, [_]>,
+                    hold| {
+            Part {
+                is_serializable,
+                rows: Vec::from(rows),
+                locks: Vec::from(locks),
+                intents: Vec::from(intents),
+                hold,
             }
         };
-        let stamp = Timestamp(input.u64()?);
-        let participants = list(input, |input| input.u64().map(GroupId))?;
-        let part = is_prepared.then(|| Part::read(input, has_hold)).transpose()?;
-        Ok(Self { stamp, participants, part })
+        let (stamp, participants, part) = match cbor::decode(value)? {
+            StoredRecord::Outcome(stamp, groups) => (stamp, groups, None),
+            StoredRecord::Prepared(stamp, groups, is_serializable, rows, locks, intents) => {
+                (stamp, groups, Some(part(is_serializable, rows, locks, intents, None)))
+            }
+            StoredRecord::Held(
+                stamp,
+                groups,
+                is_serializable,
+                rows,
+                locks,
+                intents,
+                has_voted,
+                reads,
+                keys,
+                removals,
+            ) => {
+                let hold = Hold {
+                    has_voted,
+                    reads: reads.into(),
+                    intent_keys: keys.into(),
+                    removals: removals.into(),
+                };
+                (stamp, groups, Some(part(is_serializable, rows, locks, intents, Some(hold))))
+            }
+        };
+        Ok(Self { stamp, participants: participants.into(), part })
     }
 }
 
@@ -185,21 +208,6 @@ impl Part {
     /// Whether it holds locks that it does not list.
     pub fn has_unlisted_locks(&self) -> bool {
         self.locks.last().is_some_and(|(key, _)| key.is_empty())
-    }
-
-    fn read(input: &mut Decoder<'_>, has_hold: bool) -> Read<Self> {
-        let is_serializable = input.bool()?;
-        let rows = list(input, |input| {
-            expect_fields(input, 2)?;
-            Ok((input.bytes()?.to_vec(), maybe(input, |input| input.bytes().map(Arc::from))?))
-        })?;
-        let locks = list(input, |input| {
-            expect_fields(input, 2)?;
-            Ok((input.bytes()?.to_vec(), read_mode(input)?))
-        })?;
-        let intents = list(input, |input| input.u64().map(Timestamp))?;
-        let hold = has_hold.then(|| Hold::read(input)).transpose()?;
-        Ok(Self { is_serializable, rows, locks, intents, hold })
     }
 }
 
@@ -387,9 +395,7 @@ mod tests {
             b"\x8b\x02\x07\x82\x03\x04\xf4\x80\x80\x80\xf4\x81\x82\x41\x01\x41\x02\x81\x82\x41\x03\x41\x04\x81\x41\x05",
         ];
         for (record, kept) in [prepared, outcome, waiting].into_iter().zip(kept) {
-            let mut bytes = Vec::new();
-            record.write(&mut Encoder::new(&mut bytes)).expect(WRITES);
-            assert_eq!(bytes, kept);
+            assert_eq!(record.encode(), kept);
             assert_eq!(Record::read(kept).ok(), Some(record));
         }
     }

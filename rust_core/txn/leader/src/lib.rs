@@ -21,7 +21,6 @@ pub mod admission;
 pub mod answers;
 pub mod cache;
 pub mod catalog;
-pub mod cbor;
 pub mod columns;
 pub mod commit_records;
 pub mod intent_records;

@@ -5,6 +5,8 @@
 
 use std::path::Path;
 
+use minicbor::bytes::ByteArray;
+use phantom_base::cbor;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Lsn, Map, Result, SqlState, Timestamp, sqlstate};
 use phantom_groups::entry::TxnId;
@@ -16,7 +18,6 @@ use phantom_mvcc::{Horizon, Reader};
 use phantom_vfs::Vfs;
 
 use crate::catalog::key_number;
-use crate::cbor::WRITES;
 use crate::commit_records::{Records, write_resolution};
 use crate::intent_records;
 
@@ -71,14 +72,19 @@ impl Source {
             let records = self.records.select(|group, _| group == *gid).into_iter();
             let records = records.map(|(txn, record)| {
                 let participants: Vec<u64> = record.participants.iter().map(|it| it.0).collect();
-                (txn, record.stamp.0, participants, record.part.is_some(), record.is_held())
+                (
+                    ByteArray::from(txn),
+                    record.stamp.0,
+                    participants,
+                    record.part.is_some(),
+                    record.is_held(),
+                )
             });
             let records: Vec<_> = records.collect();
             replicas.push((gid.0, last.0.0, last.1.0, frontier.0, floor.0, newest.0, records));
         }
         let Survivor { formation, bound, .. } = &self.survivor;
-        Ok(minicbor::to_vec((formation.cluster, formation.node.0, bound.0, replicas))
-            .expect(WRITES))
+        Ok(cbor::encode((formation.cluster, formation.node.0, bound.0, replicas)))
     }
 
     /// Commits a prepared part at a timestamp. Parts that are never committed stay invisible.

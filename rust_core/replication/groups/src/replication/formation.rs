@@ -235,7 +235,7 @@ pub fn form_with_peers(
 
     // Log the founding records, and sync them.
     let configuration = formation.founders().encode();
-    let peers = peers.map(Peers::encode);
+    let peers = peers.map(phantom_base::cbor::encode);
     let encoded = formation.encode_as(if peers.is_some() || is_restored {
         VERSION_MEMBERSHIP
     } else {

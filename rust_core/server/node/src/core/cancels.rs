@@ -1,20 +1,14 @@
 //! Forwards query cancellations between nodes, since a client may send one to any node.
 //!
 //! A client's pid identifies its session and that session's node. A cancellation is forwarded there
-//! as a control plane message:
-//!
-//! ```text
-//! [7, pid, secret]     CBOR; whatever follows in the array is of a newer release
-//! [7, pid, 0, ends]    of a session that was let in, which needs no secret: `pg_cancel_backend`, and
-//!                      `pg_terminate_backend` where that is true
-//! ```
+//! as a control plane message.
 //!
 //! If that node is down, the message is lost along with its sessions. The receiving node checks the
 //! secret, and never forwards the message again.
 
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Encode};
 use phantom_base::NodeId;
-use phantom_leader::cbor::WRITES;
+use phantom_base::cbor;
 use phantom_session::PID_NODES;
 use phantom_session::pg::Identity;
 
@@ -57,36 +51,33 @@ pub(super) fn owner_of_pids(core: &NodeCore, pid_node: u32) -> Option<NodeId> {
     core.replication.nodes().find(|node| node.0 % PID_NODES == pid_node)
 }
 
-fn encode(session: Identity) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    Encoder::new(&mut bytes)
-        .array(3)
-        .and_then(|out| out.u8(TAG))
-        .and_then(|out| out.u32(session.pid))
-        .and_then(|out| out.u32(session.secret))
-        .expect(WRITES);
-    bytes
+#[derive(Encode, Decode)]
+struct SentCancel {
+    #[n(0)]
+    tag: u8,
+    #[n(1)]
+    pid: u32,
+    #[n(2)]
+    secret: u32,
+    /// Set if a session sends it, which needs no secret: true for `pg_terminate_backend`.
+    #[n(3)]
+    ends: Option<bool>,
+}
+
+fn encode(Identity { pid, secret }: Identity) -> Vec<u8> {
+    cbor::encode(SentCancel { tag: TAG, pid, secret, ends: None })
 }
 
 fn encode_signal(pid: u32, ends: bool) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    Encoder::new(&mut bytes)
-        .array(4)
-        .and_then(|out| out.u8(TAG)?.u32(pid)?.u32(0)?.bool(ends))
-        .expect(WRITES);
-    bytes
+    cbor::encode(SentCancel { tag: TAG, pid, secret: 0, ends: Some(ends) })
 }
 
 /// Decodes a cancellation and, if a session sent it, whether it terminates its target. `None` for
 /// any other bytes.
 fn decode(message: &[u8]) -> Option<(Identity, Option<bool>)> {
-    let mut input = Decoder::new(message);
-    let fields = input.array().ok()??;
-    if fields < 3 || input.u8().ok()? != TAG {
-        return None;
-    }
-    let session = Identity { pid: input.u32().ok()?, secret: input.u32().ok()? };
-    Some((session, if fields > 3 { input.bool().ok() } else { None }))
+    cbor::tag_of(message).filter(|tag| *tag == TAG)?;
+    let SentCancel { pid, secret, ends, .. } = minicbor::decode(message).ok()?;
+    Some((Identity { pid, secret }, ends))
 }
 
 #[cfg(test)]
@@ -102,6 +93,7 @@ mod tests {
         let newer = [0x84, 7, 0x18, 42, 0x18, 99, 0xf6];
         assert_eq!(decode(&newer), Some((session, None)));
         let session = Identity { pid: 42, secret: 0 };
+        assert_eq!(encode_signal(42, true), [0x84, 7, 0x18, 42, 0, 0xf5]);
         assert_eq!(decode(&encode_signal(42, true)), Some((session, Some(true))));
     }
 

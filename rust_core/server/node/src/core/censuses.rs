@@ -8,10 +8,10 @@
 //! Nothing is repeated. A node that is silent, late or older is named as missing.
 
 use minicbor::{Decode, Encode};
+use phantom_base::cbor;
 use phantom_base::release::ReleaseLevel;
 use phantom_base::{Map, Nanos, NodeId};
 use phantom_gateway::SILENCE_NS;
-use phantom_leader::cbor::WRITES;
 use phantom_session::{Census, CensusId, CensusMessage, CensusQuestion, CountedSession};
 
 use super::NodeCore;
@@ -76,7 +76,7 @@ pub(super) fn send(core: &mut NodeCore, now: Nanos, message: CensusMessage) {
             for _ in 0..parts {
                 let sessions = sessions.by_ref().take(SESSIONS_PER_PART).collect();
                 let part = AnswerPart { tag: ANSWER_TAG, token, parts, rivals, sessions };
-                core.send_bulk(peer, minicbor::to_vec(part).expect(WRITES));
+                core.send_bulk(peer, cbor::encode(part));
             }
         }
     }
@@ -86,7 +86,7 @@ fn ask(core: &mut NodeCore, now: Nanos, id: CensusId, asks: CensusQuestion) {
     // With the incarnation, an answer that is meant for an earlier process matches no token.
     core.censuses.asked = core.censuses.asked.wrapping_add(1);
     let token = u64::from(core.replication.incarnation()) << 32 | u64::from(core.censuses.asked);
-    let question = minicbor::to_vec(Question { tag: QUESTION_TAG, token, asks }).expect(WRITES);
+    let question = cbor::encode(Question { tag: QUESTION_TAG, token, asks });
 
     let (mut census, mut awaited) = (Census::default(), Map::new());
     let own = core.replication.node();
@@ -108,14 +108,13 @@ fn ask(core: &mut NodeCore, now: Nanos, id: CensusId, asks: CensusQuestion) {
 
 /// Handles a peer's control message if it is one of these, and returns whether it was.
 pub(super) fn take(core: &mut NodeCore, peer: NodeId, bytes: &[u8]) -> bool {
-    let mut input = minicbor::Decoder::new(bytes);
-    match input.array().and_then(|_| input.u8()) {
-        Ok(QUESTION_TAG) => {
+    match cbor::tag_of(bytes) {
+        Some(QUESTION_TAG) => {
             let Ok(Question { token, asks, .. }) = minicbor::decode(bytes) else { return false };
             core.front.sessions.censuses.count_for_peer(peer, token, asks);
             true
         }
-        Ok(ANSWER_TAG) => minicbor::decode(bytes).map(|it| add_part(core, peer, it)).is_ok(),
+        Some(ANSWER_TAG) => minicbor::decode(bytes).map(|it| add_part(core, peer, it)).is_ok(),
         _ => false,
     }
 }

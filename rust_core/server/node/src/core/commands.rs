@@ -217,7 +217,7 @@ impl NodeCore {
     /// The state of the search indexes of the local replicas, as an outcome in CBOR.
     pub fn search_indexes(&mut self) -> Vec<u8> {
         let indexes = self.indexes.status(&self.replication);
-        answers::encode_ok(|out| out.encode(&indexes).map(drop))
+        answers::encode_ok(&indexes)
     }
 
     // Sessions.

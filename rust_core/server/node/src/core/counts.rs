@@ -1,13 +1,12 @@
 //! The node's counters and histograms, for `/metrics` and the control plane.
 
+use phantom_base::cbor::{self, named};
 use phantom_base::{Histogram, Map, Nanos, SqlState};
 use phantom_groups::write_queue::WriteQueue;
-use phantom_leader::cbor::WRITES;
 use phantom_lsm::Stats;
 use phantom_raft::ElectionCause;
 
 use super::NodeCore;
-use crate::control;
 use crate::front::Counts;
 
 const MS: Nanos = 1_000_000;
@@ -70,7 +69,7 @@ pub struct Metrics {
 impl Metrics {
     /// Counters and sizes as CBOR.
     pub fn stats(&self) -> Vec<u8> {
-        control::encode_numbers(&self.numbers)
+        named::encode(&named::Pairs(&self.numbers))
     }
 
     /// Histograms and error counts as CBOR: [statement latency, log sync latency, {SQLSTATE:
@@ -79,7 +78,7 @@ impl Metrics {
         let shown = |it: &Histogram| (it.buckets().collect::<Vec<_>>(), it.sum_ns());
         let errors: Map<_, _> =
             self.errors.iter().map(|(it, count)| (it.as_str(), count)).collect();
-        minicbor::to_vec((shown(&self.statements), shown(&self.syncs), errors)).expect(WRITES)
+        cbor::encode((shown(&self.statements), shown(&self.syncs), errors))
     }
 }
 

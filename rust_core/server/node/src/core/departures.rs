@@ -7,7 +7,7 @@
 
 use phantom_base::{GroupId, Nanos, NodeId, mark};
 use phantom_leader::Input;
-use phantom_leader::answers::encode_bool;
+use phantom_leader::answers::encode_ok;
 
 use super::NodeCore;
 
@@ -35,7 +35,7 @@ impl NodeCore {
         // A transaction that is older than the pause is unlikely to end within it.
         let is_busy = oldest.is_some_and(|began| began.ms() + pause_ns / 1_000_000 < now_ms);
         if is_busy || !self.replication.has_transfer_target(group) {
-            return self.pending.rows.push((token, encode_bool(false)));
+            return self.pending.rows.push((token, encode_ok(false)));
         }
         let gives_up_at = self.clock.monotonic_ns().saturating_add(pause_ns);
         self.leaders.step(&mut self.replication, group, Input::TurnAway(gives_up_at));
@@ -56,7 +56,7 @@ impl NodeCore {
             }
             let has_begun = is_idle && self.leave(group, target);
             self.leaders.step(&mut self.replication, group, Input::TurnAway(0));
-            self.pending.rows.push((token, encode_bool(has_begun)));
+            self.pending.rows.push((token, encode_ok(has_begun)));
         }
         self.departures.iter().map(|it| it.gives_up_at).min()
     }

@@ -1,63 +1,82 @@
 //! The control plane's commands for this node's replicas, and the core's response when a replica is
 //! created, dropped, emptied or installed.
-//!
-//! ```text
-//! command   [name, ..]                                           result
-//!   change_members, group, expected index, step, node            the new index
-//!   add_replica | drop_replica, group, members                   whether anything changed
-//!   prepare_install, group                                       request
-//!   open_snapshot, group, request                                the snapshot's name
-//!   read_snapshot, name                                          [chunk, is last]
-//!   close_snapshot, name                                         true
-//!   install_chunk, group, chunk                                  whether the snapshot is installed
-//!   integrity, ..                                                see `integrity`
-//! members   [index, additions, [voter's replica id..], [learner's replica id..]]
-//! request   [replica id, term, commit index, its term]
-//! ```
 
-use minicbor::Decoder;
-use minicbor::decode::Error as DecodeError;
+use minicbor::bytes::ByteSlice;
+use phantom_base::cbor::{Malformed, Read, ensure, named};
 use phantom_base::{Error, GroupId, LogIndex, NodeId, ReplicaId, Term, sqlstate};
 use phantom_groups::frame::Section;
 use phantom_groups::link::STREAM_BULK;
 use phantom_groups::{Refused, SnapshotReply, SnapshotRequest};
-use phantom_leader::answers::{encode_bool, encode_failed, encode_ok};
+use phantom_leader::answers::{encode_failed, encode_ok};
 use phantom_leader::catalog::Placement;
-use phantom_leader::cbor::Read;
-use phantom_raft::{Member, Members, Position, Step};
+use phantom_raft::{Position, Step};
+use serde::Deserialize;
 
-use super::{NodeCore, answer};
+use super::{NodeCore, answer, integrity};
+use crate::control::MemberList;
 
+/// A request for a snapshot: the replica, its term, its commit index, and the term of that entry.
+type Request = (ReplicaId, Term, LogIndex, Term);
+
+/// See the methods of `Node` in `phantomdb/core/node.py`.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
 enum Command<'a> {
-    ChangeMembers(GroupId, LogIndex, Step, NodeId),
-    AddReplica(GroupId, Members),
-    DropReplica(GroupId, Members),
-    PrepareInstall(GroupId),
-    OpenSnapshot(GroupId, SnapshotRequest),
-    ReadSnapshot(u64),
-    CloseSnapshot(u64),
-    InstallChunk(GroupId, &'a [u8]),
+    ChangeMembers {
+        group: u32,
+        expected_index: LogIndex,
+        step: &'a str,
+        node: NodeId,
+    },
+    AddReplica {
+        group: u32,
+        members: MemberList,
+    },
+    DropReplica {
+        group: u32,
+        members: MemberList,
+    },
+    PrepareInstall {
+        group: u32,
+    },
+    OpenSnapshot {
+        group: u32,
+        request: Request,
+    },
+    ReadSnapshot {
+        name: u64,
+    },
+    CloseSnapshot {
+        name: u64,
+    },
+    InstallChunk {
+        group: u32,
+        chunk: &'a [u8],
+    },
+    #[serde(borrow)]
+    Integrity(integrity::Command<'a>),
 }
+
+/// The result of a command, or `None` if a worker will give it.
+type Outcome = phantom_groups::Result<Result<Option<Vec<u8>>, Refused>>;
 
 impl NodeCore {
     /// Runs a command for a replica; the result arrives in `Effects::rows`.
     pub fn command_replica(&mut self, token: u64, command: &[u8]) {
-        let mut input = Decoder::new(command);
-        if matches!(input.array().and_then(|_| input.str()), Ok("integrity")) {
-            return super::integrity::command(self, token, &mut input);
-        }
+        let command = match named::decode(command) {
+            Ok(Command::Integrity(command)) => return integrity::run(self, token, command),
+            command => command,
+        };
 
         // The command may change members, or queue a step-down for peers before the next turn reports it.
         if self.threads.len() > 0 && !phantom_base::mutant!("gate_open_over_a_change_of_members") {
             self.leaders.close_read_gates();
             self.threads.outdate_view();
         }
-        let outcome = match self.decode(&mut Decoder::new(command)) {
+        let outcome = match command.and_then(|command| self.execute(token, command)) {
+            Ok(Ok(outcome)) => outcome.map_err(|refused| refusal(&refused)),
             // After a fatal error the next poll fails too, and ends the node.
-            Ok(command) => match self.execute(token, command) {
-                Ok(outcome) => outcome.map_err(|refused| refusal(&refused)),
-                Err(error) => Err(answer(&error)),
-            },
+            Ok(Err(error)) => Err(answer(&error)),
             Err(error) => Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, error.to_string())),
         };
         self.follow_replicas();
@@ -65,65 +84,51 @@ impl NodeCore {
         self.pending.rows.extend(result.map(|result| (token, result)));
     }
 
-    /// Returns the result, or `None` if a worker will give it.
-    fn execute(
-        &mut self,
-        token: u64,
-        command: Command<'_>,
-    ) -> phantom_groups::Result<Result<Option<Vec<u8>>, Refused>> {
-        let replication = &mut self.replication;
-        let (answered, later) = (|it| Some(encode_bool(it)), |()| None);
+    /// Fails if an argument is invalid.
+    fn execute(&mut self, token: u64, command: Command<'_>) -> Read<Outcome> {
+        let answered = |result: Result<bool, Refused>| result.map(|flag| Some(encode_ok(flag)));
+        let later = |result: Result<(), Refused>| result.map(|()| None);
         Ok(match command {
-            Command::ChangeMembers(group, expected, step, node) => {
-                let changed = replication.change_members(group, expected, step, node);
-                changed.map(|index| Some(encode_ok(|out| out.u64(index.0).map(drop))))
+            Command::ChangeMembers { group, expected_index, step, node } => {
+                let group = self.group_numbered(group)?;
+                let changed =
+                    self.replication.change_members(group, expected_index, step_named(step)?, node);
+                Ok(changed.map(|index| Some(encode_ok(index))))
             }
-            Command::AddReplica(group, list) => replication.add_replica(group, list)?.map(answered),
-            Command::DropReplica(group, list) => {
-                replication.drop_replica(group, &list)?.map(answered)
+            Command::AddReplica { group, members } => {
+                let group = self.group_numbered(group)?;
+                self.replication.add_replica(group, members.into_members()).map(answered)
             }
-            Command::PrepareInstall(group) => replication.prepare_install(group, token)?.map(later),
-            Command::OpenSnapshot(group, request) => {
+            Command::DropReplica { group, members } => {
+                let group = self.group_numbered(group)?;
+                self.replication.drop_replica(group, &members.into_members()).map(answered)
+            }
+            Command::PrepareInstall { group } => {
+                let group = self.group_numbered(group)?;
+                self.replication.prepare_install(group, token).map(later)
+            }
+            Command::OpenSnapshot { group, request } => {
+                let (group, request) = (self.group_numbered(group)?, checked_request(request)?);
                 let horizon = self.leaders.horizon();
                 let history = horizon.read_history(group, horizon.history_floor(group), true);
                 let history = history.map(|(reading, _)| reading);
-                replication.open_snapshot(group, (request, history), token).map(later)
+                Ok(later(self.replication.open_snapshot(group, (request, history), token)))
             }
-            Command::ReadSnapshot(name) => {
-                replication.read_snapshot(name, token);
-                Ok(None)
+            Command::ReadSnapshot { name } => {
+                self.replication.read_snapshot(name, token);
+                Ok(Ok(None))
             }
-            Command::CloseSnapshot(name) => {
-                replication.close_snapshot(name);
-                Ok(answered(true))
+            Command::CloseSnapshot { name } => {
+                self.replication.close_snapshot(name);
+                Ok(answered(Ok(true)))
             }
-            Command::InstallChunk(group, chunk) => {
-                replication.install_chunk(group, chunk, token).map(later)
+            Command::InstallChunk { group, chunk } => {
+                let group = self.group_numbered(group)?;
+                Ok(later(self.replication.install_chunk(group, chunk, token)))
             }
-        })
-    }
-
-    fn decode<'a>(&self, input: &mut Decoder<'a>) -> Read<Command<'a>> {
-        input.array()?;
-        let (name, number) = (input.str()?, input.u64()?);
-        let group = || {
-            let set = number.checked_sub(1).and_then(|set| u32::try_from(set).ok());
-            let group = set.and_then(|set| self.catalog.group_of(set).ok());
-            group.ok_or_else(|| DecodeError::message(format!("invalid group number {number}")))
-        };
-        Ok(match name {
-            "change_members" => {
-                let (expected, step) = (LogIndex(input.u64()?), read_step(input)?);
-                Command::ChangeMembers(group()?, expected, step, NodeId(input.u32()?))
+            Command::Integrity(_) => {
+                unreachable!("`command_replica` runs it without closing the read gates")
             }
-            "add_replica" => Command::AddReplica(group()?, read_members(input)?),
-            "drop_replica" => Command::DropReplica(group()?, read_members(input)?),
-            "prepare_install" => Command::PrepareInstall(group()?),
-            "open_snapshot" => Command::OpenSnapshot(group()?, read_request(input)?),
-            "read_snapshot" => Command::ReadSnapshot(number),
-            "close_snapshot" => Command::CloseSnapshot(number),
-            "install_chunk" => Command::InstallChunk(group()?, input.bytes()?),
-            _ => return Err(DecodeError::message(format!("unknown command {name}"))),
         })
     }
 
@@ -184,46 +189,30 @@ pub(super) fn refusal(refused: &Refused) -> Error {
 }
 
 fn encode_reply(reply: &SnapshotReply) -> Vec<u8> {
-    encode_ok(|out| {
-        match reply {
-            SnapshotReply::Prepared(SnapshotRequest { replica, term, committed }) => {
-                out.encode((replica.0, term.0, committed.index.0, committed.term.0))?
-            }
-            SnapshotReply::Opened(name) => out.u64(*name)?,
-            SnapshotReply::Chunk(bytes, is_last) => out.array(2)?.bytes(bytes)?.bool(*is_last)?,
-            SnapshotReply::Written(is_installed) => out.bool(*is_installed)?,
-        };
-        Ok(())
-    })
+    match reply {
+        SnapshotReply::Prepared(SnapshotRequest { replica, term, committed }) => {
+            encode_ok((replica, term, committed.index, committed.term))
+        }
+        SnapshotReply::Opened(name) => encode_ok(name),
+        SnapshotReply::Chunk(bytes, is_last) => encode_ok((<&ByteSlice>::from(&**bytes), is_last)),
+        SnapshotReply::Written(is_installed) => encode_ok(is_installed),
+    }
 }
 
-fn read_step(input: &mut Decoder<'_>) -> Read<Step> {
-    Ok(match input.str()? {
+fn step_named(name: &str) -> Read<Step> {
+    Ok(match name {
         "add_learner" => Step::AddLearner,
         "promote" => Step::Promote,
         "demote" => Step::Demote,
         "reject" => Step::Reject,
         "remove" => Step::Remove,
-        other => return Err(DecodeError::message(format!("unknown step {other}"))),
+        other => return Err(Malformed::message(format!("unknown step {other}"))),
     })
 }
 
-fn read_members(input: &mut Decoder<'_>) -> Read<Members> {
-    let (index, additions, voters, learners): (u64, u32, Vec<u32>, Vec<u32>) = input.decode()?;
-    let of = |mut replicas: Vec<u32>| {
-        replicas.sort_unstable();
-        replicas.into_iter().map(|replica| Member::of(ReplicaId(replica))).collect()
-    };
-    Ok(Members { index: LogIndex(index), additions, voters: of(voters), learners: of(learners) })
-}
-
-fn read_request(input: &mut Decoder<'_>) -> Read<SnapshotRequest> {
+fn checked_request((replica, term, index, index_term): Request) -> Read<SnapshotRequest> {
     // As in Raft's messages: a peer's term must be safe to increment.
-    const TERM_MAX: u64 = 1 << 62;
-    let (replica, term, index, its_term): (u32, u64, u64, u64) = input.decode()?;
-    if term > TERM_MAX {
-        return Err(DecodeError::message(format!("term {term} is out of range")));
-    }
-    let committed = Position { index: LogIndex(index), term: Term(its_term) };
-    Ok(SnapshotRequest { replica: ReplicaId(replica), term: Term(term), committed })
+    const TERM_MAX: Term = Term(1 << 62);
+    ensure(term <= TERM_MAX, "the term of a snapshot request is out of range")?;
+    Ok(SnapshotRequest { replica, term, committed: Position { index, term: index_term } })
 }

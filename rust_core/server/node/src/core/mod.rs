@@ -70,7 +70,7 @@ pub use self::counts::Metrics;
 use self::fronts::Fronts;
 use self::replicas::Current;
 pub use self::status::StatusBoard;
-use crate::control::{self, NodeSettings};
+use crate::control::{CoreEvent, NodeSettings};
 pub use crate::effects::Effects;
 use crate::effects::{ROUNDS_MAX, WHOLE_TURN_NS};
 use crate::front::{FrontState, Inbound, Outbound, ThreadFront};
@@ -301,7 +301,7 @@ impl NodeCore {
         // Statements may have queued more output since replication's turn.
         effects.out = self.replication.outgoing();
         if self.catalog.take_new_ranges() {
-            effects.events.push(control::encode_shards_allocated());
+            effects.events.push(CoreEvent::ShardsAllocated.encode());
         }
         Ok(effects)
     }
@@ -320,16 +320,16 @@ impl NodeCore {
                     phantom_raft::Event::ElectionDue(groups) => {
                         self.pending.elections.extend(groups);
                     }
-                    event => self.pending.events.push(control::encode_event(event)),
+                    event => self.pending.events.push(CoreEvent::of_raft(event).encode()),
                 }
                 self.status.note(&event);
                 self.on_event(&event);
                 self.perform_effects(start);
             }
-            let clock = effects.clock.into_iter().map(control::encode_clock);
+            let clock = effects.clock.into_iter().map(|event| CoreEvent::of_clock(event).encode());
             self.pending.events.extend(clock);
             if let Some(disk) = effects.disk {
-                self.pending.events.push(control::encode_disk(&disk));
+                self.pending.events.push(CoreEvent::of_disk(&disk).encode());
             }
             for received in effects.received {
                 self.receive(received);
@@ -450,7 +450,7 @@ impl NodeCore {
             match purpose {
                 Purpose::Control(token) => {
                     let outcome = match result {
-                        Ok(()) => answers::encode_ok(|out| out.bool(true).map(|_| ())),
+                        Ok(()) => answers::encode_ok(true),
                         Err(error) => answers::encode_failed(&error),
                     };
                     self.pending.rows.push((token, outcome));

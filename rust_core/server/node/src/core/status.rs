@@ -4,14 +4,14 @@
 //! changed since it last looked. So neither pays for idle shards. Some fields change by time alone, such as
 //! whether a member is heard, so all groups are compared twice a second.
 
+use phantom_base::cbor::named;
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{GroupId, Map, Nanos, Set, Timestamp};
 use phantom_groups::Status;
-use phantom_leader::cbor::WRITES;
 use phantom_raft::Event;
 
 use super::NodeCore;
-use crate::control;
+use crate::control::GroupStatus;
 
 const COMPARE_ALL_NS: Nanos = 500_000_000;
 
@@ -66,13 +66,8 @@ impl StatusBoard {
     /// Writes [version, [status..], [dropped group..]] for the groups that have changed after a version.
     pub fn since(&self, version: u64) -> Vec<u8> {
         let (version, changed, dropped) = self.0.lock().since(version);
-        let mut out = minicbor::Encoder::new(Vec::new());
-        out.array(3).and_then(|out| out.u64(version)?.array(changed.len() as u64)).expect(WRITES);
-        for status in changed {
-            control::append_status(&status, out.writer_mut());
-        }
-        out.encode(dropped).expect(WRITES);
-        out.into_writer()
+        let changed: Vec<_> = changed.iter().map(|status| GroupStatus::of(status)).collect();
+        named::encode(&(version, changed, dropped))
     }
 }
 

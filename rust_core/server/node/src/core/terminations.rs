@@ -8,9 +8,9 @@
 //!
 //! A lost message leaves the caller to its timeout.
 
+use minicbor::Decoder;
 use minicbor::data::Type;
-use minicbor::{Decoder, Encoder};
-use phantom_leader::cbor::WRITES;
+use phantom_base::cbor;
 use phantom_session::{TerminationCall, TerminationMessage, TerminationOutcome, node_part};
 
 use super::NodeCore;
@@ -42,19 +42,17 @@ fn encode(message: TerminationMessage) -> Vec<u8> {
     let (TerminationMessage::Request(call)
     | TerminationMessage::Wait(call)
     | TerminationMessage::Reply(call, _)) = message;
-    let mut bytes = Vec::new();
-    Encoder::new(&mut bytes)
-        .array(5)
-        .and_then(|out| out.u8(TAG)?.u32(call.target)?.u32(call.caller)?.u64(call.until))
-        .and_then(|out| match message {
-            TerminationMessage::Request(_) => out.null(),
-            TerminationMessage::Wait(_) => out.u8(0),
-            TerminationMessage::Reply(_, outcome) => out.bool(outcome == TerminationOutcome::Ended),
-        })
-        .expect(WRITES);
-    bytes
+    let TerminationCall { target, caller, until } = call;
+    match message {
+        TerminationMessage::Request(_) => cbor::encode((TAG, target, caller, until, None::<bool>)),
+        TerminationMessage::Wait(_) => cbor::encode((TAG, target, caller, until, 0)),
+        TerminationMessage::Reply(_, outcome) => {
+            cbor::encode((TAG, target, caller, until, outcome == TerminationOutcome::Ended))
+        }
+    }
 }
 
+/// The type of the last field tells the messages apart, which a derived codec cannot do.
 fn decode(bytes: &[u8]) -> Option<TerminationMessage> {
     let mut input = Decoder::new(bytes);
     if input.array().ok()?? < 5 || input.u8().ok()? != TAG {
@@ -75,6 +73,15 @@ fn decode(bytes: &[u8]) -> Option<TerminationMessage> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn messages_keep_their_bytes() {
+        let call = TerminationCall { target: 1, caller: 2, until: 3 };
+        let reply = TerminationMessage::Reply(call, TerminationOutcome::Ended);
+        assert_eq!(encode(TerminationMessage::Request(call)), b"\x85\x18\x4c\x01\x02\x03\xf6");
+        assert_eq!(encode(TerminationMessage::Wait(call)), b"\x85\x18\x4c\x01\x02\x03\x00");
+        assert_eq!(encode(reply), b"\x85\x18\x4c\x01\x02\x03\xf5");
+    }
 
     #[test]
     fn messages_round_trip_and_truncated_ones_are_refused() {

@@ -5,7 +5,7 @@ use phantom_gateway::{FlowEvent, Owner};
 use phantom_session::{on_locks_released, serve_disconnected};
 
 use super::{Front, FrontState, Host, Inbound, Outbound};
-use crate::control;
+use crate::control::CoreEvent;
 use crate::effects::Effects;
 
 /// The result of `Front::step`.
@@ -161,7 +161,7 @@ impl Front<'_> {
         effects.events.extend(self.state.commits.take_events());
         let sessions = &mut self.state.sessions;
         if sessions.temporary.take_has_orphans() {
-            effects.events.push(control::encode_tables_left());
+            effects.events.push(CoreEvent::TablesLeft.encode());
         }
         effects.events.extend(sessions.metrics.take_slow());
         if sessions.answer_censuses() || own.has_moved {

@@ -83,7 +83,7 @@ impl Connections {
         let Some(core) = self.backend.core() else { return };
         let refused =
             |token: u64, error: &Error| Event::Ended(token, answers::encode_failed(error));
-        let answered = |token: u64, it: bool| Event::Ended(token, answers::encode_bool(it));
+        let answered = |token: u64, it: bool| Event::Ended(token, answers::encode_ok(it));
         let bytes = |token: u64, it: &[u8]| Event::Ended(token, answers::encode_bytes(it));
         match command {
             Command::Resume(session, event, outcome) => {

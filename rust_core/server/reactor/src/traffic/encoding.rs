@@ -1,99 +1,282 @@
-//! The CBOR for a serving process. A frame is an array of events.
-//!
-//! An event has the fields of its tuple in `Reactor.take_events`. Payloads are copied, never decoded.
+//! The form in which events reach Python: as objects in the control plane, and as CBOR in a serving
+//! process, where a frame is an array of events. Payloads are copied, never decoded.
 
-use std::convert::Infallible;
-
-use minicbor::Encoder;
+use phantom_base::cbor::named::{self, Bytes};
+use phantom_base::{GroupId, NodeId};
+use phantom_protocol::http::Request;
+use phantom_protocol::resp::Command;
+use phantom_session::SessionId;
 use phantom_session::pg::Admission;
 use phantom_session::resp::Binding;
+use serde::{Serialize, Serializer};
 
 use super::{Event, Message, RespEvent};
+use crate::net::ConnId;
 
-type Out<'a> = Encoder<&'a mut Vec<u8>>;
-type Written = Result<(), minicbor::encode::Error<Infallible>>;
+type Payload<'a> = Bytes<&'a [u8]>;
 
-const WRITES: &str = "writing to a Vec cannot fail";
+/// Each variant has the name and the fields of a class in `phantomdb/core`, apart from `Core` and
+/// `Session`, whose payloads Python decodes further.
+#[derive(Serialize)]
+#[serde(tag = "kind")]
+enum NamedEvent<'a> {
+    Core {
+        message: Payload<'a>,
+    },
+    Session {
+        session: SessionId,
+        event: u64,
+        request: &'a str,
+        body: Payload<'a>,
+    },
+    ElectionDue {
+        groups: &'a [GroupId],
+    },
+    ControlReceived {
+        peer: NodeId,
+        message: Payload<'a>,
+    },
+    Ended {
+        token: u64,
+        outcome: Payload<'a>,
+    },
+    FirstMessage {
+        connection: u64,
+        whence: &'a str,
+        certified: Option<&'a str>,
+        message: Payload<'a>,
+    },
+    Answered {
+        token: u64,
+        connection: u64,
+        certified: Option<&'a str>,
+        message: Payload<'a>,
+    },
+    DialFailed {
+        token: u64,
+        why: &'a str,
+        is_refused: bool,
+    },
+    Distrusted {
+        address: &'a str,
+        dialled: bool,
+        why: &'a str,
+    },
+    HttpRequest(HttpRequest<'a>),
+    SearchRequest {
+        http: HttpRequest<'a>,
+    },
+    LinkUp {
+        peer: NodeId,
+        link: Payload<'a>,
+    },
+    LinkDown {
+        peer: NodeId,
+        link: Payload<'a>,
+        why: &'a str,
+    },
+    ListenerFull {
+        listener: u32,
+    },
+    AcceptFailed {
+        listener: u32,
+        why: &'a str,
+    },
+    ClientsGone,
+    SlowTurn {
+        ms: u64,
+        took: &'a str,
+    },
+    Panic {
+        boundary: &'a str,
+        location: &'a str,
+        message: &'a str,
+    },
+    RespOpened {
+        connection: u64,
+        whence: &'a str,
+        trust: &'a str,
+        said: &'a str,
+    },
+    RespCommands {
+        connection: u64,
+        commands: Commands<'a>,
+    },
+    RespEnded {
+        connection: u64,
+    },
+    RespClosed {
+        connection: u64,
+    },
+    RespBindings {
+        number: u64,
+        bindings: &'a [Binding],
+    },
+    SharedCommands {
+        connection: u64,
+        role: Option<&'a str>,
+        database: u8,
+        protocol: u8,
+        commands: Commands<'a>,
+    },
+    SearchLeft {
+        connection: u64,
+    },
+    CatalogVersion {
+        version: u64,
+    },
+}
+
+#[derive(Serialize)]
+struct HttpRequest<'a> {
+    connection: u64,
+    whence: &'a str,
+    trust: &'a str,
+    said: &'a str,
+    method: &'a str,
+    path: &'a str,
+    query: &'a str,
+    headers: &'a [(String, String)],
+    body: Payload<'a>,
+}
+
+/// Redis commands, each a list of byte strings.
+struct Commands<'a>(&'a [Command]);
+
+struct Words<'a>(&'a Command);
+
+impl Serialize for Commands<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.iter().map(Words))
+    }
+}
+
+impl Serialize for Words<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.iter().map(Bytes))
+    }
+}
+
+/// The page of `Event::Page` is left out, so that Python can take it without a copy.
+impl Serialize for Event {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        NamedEvent::of(self).serialize(serializer)
+    }
+}
+
+impl Serialize for Message {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let event = match self {
+            Self::Event(event) => NamedEvent::of(event),
+            Self::CatalogVersion(version) => NamedEvent::CatalogVersion { version: *version },
+            Self::SearchLeft(conn) => NamedEvent::SearchLeft { connection: conn.number() },
+            Self::SharedCommands(conn, commands, mode) => NamedEvent::SharedCommands {
+                connection: conn.number(),
+                role: mode.role.as_deref(),
+                database: mode.database,
+                protocol: 2 + u8::from(mode.is_resp3),
+                commands: Commands(commands),
+            },
+        };
+        event.serialize(serializer)
+    }
+}
 
 /// Appends a batch of messages.
 pub(super) fn encode(batch: &[Message], into: &mut Vec<u8>) {
-    let out = &mut Encoder::new(into);
-    out.array(batch.len() as u64).expect(WRITES);
-    batch.iter().try_for_each(|message| write(message, out)).expect(WRITES);
+    named::append(&batch, into);
 }
 
-fn write(message: &Message, out: &mut Out<'_>) -> Written {
-    match message {
-        Message::CatalogVersion(version) => out.encode(("catalog_version", version)),
-        Message::SearchLeft(conn) => out.encode(("search_left", conn.number())),
-        Message::SharedCommands(conn, commands, mode) => {
-            out.array(4)?.str("shared_commands")?.u64(conn.number())?;
-            out.encode((&mode.role, mode.database, 2 + u8::from(mode.is_resp3)))?;
-            return write_commands(commands, out);
+impl<'a> NamedEvent<'a> {
+    fn of(event: &'a Event) -> Self {
+        match event {
+            Event::Core(message) => Self::Core { message: Bytes(message) },
+            Event::Session(session, event, request, body) => {
+                Self::Session { session: *session, event: *event, request, body: Bytes(body) }
+            }
+            Event::ElectionDue(groups) => Self::ElectionDue { groups },
+            Event::Control(peer, message) => {
+                Self::ControlReceived { peer: *peer, message: Bytes(message) }
+            }
+            Event::Ended(token, outcome)
+            | Event::Results(token, outcome)
+            | Event::Page(token, outcome, _) => {
+                Self::Ended { token: *token, outcome: Bytes(outcome) }
+            }
+            Event::First { conn, from, certified, message } => Self::FirstMessage {
+                connection: conn.number(),
+                whence: from,
+                certified: certified.as_deref(),
+                message: Bytes(message),
+            },
+            Event::Answer { token, conn, certified, message } => Self::Answered {
+                token: *token,
+                connection: conn.number(),
+                certified: certified.as_deref(),
+                message: Bytes(message),
+            },
+            &Event::DialFailed { token, ref why, is_refused } => {
+                Self::DialFailed { token, why, is_refused }
+            }
+            &Event::Distrusted { ref with, dialled, ref why } => {
+                Self::Distrusted { address: with, dialled, why }
+            }
+            Event::Http { conn, from, admission, request } => {
+                Self::HttpRequest(HttpRequest::new(*conn, from, admission, request))
+            }
+            Event::Search { conn, from, admission, request } => {
+                Self::SearchRequest { http: HttpRequest::new(*conn, from, admission, request) }
+            }
+            Event::LinkUp(peer, link) => Self::LinkUp { peer: *peer, link: Bytes(link) },
+            Event::LinkDown(peer, link, why) => {
+                Self::LinkDown { peer: *peer, link: Bytes(link), why }
+            }
+            Event::ListenerFull(listener) => Self::ListenerFull { listener: listener.0 },
+            Event::AcceptFailed(listener, why) => Self::AcceptFailed { listener: listener.0, why },
+            Event::ClientsGone => Self::ClientsGone,
+            Event::SlowTurn(ms, took) => Self::SlowTurn { ms: *ms, took },
+            Event::Panic(report) => Self::Panic {
+                boundary: report.boundary,
+                location: &report.location,
+                message: &report.message,
+            },
+            Event::Resp(event) => Self::of_resp(event),
         }
-        Message::Event(Event::Resp(event)) => return write_resp(event, out),
-        Message::Event(Event::Core(it)) => out.array(2)?.str("node")?.bytes(it),
-        Message::Event(Event::Control(peer, it)) => {
-            out.array(3)?.str("control")?.u32(peer.0)?.bytes(it)
-        }
-        Message::Event(Event::Ended(token, it) | Event::Results(token, it)) => {
-            out.array(3)?.str("ended")?.u64(*token)?.bytes(it)
-        }
-        Message::Event(Event::Search { conn, from, admission, request: it }) => {
-            let (trust, said) = trust_of(admission.clone());
-            out.array(10)?.str("search")?.u64(conn.number())?.str(from)?.str(trust)?.str(&said)?;
-            out.str(&it.method)?.str(&it.path)?.str(&it.query)?.encode(&it.headers)?.bytes(&it.body)
-        }
-        Message::Event(event) => unreachable!("{event:?} is for the control plane"),
     }
-    .map(drop)
+
+    fn of_resp(event: &'a RespEvent) -> Self {
+        match event {
+            RespEvent::Opened(conn, whence, admission) => {
+                let (trust, said) = trust_of(admission);
+                Self::RespOpened { connection: conn.number(), whence, trust, said }
+            }
+            RespEvent::Commands(conn, commands, _) => {
+                Self::RespCommands { connection: conn.number(), commands: Commands(commands) }
+            }
+            RespEvent::Ended(conn) => Self::RespEnded { connection: conn.number() },
+            RespEvent::Closed(conn) => Self::RespClosed { connection: conn.number() },
+            RespEvent::Bindings(number, bindings) => {
+                Self::RespBindings { number: *number, bindings }
+            }
+        }
+    }
 }
 
-fn write_commands(commands: &[phantom_protocol::resp::Command], out: &mut Out<'_>) -> Written {
-    out.array(commands.len() as u64)?;
-    for words in commands {
-        out.array(words.len() as u64)?;
-        words.iter().try_for_each(|word| out.bytes(word).map(drop))?;
+impl<'a> HttpRequest<'a> {
+    fn new(conn: ConnId, whence: &'a str, admission: &'a Admission, request: &'a Request) -> Self {
+        let (trust, said) = trust_of(admission);
+        let Request { method, path, query, headers, body } = request;
+        let connection = conn.number();
+        Self { connection, whence, trust, said, method, path, query, headers, body: Bytes(body) }
     }
-    Ok(())
-}
-
-fn write_resp(event: &RespEvent, out: &mut Out<'_>) -> Written {
-    match event {
-        RespEvent::Opened(conn, from, admission) => {
-            let (trust, said) = trust_of(admission.clone());
-            out.encode(("resp_opened", conn.number(), from, trust, said))
-        }
-        RespEvent::Commands(conn, commands, _) => {
-            return write_commands(
-                commands,
-                out.array(3)?.str("resp_commands")?.u64(conn.number())?,
-            );
-        }
-        RespEvent::Ended(conn) => out.encode(("resp_ended", conn.number())),
-        RespEvent::Closed(conn) => out.encode(("resp_closed", conn.number())),
-        RespEvent::Bindings(number, bindings) => {
-            let bindings: Vec<_> = bindings.iter().cloned().map(binding_fields).collect();
-            out.encode(("resp_bindings", number, bindings))
-        }
-    }
-    .map(drop)
 }
 
 /// How a connection authenticates, and the role or the reason for a refusal.
-pub fn trust_of(admission: Admission) -> (&'static str, String) {
+fn trust_of(admission: &Admission) -> (&'static str, &str) {
     match admission {
-        Admission::Anyone => ("anyone", String::new()),
+        Admission::Anyone => ("anyone", ""),
         Admission::Role(role) => ("certified", role),
-        Admission::Password(_) => ("encrypted", String::new()),
-        Admission::Nobody(why) => ("nobody", why.message.clone()),
+        Admission::Password(_) => ("encrypted", ""),
+        Admission::Nobody(why) => ("nobody", &why.message),
     }
-}
-
-type BindingFields =
-    (u32, String, String, Option<String>, Option<String>, String, Vec<(String, String)>);
-
-/// The fields of a binding, in the order in which Python reads them.
-pub fn binding_fields(it: Binding) -> BindingFields {
-    (it.table, it.schema, it.name, it.key_prefix, it.follow_prefix, it.key_column, it.columns)
 }

@@ -18,7 +18,6 @@ use phantom_session::health::Profile;
 use phantom_session::pg::Admission;
 
 pub use self::channel::{Channel, Message, read_frame, write_frame};
-pub use self::encoding::{binding_fields, trust_of};
 pub use self::resp::{RespCommand, RespEvent};
 pub use self::sharing::Sharing;
 use crate::net::{ConnId, ListenerId};

@@ -108,7 +108,7 @@ impl Changes {
             IndexKey::of(column)
         };
         let keys = index.field("keys").elements().into_iter().map(key).collect();
-        let is_unique = minicbor::decode(index.field("is_unique").0).unwrap();
+        let is_unique = index.field("is_unique").read();
         let storage_id = oid + 1;
         table.indexes.push(Index { oid, storage_id, name, keys, is_unique, ..Index::default() });
     }
@@ -124,10 +124,16 @@ impl Changes {
 
 /// The CBOR value at the start of some bytes.
 #[derive(Clone, Copy)]
-struct Value<'a>(&'a [u8]);
+pub struct Value<'a>(pub &'a [u8]);
 
 impl<'a> Value<'a> {
-    fn field(self, name: &str) -> Self {
+    /// Decodes the value.
+    pub fn read<T: minicbor::Decode<'a, ()>>(self) -> T {
+        minicbor::decode(self.0).unwrap()
+    }
+
+    /// A field of a map.
+    pub fn field(self, name: &str) -> Self {
         let mut input = Decoder::new(self.0);
         for _ in 0..input.map().unwrap().unwrap() {
             if input.str().unwrap() == name {
@@ -208,9 +214,9 @@ fn split_shard(request: Value<'_>, existing: &[Value<'_>]) -> Vec<u8> {
             panic!("{} has no shards", table.name)
         };
         let split = Split {
-            parent: minicbor::decode(request.field("parent").0).unwrap(),
+            parent: request.field("parent").read(),
             first_set: FIRST_SHARD_SET + sharding.map.next_number(),
-            points: minicbor::decode(request.field("points").0).unwrap(),
+            points: request.field("points").read(),
         };
         sharding.map = sharding.map.with_splits(vec![split]).unwrap();
         table.version += 1;

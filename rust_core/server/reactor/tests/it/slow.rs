@@ -9,6 +9,7 @@ use phantom_sim::{MS, Simulation};
 
 use crate::cluster::Cluster;
 use crate::control::plan;
+use crate::schema::Value;
 use crate::statements::client::Client;
 use crate::statements::resets::{answered, connected};
 use crate::statements::workload::{COUNT, prepare};
@@ -42,11 +43,12 @@ fn take_reports(cluster: &mut Cluster) -> (Vec<Report>, Vec<u64>) {
     for event in cluster.take_events(0) {
         let Event::Core(event) = event else { continue };
         let mut input = Decoder::new(&event);
-        input.array().unwrap();
+        let fields = input.map().unwrap().unwrap();
+        assert_eq!(input.str().unwrap(), "kind");
         match input.str().unwrap() {
-            "slow_statement" => {
+            "SlowStatement" => {
                 let mut report = Report::new();
-                for _ in 0..input.map().unwrap().unwrap() {
+                for _ in 1..fields {
                     let key = input.str().unwrap().to_owned();
                     if input.datatype().unwrap() != Type::Map {
                         report.insert(key, value(&mut input));
@@ -59,7 +61,7 @@ fn take_reports(cluster: &mut Cluster) -> (Vec<Report>, Vec<u64>) {
                 }
                 statements.push(report);
             }
-            "slow_statements_left_out" => left_out.push(input.u64().unwrap()),
+            "SlowStatementsLeftOut" => left_out.push(Value(&event).field("count").read()),
             _ => {}
         }
     }

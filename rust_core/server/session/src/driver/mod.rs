@@ -441,7 +441,7 @@ impl Sessions {
             Request::Bind(binding) => {
                 self.submit(id, plans::PreparePurpose::Nested(binding), false);
             }
-            Request::Compile(source) => self.ask(id, "compile", source.as_bytes().to_vec()),
+            Request::Compile(source) => self.ask(id, "compile", decisions::encode_compile(&source)),
             Request::Replicate(messages) => decisions::replication::relay(self, id, messages),
             Request::Commit => self.commit(services, id),
             Request::TwoPhase(verb, name) => two_phase::begin(self, services, id, verb, name),

@@ -4,10 +4,10 @@
 //! does not answer. The request carries the status updates that have arrived since the stream's last request.
 //! When the session ends, a `release` request follows, which the control plane answers once the slots are free.
 
-use minicbor::bytes::ByteVec;
+use phantom_base::cbor::named::Bytes;
 use phantom_base::{Map, Nanos, Set};
 
-use super::decisions::WRITES;
+use super::decisions::RequestBody;
 use super::state::Session;
 use super::{SessionEvent, SessionId};
 use crate::pg::take_status_updates;
@@ -84,8 +84,8 @@ impl Senders {
             return;
         }
         let updates = take_status_updates(&mut session.pg);
-        let updates: Vec<_> = updates.into_iter().map(ByteVec::from).collect();
-        let body = minicbor::to_vec(updates).expect(WRITES);
+        let status_updates = updates.into_iter().map(Bytes).collect();
+        let body = RequestBody::Interrupt { status_updates }.encode();
         self.requests.push((session.id, SessionEvent { id: *next_event, kind: "interrupt", body }));
         *next_event += 1;
     }

@@ -8,14 +8,14 @@
 //! - Neither literals nor parameter values are logged, because a reader of the log may have no right to read rows.
 //! - The log is rate-limited. The number of omitted statements is logged at the end of the second.
 
-use minicbor::Encoder;
+use phantom_base::cbor::named::{self, Pairs};
 use phantom_base::sync::Arc;
 use phantom_base::{Nanos, SqlState};
 use phantom_gateway::front::FrontId;
 use phantom_ir::bound::Command;
 use phantom_leader::catalog::Catalog;
-use phantom_leader::cbor::WRITES;
 use phantom_statement::Prepared;
+use serde::Serialize;
 
 use super::directory::Directory;
 use super::state::Session;
@@ -245,13 +245,8 @@ impl SlowLog {
             return;
         }
         if self.left_out > 0 {
-            let mut event = Vec::new();
-            Encoder::new(&mut event)
-                .array(2)
-                .and_then(|out| out.str("slow_statements_left_out"))
-                .and_then(|out| out.u64(self.left_out))
-                .expect(WRITES);
-            self.events.push(event);
+            let event = SlowEvent::SlowStatementsLeftOut { count: self.left_out };
+            self.events.push(named::encode(&event));
         }
         (self.reported, self.left_out) = (0, 0);
     }
@@ -359,33 +354,46 @@ pub fn cut(text: &str) -> &str {
     text.get(..end).unwrap_or_default()
 }
 
+/// Each variant has the name and the fields of a class in `phantomdb/core/events.py`.
+#[derive(Serialize)]
+#[serde(tag = "kind")]
+enum SlowEvent<'a> {
+    SlowStatement {
+        ms: u64,
+        session: u32,
+        user: &'a str,
+        database: &'a str,
+        application_name: &'a str,
+        client: &'a str,
+        statement: &'a str,
+        rows: u64,
+        sqlstate: &'a str,
+        waited_ms: Pairs<'a, &'a str, u64>,
+    },
+    SlowStatementsLeftOut {
+        count: u64,
+    },
+}
+
 fn encode(took_ns: Nanos, timing: &Timing, pg: &PgSession, from: &str) -> Vec<u8> {
     const MS: Nanos = 1_000_000;
     let application = pg.settings().show("application_name").unwrap_or_default();
     let text = timing.text.as_deref().unwrap_or_default();
     let text = normalize(text, last_parameter(text));
-    let waited = || Wait::NAMES.iter().zip(timing.waited).filter(|(_, ns)| *ns >= MS);
-    let mut bytes = Vec::new();
-    let mut out = Encoder::new(&mut bytes);
-    let mut write = || -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        out.array(2)?.str("slow_statement")?.map(10)?;
-        out.str("ms")?.u64(took_ns / MS)?;
-        out.str("session")?.u32(pg.identity().pid)?;
-        out.str("user")?.str(pg.role())?;
-        out.str("database")?.str(pg.database())?;
-        out.str("application_name")?.str(&application)?;
-        out.str("client")?.str(from)?;
-        out.str("statement")?.str(cut(&text))?;
-        out.str("rows")?.u64(timing.rows)?;
-        out.str("sqlstate")?.str(timing.failed.as_ref().map_or("", SqlState::as_str))?;
-        out.str("waited_ms")?.map(waited().count() as u64)?;
-        for (name, ns) in waited() {
-            out.str(name)?.u64(ns / MS)?;
-        }
-        Ok(())
-    };
-    write().expect(WRITES);
-    bytes
+    let waited = Wait::NAMES.into_iter().zip(timing.waited).filter(|(_, ns)| *ns >= MS);
+    let waited: Vec<_> = waited.map(|(name, ns)| (name, ns / MS)).collect();
+    named::encode(&SlowEvent::SlowStatement {
+        ms: took_ns / MS,
+        session: pg.identity().pid,
+        user: pg.role(),
+        database: pg.database(),
+        application_name: &application,
+        client: from,
+        statement: cut(&text),
+        rows: timing.rows,
+        sqlstate: timing.failed.as_ref().map_or("", SqlState::as_str),
+        waited_ms: Pairs(&waited),
+    })
 }
 
 #[cfg(test)]

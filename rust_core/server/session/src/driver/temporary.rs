@@ -8,7 +8,7 @@
 //!   (`phantomdb/control/cluster/orphaned_schemas.py`).
 //! - As in PostgreSQL, an ended session keeps its advisory locks until then, so the next holder finds no leftovers.
 
-use minicbor::Encoder;
+use phantom_base::cbor;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Nanos, Severity, sqlstate};
 use phantom_gateway::Input;
@@ -16,7 +16,6 @@ use phantom_groups::entry::TxnId;
 use phantom_leader::catalog::Catalog;
 use phantom_types::{TEMPORARY, is_temporary};
 
-use super::decisions::WRITES;
 use super::directory::Directory;
 use super::signals::pid_of;
 use super::state::Session;
@@ -152,22 +151,14 @@ impl TemporarySchemas {
     pub fn list(&self) -> Vec<u8> {
         let catalog = self.catalog.snapshot();
         let names = catalog.schemas().map(|(_, name)| name).filter(|name| is_temporary(name));
-        let schemas: Vec<_> = names.filter_map(|name| Some((name, Owner::of(name)?))).collect();
-        let mut bytes = Vec::new();
-        let mut out = Encoder::new(&mut bytes);
-        out.array(schemas.len() as u64).expect(WRITES);
-        for (name, Owner { node, incarnation, session }) in schemas {
+        let schemas = names.filter_map(|name| {
+            let Owner { node, incarnation, session } = Owner::of(name)?;
             let is_own = (node, incarnation) == (self.node, self.incarnation);
             let listed =
-                self.directory.listed.lock().get(&pid_of(self.node, session)).map(|it| it.id);
-            let lives = is_own && listed == Some(session);
-            let written = out.array(4).and_then(|out| out.str(name)).and_then(|out| out.u32(node));
-            written
-                .and_then(|out| out.u32(incarnation))
-                .and_then(|out| out.bool(lives))
-                .expect(WRITES);
-        }
-        bytes
+                self.directory.listed.lock().get(&pid_of(self.node, session)).map(|entry| entry.id);
+            Some((name, node, incarnation, is_own && listed == Some(session)))
+        });
+        cbor::encode(schemas.collect::<Vec<_>>())
     }
 }
 

@@ -10,7 +10,8 @@
 mod checks;
 mod tally;
 
-use minicbor::Decoder;
+use minicbor::{Decode, Decoder};
+use phantom_base::cbor::Read;
 use phantom_base::{Error, Map, Nanos, Term, Timestamp, sqlstate};
 use phantom_pg_catalog::ShownReplica;
 use phantom_pg_catalog::shards::ShownNode;
@@ -60,32 +61,54 @@ pub enum Phase {
     Stopping,
 }
 
+impl<C> Decode<'_, C> for Phase {
+    fn decode(input: &mut Decoder<'_>, _: &mut C) -> Read<Self> {
+        Ok(match input.str()? {
+            "serving" => Self::Serving,
+            "stopping" => Self::Stopping,
+            _ => Self::Starting,
+        })
+    }
+}
+
 /// The control plane's description of this node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Decode)]
 pub struct Profile {
     /// The lifecycle phase.
+    #[n(0)]
     pub phase: Phase,
     /// The reason why startup is waiting, as a JSON string; may be empty.
+    #[n(1)]
     pub why: String,
     /// JSON object members, each preceded by a comma, to append to the node's description.
+    #[n(2)]
     pub description: String,
     /// The node's tags.
+    #[n(3)]
     pub tags: Vec<(String, String)>,
     /// The replication lag in bytes and milliseconds; `None` until the node has caught up once.
+    #[n(4)]
     pub lag: Option<(u64, u64)>,
     /// The other members.
+    #[n(5)]
     pub others: Vec<ShownReplica>,
     /// The initial settings of every session.
+    #[n(6)]
     pub settings: Vec<(String, String)>,
     /// All members, this node among them.
+    #[n(7)]
     pub members: Vec<ShownNode>,
     /// The members that get no shards.
+    #[n(8)]
     pub shardless: Vec<u32>,
     /// The nodes that hold a copy of each shard's set.
+    #[n(9)]
     pub copies: Map<u32, Vec<u32>>,
     /// Whether this node has no vote in the system group.
+    #[n(10)]
     pub is_learner: bool,
     /// The most that a ready replica may lag, unless the check names its own limit.
+    #[n(11)]
     pub lag_bytes_max: u64,
 }
 
@@ -101,46 +124,7 @@ impl Profile {
     /// # Errors
     /// `22023` for bytes that do not decode.
     pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
-        let mut input = Decoder::new(bytes);
-        let other = |(node, name, host, is_linked, position, lag_us, is_voter)| ShownReplica {
-            node,
-            name,
-            host,
-            is_linked,
-            position,
-            lag_us,
-            is_voter,
-        };
-        let member = |(node, name, host, port, is_active, linked)| ShownNode {
-            node,
-            name,
-            host,
-            port,
-            is_active,
-            linked,
-        };
-        let mut read = || -> Result<Self, minicbor::decode::Error> {
-            input.array()?;
-            Ok(Self {
-                phase: match input.str()? {
-                    "serving" => Phase::Serving,
-                    "stopping" => Phase::Stopping,
-                    _ => Phase::Starting,
-                },
-                why: input.decode()?,
-                description: input.decode()?,
-                tags: input.decode()?,
-                lag: input.decode()?,
-                others: input.decode::<Vec<_>>()?.into_iter().map(other).collect(),
-                settings: input.decode()?,
-                members: input.decode::<Vec<_>>()?.into_iter().map(member).collect(),
-                shardless: input.decode()?,
-                copies: input.decode::<Vec<_>>()?.into_iter().collect(),
-                is_learner: input.decode()?,
-                lag_bytes_max: input.decode().unwrap_or(u64::MAX),
-            })
-        };
-        read().map_err(|error| {
+        minicbor::decode(bytes).map_err(|error| {
             Error::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid profile: {error}"))
         })
     }

@@ -47,7 +47,7 @@ pub struct Mode {
 }
 
 /// A table whose options give a meaning to keys of database 0.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Binding {
     /// The table's OID.
     pub table: u32,

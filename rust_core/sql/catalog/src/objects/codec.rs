@@ -1,60 +1,89 @@
-//! The parts that derived codecs of descriptors share.
+//! The parts that the derived codecs of descriptors share.
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::encode::{Error as EncodeError, Write};
-use minicbor::{Decode, Decoder, Encode, Encoder};
-use phantom_types::TypeId;
+use minicbor::{Decoder, Encode, Encoder};
+use phantom_base::cbor::{self, Malformed, Read};
 
-use super::{Firing, Language, Mode, Strategy};
+use super::{
+    Access, DeferrableKey, Firing, Formula, Grant, KeyExpression, Language, Mode, PolicyCondition,
+    Strategy,
+};
 
-/// The `is_nil` of a last field that is written as null. A derived encoder would omit it.
-pub fn never_omitted<T>(_: &T) -> bool {
-    false
-}
+cbor::scalars!(Access, DeferrableKey, Formula, Grant, KeyExpression, PolicyCondition);
 
 /// Implements the codec of an enum that is stored as the name of its variant.
 macro_rules! stored_by_name {
-    ($type:ident, $name:ident, $all:expr, $what:literal) => {
-        impl<C> Encode<C> for $type {
-            fn encode<W: Write>(
-                &self,
-                out: &mut Encoder<W>,
-                _: &mut C,
-            ) -> Result<(), EncodeError<W::Error>> {
-                out.str(self.$name()).map(drop)
-            }
-        }
-
-        impl<C> Decode<'_, C> for $type {
-            fn decode(input: &mut Decoder<'_>, _: &mut C) -> Result<Self, DecodeError> {
-                let name = input.str()?;
-                let found = $all.into_iter().find(|it| it.$name() == name);
-                found.ok_or_else(|| DecodeError::message(format!("unknown {} {name}", $what)))
-            }
-        }
+    ($type:ident, $name:ident, $what:literal) => {
+        cbor::converted!($type as &str, |variant| variant.$name(), |name| {
+            let found = $type::ALL.into_iter().find(|variant| variant.$name() == name);
+            found.ok_or_else(|| Malformed::message(format!("unknown {} {name}", $what)))
+        });
     };
 }
 
-stored_by_name!(Firing, letter, Firing::ALL, "trigger state");
-stored_by_name!(Language, name, Language::ALL, "language");
-stored_by_name!(Mode, letter, Mode::ALL, "parameter mode");
-stored_by_name!(Strategy, name, Strategy::ALL, "partition strategy");
+stored_by_name!(Firing, letter, "trigger state");
+stored_by_name!(Language, name, "language");
+stored_by_name!(Mode, letter, "parameter mode");
+stored_by_name!(Strategy, name, "partition strategy");
 
-/// The codec of a type, as its OID.
-pub(super) mod type_oid {
-    use super::{DecodeError, Decoder, EncodeError, Encoder, TypeId, Write};
+/// The position of the kind tag in a `Header`, and the number of its fields.
+const KIND_POSITION: u64 = 5;
+const HEADER_FIELDS: u64 = 8;
 
-    #[expect(clippy::trivially_copy_pass_by_ref, reason = "the derived encoder passes a reference")]
-    pub fn encode<C, W: Write>(
-        ty: &TypeId,
-        out: &mut Encoder<W>,
-        _: &mut C,
-    ) -> Result<(), EncodeError<W::Error>> {
-        out.u32(ty.0).map(drop)
+/// The fields that begin every descriptor. An object's own codec leaves nulls for those that it lacks.
+#[derive(Encode)]
+pub(super) struct Header<'a> {
+    #[n(0)]
+    pub format: u32,
+    #[n(1)]
+    pub oid: u32,
+    #[n(2)]
+    pub version: u32,
+    #[n(3)]
+    pub storage_id: u32,
+    #[n(4)]
+    pub colocation: u32,
+    #[n(5)]
+    pub kind: u8,
+    #[n(6)]
+    pub schema: &'a str,
+    #[n(7)]
+    pub name: &'a str,
+}
+
+impl Header<'_> {
+    /// Puts the header in place of the first fields of an encoded object, and keeps at most `fields_max` in all.
+    pub fn over(&self, object: &[u8], fields_max: u64) -> Vec<u8> {
+        const VALID: &str = "an encoded object is an array that begins with a header";
+        let input = &mut Decoder::new(object);
+        let fields = cbor::array_length(input).expect(VALID).min(fields_max);
+        skip(input, HEADER_FIELDS).expect(VALID);
+        let start = input.position();
+        skip(input, fields - HEADER_FIELDS).expect(VALID);
+
+        let mut bytes = Vec::new();
+        Encoder::new(&mut bytes).array(fields).expect("writing to a Vec cannot fail");
+        // The header's own array has a head of one byte.
+        bytes.extend_from_slice(&cbor::encode(self)[1..]);
+        bytes.extend_from_slice(&object[start..input.position()]);
+        bytes
     }
+}
 
-    pub fn decode<C>(input: &mut Decoder<'_>, _: &mut C) -> Result<TypeId, DecodeError> {
-        let oid = input.u32()?;
-        TypeId::from_oid(oid).ok_or_else(|| DecodeError::message(format!("unknown type {oid}")))
-    }
+/// Reads a descriptor's number of fields and its format.
+pub(super) fn read_format(bytes: &[u8]) -> Read<(u64, u32)> {
+    let input = &mut Decoder::new(bytes);
+    Ok((cbor::array_length(input)?, input.u32()?))
+}
+
+/// Reads a descriptor's kind tag.
+pub(super) fn read_kind(bytes: &[u8]) -> Read<u8> {
+    let input = &mut Decoder::new(bytes);
+    cbor::array_length(input)?;
+    skip(input, KIND_POSITION)?;
+    input.u8()
+}
+
+/// Skips a number of fields.
+pub(super) fn skip(input: &mut Decoder<'_>, fields: u64) -> Read<()> {
+    (0..fields).try_for_each(|_| input.skip())
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use minicbor::{Decode, Decoder, Encode, Encoder};
+use minicbor::{Decode, Decoder, Encode};
 use phantom_types::TypeId;
 
 use super::{
@@ -175,10 +175,13 @@ fn a_trigger_keeps_its_bytes() {
         firing: Firing::Replica,
         ..Trigger::of_type_bits(17)
     };
-    let mut bytes = Vec::new();
-    trigger.write(&mut Encoder::new(&mut bytes)).unwrap();
+    let bytes = minicbor::to_vec(&trigger).unwrap();
     assert_eq!(bytes, b"\x8a\x07\x61t\x08\x11\x81\x01\x81\x61x\xf6\x61n\x61R\xf6");
-    let table = Table { columns: vec![Column::new("c", TypeId::INT4)], ..Table::default() };
-    assert_eq!(Trigger::read(&mut Decoder::new(&bytes), &table).unwrap(), trigger);
-    assert!(Trigger::read(&mut Decoder::new(&bytes), &Table::default()).is_err());
+    assert_eq!(minicbor::decode::<Trigger>(&bytes).unwrap(), trigger);
+
+    // Its table must have the column.
+    let mut table = Table { triggers: vec![trigger], ..Table::default() };
+    assert!(Table::decode(&table.encode()).is_err());
+    table.columns.push(Column::new("c", TypeId::INT4));
+    assert_eq!(Table::decode(&table.encode()), Ok(table));
 }

@@ -5,18 +5,18 @@
 
 use std::sync::LazyLock;
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::encode::{Error as EncodeError, Write};
-use minicbor::{Decode, Decoder, Encode, Encoder};
+use minicbor::{Decode, Encode};
 use phantom_base::Map;
+use phantom_base::cbor::{self, Malformed};
 use phantom_base::sync::Mutex;
 use phantom_text::collator::{Collator, VERSION as COLLATOR_VERSION};
 use phantom_types::{Ctype, FIRST_USER_OID, quoted};
 
 /// A collation. All but `Locale` sort by bytes, and differ only in case mapping.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Collation {
     /// The default collation of the database.
+    #[default]
     Default,
     /// `C`
     C,
@@ -227,20 +227,7 @@ impl Locale {
     }
 }
 
-impl<C> Encode<C> for Collation {
-    fn encode<W: Write>(
-        &self,
-        out: &mut Encoder<W>,
-        _: &mut C,
-    ) -> Result<(), EncodeError<W::Error>> {
-        out.str(self.stored()).map(drop)
-    }
-}
-
-impl<C> Decode<'_, C> for Collation {
-    fn decode(input: &mut Decoder<'_>, _: &mut C) -> Result<Self, DecodeError> {
-        let stored = input.str()?;
-        Self::known(stored)
-            .ok_or_else(|| DecodeError::message(format!("unknown collation {stored}")))
-    }
-}
+cbor::converted!(Collation as &str, |collation| collation.stored(), |stored| {
+    Collation::known(stored)
+        .ok_or_else(|| Malformed::message(format!("unknown collation {stored}")))
+});

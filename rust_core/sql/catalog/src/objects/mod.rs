@@ -12,6 +12,8 @@ mod collation;
 mod descriptor;
 mod distribution;
 mod exclusion;
+#[cfg(test)]
+mod golden;
 mod index_key;
 mod inheritance;
 pub mod large_objects;
@@ -37,7 +39,6 @@ mod view;
 pub use bound_name::BoundName;
 pub use changed_settings::ChangedSettings;
 pub use check::REGCLASS_CAST;
-pub use codec::never_omitted;
 pub use collation::{Collation, Locale, UserCollation};
 pub use descriptor::{
     Column, ColumnDefault, Hint, Hnsw, Identity, Inverted, InvertedKind, KeyPrefixes, Method,

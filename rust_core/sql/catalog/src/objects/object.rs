@@ -6,14 +6,10 @@
 //! An object has a *schema key* that holds its version, and names that are unique in its schema.
 //! The names of schemas live in the schema whose name is empty.
 
-use std::convert::Infallible;
+use phantom_base::{Error, cbor, sqlstate};
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::encode::Error as WriteError;
-use minicbor::{Decoder, Encoder};
-use phantom_base::{Error, sqlstate};
-
-use super::descriptor::{Table, counted};
+use super::codec::{Header, read_kind};
+use super::descriptor::Table;
 use super::namespace::{CATALOG_SET, Namespace};
 use super::roles::Role;
 use super::roles::database::Database;
@@ -21,19 +17,19 @@ use super::routine::Routine;
 use super::user_type::UserType;
 
 /// The kind tag of a schema. Tables and sequences have the lower tags.
-pub(super) const NAMESPACE: u8 = 3;
+const NAMESPACE: u8 = 3;
 /// The kind tag of a role.
-pub(super) const ROLE: u8 = 8;
+const ROLE: u8 = 8;
 /// The kind tag of an enum type.
-pub(super) const ENUMERATION: u8 = 9;
+const ENUMERATION: u8 = 9;
 /// The kind tag of a database.
-pub(super) const DATABASE: u8 = 10;
+const DATABASE: u8 = 10;
 /// The kind tag of a function or procedure.
-pub(super) const ROUTINE: u8 = 11;
+const ROUTINE: u8 = 11;
 /// The kind tag of a domain.
-pub(super) const DOMAIN: u8 = 12;
+const DOMAIN: u8 = 12;
 /// The kind tag of a composite type.
-pub(super) const COMPOSITE: u8 = 13;
+const COMPOSITE: u8 = 13;
 
 /// A catalog object.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -191,14 +187,37 @@ impl Object {
 
     /// Its CBOR form.
     pub fn encode(&self) -> Vec<u8> {
-        match self {
-            Self::Table(table) => table.encode(),
-            Self::Namespace(namespace) => encoded(|out| namespace.write(out)),
-            Self::Role(role) => encoded(|out| role.write(out)),
-            Self::UserType(of) => encoded(|out| of.write(out)),
-            Self::Database(database) => encoded(|out| database.write(out)),
-            Self::Routine(routine) => encoded(|out| routine.write(out)),
-        }
+        let header = |kind, schema, name| Header {
+            format: 1,
+            oid: self.oid(),
+            version: self.version(),
+            storage_id: 0,
+            colocation: CATALOG_SET,
+            kind,
+            schema,
+            name,
+        };
+        let (header, encoded) = match self {
+            Self::Table(table) => return table.encode(),
+            Self::Namespace(schema) => (header(NAMESPACE, "", &schema.name), cbor::encode(schema)),
+            Self::Role(role) => (header(ROLE, Role::SCHEMA, &role.name), cbor::encode(role)),
+            Self::Database(database) => {
+                (header(DATABASE, "", &database.name), cbor::encode(database))
+            }
+            Self::Routine(routine) => {
+                (header(ROUTINE, &routine.schema, &routine.name), cbor::encode(routine))
+            }
+            Self::UserType(user_type) => {
+                let kind = match user_type.base() {
+                    Some(_) => DOMAIN,
+                    None if user_type.ty().is_enum() => ENUMERATION,
+                    None => COMPOSITE,
+                };
+                let header = header(kind, &user_type.schema, &user_type.name);
+                return header.over(&cbor::encode(user_type), user_type.stored_fields());
+            }
+        };
+        header.over(&encoded, u64::MAX)
     }
 
     /// Reads the CBOR form.
@@ -206,13 +225,12 @@ impl Object {
     /// # Errors
     /// `0A000` for a newer format, `XX001` for bytes that are not a descriptor.
     pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
-        let mut input = Decoder::new(bytes);
-        let read = match kind(bytes) {
-            Ok(NAMESPACE) => Namespace::read(&mut input).map(Self::Namespace),
-            Ok(ROLE) => Role::read(&mut input).map(Self::Role),
-            Ok(ENUMERATION | DOMAIN | COMPOSITE) => UserType::read(&mut input).map(Self::UserType),
-            Ok(DATABASE) => Database::read(&mut input).map(Self::Database),
-            Ok(ROUTINE) => Routine::read(&mut input).map(Self::Routine),
+        let read = match read_kind(bytes) {
+            Ok(NAMESPACE) => cbor::decode(bytes).map(Self::Namespace),
+            Ok(ROLE) => cbor::decode(bytes).map(Self::Role),
+            Ok(ENUMERATION | DOMAIN | COMPOSITE) => UserType::read(bytes).map(Self::UserType),
+            Ok(DATABASE) => cbor::decode(bytes).map(Self::Database),
+            Ok(ROUTINE) => cbor::decode(bytes).map(Self::Routine),
             _ => return Table::decode(bytes).map(Self::Table),
         };
         read.map_err(|error| {
@@ -220,22 +238,6 @@ impl Object {
             Error::new(sqlstate::DATA_CORRUPTED, message)
         })
     }
-}
-
-fn encoded(
-    write: impl FnOnce(&mut Encoder<&mut Vec<u8>>) -> Result<(), WriteError<Infallible>>,
-) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    write(&mut Encoder::new(&mut bytes)).expect("writing to a Vec cannot fail");
-    bytes
-}
-
-/// Reads the kind tag of a descriptor.
-fn kind(bytes: &[u8]) -> Result<u8, DecodeError> {
-    let mut input = Decoder::new(bytes);
-    counted(&mut input)?;
-    (0..5).try_for_each(|_| input.skip())?;
-    input.u8()
 }
 
 #[cfg(test)]

@@ -6,10 +6,11 @@ use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
 use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decode, Decoder, Encode, Encoder};
+use phantom_base::cbor::array_length;
 use phantom_base::sync::Arc;
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
-use super::descriptor::{counted, skip};
+use super::codec::skip;
 use super::{CatalogSnapshot, ForeignKey, Hint, Index, KeyExpression, Table};
 
 /// How rows are assigned to partitions.
@@ -147,7 +148,7 @@ impl<C> Encode<C> for Partition {
 
 impl<C> Decode<'_, C> for Partition {
     fn decode(input: &mut Decoder<'_>, _: &mut C) -> Result<Self, DecodeError> {
-        let (fields, parent) = (counted(input)?, input.u32()?);
+        let (fields, parent) = (array_length(input)?, input.u32()?);
         let (bound, known) = match input.str()? {
             "default" => (PartitionBound::Default, 2),
             "hash" => (PartitionBound::Hash(input.u32()?, input.u32()?), 4),
@@ -155,7 +156,7 @@ impl<C> Decode<'_, C> for Partition {
             "range" => (PartitionBound::Range(input.decode()?, input.decode()?), 4),
             _ => return Err(DecodeError::message("unknown kind of partition bound")),
         };
-        skip(input, fields, known).map(|()| Self { parent, bound })
+        skip(input, fields.saturating_sub(known)).map(|()| Self { parent, bound })
     }
 }
 

@@ -1,8 +1,8 @@
 //! Row security: the policies in a table's descriptor, and the roles that they restrict.
 
 use minicbor::{Decode, Encode};
+use phantom_base::cbor::never_omitted;
 
-use super::codec::never_omitted;
 use super::{Access, Attribute, CatalogSnapshot, Formula, PUBLIC_ROLE, Table, View};
 
 /// The row security of a table.
@@ -41,7 +41,7 @@ pub struct Policy {
     #[n(5)]
     pub using: Option<PolicyCondition>,
     /// WITH CHECK: the condition on new rows.
-    #[cbor(n(6), encode_with = "Encode::encode", is_nil = "never_omitted")]
+    #[cbor(n(6), with = "never_omitted", has_nil)]
     pub check: Option<PolicyCondition>,
 }
 
@@ -52,7 +52,7 @@ pub struct PolicyCondition {
     #[n(0)]
     pub query: View,
     /// The condition as PostgreSQL prints it, unless it has a subquery.
-    #[cbor(n(1), encode_with = "Encode::encode", is_nil = "never_omitted")]
+    #[cbor(n(1), with = "never_omitted", has_nil)]
     pub shown: Option<Formula>,
 }
 

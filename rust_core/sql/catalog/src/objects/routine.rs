@@ -3,72 +3,88 @@
 //! Routines have a namespace of their own, in which the name includes the input types. The body is
 //! opaque to the catalog. Python reads the same bytes (`phantomdb/control/catalog/routines`).
 
-use std::convert::Infallible;
-
-use minicbor::decode::Error as DecodeError;
-use minicbor::encode::{Error as EncodeError, Write};
+use minicbor::encode::Write;
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::Set;
+use phantom_base::cbor::{self, Malformed, Read, Written, never_omitted};
 use phantom_types::signature::Volatility;
 use phantom_types::{Right, TypeId, quoted};
 
-use super::codec::never_omitted;
-use super::descriptor::{counted, skip, types_in};
-use super::namespace::CATALOG_SET;
+use super::descriptor::types_in;
 use super::{Access, BoundName, CatalogSnapshot, Grant, PUBLIC_ROLE, UserAggregate};
-
-type Written = Result<(), EncodeError<Infallible>>;
 
 /// The OIDs of the pseudo-types `record` and `trigger`.
 const RECORD: u32 = TypeId::RECORD.0;
 const TRIGGER: u32 = 2279;
 
 /// A function or a procedure.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[expect(clippy::struct_excessive_bools, reason = "independent attributes, as in pg_proc")]
 pub struct Routine {
     /// Its OID; never reused.
+    #[n(1)]
     pub oid: u32,
     /// Incremented by each change.
+    #[n(2)]
     pub version: u32,
     /// The schema that it is in.
+    #[n(6)]
     pub schema: String,
     /// Its name, which its overloads share.
+    #[n(7)]
     pub name: String,
     /// Whether it is a procedure.
+    #[n(8)]
     pub is_procedure: bool,
     /// The language of its body.
+    #[n(9)]
     pub language: Language,
     /// All parameters in order, including the outputs.
+    #[n(10)]
     pub parameters: Vec<Parameter>,
     /// The result: with outputs, the type of the only one or else `Record`. A procedure has `Record` if it has
     /// any output, and otherwise `Void`.
+    #[n(11)]
     pub result: Declared,
     /// SETOF or TABLE.
+    #[n(12)]
     pub returns_set: bool,
     /// The declared volatility.
+    #[cbor(n(13), encode_with = "encode_volatility", decode_with = "decode_volatility")]
     pub volatility: Volatility,
     /// STRICT: a NULL argument gives NULL without a call.
+    #[n(14)]
     pub is_strict: bool,
     /// SECURITY DEFINER: the body runs as the owner.
+    #[n(15)]
     pub is_security_definer: bool,
     /// The SET clauses, as names and values.
+    #[n(16)]
     pub settings: Vec<(String, String)>,
     /// The body. In SQL, statements separated by semicolons, even if it was written as RETURN or BEGIN ATOMIC.
+    #[n(17)]
     pub source: String,
     /// The compiled body in PL/pgSQL, as JSON; `None` if it was created unchecked and does not compile.
+    #[n(18)]
     pub program: Option<String>,
     /// Its owner and grants.
+    #[n(19)]
     pub access: Access,
     /// The text of COMMENT ON.
+    #[n(20)]
     pub comment: Option<String>,
     /// The attributes that only PostgreSQL's planner reads.
+    #[n(21)]
     pub hints: RoutineHints,
     /// A body that was written as RETURN or BEGIN ATOMIC, in that form.
+    #[cbor(n(22), with = "never_omitted", has_nil)]
     pub standard_body: Option<String>,
     /// Set if it is an aggregate.
+    #[n(23)]
     pub aggregate: Option<UserAggregate>,
 }
+
+cbor::record!(Routine, 23..);
 
 /// The attributes of a routine that are stored and shown, but change nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -83,7 +99,7 @@ pub struct RoutineHints {
     #[n(2)]
     pub cost: Option<String>,
     /// ROWS, as a number's text.
-    #[cbor(n(3), encode_with = "Encode::encode", is_nil = "never_omitted")]
+    #[cbor(n(3), with = "never_omitted", has_nil)]
     pub rows: Option<String>,
 }
 
@@ -109,7 +125,7 @@ pub struct Parameter {
     #[n(2)]
     pub declared: Declared,
     /// Its default, as a stored expression. A caller binds it and coerces it by assignment.
-    #[cbor(n(3), encode_with = "Encode::encode", is_nil = "never_omitted")]
+    #[cbor(n(3), with = "never_omitted", has_nil)]
     pub default: Option<String>,
 }
 
@@ -231,31 +247,45 @@ impl Declared {
 }
 
 // [OID, is a row type]. The OID decides the other variants.
-impl<C> Encode<C> for Declared {
-    fn encode<W: Write>(
-        &self,
-        out: &mut Encoder<W>,
-        _: &mut C,
-    ) -> Result<(), EncodeError<W::Error>> {
-        out.encode((self.oid(), matches!(self, Self::Row(_)))).map(drop)
+cbor::converted!(
+    Declared as (u32, bool),
+    |declared| (declared.oid(), matches!(declared, Declared::Row(_))),
+    |stored| Ok(match stored {
+        (oid, true) => Declared::Row(oid),
+        (RECORD, _) => Declared::Record,
+        (TRIGGER, _) => Declared::Trigger,
+        (oid, _) if TypeId(oid).is_domain() => Declared::Domain(oid),
+        (oid, _) => match TypeId::from_oid(oid) {
+            Some(TypeId::VOID) => Declared::Void,
+            Some(ty) if ty.is_pseudo() => Declared::Polymorphic(oid),
+            Some(ty) => Declared::Scalar(ty),
+            None => return Err(Malformed::message(format!("unknown type {oid}"))),
+        },
+    })
+);
+
+fn letter_of(volatility: Volatility) -> &'static str {
+    match volatility {
+        Volatility::Immutable => "i",
+        Volatility::Stable => "s",
+        Volatility::Volatile => "v",
     }
 }
 
-impl<C> Decode<'_, C> for Declared {
-    fn decode(input: &mut Decoder<'_>, _: &mut C) -> Result<Self, DecodeError> {
-        Ok(match input.decode::<(u32, bool)>()? {
-            (oid, true) => Self::Row(oid),
-            (RECORD, _) => Self::Record,
-            (TRIGGER, _) => Self::Trigger,
-            (oid, _) if TypeId(oid).is_domain() => Self::Domain(oid),
-            (oid, _) => match TypeId::from_oid(oid) {
-                Some(TypeId::VOID) => Self::Void,
-                Some(ty) if ty.is_pseudo() => Self::Polymorphic(oid),
-                Some(ty) => Self::Scalar(ty),
-                None => return Err(DecodeError::message(format!("unknown type {oid}"))),
-            },
-        })
-    }
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "the derived encoder passes a reference")]
+fn encode_volatility<C, W: Write>(
+    volatility: &Volatility,
+    out: &mut Encoder<W>,
+    _: &mut C,
+) -> Written<W> {
+    out.str(letter_of(*volatility))?.ok()
+}
+
+fn decode_volatility<C>(input: &mut Decoder<'_>, _: &mut C) -> Read<Volatility> {
+    let letter = input.str()?;
+    let all = [Volatility::Immutable, Volatility::Stable, Volatility::Volatile];
+    let found = all.into_iter().find(|volatility| letter_of(*volatility) == letter);
+    found.ok_or_else(|| Malformed::message("unknown volatility"))
 }
 
 fn qualified(schema: &str, name: &str) -> String {
@@ -290,9 +320,6 @@ impl Routine {
 
     /// Precedes a standard body with a changed name, so that a restore does not bind it to another object.
     pub const OUTDATED: &str = "/* Outdated: correct the names, and remove this comment. */ ";
-
-    /// The number of CBOR fields.
-    const FIELDS: u64 = 23;
 
     /// The reserved schema that holds the routine names of `schema`.
     pub fn names_of(schema: &str) -> String {
@@ -399,69 +426,7 @@ impl Routine {
 
     /// The letter of its volatility in `pg_proc`.
     pub fn volatility_letter(&self) -> &'static str {
-        match self.volatility {
-            Volatility::Immutable => "i",
-            Volatility::Stable => "s",
-            Volatility::Volatile => "v",
-        }
-    }
-
-    pub(super) fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
-        out.array(Self::FIELDS + u64::from(self.aggregate.is_some()))?;
-        out.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
-        out.u32(CATALOG_SET)?.u8(super::object::ROUTINE)?.str(&self.schema)?.str(&self.name)?;
-        out.bool(self.is_procedure)?.encode(self.language)?;
-        out.encode(&self.parameters)?.encode(self.result)?;
-        out.bool(self.returns_set)?.str(self.volatility_letter())?.bool(self.is_strict)?;
-        out.bool(self.is_security_definer)?.encode(&self.settings)?;
-        out.str(&self.source)?.encode(&self.program)?;
-        out.encode(&self.access)?.encode(&self.comment)?.encode(&self.hints)?;
-        out.encode(&self.standard_body)?;
-        self.aggregate.iter().try_for_each(|it| out.encode(it).map(drop))
-    }
-
-    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        if fields < Self::FIELDS {
-            return Err(DecodeError::message("a routine has too few fields"));
-        }
-
-        // The header has the layout of a table's descriptor. Routines use only part of it.
-        input.skip()?;
-        let (oid, version) = (input.u32()?, input.u32()?);
-        skip(input, 6, 3)?;
-
-        let routine = Self {
-            oid,
-            version,
-            schema: input.decode()?,
-            name: input.decode()?,
-            is_procedure: input.bool()?,
-            language: input.decode()?,
-            parameters: input.decode()?,
-            result: input.decode()?,
-            returns_set: input.bool()?,
-            volatility: match input.str()? {
-                "i" => Volatility::Immutable,
-                "s" => Volatility::Stable,
-                "v" => Volatility::Volatile,
-                _ => return Err(DecodeError::message("unknown volatility")),
-            },
-            is_strict: input.bool()?,
-            is_security_definer: input.bool()?,
-            settings: input.decode()?,
-            source: input.decode()?,
-            program: input.decode()?,
-            access: input.decode()?,
-            comment: input.decode()?,
-            hints: input.decode()?,
-            standard_body: input.decode()?,
-            aggregate: if fields > Self::FIELDS { input.decode()? } else { None },
-        };
-
-        // Ignore fields that a newer release has appended.
-        skip(input, fields, Self::FIELDS + 1)?;
-        Ok(routine)
+        letter_of(self.volatility)
     }
 }
 

@@ -3,15 +3,13 @@
 //! An index is a separate relation, whose entries are written in the same transaction as the row
 //! (`docs/internals/catalog.md`).
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::encode::{Error as EncodeError, Write};
-use minicbor::{Decode, Decoder, Encode, Encoder};
+use minicbor::{Decode, Encode};
 use phantom_base::Set;
+use phantom_base::cbor::{self, Read, ensure, field, is_default};
 use phantom_types::{Datum, TypeId};
 
 use super::IndexKey;
-use super::codec::type_oid;
-use super::descriptor::{Method, Table, counted, skip};
+use super::descriptor::{Method, Table};
 use super::{Collation, Distribution, Exclusion};
 
 /// An index, which may back a constraint.
@@ -81,7 +79,7 @@ pub struct KeyExpression {
     #[n(0)]
     pub name: String,
     /// The type of its values.
-    #[cbor(n(1), with = "type_oid")]
+    #[n(1)]
     pub ty: TypeId,
     /// Their collation.
     #[n(2)]
@@ -95,23 +93,32 @@ pub struct KeyExpression {
 }
 
 /// A CHECK constraint.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Check {
     /// Its OID; never reused.
+    #[n(0)]
     pub oid: u32,
     /// Its name, which no other constraint of the table has.
+    #[n(1)]
     pub name: String,
     /// The condition, as SQL text in which `$3` is the third column.
+    #[n(2)]
     pub condition: String,
     /// The condition for display, without redundant parentheses.
+    #[n(3)]
     pub shown: String,
     /// NOT VALID: older rows may violate it.
+    #[cbor(n(4), skip_if = "is_default")]
     pub is_not_valid: bool,
     /// NO INHERIT: children do not get it.
+    #[cbor(n(5), skip_if = "is_default")]
     pub is_no_inherit: bool,
     /// The comment on a domain's constraint. A table has its own list of comments.
+    #[n(6)]
     pub comment: Option<String>,
 }
+
+cbor::record!(Check, 4..);
 
 /// A FOREIGN KEY constraint. Each row has a NULL in one of its columns, or matches a parent row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -189,35 +196,26 @@ pub struct Comment {
 }
 
 /// The action of a foreign key when a referenced row is deleted or updated.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
 pub enum Referential {
     /// The statement fails if references remain at its end.
     #[default]
+    #[n(0)]
     NoAction = 0,
     /// The statement fails.
+    #[n(1)]
     Restrict = 1,
     /// The referencing rows are deleted, or get the new values.
+    #[n(2)]
     Cascade = 2,
     /// The referencing columns are set to NULL.
+    #[n(3)]
     SetNull = 3,
     /// The referencing columns are set to their defaults.
+    #[n(4)]
     SetDefault = 4,
 }
-
-impl Referential {
-    const ALL: [Self; 5] =
-        [Self::NoAction, Self::Restrict, Self::Cascade, Self::SetNull, Self::SetDefault];
-
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let number = usize::from(input.u8()?);
-        Self::ALL
-            .get(number)
-            .copied()
-            .ok_or_else(|| DecodeError::message("unknown referential action"))
-    }
-}
-
-type Written<W> = Result<(), EncodeError<<W as Write>::Error>>;
 
 /// The flag bits of a stored foreign key.
 const DEFERRABLE: u8 = 1;
@@ -334,131 +332,6 @@ impl Index {
     pub fn formulas(&self) -> impl Iterator<Item = &Formula> {
         self.expressions.iter().map(|expression| &expression.formula).chain(&self.condition)
     }
-
-    /// Writes [oid, storage id, name, [[column, flags]..], unique, constraint, nulls are equal], and if it is
-    /// not plain [expression..] and its condition or null, then its method (`Method::write`),
-    /// the columns of INCLUDE, its `DeferrableKey`, the collation or null of each key, and its `Exclusion`.
-    ///
-    /// # Errors
-    /// Errors from the encoder.
-    pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        let optional = [
-            !self.method.is_ordered(),
-            !self.included.is_empty(),
-            self.deferrable.is_some(),
-            self.keys.iter().any(|it| it.collation.is_some()),
-            self.exclusion.is_some(),
-        ];
-        let more = optional.iter().rposition(|is_set| *is_set).map_or(0, |at| at as u64 + 1);
-        let is_short = self.is_plain() && more == 0;
-        out.array(if is_short { 7 } else { 9 + more })?;
-        out.u32(self.oid)?.u32(self.storage_id)?.str(&self.name)?;
-        out.array(self.keys.len() as u64)?;
-        for key in &self.keys {
-            out.array(2)?.u16(key.column)?.u8(key.flags())?;
-        }
-        out.bool(self.is_unique)?.bool(self.is_constraint)?.bool(self.nulls_are_equal)?;
-        if !is_short {
-            write_formulas(&self.expressions, self.condition.as_ref(), out)?;
-        }
-        if more > 0 {
-            self.method.write(out)?;
-        }
-        if more > 1 {
-            out.encode(&self.included)?;
-        }
-        if more > 2 {
-            out.encode(self.deferrable)?;
-        }
-        if more > 3 {
-            out.encode(self.keys.iter().map(|it| it.collation).collect::<Vec<_>>())?;
-        }
-        if let Some(exclusion) = &self.exclusion {
-            out.encode(exclusion.numbers())?;
-        }
-        Ok(())
-    }
-
-    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let (oid, storage_id, name) = (input.u32()?, input.u32()?, input.str()?.to_owned());
-        let mut keys = Vec::new();
-        for _ in 0..counted(input)? {
-            let fields = counted(input)?;
-            let (column, flags) = (input.u16()?, input.u8()?);
-            skip(input, fields, 2)?;
-            keys.push(IndexKey::with_flags(column, flags));
-        }
-        let (is_unique, is_constraint) = (input.bool()?, input.bool()?);
-        let nulls_are_equal = input.bool()?;
-        let (mut expressions, mut condition) = (Vec::<KeyExpression>::new(), None);
-        if fields > 7 {
-            expressions = input.decode()?;
-            condition = input.decode()?;
-        }
-        if keys.iter().filter(|key| key.column == 0).count() != expressions.len() {
-            return Err(DecodeError::message("index has the wrong number of expressions"));
-        }
-        let method = if fields > 9 { Method::read(input, keys.len())? } else { Method::BTree };
-        let included = if fields > 10 { input.decode()? } else { Vec::new() };
-        let deferrable = if fields > 11 { input.decode()? } else { None };
-        let collations: Vec<_> = if fields > 12 { input.decode()? } else { Vec::new() };
-        for (key, collation) in keys.iter_mut().zip(collations) {
-            key.collation = collation;
-        }
-        let numbers: Option<Vec<u8>> = if fields > 13 { input.decode()? } else { None };
-        let exclusion = numbers.map(|it| Exclusion::read(&it, keys.len())).transpose()?;
-        skip(input, fields, 14)?;
-        let index = Self { oid, storage_id, name, keys, is_unique, method, ..Self::default() };
-        Ok(Self {
-            is_constraint,
-            nulls_are_equal,
-            expressions,
-            condition,
-            included,
-            deferrable,
-            exclusion,
-            ..index
-        })
-    }
-}
-
-/// Writes the key expressions of an index as an array, then its predicate or null.
-///
-/// # Errors
-/// Errors from the encoder.
-fn write_formulas<W: Write>(
-    expressions: &[KeyExpression],
-    condition: Option<&Formula>,
-    out: &mut Encoder<W>,
-) -> Written<W> {
-    out.encode(expressions)?.encode(condition).map(drop)
-}
-
-impl Check {
-    /// Writes [oid, name, condition, condition as it is shown], then NOT VALID, NO INHERIT and the comment, up to the last that is set.
-    ///
-    /// # Errors
-    /// Errors from the encoder.
-    pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        let flags = [self.is_not_valid, self.is_no_inherit, self.comment.is_some()];
-        let count = flags.iter().rposition(|it| *it).map_or(0, |last| last + 1);
-        out.array(4 + count as u64)?.u32(self.oid)?.str(&self.name)?;
-        out.str(&self.condition)?.str(&self.shown)?;
-        flags[..count.min(2)].iter().try_for_each(|flag| out.bool(*flag).map(drop))?;
-        self.comment.iter().try_for_each(|text| out.str(text).map(drop))
-    }
-
-    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let (oid, name) = (input.u32()?, input.str()?.to_owned());
-        let (condition, shown) = (input.str()?.to_owned(), input.str()?.to_owned());
-        let is_not_valid = fields > 4 && input.bool()?;
-        let is_no_inherit = fields > 5 && input.bool()?;
-        let comment = if fields > 6 { input.decode()? } else { None };
-        skip(input, fields, 7)?;
-        Ok(Self { oid, name, condition, shown, is_not_valid, is_no_inherit, comment })
-    }
 }
 
 impl ForeignKey {
@@ -510,78 +383,6 @@ impl ForeignKey {
         if by_delete && !self.set_columns.is_empty() { &self.set_columns } else { &self.columns }
     }
 
-    /// Writes [oid, name, columns, parent, parent columns, on delete, on update], then
-    /// `set_columns`, the flags and `branch` if they are needed.
-    ///
-    /// # Errors
-    /// Errors from the encoder.
-    pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        let fields = match (self.flags(), self.set_columns.as_slice()) {
-            _ if self.branch.is_some() => 10,
-            (0, []) => 7,
-            (0, _) => 8,
-            _ => 9,
-        };
-        out.array(fields)?.u32(self.oid)?.str(&self.name)?;
-        write_numbers(&self.columns, out)?;
-        out.u32(self.parent)?;
-        write_numbers(&self.parent_columns, out)?;
-        out.u8(self.on_delete as u8)?.u8(self.on_update as u8)?;
-        if fields > 7 {
-            write_numbers(&self.set_columns, out)?;
-        }
-        if fields > 8 {
-            out.u8(self.flags())?;
-        }
-        self.branch.map_or(Ok(()), |oid| out.u32(oid).map(drop))
-    }
-
-    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let (oid, name) = (input.u32()?, input.str()?.to_owned());
-        let columns = read_numbers(input)?;
-        let (parent, parent_columns) = (input.u32()?, read_numbers(input)?);
-        let (on_delete, on_update) = (Referential::read(input)?, Referential::read(input)?);
-        let set_columns = if fields > 7 { read_numbers(input)? } else { Vec::new() };
-        let flags = if fields > 8 { input.u8()? } else { 0 };
-        let branch = if fields > 9 { input.decode()? } else { None };
-        skip(input, fields, 10)?;
-        if columns.len() != parent_columns.len() {
-            return Err(DecodeError::message("foreign key column counts differ"));
-        }
-        let key = Self { oid, name, columns, parent, parent_columns, on_delete, ..Self::default() };
-        let (deferral, is_full) = (Deferral::from_flags(flags), flags & FULL != 0);
-        let is_not_valid = flags & UNPROVEN != 0;
-        let disabled = DisabledSides {
-            child: flags & CHILD_DISABLED != 0,
-            parent: flags & PARENT_DISABLED != 0,
-        };
-        Ok(Self {
-            on_update,
-            set_columns,
-            deferral,
-            is_full,
-            is_not_valid,
-            disabled,
-            branch,
-            ..key
-        })
-    }
-}
-
-fn write_numbers<W: Write>(numbers: &[u16], out: &mut Encoder<W>) -> Written<W> {
-    out.array(numbers.len() as u64)?;
-    for number in numbers {
-        out.u16(*number)?;
-    }
-    Ok(())
-}
-
-fn read_numbers(input: &mut Decoder<'_>) -> Result<Vec<u16>, DecodeError> {
-    (0..counted(input)?).map(|_| input.u16()).collect()
-}
-
-impl ForeignKey {
     /// A row's values in the referencing columns.
     #[inline]
     pub fn values<'r>(&self, row: &'r [Datum]) -> Vec<&'r Datum> {
@@ -594,6 +395,173 @@ impl ForeignKey {
     pub fn refuses_nulls(&self, row: &[Datum]) -> bool {
         let nulls = || self.values(row).into_iter().filter(|value| value.is_null()).count();
         self.is_full && (1..self.columns.len()).contains(&nulls())
+    }
+}
+
+/// The stored form of an index.
+#[derive(Encode, Decode)]
+struct StoredIndex {
+    #[n(0)]
+    oid: u32,
+    #[n(1)]
+    storage_id: u32,
+    #[n(2)]
+    name: String,
+    /// The column and `IndexKey::flags` of each key.
+    #[n(3)]
+    keys: Vec<(u16, u8)>,
+    #[n(4)]
+    is_unique: bool,
+    #[n(5)]
+    is_constraint: bool,
+    #[n(6)]
+    nulls_are_equal: bool,
+    #[cbor(n(7), with = "field", skip_if = "is_default")]
+    expressions: Vec<KeyExpression>,
+    #[expect(clippy::option_option, reason = "a null follows expressions without a predicate")]
+    #[n(8)]
+    condition: Option<Option<Formula>>,
+    #[cbor(n(9), skip_if = "is_default")]
+    method: Method,
+    #[cbor(n(10), skip_if = "is_default")]
+    included: Vec<u16>,
+    #[cbor(n(11), with = "field")]
+    deferrable: Option<DeferrableKey>,
+    #[cbor(n(12), skip_if = "has_no_collation")]
+    collations: Vec<Option<Collation>>,
+    /// `Exclusion::numbers`.
+    #[n(13)]
+    exclusion: Option<Vec<u8>>,
+}
+
+cbor::converted!(Index as StoredIndex, StoredIndex::of, StoredIndex::into_index, 7 | 9..);
+
+fn has_no_collation(collations: &[Option<Collation>]) -> bool {
+    collations.iter().all(Option::is_none)
+}
+
+impl StoredIndex {
+    fn of(index: &Index) -> Self {
+        Self {
+            oid: index.oid,
+            storage_id: index.storage_id,
+            name: index.name.clone(),
+            keys: index.keys.iter().map(|key| (key.column, key.flags())).collect(),
+            is_unique: index.is_unique,
+            is_constraint: index.is_constraint,
+            nulls_are_equal: index.nulls_are_equal,
+            expressions: index.expressions.clone(),
+            condition: (!index.is_plain()).then(|| index.condition.clone()),
+            method: index.method.clone(),
+            included: index.included.clone(),
+            deferrable: index.deferrable,
+            collations: index.keys.iter().map(|key| key.collation).collect(),
+            exclusion: index.exclusion.as_ref().map(Exclusion::numbers),
+        }
+    }
+
+    fn into_index(self) -> Read<Index> {
+        let count = self.keys.len();
+        let expressions = self.keys.iter().filter(|(column, _)| *column == 0).count();
+        ensure(expressions == self.expressions.len(), "index has the wrong number of expressions")?;
+        let classes = self.method.inverted().map_or(count, |inverted| inverted.classes.len());
+        ensure(classes == count, "index has the wrong number of operator classes")?;
+
+        let mut collations = self.collations.into_iter();
+        let key = |(column, flags)| IndexKey {
+            collation: collations.next().flatten(),
+            ..IndexKey::with_flags(column, flags)
+        };
+        Ok(Index {
+            oid: self.oid,
+            storage_id: self.storage_id,
+            name: self.name,
+            keys: self.keys.into_iter().map(key).collect(),
+            is_unique: self.is_unique,
+            is_constraint: self.is_constraint,
+            nulls_are_equal: self.nulls_are_equal,
+            expressions: self.expressions,
+            condition: self.condition.flatten(),
+            method: self.method,
+            included: self.included,
+            deferrable: self.deferrable,
+            exclusion: self
+                .exclusion
+                .map(|numbers| Exclusion::read(&numbers, count))
+                .transpose()?,
+        })
+    }
+}
+
+/// The stored form of a foreign key.
+#[derive(Encode, Decode)]
+struct StoredForeignKey {
+    #[n(0)]
+    oid: u32,
+    #[n(1)]
+    name: String,
+    #[n(2)]
+    columns: Vec<u16>,
+    #[n(3)]
+    parent: u32,
+    #[n(4)]
+    parent_columns: Vec<u16>,
+    #[n(5)]
+    on_delete: Referential,
+    #[n(6)]
+    on_update: Referential,
+    #[cbor(n(7), skip_if = "is_default")]
+    set_columns: Vec<u16>,
+    #[cbor(n(8), skip_if = "is_default")]
+    flags: u8,
+    #[n(9)]
+    branch: Option<u32>,
+}
+
+cbor::converted!(
+    ForeignKey as StoredForeignKey,
+    StoredForeignKey::of,
+    StoredForeignKey::into_key,
+    7..
+);
+
+impl StoredForeignKey {
+    fn of(key: &ForeignKey) -> Self {
+        Self {
+            oid: key.oid,
+            name: key.name.clone(),
+            columns: key.columns.clone(),
+            parent: key.parent,
+            parent_columns: key.parent_columns.clone(),
+            on_delete: key.on_delete,
+            on_update: key.on_update,
+            set_columns: key.set_columns.clone(),
+            flags: key.flags(),
+            branch: key.branch,
+        }
+    }
+
+    fn into_key(self) -> Read<ForeignKey> {
+        ensure(
+            self.columns.len() == self.parent_columns.len(),
+            "foreign key column counts differ",
+        )?;
+        let has = |flag: u8| self.flags & flag != 0;
+        Ok(ForeignKey {
+            oid: self.oid,
+            name: self.name,
+            columns: self.columns,
+            parent: self.parent,
+            parent_columns: self.parent_columns,
+            on_delete: self.on_delete,
+            on_update: self.on_update,
+            set_columns: self.set_columns,
+            deferral: Deferral::from_flags(self.flags),
+            is_full: has(FULL),
+            is_not_valid: has(UNPROVEN),
+            disabled: DisabledSides { child: has(CHILD_DISABLED), parent: has(PARENT_DISABLED) },
+            branch: self.branch,
+        })
     }
 }
 

@@ -2,12 +2,9 @@
 //!
 //! The current value is in a separate row, which is never rolled back.
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::encode::Write;
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, Read, never_omitted};
 use phantom_types::TypeId;
-
-use super::descriptor::{counted, skip};
 
 /// The OID of `nextval`.
 pub const NEXTVAL: u32 = 1574;
@@ -46,77 +43,43 @@ impl Position {
 }
 
 /// The parameters of a sequence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Sequence {
     /// The type that its values fit: int2, int4 or int8.
+    #[n(0)]
     pub ty: TypeId,
     /// The first value.
+    #[n(1)]
     pub start: i64,
     /// The value of RESTART WITH, which replaces `start`.
+    #[n(8)]
     pub restart: Option<i64>,
     /// The step between values: negative for a descending sequence, and never 0.
+    #[n(2)]
     pub increment: i64,
     /// The lowest value.
+    #[n(3)]
     pub min: i64,
     /// The highest value.
+    #[n(4)]
     pub max: i64,
     /// CYCLE: whether it wraps around after its last value.
+    #[n(5)]
     pub cycles: bool,
     /// CACHE. It is only recorded: leaders decide how many values to reserve.
+    #[n(6)]
     pub cache: i64,
     /// OWNED BY: the table and the column, as for a `serial`.
+    #[cbor(n(7), with = "never_omitted", has_nil)]
     pub owner: Option<(u32, u16)>,
 }
 
-impl Sequence {
-    /// Writes [type, start, increment, min, max, cycles, cache, [table, column] | null], and the value that
-    /// it was restarted with, if there is one.
-    ///
-    /// # Errors
-    /// Errors from the encoder.
-    pub fn write<W: Write>(
-        &self,
-        out: &mut Encoder<W>,
-    ) -> Result<(), minicbor::encode::Error<W::Error>> {
-        out.array(8 + u64::from(self.restart.is_some()))?
-            .u32(self.ty.0)?
-            .i64(self.start)?
-            .i64(self.increment)?;
-        out.i64(self.min)?.i64(self.max)?.bool(self.cycles)?.i64(self.cache)?;
-        match self.owner {
-            Some((table, column)) => out.array(2)?.u32(table)?.u16(column)?,
-            None => out.null()?,
-        };
-        if let Some(restart) = self.restart {
-            out.i64(restart)?;
-        }
-        Ok(())
-    }
+cbor::record!(Sequence, 8.., Sequence::check);
 
-    /// Reads the form that `write` produces.
-    ///
-    /// # Errors
-    /// If the bytes are malformed or the parameters are invalid.
-    pub fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let ty = TypeId::from_oid(input.u32()?);
-        let (start, increment) = (input.i64()?, input.i64()?);
-        let (min, max) = (input.i64()?, input.i64()?);
-        let (cycles, cache) = (input.bool()?, input.i64()?);
-        let mut owner = None;
-        if input.datatype()? == minicbor::data::Type::Null {
-            input.null()?;
-        } else {
-            input.array()?;
-            owner = Some((input.u32()?, input.u16()?));
-        }
-        let restart = if fields > 8 { Some(input.i64()?) } else { None };
-        skip(input, fields, 9)?;
-        let is_within = |value: &i64| (min..=max).contains(value);
-        let Some(ty) = ty.filter(|_| increment != 0 && is_within(&start)) else {
-            return Err(DecodeError::message("invalid sequence options"));
-        };
-        Ok(Self { ty, start, restart, increment, min, max, cycles, cache, owner })
+impl Sequence {
+    fn check(&self) -> Read<()> {
+        let is_valid = self.increment != 0 && (self.min..=self.max).contains(&self.start);
+        cbor::ensure(is_valid, "invalid sequence options")
     }
 
     /// Up to `count` values after `last`, the last reserved one. Returns the first value, the
@@ -188,11 +151,10 @@ mod tests {
         let restarted = Sequence { restart: Some(3), ..sequence(1, (1, 5), false) };
         assert_eq!(restarted.following(None, 2), (3, 2, false));
         for sequence in [sequence(1, (1, 5), true), sequence(-2, (-9, 9), false), restarted] {
-            let mut bytes = Vec::new();
-            sequence.write(&mut Encoder::new(&mut bytes)).unwrap();
-            assert_eq!(Sequence::read(&mut Decoder::new(&bytes)).unwrap(), sequence);
+            let bytes = cbor::encode(sequence);
+            assert_eq!(cbor::decode::<Sequence>(&bytes).unwrap(), sequence);
             for end in 0..bytes.len() {
-                assert!(Sequence::read(&mut Decoder::new(&bytes[..end])).is_err());
+                assert!(cbor::decode::<Sequence>(&bytes[..end]).is_err());
             }
         }
     }

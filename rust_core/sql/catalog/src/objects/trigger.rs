@@ -1,13 +1,9 @@
 //! The triggers in a table's descriptor, and the routines that a table depends on.
 
-use std::convert::Infallible;
-
-use minicbor::decode::Error as DecodeError;
-use minicbor::encode::Error as EncodeError;
-use minicbor::{Decode, Decoder, Encode, Encoder};
+use minicbor::{Decode, Encode};
 use phantom_base::Set;
+use phantom_base::cbor::{self, Read, ensure, never_omitted};
 
-use super::codec::never_omitted;
 use super::routine::routines_in;
 use super::{ColumnDefault, Deferral, Formula, Index, Table};
 
@@ -94,11 +90,13 @@ struct Stored {
     new_table: Option<String>,
     #[n(8)]
     firing: Firing,
-    #[cbor(n(9), encode_with = "Encode::encode", is_nil = "never_omitted")]
+    #[cbor(n(9), with = "never_omitted", has_nil)]
     when: Option<Formula>,
     #[n(10)]
     constraint: Option<TriggerConstraint>,
 }
+
+cbor::converted!(Trigger as Stored, Trigger::stored, Trigger::of_stored);
 
 /// A change that fires triggers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -229,49 +227,47 @@ impl Trigger {
         }
     }
 
-    /// Writes its stored form.
-    ///
-    /// # Errors
-    /// None: a `Vec` takes every write.
-    pub fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Result<(), EncodeError<Infallible>> {
+    /// The numbers of the columns of UPDATE OF and of WHEN.
+    pub(super) fn column_numbers(&self) -> impl Iterator<Item = u16> {
+        self.updated_numbers().chain(self.when.iter().flat_map(Formula::columns))
+    }
+
+    fn updated_numbers(&self) -> impl Iterator<Item = u16> {
+        self.columns.iter().map(|at| u16::try_from(at + 1).expect("columns have 16-bit numbers"))
+    }
+
+    fn stored(&self) -> Stored {
         let Self { oid, name, function, arguments, when, old_table, new_table, firing, .. } =
             self.clone();
-        let number = |at: &usize| u16::try_from(at + 1).expect("columns have 16-bit numbers");
-        let (type_bits, numbers) = (self.type_bits(), self.columns.iter().map(number).collect());
-        let stored = Stored {
+        Stored {
             oid,
             name,
             function,
-            type_bits,
-            numbers,
+            type_bits: self.type_bits(),
+            numbers: self.updated_numbers().collect(),
             arguments,
             old_table,
             new_table,
             firing,
             when,
             constraint: self.constraint.clone(),
-        };
-        out.encode(stored).map(drop)
+        }
     }
 
-    pub(super) fn read(input: &mut Decoder<'_>, table: &Table) -> Result<Self, DecodeError> {
-        let it: Stored = input.decode()?;
-        let mut used = it.numbers.iter().copied().chain(it.when.iter().flat_map(Formula::columns));
-        if used.any(|number| table.column(number).is_none()) {
-            return Err(DecodeError::message("a trigger names a missing column"));
-        }
+    fn of_stored(stored: Stored) -> Read<Self> {
+        ensure(!stored.numbers.contains(&0), "a trigger names a missing column")?;
         Ok(Self {
-            oid: it.oid,
-            name: it.name,
-            function: it.function,
-            columns: it.numbers.into_iter().map(|number| usize::from(number) - 1).collect(),
-            arguments: it.arguments,
-            when: it.when,
-            old_table: it.old_table,
-            new_table: it.new_table,
-            firing: it.firing,
-            constraint: it.constraint,
-            ..Self::of_type_bits(it.type_bits)
+            oid: stored.oid,
+            name: stored.name,
+            function: stored.function,
+            columns: stored.numbers.into_iter().map(|number| usize::from(number) - 1).collect(),
+            arguments: stored.arguments,
+            when: stored.when,
+            old_table: stored.old_table,
+            new_table: stored.new_table,
+            firing: stored.firing,
+            constraint: stored.constraint,
+            ..Self::of_type_bits(stored.type_bits)
         })
     }
 }

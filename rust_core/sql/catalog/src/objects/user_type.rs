@@ -4,46 +4,50 @@
 //! store *positions* (`phantom_types::Label`), which never change: labels can be inserted and
 //! renamed, but not removed.
 
-use minicbor::data::Type;
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Encode};
 use phantom_base::Map;
+use phantom_base::cbor::{self, Malformed, Read, ensure, field};
 use phantom_base::sync::Arc;
 use phantom_types::{Label, TypeId};
 
-use super::descriptor::{counted, skip, types_in};
-use super::namespace::CATALOG_SET;
+use super::descriptor::types_in;
 use super::routine::routines_in;
 use super::{Access, Check, Column, ColumnDefault};
 use super::{CatalogSnapshot, Term};
 
 /// A user-defined type. Its OID tells its kind.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct UserType {
     /// Its OID; never reused.
+    #[n(1)]
     pub oid: u32,
     /// Incremented by each change.
+    #[n(2)]
     pub version: u32,
     /// The schema that it is in.
+    #[n(6)]
     pub schema: String,
     /// Its name.
+    #[n(7)]
     pub name: String,
     /// Its labels by their positions, which are above 0.
+    #[cbor(n(8), with = "field")]
     pub labels: Arc<[Label]>,
     /// The text of COMMENT ON.
+    #[n(9)]
     pub comment: Option<String>,
     /// Its owner and grants.
+    #[n(10)]
     pub access: Access,
     /// The attributes of a composite type. A domain has one, with its base type, default and NOT NULL.
+    #[cbor(n(11), with = "field", default)]
     pub columns: Vec<Column>,
     /// The CHECK constraints of a domain, in which `$1` is the value.
+    #[cbor(n(12), with = "field", default)]
     pub checks: Vec<Check>,
 }
 
 impl UserType {
-    /// The number of CBOR fields after those that all objects have.
-    const OWN_FIELDS: u64 = 3;
-
     /// The type of its values.
     pub fn ty(&self) -> TypeId {
         TypeId(self.oid)
@@ -84,82 +88,22 @@ impl UserType {
         format!("pg_type.{schema}")
     }
 
-    pub(super) fn write(
-        &self,
-        out: &mut Encoder<&mut Vec<u8>>,
-    ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        let is_enum = self.ty().is_enum();
-        let kind = match self.base() {
-            Some(_) => super::object::DOMAIN,
-            None if is_enum => super::object::ENUMERATION,
-            None => super::object::COMPOSITE,
-        };
-        out.array(8 + Self::OWN_FIELDS + 2 * u64::from(!is_enum))?;
-        out.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?.u32(CATALOG_SET)?.u8(kind)?;
-        out.str(&self.schema)?.str(&self.name)?.array(self.labels.len() as u64)?;
-        for label in &*self.labels {
-            out.array(3)?.u32(label.oid)?.u32(label.position)?.str(&label.text)?;
-        }
-        match &self.comment {
-            Some(comment) => out.str(comment)?,
-            None => out.null()?,
-        };
-        out.encode(&self.access)?;
-        if is_enum {
-            return Ok(());
-        }
-        out.array(self.columns.len() as u64)?;
-        self.columns.iter().try_for_each(|column| column.write(out))?;
-        out.array(self.checks.len() as u64)?;
-        self.checks.iter().try_for_each(|check| check.write(out))
+    /// The number of fields in its descriptor. That of an enum type ends before the columns.
+    pub(super) fn stored_fields(&self) -> u64 {
+        if self.ty().is_enum() { 11 } else { 13 }
     }
 
-    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        if fields < 8 + Self::OWN_FIELDS {
-            return Err(DecodeError::message("type has too few fields"));
+    /// Decodes and checks a descriptor.
+    pub(super) fn read(bytes: &[u8]) -> Read<Self> {
+        let user_type: Self = minicbor::decode(bytes)?;
+        if user_type.ty().user_type() != Some(user_type.ty()) {
+            return Err(Malformed::message(format!("invalid user type OID {}", user_type.oid)));
         }
-
-        // The header has the layout of a table's descriptor. Types use only part of it.
-        input.skip()?;
-        let (oid, version) = (input.u32()?, input.u32()?);
-        skip(input, 6, 3)?;
-        let (schema, name) = (input.str()?.to_owned(), input.str()?.to_owned());
-
-        // The labels of an enum, whose positions must ascend.
-        let mut labels: Vec<Label> = Vec::new();
-        for _ in 0..counted(input)? {
-            let fields = counted(input)?;
-            let (oid, position) = (input.u32()?, input.u32()?);
-            let text = input.str()?.to_owned();
-            skip(input, fields, 3)?;
-            if position <= labels.last().map_or(0, |last| last.position) {
-                return Err(DecodeError::message("enum labels are out of order"));
-            }
-            labels.push(Label { oid, position, text });
-        }
-
-        let mut comment = None;
-        if input.datatype()? == Type::Null {
-            input.null()?;
-        } else {
-            comment = Some(input.str()?.to_owned());
-        }
-        let access = input.decode()?;
-        if TypeId(oid).user_type() != Some(TypeId(oid)) {
-            return Err(DecodeError::message(format!("invalid user type OID {oid}")));
-        }
-
-        // Only domains and composite types have columns and checks.
-        let (mut columns, mut checks, is_enum) = (Vec::new(), Vec::new(), TypeId(oid).is_enum());
-        if !is_enum {
-            columns =
-                (0..counted(input)?).map(|_| Column::read(input)).collect::<Result<_, _>>()?;
-            checks = (0..counted(input)?).map(|_| Check::read(input)).collect::<Result<_, _>>()?;
-        }
-        skip(input, fields, 8 + Self::OWN_FIELDS + 2 * u64::from(!is_enum))?;
-        let labels = labels.into();
-        Ok(Self { oid, version, schema, name, labels, comment, access, columns, checks })
+        let fields = cbor::array_length(&mut minicbor::Decoder::new(bytes))?;
+        ensure(fields >= user_type.stored_fields(), "type has too few fields")?;
+        let positions = [0].into_iter().chain(user_type.labels.iter().map(|label| label.position));
+        ensure(positions.is_sorted_by(|one, next| one < next), "enum labels are out of order")?;
+        Ok(user_type)
     }
 }
 

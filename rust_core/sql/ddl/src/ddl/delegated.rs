@@ -6,6 +6,7 @@
 use pg_query::protobuf::{
     self, GrantTargetType, ObjectType, PublicationObjSpecType as Listed, VariableSetKind,
 };
+use phantom_base::cbor::named;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::access::{check_owner, check_usage};
@@ -14,7 +15,7 @@ use phantom_binder::bind::{Binder, Node, inner, objects, string_of, strings_of, 
 use phantom_catalog::{Routine, Table};
 use phantom_statement::Body;
 use phantom_statement::schema::{
-    Delegated, Password, SchemaChange, Scope, SessionNames, TableName, message,
+    Delegated, Password, SchemaChange, Scope, SessionNames, TableName,
 };
 use phantom_types::{Datum, FIRST_USER_OID, NO_TYPMOD, TypeId, format};
 
@@ -169,7 +170,7 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
     if let Node::CreateStatsStmt(create) = &mut tree {
         create.exprs.clear();
     }
-    bound.tree = message::encode(&tree);
+    bound.tree = named::encode(&tree);
     Ok(Some(Body::Schema(SchemaChange::Delegated(Box::new(bound)))))
 }
 

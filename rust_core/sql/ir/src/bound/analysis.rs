@@ -1,5 +1,6 @@
 //! EXPLAIN ANALYZE: the options and relation names for a query's report.
 
+use minicbor::{Decode, Encode};
 use phantom_base::Map;
 use phantom_types::{TypeId, quoted};
 
@@ -24,14 +25,18 @@ pub struct Analysis {
 }
 
 /// The mode of a query with an `Analysis`. The discriminants are part of the encoding.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
 pub enum AnalysisMode {
     /// It runs, and returns its plan with measurements.
     #[default]
+    #[n(0)]
     Run = 0,
     /// It returns its plan without running.
+    #[n(1)]
     PlanOnly = 1,
     /// It is a task of a fragment: it returns its rows, and hands its plan to the exchange.
+    #[n(2)]
     Task = 2,
 }
 

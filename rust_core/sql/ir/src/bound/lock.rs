@@ -3,6 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use super::{Expr, ExprKind, JoinTree, Query, Rows};
+use minicbor::{Decode, Encode};
 
 /// A lock on those rows of one relation that a query returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,29 +18,39 @@ pub struct RowLock {
 }
 
 /// The mode of a row lock. Each mode includes the ones before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
 pub enum LockStrength {
     /// FOR KEY SHARE.
+    #[n(0)]
     KeyShare,
     /// FOR SHARE.
+    #[n(1)]
     Share,
     /// FOR NO KEY UPDATE, which UPDATE also takes.
+    #[n(2)]
     NoKeyUpdate,
     /// FOR UPDATE, which DELETE also takes.
+    #[n(3)]
     Update,
 }
 
 /// The action for a row that another transaction has locked. If two clauses apply to one row, the
 /// later variant wins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
 pub enum WaitPolicy {
     /// The statement waits for the lock, but does not keep it. No clause has this policy.
+    #[n(3)]
     Pass,
     /// The statement waits for the lock.
+    #[n(0)]
     Wait,
     /// SKIP LOCKED: the row is left out.
+    #[n(1)]
     Skip,
     /// NOWAIT: the statement fails.
+    #[n(2)]
     Fail,
 }
 

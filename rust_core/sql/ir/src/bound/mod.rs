@@ -34,10 +34,12 @@ pub use calls::{
 };
 pub use lock::{LockStrength, RowLock, WaitPolicy};
 pub use membership::membership;
+use minicbor::{Decode, Encode};
 pub use nested::{
     Cte, DERIVED, Derived, Nested, Outer, Recursion, Rows, SetCall, SetOperation, Subquery,
     SubqueryKind,
 };
+use phantom_base::cbor;
 use phantom_catalog::Collation;
 use phantom_functions::aggregates::Phase;
 use phantom_types::{Datum, TypeId};
@@ -209,13 +211,17 @@ pub struct Upsert {
 }
 
 /// A table that a query uses.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Relation {
     /// The table's OID.
+    #[n(0)]
     pub table: u32,
     /// The descriptor version that it was bound to.
+    #[n(1)]
     pub version: u32,
 }
+
+cbor::record!(Relation, 2);
 
 /// A FROM item, or a join of such items.
 #[derive(Clone, Debug, PartialEq)]
@@ -238,17 +244,23 @@ pub enum JoinTree {
 }
 
 /// The type of a join.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
 pub enum JoinKind {
     /// Only matching pairs.
+    #[n(0)]
     Inner,
     /// Also unmatched left rows, with NULLs on the right.
+    #[n(1)]
     Left,
     /// Also unmatched rows of both sides, with NULLs on the other side.
+    #[n(2)]
     Full,
     /// Each left row that has a match, once, without right columns.
+    #[n(3)]
     Semi,
     /// Each left row that has no match, without right columns.
+    #[n(4)]
     Anti,
 }
 
@@ -322,15 +334,20 @@ impl Target {
 }
 
 /// One ORDER BY key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SortKey {
     /// The index of the target, counting hidden ones.
+    #[n(0)]
     pub target: u16,
     /// DESC.
+    #[n(1)]
     pub descending: bool,
     /// NULLS FIRST, which is the default for DESC.
+    #[n(2)]
     pub nulls_first: bool,
 }
+
+cbor::record!(SortKey, 3);
 
 /// A typed expression.
 #[derive(Clone, Debug, PartialEq)]
@@ -447,15 +464,20 @@ impl PartialEq for Collate {
 }
 
 /// The test of an IS expression. Negated tests are wrapped in `Not`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
 pub enum Test {
     /// IS NULL.
+    #[n(0)]
     Null,
     /// IS TRUE.
+    #[n(1)]
     True,
     /// IS FALSE.
+    #[n(2)]
     False,
     /// IS UNKNOWN.
+    #[n(3)]
     Unknown,
 }
 

@@ -7,6 +7,7 @@
 //! columns, and the executor substitutes their values. A walk over an expression's operands thus
 //! finds every column that it reads, except those internal to a subquery.
 
+use minicbor::{Decode, Encode};
 use phantom_base::{Map, Set};
 use phantom_types::TypeId;
 
@@ -116,13 +117,17 @@ pub struct SetCall {
 }
 
 /// A set operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
 pub enum SetOperation {
     /// The rows of both queries.
+    #[n(0)]
     Union,
     /// The rows of the first query that are also in the second.
+    #[n(1)]
     Intersect,
     /// The rows of the first query that are not in the second.
+    #[n(2)]
     Except,
 }
 

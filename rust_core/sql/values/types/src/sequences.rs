@@ -4,24 +4,34 @@
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, field, never_omitted};
 use phantom_base::{Error, Result, Set, sqlstate};
 
 /// A range of sequence values reserved for one evaluation.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct SequenceValues {
     /// The sequence's OID.
+    #[n(0)]
     pub sequence: u32,
     /// The next value.
+    #[n(1)]
     pub next: i64,
     /// The sequence's increment.
+    #[n(2)]
     pub increment: i64,
     /// The number of values left.
+    #[n(3)]
     pub left: u64,
     /// Whether the sequence has returned a value before `next`.
+    #[n(4)]
     pub is_called: bool,
     /// The error to raise after the last value, if the sequence is exhausted there.
+    #[cbor(n(5), with = "never_omitted", has_nil)]
     pub end: Option<Error>,
 }
+
+cbor::record!(SequenceValues, 6);
 
 /// A message of NOTIFY.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,6 +41,16 @@ pub struct Notification {
     /// Its payload, which may be empty.
     pub payload: Arc<str>,
 }
+
+cbor::converted!(
+    Notification as (&str, &str),
+    |notification| (&notification.channel, &notification.payload),
+    |(channel, payload)| {
+        let valid = Notification::new(channel, payload).ok();
+        let valid = valid.filter(|_| !channel.contains('\0') && !payload.contains('\0'));
+        valid.ok_or_else(|| cbor::Malformed::message("an invalid notification"))
+    }
+);
 
 impl Notification {
     /// The limit on the distinct notifications of a transaction, by `size_bytes`.
@@ -64,15 +84,20 @@ impl Notification {
 }
 
 /// A change of one row, which the session needs in order to fire the table's triggers.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RowEvent {
     /// The table's OID.
+    #[n(0)]
     pub table: u32,
     /// The encoded row before the change; `None` for an INSERT.
+    #[cbor(n(1), with = "field")]
     pub old: Option<Vec<u8>>,
     /// The encoded row after the change; `None` for a DELETE.
+    #[cbor(n(2), with = "never_omitted", has_nil)]
     pub new: Option<Vec<u8>>,
 }
+
+cbor::record!(RowEvent, 3..);
 
 impl RowEvent {
     /// The limit on the events of one statement, in bytes.

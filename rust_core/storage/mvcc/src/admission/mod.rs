@@ -33,6 +33,8 @@ use std::collections::VecDeque;
 use std::collections::btree_map::Entry;
 use std::ops::Bound;
 
+use minicbor::{Decode, Encode};
+use phantom_base::cbor;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Set, Timestamp, mutant};
 
@@ -47,17 +49,24 @@ pub type RequestId = u64;
 pub type Owner = u64;
 
 /// A row lock mode. Each mode is stronger than those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
 pub enum Mode {
     /// Prevents deletion of the row and changes to its key.
+    #[n(0)]
     KeyShare,
     /// Prevents all changes to the row.
+    #[n(1)]
     Share,
     /// Allows the holder to update the row, except for its key.
+    #[n(2)]
     NoKeyUpdate,
     /// Allows the holder to insert, delete or update the row in any way.
+    #[n(3)]
     Update,
 }
+
+cbor::scalars!(Mode);
 
 impl Mode {
     /// All modes, from weakest to strongest.

@@ -7,7 +7,9 @@
 //! timestamps are those of the commits. The next page is named by a key and a timestamp, so any
 //! replica can continue. Retention holds are never part of a page.
 
+use minicbor::{Decode, Encode};
 use phantom_base::Timestamp;
+use phantom_base::cbor::{self, field, never_omitted};
 use phantom_base::sync::Arc;
 use phantom_lsm::{
     Batch, Engine, History, KeySpan, Keyspace, OpKind, Result, Snapshot, Visibility,
@@ -41,13 +43,17 @@ pub struct ChangeRead {
 }
 
 /// The result of a `ChangeRead`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ChangePage {
     /// The packed versions.
+    #[cbor(n(0), with = "field")]
     pub ops: Vec<u8>,
     /// The first key and the `resume` of the next page; `None` after the last.
+    #[cbor(n(1), with = "never_omitted", has_nil)]
     pub next: Option<(Vec<u8>, Timestamp)>,
 }
+
+cbor::record!(ChangePage, 2);
 
 /// A version by its commit timestamp; `None` is a deletion.
 type Committed = (u64, Option<Vec<u8>>);

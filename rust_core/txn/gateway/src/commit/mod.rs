@@ -25,13 +25,13 @@ mod ledger;
 
 use std::collections::VecDeque;
 
-use minicbor::Decoder;
+use phantom_base::cbor::{self, Read, named};
 use phantom_base::{Error, GroupId, Map, Nanos, Set, Timestamp, mark, sqlstate};
 use phantom_groups::entry::TxnId;
-use phantom_leader::cbor::{Read, WRITES, expect_fields, list};
 use phantom_leader::commit_records::Records;
 use phantom_leader::work::{PartState, Resolution, ShardReply, ShardWork, Work};
 use phantom_memory::Share;
+use serde::Serialize;
 
 use self::forgets::Forgets;
 use self::ledger::{Ledger, OUTCOME_KEPT_MS};
@@ -54,11 +54,31 @@ const SEARCH_EVERY_NS: Nanos = 250_000_000;
 /// No recovery begins while this many are under way.
 const RECOVERIES_MAX: usize = 1_024;
 
+/// An event for the control plane (`phantomdb/core/events.py`).
+#[derive(Serialize)]
+#[serde(tag = "kind")]
+enum CommitEvent {
+    CommitReplies {
+        number: u64,
+        origin: &'static str,
+        is_strict: bool,
+        participants: Vec<GroupId>,
+        replies: Vec<(GroupId, &'static str)>,
+    },
+    CommitsResolved {
+        numbers: Vec<u64>,
+    },
+    CommitExpired {
+        number: u64,
+    },
+}
+
 /// Whether an encoded event is a report of commits, which the control plane handles without the node's status.
 pub fn is_report(event: &[u8]) -> bool {
-    let mut input = Decoder::new(event);
-    input.array().is_ok()
-        && input.str().is_ok_and(|kind| matches!(kind, "commit" | "commits_resolved"))
+    // The kind is an event's first field.
+    let mut head = minicbor::Decoder::new(event);
+    let kind = head.map().and_then(|_| head.skip()).and_then(|()| head.str());
+    matches!(kind, Ok("CommitReplies" | "CommitsResolved"))
 }
 
 /// A transaction to commit in several groups.
@@ -338,10 +358,7 @@ impl Commits {
         gateway: &mut Gateway,
         context: Context<'_>,
     ) -> Read<()> {
-        let commands = list(&mut Decoder::new(commands), |input| {
-            expect_fields(input, 2)?;
-            Ok((input.str()?.to_owned(), list(input, |input| input.u64().map(GroupId))?))
-        })?;
+        let commands: Vec<_> = cbor::decode(commands)?;
         for number in numbers {
             self.perform(*number, &commands, gateway, context);
         }
@@ -435,8 +452,8 @@ impl Commits {
 
         // Report finished commits in batches.
         if now >= self.batch.1 && !self.batch.0.is_empty() {
-            let event = ("commits_resolved", std::mem::take(&mut self.batch.0));
-            self.events.push(minicbor::to_vec(event).expect(WRITES));
+            let numbers = std::mem::take(&mut self.batch.0);
+            self.events.push(named::encode(&CommitEvent::CommitsResolved { numbers }));
         }
         // Commits expire in the order of their numbers.
         while let Some((&number, open)) = self.open.first_key_value()
@@ -444,7 +461,7 @@ impl Commits {
         {
             mark!("a_commit_is_left_to_recovery");
             self.close(number, gateway, context);
-            self.events.push(minicbor::to_vec(("commit_expired", number)).expect(WRITES));
+            self.events.push(named::encode(&CommitEvent::CommitExpired { number }));
         }
 
         // Periodically look for records that no coordinator is handling.
@@ -545,10 +562,13 @@ impl Open {
     }
 
     fn report(&mut self, number: u64) -> Vec<u8> {
-        let participants: Vec<u64> = self.ledger.participants().map(|group| group.0).collect();
-        let replies: Vec<_> = self.unreported.drain(..).map(|(of, it)| (of.0, it)).collect();
-        let event = ("commit", number, self.origin, self.is_strict, participants, replies);
-        minicbor::to_vec(event).expect(WRITES)
+        named::encode(&CommitEvent::CommitReplies {
+            number,
+            origin: self.origin,
+            is_strict: self.is_strict,
+            participants: self.ledger.participants().collect(),
+            replies: std::mem::take(&mut self.unreported),
+        })
     }
 }
 

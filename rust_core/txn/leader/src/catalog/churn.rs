@@ -4,13 +4,13 @@
 //! Every replica counts the writes that it applies, so the counts survive a change of leader. They are
 //! lost in a restart, which is why the report also has each table's size.
 
+use phantom_base::cbor;
 use phantom_base::{Map, Set};
 use phantom_catalog::{FIRST_DATABASE, Hint, NO_COLOCATION, Table};
 use phantom_mvcc::key::RelationId;
 use phantom_types::{FIRST_USER_OID, is_temporary};
 
 use super::{Catalog, KnownTables};
-use crate::cbor::WRITES;
 
 /// The rows and index entries that were written, by storage id.
 #[derive(Default)]
@@ -68,7 +68,7 @@ impl Catalog {
         }
         // This drops the counts of indexes and of dropped tables.
         self.churn.lock().0.retain(|number, _| kept.contains(number) || !all);
-        minicbor::to_vec(found).expect(WRITES)
+        cbor::encode(found)
     }
 }
 

@@ -3,7 +3,7 @@
 //! Sets 0 and 1 exist from the start. The control plane allocates further ones for shards, records them in
 //! `SHARD_RANGES`, and decides which nodes hold them (`phantomdb/control/sharding`).
 
-use minicbor::Encoder;
+use phantom_base::cbor::{self, field};
 use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{Error, GroupId, Map, NodeId, Result, Set, mutant};
 use phantom_catalog::{FIRST_DATABASE, FIRST_SHARD_SET, Table, Term};
@@ -19,8 +19,6 @@ pub(super) const SHARD_RANGES: RelationId = RelationId { set: SYSTEM_SET, number
 pub(super) const REBALANCING: RelationId = RelationId { set: SYSTEM_SET, number: 23 };
 /// The most shard groups of a cluster.
 const SHARDS_MAX: u32 = 1_024;
-
-const WRITES: &str = "writing to a Vec cannot fail";
 
 /// The bytes of relations, by set and relation.
 pub type ShardSizes = Map<u32, Map<u32, u64>>;
@@ -48,9 +46,7 @@ impl Placement {
         let nodes: Vec<u32> = self.members.iter().map(|node| node.0).collect();
         let sets: Set<u32> = self.sets().chain([SYSTEM_SET, FIRST_SET]).collect();
         let sets = sets.into_iter().map(|set| (set, [(set + 1, &nodes)]));
-        let mut bytes = Vec::new();
-        Encoder::new(&mut bytes).encode(sets.collect::<Vec<_>>()).expect(WRITES);
-        bytes
+        cbor::encode(sets.collect::<Vec<_>>())
     }
 }
 
@@ -122,9 +118,7 @@ impl Catalog {
         }
         // A home is in use even without tables.
         sizes.extend(self.snapshot().homes_in_use().into_iter().map(|(oid, set)| (oid, set, 0)));
-        let mut bytes = Vec::new();
-        Encoder::new(&mut bytes).encode(sizes).expect(WRITES);
-        bytes
+        cbor::encode(sizes)
     }
 
     /// Writes [[database, descriptor, is sequence]..] of all distributed and reference tables, and sequences in homes.
@@ -139,15 +133,7 @@ impl Catalog {
                     (database.name.clone(), table.encode(), table.sequence.is_some())
                 }));
         }
-        let mut bytes = Vec::new();
-        let mut out = Encoder::new(&mut bytes);
-        out.array(found.len() as u64).expect(WRITES);
-        for (database, descriptor, is_sequence) in &found {
-            out.array(3)
-                .and_then(|out| out.str(database)?.bytes(descriptor)?.bool(*is_sequence))
-                .expect(WRITES);
-        }
-        bytes
+        cbor::encode(field::Of(&found))
     }
 }
 

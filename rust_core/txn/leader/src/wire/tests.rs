@@ -1,14 +1,14 @@
-//! Messages survive a round trip through their encoding, and damaged ones are refused.
+//! Damaged messages are refused.
 
 use crate::leader::work::{
-    Advisory, AdvisoryAsk, Apply, ApplyAction, Call, Expected, Finish, Grant, Held, Level, NewRow,
-    Query, RowPut, ShardWork, SortedRows, TableLocks, TableStep, Work,
+    Advisory, AdvisoryAsk, Apply, ApplyAction, Call, Expected, Finish, Fragment, Grant, Held,
+    Level, NewRow, Query, RowPut, ShardWork, SortedRows, TableLocks, TableStep, ToLeader, Work,
 };
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Random, SeededRandom, Term, sqlstate};
+use phantom_base::{GroupId, Random, SeededRandom, Term, Timestamp};
 use phantom_functions::catalog::default_format;
 use phantom_groups::entry::BoundTable;
-use phantom_mvcc::{Mode, Overlay, Own};
+use phantom_mvcc::{Mode, Overlay};
 use phantom_types::{Datum, EvalContext};
 
 use super::*;
@@ -30,10 +30,6 @@ fn run() -> ToLeader {
     };
     let work = Work::Query(Box::new(Query::new(call, eval, true)));
     ToLeader::Run(Fragment { flow: 7, ..Fragment::autocommit(GroupId(2), [3; 16], 9, work) })
-}
-
-fn own(row: Option<&[u8]>) -> Own {
-    Own { row: row.map(Arc::from), seen: Timestamp(4) }
 }
 
 /// Advisory lock messages of a session that already holds some.
@@ -102,41 +98,6 @@ fn the_rows_of_a_load_must_be_sorted() {
 }
 
 #[test]
-fn messages_round_trip() {
-    let error = Error::new(sqlstate::UNIQUE_VIOLATION, "taken").with_table("s", "t");
-    let end = ToLeader::End(GroupId(2), [3; 16]);
-    let others = [run(), ToLeader::Credit(1, 2), ToLeader::Cancel(3), end, load([b"a", b"b"])];
-    for message in others.into_iter().chain(parts()).chain(advisory()) {
-        let bytes = encode_to_leader(&message, true);
-        assert_eq!(encode_to_leader(&decode_to_leader(&bytes).expect("valid"), true), bytes);
-    }
-    for reply in [
-        Reply::Rows(Rows::Remote { count: 2, bytes: vec![1, 2] }),
-        Reply::Finished { count: 2, commit: Timestamp(3) },
-        Reply::Sequences(SideEffects {
-            drawn: vec![(7, -2)],
-            set: vec![(8, 9, true)],
-            ..SideEffects::default()
-        }),
-        Reply::Failed(error),
-        Reply::NotLeader(NodeId(2)),
-        Reply::NeedPlan,
-        Reply::Uncommitted(Box::new(UncommittedResult {
-            count: 2,
-            read_ts: Timestamp(3),
-            writes: vec![(vec![1], own(Some(&[2]))), (vec![2], own(None))],
-            grant: Some(Grant { term: Term(3), owner: 4 }),
-            intents: vec![Timestamp(5), Timestamp(6)],
-        })),
-        Reply::SystemRows(vec![vec![(vec![1], 2)], vec![]]),
-    ] {
-        let bytes = encode_reply(1, &reply);
-        let (flow, read) = decode_reply(&bytes).expect("valid");
-        assert_eq!(encode_reply(flow, &read), bytes);
-    }
-}
-
-#[test]
 fn damaged_bytes_are_refused_without_a_panic() {
     let sent = parts().into_iter().chain([run()]).chain(advisory());
     let sent: Vec<_> = sent.map(|it| encode_to_leader(&it, true)).collect();
@@ -149,12 +110,4 @@ fn damaged_bytes_are_refused_without_a_panic() {
         let _ = decode_to_leader(&damaged);
         let _ = decode_reply(&damaged);
     }
-}
-
-#[test]
-fn a_report_of_progress_keeps_its_bytes() {
-    let counts = crate::leader::work::RowCounts { group: 2, scanned: 3, written: 4 };
-    let bytes = encode_reply(1, &Reply::Progress(counts));
-    assert_eq!(bytes, b"\x83\x18\x29\x01\x83\x02\x03\x04");
-    assert!(matches!(decode_reply(&bytes), Ok((1, Reply::Progress(read))) if read == counts));
 }

@@ -3,12 +3,9 @@
 //! The control plane owns the list (`phantomdb/control/cluster/nodes.py`), and passes on each
 //! committed version. The newest one is kept in a slot of the log. A directory without that slot
 //! has never seen a change, so its formation is the list.
-//!
-//! ```text
-//! peers   CBOR [version, [[node, name, features]..], the control plane's record]
-//! ```
 
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, field};
 use phantom_base::{GroupId, NodeId};
 use phantom_log::{Log, Record};
 
@@ -20,51 +17,41 @@ use crate::replication::error::{Error, Result};
 use crate::replication::formation::{Formation, mark_membership, node_slot};
 
 /// A node that has not been removed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Peer {
     /// Its id.
+    #[n(0)]
     pub node: NodeId,
     /// Its name, for messages.
+    #[n(1)]
     pub name: String,
     /// The features that it is known to have, even if it was never linked to this node.
+    #[n(2)]
     pub features: u64,
 }
 
+cbor::record!(Peer, 3);
+
 /// One version of the list of nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Peers {
     /// Later lists have greater versions. The founding list has 0.
+    #[n(0)]
     pub version: u64,
     /// All nodes, including this one unless it was removed.
+    #[cbor(n(1), with = "field")]
     pub nodes: Vec<Peer>,
     /// The whole list as the control plane encodes it; empty for a list that is not stored.
+    #[cbor(n(2), with = "field")]
     pub record: Vec<u8>,
 }
 
+cbor::record!(Peers, 3..);
+
 impl Peers {
     /// Decodes a list.
-    ///
-    /// # Errors
-    /// Fails on bytes of another shape.
-    pub fn decode(bytes: &[u8]) -> std::result::Result<Self, minicbor::decode::Error> {
-        let mut input = Decoder::new(bytes);
-        input.array()?;
-        let version = input.u64()?;
-        let nodes: Vec<(u32, String, u64)> = input.decode()?;
-        let peer = |(node, name, features)| Peer { node: NodeId(node), name, features };
-        let nodes = nodes.into_iter().map(peer).collect();
-        Ok(Self { version, nodes, record: input.bytes()?.to_vec() })
-    }
-
-    pub(in crate::replication) fn encode(&self) -> Vec<u8> {
-        let nodes: Vec<_> =
-            self.nodes.iter().map(|it| (it.node.0, &it.name, it.features)).collect();
-        let mut bytes = Vec::new();
-        Encoder::new(&mut bytes)
-            .array(3)
-            .and_then(|out| out.u64(self.version)?.encode(nodes)?.bytes(&self.record))
-            .expect("writing to a Vec cannot fail");
-        bytes
+    pub fn decode(bytes: &[u8]) -> cbor::Read<Self> {
+        cbor::decode(bytes)
     }
 
     /// Reads the stored list, or derives the founding list from the formation.
@@ -108,7 +95,7 @@ impl Replication {
             return Ok(());
         }
         mark_membership(&self.log, &self.formation)?;
-        self.log.push(&[Record::Node { slot: node_slot::PEERS, bytes: &peers.encode() }])?;
+        self.log.push(&[Record::Node { slot: node_slot::PEERS, bytes: &cbor::encode(&peers) }])?;
         let gone: Vec<_> = self.links.keys().copied().filter(|it| !peers.has(*it)).collect();
         for peer in gone {
             self.disconnected(peer);
@@ -167,8 +154,17 @@ mod tests {
     fn a_list_round_trips_and_truncated_bytes_are_refused() {
         let peer = |n| Peer { node: NodeId(n), name: format!("n{n}"), features: 7 };
         let peers = Peers { version: 3, nodes: vec![peer(1), peer(40)], record: vec![1, 2] };
-        let bytes = peers.encode();
+        let bytes = cbor::encode(&peers);
         assert_eq!(Peers::decode(&bytes).unwrap(), peers);
         assert!((0..bytes.len()).all(|cut| Peers::decode(&bytes[..cut]).is_err()));
+    }
+
+    #[test]
+    fn a_list_of_nodes_keeps_its_bytes() {
+        let nodes = vec![Peer { node: NodeId(2), name: "a".into(), features: 3 }];
+        let peers = Peers { version: 1, nodes, record: vec![4] };
+        let bytes = b"\x83\x01\x81\x83\x02\x61a\x03\x41\x04";
+        assert_eq!(cbor::encode(&peers), bytes);
+        assert_eq!(Peers::decode(bytes).unwrap(), peers);
     }
 }

@@ -1,21 +1,13 @@
 //! Announcements between nodes, which let any node use a shard without having a replica of it.
 //!
-//! ```text
-//! [0, [[group, term, [voter..]]..]]      all groups that the sender leads
-//! [1, timestamp]                         its oldest running read, while that is old
-//! [2, [[set, [[relation, bytes]..]]..]]  sizes in the shards that it leads
-//! [3, [[group, index, timestamp]..]]     the frontiers of the groups that it leads
-//! ```
-//!
 //! Routes are sent when they change and on every new link. The others are repeated.
 
-use minicbor::Decoder;
-use minicbor::decode::Error as DecodeError;
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, Read};
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, Set, Term, Timestamp};
 use phantom_groups::Route;
 use phantom_groups::frame::Section;
 use phantom_leader::catalog::ShardSizes;
-use phantom_leader::cbor::{Read, WRITES, expect_fields};
 use phantom_leader::wire::envelope::ANNOUNCEMENT;
 use phantom_mvcc::key::set_of_group;
 use phantom_runtime::{Mailbox, Pool, Runtime};
@@ -76,17 +68,38 @@ impl Announcements {
     }
 }
 
-fn encode(kind: u8, body: impl minicbor::Encode<()>) -> Vec<u8> {
-    let mut bytes = vec![ANNOUNCEMENT];
-    minicbor::encode((kind, body), &mut bytes).expect(WRITES);
-    bytes
+#[derive(Debug, Encode, Decode)]
+#[cbor(flat)]
+enum Announcement {
+    /// All groups that the sender leads, with their terms and voters.
+    #[n(0)]
+    Routes(#[n(0)] Vec<(GroupId, Term, Vec<NodeId>)>),
+    /// Its oldest running read, while that is old.
+    #[n(1)]
+    OldRead(#[n(0)] Timestamp),
+    /// The sizes in the shards that it leads.
+    #[n(2)]
+    Sizes(#[n(0)] ShardSizes),
+    /// The frontiers of the groups that it leads.
+    #[n(3)]
+    Frontiers(#[n(0)] Vec<(GroupId, LogIndex, Timestamp)>),
+}
+
+cbor::variants!(Announcement, (0..=3, 2));
+
+impl Announcement {
+    fn encode(self) -> Vec<u8> {
+        let mut bytes = vec![ANNOUNCEMENT];
+        cbor::append(self, &mut bytes);
+        bytes
+    }
 }
 
 impl NodeCore {
     /// Sends the announcements that are due. It sets no timer: a node with peers polls for their heartbeats.
     pub(in crate::core) fn announce(&mut self, now: Nanos) {
         for sizes in self.announcements.sizes.take() {
-            self.broadcast(&encode(2, sizes));
+            self.broadcast(&Announcement::Sizes(sizes).encode());
         }
         if now < self.announcements.next_look {
             return;
@@ -127,10 +140,10 @@ impl NodeCore {
         }
         for peer in self.linked_peers() {
             if self.announcements.informed.insert(peer) {
-                let led = self.announcements.led.iter().map(|(group, route)| {
-                    (group.0, route.term.0, route.voters.iter().map(|it| it.0).collect::<Vec<_>>())
-                });
-                self.parts.push(peer, Section::Requests, None, encode(0, led.collect::<Vec<_>>()));
+                let led = self.announcements.led.iter();
+                let routes = led.map(|(group, route)| (*group, route.term, route.voters.clone()));
+                let message = Announcement::Routes(routes.collect()).encode();
+                self.parts.push(peer, Section::Requests, None, message);
                 self.announcements.measured.clear();
             }
         }
@@ -143,11 +156,11 @@ impl NodeCore {
             if let Some(at) = both.and_then(|((leader, _), stamp)| leader.frontier(stamp)) {
                 let index = self.replication.applied_index(group);
                 self.replication.note_frontier(group, index, at);
-                frontiers.push((group.0, index.0, at.0));
+                frontiers.push((group, index, at));
             }
         }
         if !frontiers.is_empty() {
-            self.broadcast(&encode(3, frontiers));
+            self.broadcast(&Announcement::Frontiers(frontiers).encode());
         }
         self.replication.log_frontiers();
     }
@@ -158,7 +171,7 @@ impl NodeCore {
         let old =
             oldest.filter(|at| self.replication.has_shards() && at.ms() + OLD_READ_MS < now_ms);
         if std::mem::replace(&mut self.announcements.has_old_read, old.is_some()) || old.is_some() {
-            self.broadcast(&encode(1, old.unwrap_or(Timestamp::MAX).0));
+            self.broadcast(&Announcement::OldRead(old.unwrap_or(Timestamp::MAX)).encode());
         }
     }
 
@@ -183,30 +196,37 @@ impl NodeCore {
 
     /// Takes a peer's announcement.
     pub(super) fn on_announcement(&mut self, peer: NodeId, bytes: &[u8]) -> Read<()> {
-        let input = &mut Decoder::new(bytes);
-        expect_fields(input, 2)?;
-        match input.u8()? {
-            0 => {
-                let led: Vec<(u64, u64, Vec<u32>)> = input.decode()?;
-                let led = led.into_iter().map(|(group, term, voters)| {
-                    let voters = voters.into_iter().map(NodeId).collect();
-                    (GroupId(group), Route { leader: peer, term: Term(term), voters })
-                });
-                self.replication.announce(peer, led.collect());
+        match cbor::decode(bytes)? {
+            Announcement::Routes(led) => {
+                let route = |(group, term, voters)| (group, Route { leader: peer, term, voters });
+                self.replication.announce(peer, led.into_iter().map(route).collect());
                 self.threads.outdate_view();
             }
-            1 => {
+            Announcement::OldRead(at) => {
                 let until = self.clock.monotonic_ns() + READ_HELD_NS;
-                self.announcements.peer_reads.insert(peer, (Timestamp(input.u64()?), until));
+                self.announcements.peer_reads.insert(peer, (at, until));
             }
-            2 => self.catalog.note_remote_sizes(input.decode()?),
-            3 => {
-                for (group, index, at) in input.decode::<Vec<(u64, u64, u64)>>()? {
-                    self.replication.note_frontier(GroupId(group), LogIndex(index), Timestamp(at));
+            Announcement::Sizes(sizes) => self.catalog.note_remote_sizes(sizes),
+            Announcement::Frontiers(frontiers) => {
+                for (group, index, at) in frontiers {
+                    self.replication.note_frontier(group, index, at);
                 }
             }
-            kind => return Err(DecodeError::message(format!("announcement {kind}"))),
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn announcements_keep_their_bytes() {
+        let routes = Announcement::Routes(vec![(GroupId(3), Term(4), vec![NodeId(5)])]);
+        let frontiers = Announcement::Frontiers(vec![(GroupId(3), LogIndex(4), Timestamp(5))]);
+        assert_eq!(routes.encode(), b"\xfd\x82\x00\x81\x83\x03\x04\x81\x05");
+        assert_eq!(Announcement::OldRead(Timestamp(3)).encode(), b"\xfd\x82\x01\x03");
+        assert_eq!(frontiers.encode(), b"\xfd\x82\x03\x81\x83\x03\x04\x05");
     }
 }

@@ -1,19 +1,6 @@
 //! The control plane's commands for backups and change feeds.
-//!
-//! ```text
-//! command                                                result
-//!   now                                                  [timestamp, wall clock in microseconds]
-//!   read, group, read (see `gateway/wire/shards.rs`)     [next key, resume] | null, beside the page
-//!   row, relation, number, timestamp                     the same, for the system row with that key
-//!   size, group, timestamp                               an estimate of its stored bytes
-//!   split, group, timestamp, pieces                      keys that split it evenly
-//!   text, database | null, descriptor, versions, types   JSON (see `change_text.rs`); `types` is null for a feed
-//!   entries, database, descriptor, [index..], versions   {storage id: hashes} (see `entry_hashes.rs`)
-//! ```
 
-use minicbor::Decoder;
-use minicbor::bytes::ByteVec;
-use minicbor::decode::Error as DecodeError;
+use phantom_base::cbor::{Malformed, Read, named};
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Timestamp, sqlstate};
@@ -22,8 +9,6 @@ use phantom_distsql::Request;
 use phantom_gateway::Owner;
 use phantom_leader::answers::{encode_bytes, encode_failed, encode_ok};
 use phantom_leader::catalog::number_key;
-use phantom_leader::cbor::Read;
-use phantom_leader::wire;
 use phantom_leader::work::{ReadKind, ShardRead, ShardWork, Work};
 use phantom_memory::QueryMemory;
 use phantom_mvcc::changes::ChangeRead;
@@ -31,52 +16,112 @@ use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
 use phantom_pg_catalog::catalog_view;
 use phantom_runtime::Pool;
 use phantom_types::CatalogView;
+use serde::Deserialize;
 
 use super::{change_text, entry_hashes};
 use crate::core::{NodeCore, QUERY_VALUES_BYTES};
 
+/// See the methods of `Changes` in `phantomdb/core/changes`.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Command<'a> {
+    /// Gives a timestamp, and the wall clock in microseconds.
+    Now,
+    /// Gives the next key with its timestamp to resume at, or null, beside the page.
+    Read {
+        group: u32,
+        start: &'a [u8],
+        end: &'a [u8],
+        after: Option<Timestamp>,
+        upto: Timestamp,
+        resume: Timestamp,
+        size_bytes: u32,
+        for_text: bool,
+    },
+    /// Like `Read`, for the system row whose key is `number`.
+    Row { relation: u64, number: u32, at: Timestamp },
+    /// Gives an estimate of a group's stored bytes.
+    Size { group: u32, at: Timestamp },
+    /// Gives keys that split a group evenly.
+    Split { group: u32, at: Timestamp, pieces: u32 },
+    /// Gives JSON (`change_text.rs`). A feed has no `types`.
+    Text {
+        database: Option<u32>,
+        descriptor: &'a [u8],
+        versions: &'a [u8],
+        types: Option<Vec<&'a [u8]>>,
+    },
+    /// Gives the hashes of entries by storage id (`entry_hashes.rs`).
+    Entries { database: Option<u32>, descriptor: &'a [u8], indexes: Vec<u32>, versions: &'a [u8] },
+}
+
 impl NodeCore {
     /// Runs one of the commands; the result arrives in `Effects::rows` or `Effects::pages`.
     pub fn command_changes(&mut self, token: u64, command: &[u8]) {
-        if let Err(error) = self.start_changes(token, &mut Decoder::new(command)) {
+        if let Err(error) = self.start_changes(token, command) {
             let error = Error::new(sqlstate::INVALID_PARAMETER_VALUE, error.to_string());
             self.pending.rows.push((token, encode_failed(&error)));
         }
     }
 
-    fn start_changes(&mut self, token: u64, input: &mut Decoder<'_>) -> Read<()> {
-        input.array()?;
-        let (group, work) = match input.str()? {
-            "now" => {
-                self.front.spans.submit(
-                    Owner::Control(token),
-                    Request::Snapshot { strict_in: None },
-                    &self.front.gateway,
+    fn start_changes(&mut self, token: u64, command: &[u8]) -> Read<()> {
+        let (group, work) = match named::decode(command)? {
+            Command::Now => {
+                let request = Request::Snapshot { strict_in: None };
+                self.front.spans.submit(Owner::Control(token), request, &self.front.gateway);
+                return Ok(());
+            }
+            Command::Text { database, descriptor, versions, types } => {
+                let types = types.map(|types| types.into_iter().map(<[u8]>::to_vec).collect());
+                self.start_text(token, database, descriptor.to_vec(), versions.to_vec(), types);
+                return Ok(());
+            }
+            Command::Entries { database, descriptor, indexes, versions } => {
+                self.start_entries(
+                    token,
+                    database,
+                    descriptor.to_vec(),
+                    versions.to_vec(),
+                    indexes,
                 );
                 return Ok(());
             }
-            "text" => return self.start_text(token, input),
-            "entries" => return self.start_entries(token, input),
-            "read" => (self.read_group(input)?, wire::read_changes(input)?),
-            "row" => row_at(input.u64()?, input.u32()?, Timestamp(input.u64()?)),
-            "size" => survey(self.read_group(input)?, input.u64()?, ReadKind::Size),
-            "split" => survey(self.read_group(input)?, input.u64()?, ReadKind::Split(input.u32()?)),
-            name => return Err(DecodeError::message(format!("unknown command {name}"))),
+            Command::Read { group, start, end, after, upto, resume, size_bytes, for_text } => {
+                let read = ChangeRead {
+                    range: (start.to_vec(), end.to_vec()),
+                    from: after,
+                    to: upto,
+                    resume,
+                    with_before: for_text,
+                    bytes: size_bytes,
+                };
+                (self.group_numbered(group)?, ShardWork::Changes(Box::new(read), !for_text))
+            }
+            Command::Row { relation, number, at } => row_at(relation, number, at),
+            Command::Size { group, at } => survey(self.group_numbered(group)?, at, ReadKind::Size),
+            Command::Split { group, at, pieces } => {
+                survey(self.group_numbered(group)?, at, ReadKind::Split(pieces))
+            }
         };
         self.submit_work(token, group, Work::Shard(work));
         Ok(())
     }
 
-    fn read_group(&self, input: &mut Decoder<'_>) -> Read<GroupId> {
-        let number = input.u32()?;
+    /// The group with a number that the control plane has named.
+    pub(in crate::core) fn group_numbered(&self, number: u32) -> Read<GroupId> {
         let group = number.checked_sub(1).and_then(|set| self.catalog.group_of(set).ok());
-        group.ok_or_else(|| DecodeError::message(format!("invalid group number {number}")))
+        group.ok_or_else(|| Malformed::message(format!("invalid group number {number}")))
     }
 
-    fn start_text(&mut self, token: u64, input: &mut Decoder<'_>) -> Read<()> {
-        let catalog = self.catalog.of_database(input.decode()?);
-        let (descriptor, ops) = (input.bytes()?.to_vec(), input.bytes()?.to_vec());
-        let types: Option<Vec<ByteVec>> = input.decode()?;
+    fn start_text(
+        &mut self,
+        token: u64,
+        database: Option<u32>,
+        descriptor: Vec<u8>,
+        ops: Vec<u8>,
+        types: Option<Vec<Vec<u8>>>,
+    ) {
+        let catalog = self.catalog.of_database(database);
         let results = self.rendered.clone();
         let render = move || {
             let json = contain("output of values", || {
@@ -91,14 +136,17 @@ impl NodeCore {
             results.post((token, outcome));
         };
         self.runtime.submit(Pool::Sql, Box::new(render));
-        Ok(())
     }
 
-    fn start_entries(&mut self, token: u64, input: &mut Decoder<'_>) -> Read<()> {
-        let catalog = self.catalog.of_database(input.decode()?);
-        let descriptor = input.bytes()?.to_vec();
-        let indexes: Vec<u32> = input.decode()?;
-        let ops = input.bytes()?.to_vec();
+    fn start_entries(
+        &mut self,
+        token: u64,
+        database: Option<u32>,
+        descriptor: Vec<u8>,
+        ops: Vec<u8>,
+        indexes: Vec<u32>,
+    ) {
+        let catalog = self.catalog.of_database(database);
         let memory = QueryMemory::new(QUERY_VALUES_BYTES, Arc::clone(&self.memory));
         let results = self.rendered.clone();
         let hash = move || {
@@ -108,19 +156,18 @@ impl NodeCore {
             results.post((token, outcome.unwrap_or_else(|it| encode_failed(&it))));
         };
         self.runtime.submit(Pool::Sql, Box::new(hash));
-        Ok(())
     }
 
     /// The result of `now`.
     pub(super) fn encode_now(&self, at: Timestamp) -> Vec<u8> {
-        encode_ok(|out| out.encode((at.0, self.clock.wall_ns() / 1_000)).map(drop))
+        encode_ok((at.0, self.clock.wall_ns() / 1_000))
     }
 }
 
 /// The names in published values: by past descriptors of types, and qualified, since a subscriber has no search path.
 fn published_names(
     mut catalog: Arc<CatalogSnapshot>,
-    types: &[ByteVec],
+    types: &[Vec<u8>],
 ) -> Result<CatalogView, Error> {
     for encoded in types {
         let object = Object::decode(encoded)?;
@@ -138,9 +185,9 @@ fn row_at(relation: u64, number: u32, to: Timestamp) -> (GroupId, ShardWork) {
     (group_of_set(set), ShardWork::Changes(Box::new(read), false))
 }
 
-fn survey(group: GroupId, at: u64, kind: ReadKind) -> (GroupId, ShardWork) {
+fn survey(group: GroupId, at: Timestamp, kind: ReadKind) -> (GroupId, ShardWork) {
     let first = |set| RelationId { set, number: 0 }.prefix().to_vec();
-    let (set, at) = (set_of_group(group), Timestamp(at));
+    let set = set_of_group(group);
     let range = (first(set), first(set + 1));
     let read = ShardRead { at, snapshot: at, intents: Arc::default(), range, kind };
     (group, ShardWork::Read(Box::new(read)))

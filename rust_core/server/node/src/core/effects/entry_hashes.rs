@@ -2,6 +2,7 @@
 //!
 //! A hash covers the entry's shard, index, key and value. It is never stored.
 
+use minicbor::bytes::ByteVec;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result};
 use phantom_binder::bind::index_formulas;
@@ -57,13 +58,8 @@ pub fn of_page(
         }
     }
 
-    Ok(encode_ok(|out| {
-        out.map(hashes.len() as u64)?;
-        for (storage_id, packed) in &hashes {
-            out.u32(*storage_id)?.bytes(packed)?;
-        }
-        Ok(())
-    }))
+    let packed = hashes.into_iter().map(|(storage_id, packed)| (storage_id, ByteVec::from(packed)));
+    Ok(encode_ok(packed.collect::<Map<_, _>>()))
 }
 
 fn add(hashes: &mut Hashes, index: RelationId, key: &[u8], row_key: &[u8]) {

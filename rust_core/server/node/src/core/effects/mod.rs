@@ -10,6 +10,7 @@ mod entry_hashes;
 mod notifications;
 mod shards;
 
+use phantom_base::cbor::field;
 use phantom_base::{GroupId, Nanos, NodeId, Timestamp};
 use phantom_distsql::is_fragment_message;
 use phantom_gateway::FlowEvent;
@@ -270,36 +271,19 @@ impl NodeCore {
 
     pub(super) fn report_to_control(&mut self, token: u64, event: FlowEvent) {
         let outcome = match event {
-            FlowEvent::Finished(_, commit) => {
-                answers::encode_ok(|out| out.u64(commit.0).map(|_| ()))
-            }
-            FlowEvent::SystemRows(spans) => answers::encode_ok(|out| {
-                out.array(spans.len() as u64)?;
-                for rows in &spans {
-                    out.array(rows.len() as u64)?;
-                    for (value, version) in rows {
-                        out.array(2)?.bytes(value)?.u64(*version)?;
-                    }
-                }
-                Ok(())
-            }),
+            FlowEvent::Finished(_, commit) => answers::encode_ok(commit.0),
+            FlowEvent::SystemRows(spans) => answers::encode_ok(field::Of(&spans)),
             FlowEvent::Failed(error) => answers::encode_failed(&error),
             FlowEvent::Shard(ShardReply::Part(state)) => {
-                answers::encode_bool(matches!(state, PartState::Never(_)))
+                answers::encode_ok(matches!(state, PartState::Never(_)))
             }
-            FlowEvent::Shard(ShardReply::Waits(waits)) => {
-                answers::encode_ok(|out| wire::write_waits(&waits, out))
-            }
+            FlowEvent::Shard(ShardReply::Waits(waits)) => answers::encode_ok(waits),
             FlowEvent::Shard(ShardReply::Changes(page)) => {
-                let rest = answers::encode_ok(|out| wire::write_rest(&page, out));
+                let rest = answers::encode_ok(field::Of(&page.next));
                 return self.pending.pages.push((token, rest, page.ops));
             }
-            FlowEvent::Shard(ShardReply::Size(bytes)) => {
-                answers::encode_ok(|out| out.u64(bytes).map(drop))
-            }
-            FlowEvent::Shard(ShardReply::Split(keys)) => answers::encode_ok(|out| {
-                phantom_leader::cbor::write_list(&keys, out, |key, out| out.bytes(key).map(drop))
-            }),
+            FlowEvent::Shard(ShardReply::Size(bytes)) => answers::encode_ok(bytes),
+            FlowEvent::Shard(ShardReply::Split(keys)) => answers::encode_ok(field::Of(&keys)),
             FlowEvent::Snapshot(reading) => self.encode_now(reading.at()),
             _ => return,
         };

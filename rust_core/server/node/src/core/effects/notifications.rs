@@ -1,22 +1,19 @@
 //! Carries the notifications of LISTEN and NOTIFY between nodes: at most once, and in each sender's order.
 //!
 //! Notifications travel as control messages, like the cache's pub/sub, but never reach the control
-//! plane:
-//!
-//! ```text
-//! [75, incarnation, number, database, pid, [[channel, payload]..]]
-//! ```
+//! plane.
 //!
 //! Messages for a peer without a link wait for a while. `number` counts those for one peer, which
 //! so detects a loss and warns its listeners. An empty message on a new link reveals it at once.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, field};
 use phantom_base::{Map, Nanos, NodeId};
 use phantom_groups::frame::Section;
 use phantom_groups::link::STREAM_CONTROL;
-use phantom_leader::cbor::{Read, WRITES, read_notifications, write_notifications};
 use phantom_session::pg::Notified;
 use phantom_types::Notification;
 
@@ -56,14 +53,15 @@ impl Relay {
 impl Outbox {
     fn push(&mut self, (incarnation, now): (u32, Nanos), from: (&str, u32), all: &[Notification]) {
         self.last_number += 1;
-        let mut message = Vec::new();
-        Encoder::new(&mut message)
-            .array(6)
-            .and_then(|out| {
-                out.u8(TAG)?.u32(incarnation)?.u64(self.last_number)?.str(from.0)?.u32(from.1)
-            })
-            .and_then(|out| write_notifications(all, out))
-            .expect(WRITES);
+        let (database, pid) = from;
+        let message = cbor::encode(SentNotifications {
+            tag: TAG,
+            incarnation,
+            number: self.last_number,
+            database,
+            pid,
+            notifications: all.into(),
+        });
         self.waiting_bytes += message.len();
         self.waiting.push_back((now + WAIT_NS, message));
     }
@@ -108,7 +106,7 @@ impl NodeCore {
 
     /// Handles a peer's control message if it has notifications, and returns whether it had.
     pub(super) fn take_notifications(&mut self, from: NodeId, message: &[u8]) -> bool {
-        let Ok((incarnation, number, notified)) = decode(message) else { return false };
+        let Some((incarnation, number, notified)) = decode(message) else { return false };
         let last = self.relay.received.insert(from, (incarnation, number));
         let last_number = last.filter(|(of, _)| *of == incarnation).map_or(0, |(_, last)| last);
         if number.checked_sub(1) != Some(last_number) {
@@ -119,13 +117,42 @@ impl NodeCore {
     }
 }
 
-fn decode(message: &[u8]) -> Read<(u32, u64, Notified)> {
-    let mut input = Decoder::new(message);
-    if input.array()? < Some(6) || input.u8()? != TAG {
-        return Err(minicbor::decode::Error::message("not a notification message"));
+#[derive(Encode, Decode)]
+struct SentNotifications<'a> {
+    #[n(0)]
+    tag: u8,
+    #[n(1)]
+    incarnation: u32,
+    #[n(2)]
+    number: u64,
+    #[n(3)]
+    database: &'a str,
+    #[n(4)]
+    pid: u32,
+    #[cbor(n(5), with = "field")]
+    notifications: Cow<'a, [Notification]>,
+}
+
+fn decode(message: &[u8]) -> Option<(u32, u64, Notified)> {
+    cbor::tag_of(message).filter(|tag| *tag == TAG)?;
+    let SentNotifications { incarnation, number, database, pid, notifications, .. } =
+        minicbor::decode(message).ok()?;
+    let notified = Notified { database: database.into(), pid, notifications: notifications.into() };
+    Some((incarnation, number, notified))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notifications_keep_their_bytes() {
+        let notifications = vec![Notification::new("c", "p").unwrap()];
+        let mut outbox = Outbox::default();
+        outbox.push((2, 0), ("d", 3), &notifications);
+        let bytes = b"\x86\x18\x4b\x02\x01\x61d\x03\x81\x82\x61c\x61p";
+        assert_eq!(outbox.waiting[0].1, bytes);
+        let notified = Notified { database: "d".into(), pid: 3, notifications };
+        assert_eq!(decode(bytes), Some((2, 1, notified)));
     }
-    let (incarnation, number) = (input.u32()?, input.u64()?);
-    let (database, pid) = (input.str()?.into(), input.u32()?);
-    let notifications = read_notifications(&mut input)?;
-    Ok((incarnation, number, Notified { database, pid, notifications }))
 }

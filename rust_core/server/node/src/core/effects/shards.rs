@@ -6,7 +6,6 @@ use phantom_gateway::{Leaders as _, Owner};
 use phantom_groups::entry::TxnId;
 use phantom_groups::frame::Section;
 use phantom_leader::Input;
-use phantom_leader::cbor::WRITES;
 use phantom_leader::wire::envelope;
 use phantom_leader::work::{Resolution, ShardWork, Work};
 
@@ -53,7 +52,7 @@ impl NodeCore {
     fn on_long_wait(&mut self) {
         let replication = &self.replication;
         if replication.has_shards() {
-            self.pending.events.push(minicbor::to_vec(["long_lock_wait"]).expect(WRITES));
+            self.pending.events.push(crate::control::CoreEvent::LongLockWait.encode());
         }
         self.pending.silent.extend(replication.nodes().filter(|peer| {
             replication.is_connected(*peer)

@@ -12,12 +12,13 @@ use std::sync::Arc;
 
 use minicbor::bytes::ByteVec;
 use phantom_base::{Error, GroupId, Map, Result, Timestamp, sqlstate};
+use phantom_leader::answers::encode_ok;
 use phantom_lsm::KeySpan;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Reader, RowIter};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{NodeCore, Steps, encoded};
+use super::{NodeCore, Steps};
 
 const STEP_ROWS: usize = 8_192;
 /// A limited digest ends after this many relations, so that it fits into a control message.
@@ -67,7 +68,7 @@ impl Digest {
             let next = rows.next()?;
             let Some(entry) = next.filter(|_| !is_full) else {
                 let rest = next.map(|it| ByteVec::from(it.key.to_vec()));
-                return Ok(Some(encoded((rest, self.read_bytes, &self.relations))));
+                return Ok(Some(encode_ok((rest, self.read_bytes, &self.relations))));
             };
             self.read_bytes += (entry.key.len() + entry.row.len()) as u64;
 

@@ -3,14 +3,14 @@
 use std::sync::{Arc, Weak};
 
 use minicbor::Encode;
-use minicbor::decode::Error as DecodeError;
+use phantom_base::cbor::{Malformed, Read};
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_groups::{groups_in, purged_groups};
 use phantom_index::derived::Checksums;
-use phantom_leader::cbor::Read;
+use phantom_leader::answers::encode_ok;
 use phantom_lsm::{Engine, StoredTable};
 
-use super::{NodeCore, Steps, encoded};
+use super::{NodeCore, Steps};
 
 /// The files of search and vector indexes in the last list, by their numbers.
 pub type IndexFiles = Map<u64, Weak<Checksums>>;
@@ -68,7 +68,7 @@ pub(super) fn list(core: &mut NodeCore) -> Steps {
         let segments = engine.log().segment_sizes().into_iter();
         files.extend(segments.map(|(number, size_bytes)| File::new("log", number, size_bytes)));
         files.extend(engine.integrity().tables().iter().map(File::of_table));
-        Ok(Some(encoded(&files)))
+        Ok(Some(encode_ok(&files)))
     })
 }
 
@@ -81,20 +81,20 @@ pub(super) fn verify(core: &NodeCore, kind: &str, number: u64) -> Read<Steps> {
             let file = core.index_files.get(&number).and_then(Weak::upgrade);
             return Ok(Box::new(move || {
                 let damage = file.as_ref().and_then(|it| it.verify_all());
-                Ok(Some(encoded(damage.map(|it| &it.message))))
+                Ok(Some(encode_ok(damage.map(|it| &it.message))))
             }));
         }
-        _ => return Err(DecodeError::message(format!("unknown kind of file {kind}"))),
+        _ => return Err(Malformed::message(format!("unknown kind of file {kind}"))),
     };
     let engine = Arc::clone(core.replication.engine());
-    Ok(Box::new(move || Ok(Some(encoded(damage_of(check(&engine, number))?)))))
+    Ok(Box::new(move || Ok(Some(encode_ok(damage_of(check(&engine, number))?)))))
 }
 
 /// Flushes the memtables, so that the log can release its older segments.
 pub(super) fn flush(engine: Arc<Engine>) -> Steps {
     Box::new(move || {
         engine.flush().map_err(|error| Error::new(error.sqlstate(), error.to_string()))?;
-        Ok(Some(encoded(true)))
+        Ok(Some(encode_ok(true)))
     })
 }
 

@@ -1,24 +1,4 @@
 //! The control plane's commands that find and repair damage.
-//!
-//! ```text
-//! command   ["integrity", name, ..]                 result
-//!   incidents                                       [[job | null, message]..] since the last call
-//!   damaged                                         [[file, error, is replaceable, relations | null]..]
-//!   files                                           [file..]
-//!   verify, kind, number                            the damage as text, or null
-//!   tables, relations                               [[relation's number, database, table]..]
-//!   digest, group, timestamp, start, end, bytes     see `digest.rs`
-//!   indexes                                         see `indexes.rs`
-//!   audit, index.., is new                          see `indexes.rs`
-//!   flush                                           true, once the memtables are in tables
-//!   quarantine, [group..], last copies | null       true
-//!   empty, group                                    true
-//!   discard, number                                 true
-//!   set aside, number                               true
-//!   save, record                                    true, once it is durable
-//! file        [kind, number, bytes, first group, last group, is set aside, [purged groups..]]
-//! relations   [first, last], each set << 32 | number
-//! ```
 
 mod digest;
 mod files;
@@ -26,22 +6,41 @@ mod indexes;
 
 use std::sync::Arc;
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encode};
+use phantom_base::cbor::{Malformed, Read};
 use phantom_base::{Error, GroupId, Result, Timestamp, sqlstate};
 use phantom_groups::claim::{RECORD, replace_file};
 use phantom_groups::{Repair, is_replaceable};
 use phantom_leader::answers::{encode_failed, encode_ok};
 use phantom_leader::catalog::damage::tables_by_database;
-use phantom_leader::cbor::Read;
 use phantom_lsm::Engine;
 use phantom_mvcc::damage::relations_in;
 use phantom_mvcc::key::RelationId;
 use phantom_runtime::Pool;
+use serde::Deserialize;
 
 pub use self::files::IndexFiles;
 use super::groups::refusal;
 use super::{NodeCore, answer};
+
+/// See the methods of `Integrity` in `phantomdb/core/integrity.py`. A relation is `set << 32 | number`.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Command<'a> {
+    Incidents,
+    Damaged,
+    Files,
+    Verify { kind: &'a str, number: u64 },
+    Tables { first: u64, last: u64 },
+    Digest { group: GroupId, at: Timestamp, start: &'a [u8], end: &'a [u8], bytes_max: u64 },
+    Indexes,
+    Audit { relation: u64, storage_id: u32, is_new: bool },
+    Flush,
+    Quarantine { groups: Vec<GroupId>, last_copies: Option<phantom_base::Set<u64>> },
+    Empty { group: GroupId },
+    Discard { table: u64 },
+    SetAside { table: u64 },
+    Save { record: &'a [u8] },
+}
 
 /// One step of a worker; `None` asks for another.
 type Steps = Box<dyn FnMut() -> Result<Option<Vec<u8>>> + Send>;
@@ -51,14 +50,11 @@ enum Outcome {
     Work(Steps),
 }
 
-fn encoded(value: impl Encode<()>) -> Vec<u8> {
-    encode_ok(|out| out.encode(value).map(drop))
-}
-
-/// Runs the command whose name is next in `input`; the result arrives in `Effects::rows`.
-pub(super) fn command(core: &mut NodeCore, token: u64, input: &mut Decoder<'_>) {
-    let invalid = |it: DecodeError| Error::new(sqlstate::INVALID_PARAMETER_VALUE, it.to_string());
-    match start(core, input).map_err(invalid).flatten() {
+/// Runs a command; the result arrives in `Effects::rows`.
+pub(super) fn run(core: &mut NodeCore, token: u64, command: Command<'_>) {
+    let invalid =
+        |error: Malformed| Error::new(sqlstate::INVALID_PARAMETER_VALUE, error.to_string());
+    match start(core, command).map_err(invalid).flatten() {
         Ok(Outcome::Done(result)) => core.pending.rows.push((token, result)),
         Err(error) => core.pending.rows.push((token, encode_failed(&error))),
         Ok(Outcome::Work(mut step)) => {
@@ -74,67 +70,64 @@ pub(super) fn command(core: &mut NodeCore, token: u64, input: &mut Decoder<'_>) 
     core.follow_replicas();
 }
 
-fn start(core: &mut NodeCore, input: &mut Decoder<'_>) -> Read<Result<Outcome>> {
+fn start(core: &mut NodeCore, command: Command<'_>) -> Read<Result<Outcome>> {
     let engine = core.replication.engine();
-    let done = |()| Outcome::Done(encoded(true));
-    Ok(match input.str()? {
-        "incidents" => {
+    let done = |()| Outcome::Done(encode_ok(true));
+    Ok(match command {
+        Command::Incidents => {
             let incidents = engine.incidents().take().into_iter().map(|it| (it.job, it.message));
-            Ok(Outcome::Done(encoded(incidents.collect::<Vec<_>>())))
+            Ok(Outcome::Done(encode_ok(incidents.collect::<Vec<_>>())))
         }
-        "damaged" => Ok(Outcome::Done(damaged(engine))),
-        "files" => Ok(Outcome::Work(files::list(core))),
-        "verify" => Ok(Outcome::Work(files::verify(core, input.str()?, input.u64()?)?)),
-        "tables" => {
-            let ends = input.decode::<[u64; 2]>()?;
-            let [first, last] = ends.map(|it| RelationId::of_prefix(&it.to_be_bytes()));
+        Command::Damaged => Ok(Outcome::Done(damaged(engine))),
+        Command::Files => Ok(Outcome::Work(files::list(core))),
+        Command::Verify { kind, number } => Ok(Outcome::Work(files::verify(core, kind, number)?)),
+        Command::Tables { first, last } => {
+            let [first, last] = [first, last].map(|end| RelationId::of_prefix(&end.to_be_bytes()));
             let catalog = core.catalog.clone();
-            let work = move || Ok(Some(encoded(tables_by_database(&catalog, &(first..=last)))));
+            let work = move || Ok(Some(encode_ok(tables_by_database(&catalog, &(first..=last)))));
             Ok(Outcome::Work(Box::new(work)))
         }
-        "digest" => {
-            let group = GroupId(input.u64()?);
-            let at = Timestamp(input.u64()?);
-            let span = (input.bytes()?.to_vec(), input.bytes()?.to_vec());
-            digest::start(core, group, at, span, input.u64()?).map(Outcome::Work)
+        Command::Digest { group, at, start, end, bytes_max } => {
+            digest::start(core, group, at, (start.to_vec(), end.to_vec()), bytes_max)
+                .map(Outcome::Work)
         }
-        "indexes" => Ok(Outcome::Done(indexes::list(core))),
-        "audit" => indexes::audit(core, input)?.map(Outcome::Done),
-        "flush" => Ok(Outcome::Work(files::flush(Arc::clone(engine)))),
-        "quarantine" => {
-            let groups: Vec<u64> = input.decode()?;
-            engine.integrity().set_last_copies(input.decode()?);
-            Repair(&mut core.replication).quarantine(groups.into_iter().map(GroupId).collect());
+        Command::Indexes => Ok(Outcome::Done(indexes::list(core))),
+        Command::Audit { relation, storage_id, is_new } => {
+            indexes::audit(core, relation, storage_id, is_new).map(Outcome::Done)
+        }
+        Command::Flush => Ok(Outcome::Work(files::flush(Arc::clone(engine)))),
+        Command::Quarantine { groups, last_copies } => {
+            engine.integrity().set_last_copies(last_copies);
+            Repair(&mut core.replication).quarantine(groups.into_iter().collect());
             Ok(done(()))
         }
-        "empty" => {
+        Command::Empty { group } => {
             // Without its catalog, the node steps down in all groups.
             core.leaders.close_read_gates();
             core.threads.outdate_view();
-            match Repair(&mut core.replication).empty(GroupId(input.u64()?)) {
+            match Repair(&mut core.replication).empty(group) {
                 Ok(emptied) => emptied.map(done).map_err(|it| refusal(&it)),
                 Err(error) => Err(answer(&error)),
             }
         }
-        "save" => {
-            let record = input.bytes()?.to_vec();
+        Command::Save { record } => {
+            let record = record.to_vec();
             let fs = Arc::clone(&core.disk.unwatched);
             let dir = core.disk.dir.clone();
             let failed =
                 |it| Error::new(sqlstate::IO_ERROR, format!("cannot write {RECORD}: {it}"));
             Ok(Outcome::Work(Box::new(move || {
                 replace_file(&*fs, &dir, RECORD, &record).map_err(failed)?;
-                Ok(Some(encoded(true)))
+                Ok(Some(encode_ok(true)))
             })))
         }
-        "set aside" => {
-            Repair(&mut core.replication).set_aside(input.u64()?);
+        Command::SetAside { table } => {
+            Repair(&mut core.replication).set_aside(table);
             Ok(done(()))
         }
-        "discard" => {
-            Repair(&mut core.replication).discard(input.u64()?).map(done).map_err(|it| refusal(&it))
+        Command::Discard { table } => {
+            Repair(&mut core.replication).discard(table).map(done).map_err(|it| refusal(&it))
         }
-        name => return Err(DecodeError::message(format!("unknown command {name}"))),
     })
 }
 
@@ -144,5 +137,5 @@ fn damaged(engine: &Engine) -> Vec<u8> {
         let relations = relations_in(&table).map(|it| [it.start(), it.end()].map(number));
         (files::File::of_table(&table), error.to_string(), is_replaceable(&table), relations)
     });
-    encoded(tables.collect::<Vec<_>>())
+    encode_ok(tables.collect::<Vec<_>>())
 }

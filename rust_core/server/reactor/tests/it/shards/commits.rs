@@ -2,7 +2,7 @@
 
 use phantom_base::{NodeId, marks};
 use phantom_catalog::{Index, IndexKey, Table};
-use phantom_leader::answers::encode_bool;
+use phantom_leader::answers::encode_ok;
 use phantom_reactor::traffic::Command;
 use phantom_sim::{MS, Simulation};
 use phantom_types::TypeId;
@@ -203,7 +203,7 @@ fn a_planned_transfer_lets_open_transactions_end_and_holds_new_ones_back() {
         };
         let has_begun = |bank: &mut Bank, token| {
             bank.cluster.calm_until("a result", |it| it.up(1).written.remove(&token))
-                == encode_bool(true)
+                == encode_ok(true)
         };
         let (mut open, mut late) = (bank.transfer(), connected(&mut bank.cluster, 2));
         let token = leave(&mut bank, 1);

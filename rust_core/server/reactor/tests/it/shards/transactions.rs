@@ -6,6 +6,8 @@ use phantom_base::{GroupId, Map, Nanos, Set};
 use phantom_reactor::traffic::{Command, Event};
 use phantom_sim::MS;
 
+use crate::schema::Value;
+
 /// Tokens of tests lie below this one.
 const FIRST_TOKEN: u64 = 1 << 40;
 /// A collection of lock waits that takes longer is given up.
@@ -102,17 +104,17 @@ impl Transactions {
     pub fn on_event(&mut self, now: Nanos, event: &Event) {
         match event {
             Event::Core(event) => {
-                let mut input = Decoder::new(event);
-                input.array().unwrap();
-                match input.str().unwrap() {
-                    "commit" => self.on_replies(event),
-                    "commits_resolved" => {
+                let event = Value(event);
+                match event.field("kind").read() {
+                    "CommitReplies" => self.on_replies(event),
+                    "CommitsResolved" => {
                         let last: [Action; 2] = [("forget", Vec::new()), ("close", Vec::new())];
                         let commands = minicbor::to_vec(last).unwrap();
-                        self.commands.push(Command::Commit(input.decode().unwrap(), commands));
+                        self.commands
+                            .push(Command::Commit(event.field("numbers").read(), commands));
                     }
-                    "commit_expired" => drop(self.open.remove(&input.u64().unwrap())),
-                    "long_lock_wait"
+                    "CommitExpired" => drop(self.open.remove(&event.field("number").read::<u64>())),
+                    "LongLockWait"
                         if self.collection.as_ref().is_none_or(|it| it.expires <= now) =>
                     {
                         self.collect(now, None);
@@ -131,10 +133,12 @@ impl Transactions {
         }
     }
 
-    fn on_replies(&mut self, event: &[u8]) {
-        type Replies<'a> = (&'a str, u64, &'a str, bool, Set<u64>, Vec<(u64, &'a str)>);
-        let (_, number, origin, is_strict, participants, replies): Replies<'_> =
-            minicbor::decode(event).unwrap();
+    fn on_replies(&mut self, event: Value<'_>) {
+        let number: u64 = event.field("number").read();
+        let origin: &str = event.field("origin").read();
+        let is_strict = event.field("is_strict").read();
+        let participants: Set<u64> = event.field("participants").read();
+        let replies: Vec<(u64, &str)> = event.field("replies").read();
         let commit = self.open.entry(number).or_insert_with(|| {
             let is_clients = origin == "client";
             let waiting = if is_clients { participants.clone() } else { Set::new() };

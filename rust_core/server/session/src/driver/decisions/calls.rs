@@ -1,12 +1,13 @@
 //! Sends a statement's call of a cluster function to the control plane, and runs the query over the answer.
 
+use phantom_base::cbor::named::Pairs;
 use phantom_base::panics::contain;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{CatalogSnapshot, NO_COLOCATION};
 use phantom_statement::Planned;
 use phantom_statement::cluster_calls::ClusterCall;
 
-use super::WRITES;
+use super::RequestBody;
 use crate::driver::roles::rights::role_of;
 use crate::driver::slow::Wait;
 use crate::driver::state::Session;
@@ -46,10 +47,13 @@ impl Session {
         }
         let arguments =
             contain("executor", || call.evaluate(&running.parameters, &self.pg.eval()))?;
-        let mut bytes = Vec::new();
-        let request = (call.function.name, role, self.pg.database(), arguments);
-        minicbor::encode(request, &mut bytes).expect(WRITES);
-        Ok(bytes)
+        let request = RequestBody::Call {
+            function: call.function.name,
+            role,
+            database: self.pg.database(),
+            arguments: Pairs(&arguments),
+        };
+        Ok(request.encode())
     }
 }
 

@@ -25,21 +25,24 @@ mod key_types;
 pub(super) mod lookups;
 mod privileges;
 pub(super) mod replication;
+mod requests;
 pub mod routes;
 pub(super) mod rows;
 mod schema;
 mod templates;
 mod validation;
 
-use minicbor::{Decoder, Encoder};
-use phantom_base::sync::Arc;
+use minicbor::bytes::ByteSlice;
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, Malformed, Read, named};
 use phantom_base::{Error, GroupId, Severity, SqlState, sqlstate};
-use phantom_catalog::{NO_COLOCATION, Object, Table};
+use phantom_catalog::{NO_COLOCATION, Object};
 use phantom_ir::bound::Command;
 use phantom_leader::catalog::OwnObjects;
 use phantom_statement::Planned;
-use phantom_statement::schema::message::{Lookup, decode_lookups};
+use phantom_statement::schema::message::Lookup;
 
+pub(super) use self::requests::RequestBody;
 use self::routes::Route;
 use crate::pg::Outcome;
 
@@ -93,111 +96,145 @@ pub enum Answer {
     Failed(Error),
 }
 
-/// Decodes an answer: [0, plan] | [1, [[oid, descriptor | null]..], [error..], [step..]?, template?] | [2, error] |
-/// [7, [[text | null..]..], [error..]] | [8, program] | [9, look-ups] |
-/// [10, output, is streaming, snapshot | null] | [11, end | null, [[text | null..]..]]
+/// See `Answer`, and the methods of `Node` that call `resume` in `phantomdb/core/node.py`.
+#[derive(Decode)]
+#[cbor(flat)]
+enum SentAnswer<'a> {
+    /// A `SentPlan`.
+    #[n(0)]
+    Plan(#[b(0)] &'a ByteSlice),
+    #[n(1)]
+    Change {
+        #[b(0)]
+        descriptors: Vec<(u32, Option<&'a ByteSlice>)>,
+        #[b(1)]
+        notices: Vec<SentError<'a>>,
+        #[cbor(n(2), default)]
+        steps: Vec<String>,
+        #[n(3)]
+        template: Option<Box<templates::TemplateCopy>>,
+    },
+    #[n(2)]
+    Failed(#[b(0)] SentError<'a>),
+    #[n(7)]
+    Called(#[n(0)] calls::TextRows, #[b(1)] Vec<SentError<'a>>),
+    #[n(8)]
+    Compiled(#[n(0)] String),
+    #[n(9)]
+    Lookups(#[b(0)] &'a ByteSlice),
+    /// The output, whether the connection streams, and the snapshot.
+    #[n(10)]
+    Replicated(#[b(0)] &'a ByteSlice, #[n(1)] bool, #[n(2)] Option<String>),
+    #[n(11)]
+    Positions(#[n(0)] Option<i64>, #[n(1)] calls::TextRows),
+}
+
+#[derive(Decode)]
+struct SentPlan<'a> {
+    #[n(0)]
+    format: u32,
+    /// The group and the output of the only fragment. The catalog's version precedes it.
+    #[n(2)]
+    fragments: [(GroupId, u8); 1],
+    #[b(3)]
+    distributed: Option<&'a ByteSlice>,
+}
+
+/// An error or a notice.
+#[derive(Decode)]
+struct SentError<'a> {
+    #[n(0)]
+    sqlstate: &'a str,
+    #[n(1)]
+    message: &'a str,
+    #[n(2)]
+    hint: &'a str,
+    #[cbor(n(3), default)]
+    detail: &'a str,
+    #[cbor(n(4), default)]
+    position: u32,
+    #[cbor(n(5), default)]
+    context: &'a str,
+    #[cbor(n(6), default)]
+    is_refusal: bool,
+}
+
+impl SentError<'_> {
+    fn to_error(&self) -> Error {
+        let code = SqlState::parse(self.sqlstate).unwrap_or(sqlstate::INTERNAL_ERROR);
+        let error = Error::new(code, self.message).with_hint(self.hint).with_detail(self.detail);
+        let error = error.with_position(self.position).with_context(self.context);
+        if self.is_refusal { error.into_refusal() } else { error }
+    }
+
+    fn to_notice(&self) -> Error {
+        // Class 01 is for warnings. An invalid grant (0L) that does not fail its statement is one too.
+        let notice = self.to_error();
+        let is_warning =
+            ["01", "0L"].iter().any(|class| notice.sqlstate.as_str().starts_with(class));
+        notice.with_severity(if is_warning { Severity::Warning } else { Severity::Notice })
+    }
+}
+
+/// Decodes an answer.
 ///
 /// # Errors
 /// If the bytes are malformed.
-pub fn decode_answer(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
-    let mut input = Decoder::new(bytes);
-    let fields = input.array()?;
-    Ok(match input.u8()? {
-        0 => decode_plan(input.bytes()?)?,
-        1 => {
-            let mut objects = Vec::new();
-            for _ in 0..input.array()?.unwrap_or(0) {
-                objects.push(decode_object(&mut input)?);
-            }
-            let notices = decode_notices(&mut input)?;
-            let steps = if fields >= Some(4) { input.decode()? } else { Vec::new() };
-            let template = if fields >= Some(5) { Some(Box::new(input.decode()?)) } else { None };
-            Answer::Change(Decision { objects, notices, steps, template })
+pub fn decode_answer(bytes: &[u8]) -> Read<Answer> {
+    let to_notices = |sent: &[SentError<'_>]| sent.iter().map(SentError::to_notice).collect();
+    Ok(match minicbor::decode(bytes)? {
+        SentAnswer::Plan(plan) => decode_plan(plan)?,
+        SentAnswer::Change { descriptors, notices, steps, template } => {
+            let objects = descriptors.into_iter().map(decode_object).collect::<Read<_>>()?;
+            Answer::Change(Decision { objects, notices: to_notices(&notices), steps, template })
         }
-        7 => Answer::Called(input.decode()?, decode_notices(&mut input)?),
-        8 => Answer::Compiled(input.str()?.to_owned()),
-        9 => Answer::Lookups(decode_lookups(input.bytes()?)?),
-        10 => {
-            let output = input.bytes()?.to_vec();
-            let outcome = Outcome::Replicated { output, is_streaming: input.bool()? };
-            Answer::Replicated(outcome, input.decode()?)
+        SentAnswer::Failed(error) => Answer::Failed(error.to_error()),
+        SentAnswer::Called(rows, notices) => Answer::Called(rows, to_notices(&notices)),
+        SentAnswer::Compiled(program) => Answer::Compiled(program),
+        SentAnswer::Lookups(lookups) => Answer::Lookups(named::decode(lookups)?),
+        SentAnswer::Replicated(output, is_streaming, snapshot) => {
+            let output = output.to_vec();
+            Answer::Replicated(Outcome::Replicated { output, is_streaming }, snapshot)
         }
-        11 => Answer::Positions(input.decode()?, input.decode()?),
-        2 => Answer::Failed(decode_error(&mut input)?),
-        other => {
-            return Err(minicbor::decode::Error::message(format!("unknown answer kind {other}")));
-        }
+        SentAnswer::Positions(end, rows) => Answer::Positions(end, rows),
     })
 }
 
-/// [format, catalog version, [[group, output]]], then the bytes of a distributed plan
-fn decode_plan(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
-    let mut input = Decoder::new(bytes);
-    let has_plan = input.array()? == Some(4);
-    let format = input.u32()?;
-    let _catalog_version = input.u64()?;
-    let fragments = input.array()?.unwrap_or(0);
-    if format != PLAN_FORMAT || fragments != 1 {
-        let message = format!("unsupported plan: format {format}, {fragments} fragments");
-        return Err(minicbor::decode::Error::message(message));
-    }
-    input.array()?;
-    let group = GroupId(input.u64()?);
-    input.skip()?;
-    let plan = has_plan.then(|| input.bytes().map(<[u8]>::to_vec)).transpose()?;
-    Ok(Answer::Plan(Route { group: (group != HERE).then_some(group) }, plan))
+fn decode_plan(bytes: &[u8]) -> Read<Answer> {
+    let SentPlan { format, fragments: [(group, _)], distributed } = minicbor::decode(bytes)?;
+    cbor::ensure(format == PLAN_FORMAT, "unsupported format of a plan")?;
+    let route = Route { group: (group != HERE).then_some(group) };
+    Ok(Answer::Plan(route, distributed.map(|plan| plan.to_vec())))
 }
 
-fn decode_object(
-    input: &mut Decoder<'_>,
-) -> Result<(u32, Option<Object>), minicbor::decode::Error> {
-    input.array()?;
-    let oid = input.u32()?;
-    if input.datatype()? == minicbor::data::Type::Null {
-        input.null()?;
-        return Ok((oid, None));
-    }
-    let object = Object::decode(input.bytes()?);
-    let wrong = |error: Error| minicbor::decode::Error::message(error.message.clone());
-    Ok((oid, Some(object.map_err(wrong)?)))
+fn decode_object((oid, descriptor): (u32, Option<&ByteSlice>)) -> Read<(u32, Option<Object>)> {
+    let object = descriptor.map(|bytes| Object::decode(bytes)).transpose();
+    Ok((oid, object.map_err(|error| Malformed::message(&error.message))?))
 }
 
-fn decode_notices(input: &mut Decoder<'_>) -> Result<Vec<Error>, minicbor::decode::Error> {
-    let mut notices = Vec::new();
-    for _ in 0..input.array()?.unwrap_or(0) {
-        let notice = decode_error(input)?;
-        // Class 01 is for warnings. An invalid grant (0L) that does not fail its statement is one too.
-        let is_warning =
-            ["01", "0L"].iter().any(|class| notice.sqlstate.as_str().starts_with(class));
-        let severity = if is_warning { Severity::Warning } else { Severity::Notice };
-        notices.push(notice.with_severity(severity));
-    }
-    Ok(notices)
+/// Encodes a request for the program of a DO.
+pub fn encode_compile(source: &str) -> Vec<u8> {
+    RequestBody::Compile { source }.encode()
 }
 
-/// [SQLSTATE, message, hint], then the detail if there is one, or the detail, position, context and whether it is a refusal
-fn decode_error(input: &mut Decoder<'_>) -> Result<Error, minicbor::decode::Error> {
-    let fields = input.array()?.unwrap_or(0);
-    let code = SqlState::parse(input.str()?).unwrap_or(sqlstate::INTERNAL_ERROR);
-    let message = input.str()?.to_owned();
-    let error = Error::new(code, message).with_hint(input.str()?);
-    let error = if fields > 3 { error.with_detail(input.str()?) } else { error };
-    if fields <= 5 {
-        return Ok(error);
-    }
-    let error = error.with_position(input.u32()?).with_context(input.str()?);
-    Ok(if fields > 6 && input.bool()? { error.into_refusal() } else { error })
+/// A request for a plan.
+#[derive(Encode)]
+struct SentQuery<'a> {
+    #[n(0)]
+    format: u32,
+    #[n(1)]
+    catalog_version: u64,
+    #[n(2)]
+    command: u8,
+    /// The OID, the version, the colocation set and the storage id of each table.
+    #[n(3)]
+    tables: Vec<(u32, u32, u32, u32)>,
+    #[n(4)]
+    facts: Option<&'a ByteSlice>,
 }
 
-pub(super) const WRITES: &str = "writing to a Vec cannot fail";
-
-type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
-
-/// [format, catalog version, command, [[oid, version, colocation set, storage id]..]], then the
-/// bytes of the planner's facts if a distributed plan is wanted
+/// Encodes a request for a query's route. With the planner's `facts`, a distributed plan is wanted too.
 pub fn encode_query(planned: &Planned, catalog_version: u64, facts: Option<&[u8]>) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut out = Encoder::new(&mut bytes);
     let command = match planned.query.command {
         Command::Select => 0,
         Command::Insert(_) => 1,
@@ -206,20 +243,13 @@ pub fn encode_query(planned: &Planned, catalog_version: u64, facts: Option<&[u8]
         }
         Command::Delete => 3,
     };
-    let mut write = || -> Written {
-        out.array(4 + u64::from(facts.is_some()))?;
-        out.u32(PLAN_FORMAT)?.u64(catalog_version)?.u8(command)?;
-        // A view over system relations alone is evaluated where those are, so it is not listed.
-        let reads_systems = planned.tables.iter().any(|table| table.colocation == NO_COLOCATION);
-        let is_read = |table: &&Arc<Table>| !reads_systems || !table.is_view();
-        let tables: Vec<_> = planned.tables.iter().filter(is_read).collect();
-        out.array(tables.len() as u64)?;
-        for table in tables {
-            out.array(4)?.u32(table.oid)?.u32(table.version)?;
-            out.u32(table.colocation)?.u32(table.storage_id)?;
-        }
-        facts.map_or(Ok(()), |facts| out.bytes(facts).map(drop))
-    };
-    write().expect(WRITES);
-    bytes
+
+    // A view over system relations alone is evaluated where those are, so it is not listed.
+    let reads_systems = planned.tables.iter().any(|table| table.colocation == NO_COLOCATION);
+    let tables = planned.tables.iter().filter(|table| !reads_systems || !table.is_view());
+    let tables = tables
+        .map(|table| (table.oid, table.version, table.colocation, table.storage_id))
+        .collect();
+    let facts = facts.map(Into::into);
+    cbor::encode(SentQuery { format: PLAN_FORMAT, catalog_version, command, tables, facts })
 }

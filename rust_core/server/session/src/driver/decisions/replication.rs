@@ -1,8 +1,8 @@
 //! The requests that logical replication makes of the control plane: the messages of replication connections, and
 //! the positions of slots for a query that shows them.
 
-use minicbor::bytes::ByteVec;
 use phantom_base::Result;
+use phantom_base::cbor::named::Bytes;
 use phantom_base::sync::Arc;
 use phantom_ir::bound::Command;
 use phantom_pg_catalog::{self as system, SLOT_VIEWS, ShownReplica};
@@ -11,7 +11,7 @@ use phantom_statement::Prepared;
 use phantom_statement::cluster_calls::rows_of_view;
 use phantom_types::EncodedRows;
 
-use super::WRITES;
+use super::RequestBody;
 use super::calls::TextRows;
 use crate::driver::catalogs::SessionCatalogs;
 use crate::driver::slow::{Wait, cut};
@@ -42,19 +42,16 @@ pub fn relay(sessions: &mut Sessions, id: SessionId, messages: Vec<(u8, Vec<u8>)
     let settings = pg.settings();
     let may_import = settings.isolation() == Isolation::RepeatableRead
         && session.transaction.as_ref().is_none_or(|it| it.state().read_ts.is_none());
-    let messages: Vec<_> =
-        messages.into_iter().map(|(kind, body)| (kind, ByteVec::from(body))).collect();
-    let request = (
-        pg.identity().pid,
-        settings.login_role(),
-        pg.database(),
-        pg.is_in_block(),
-        may_import,
-        settings.client_encoding().is_converted(),
-        messages,
-    );
-    let mut bytes = Vec::new();
-    minicbor::encode(request, &mut bytes).expect(WRITES);
+    let request = RequestBody::Replication {
+        pid: pg.identity().pid,
+        role: settings.login_role(),
+        database: pg.database(),
+        is_in_block: pg.is_in_block(),
+        may_import_snapshot: may_import,
+        has_other_encoding: settings.client_encoding().is_converted(),
+        messages: messages.into_iter().map(|(kind, body)| (kind, Bytes(body))).collect(),
+    };
+    let bytes = request.encode();
     sessions.senders.add(id);
     if changes_slot {
         sessions.senders.note_slot_change(id, sessions.next_event);
@@ -107,7 +104,7 @@ pub fn await_positions(
     let running = Running::new(None, Arc::from([]), begun.is_part);
     let procedure = Procedure::SlotPositions(Box::new(begun));
     sessions.run_next(services, id, Running { procedure, ..running });
-    sessions.ask(id, "positions", vec![needs_end.into(), has_publications.into()]);
+    sessions.ask(id, "positions", RequestBody::Positions { needs_end, has_publications }.encode());
 }
 
 /// Starts the statement that has waited for them.

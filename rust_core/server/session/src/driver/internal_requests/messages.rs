@@ -7,6 +7,7 @@
 //! ```
 
 use minicbor::bytes::ByteSlice;
+use phantom_base::cbor;
 use phantom_base::{Error, GroupId, sqlstate};
 use phantom_catalog::FIRST_DATABASE;
 use phantom_gateway::Input;
@@ -16,7 +17,6 @@ use phantom_mvcc::key::{FIRST_SET, RelationId};
 use phantom_statement::internal_requests::LogicalMessage;
 use phantom_types::{Datum, codec};
 
-use crate::driver::decisions::WRITES;
 use crate::driver::state::Stage;
 use crate::driver::{SessionId, Sessions, TxnServices};
 
@@ -60,7 +60,7 @@ pub(super) fn emit(
     let (name, key) = key_of(services.gateway.next_txn(services.leaders));
     let mut row = Vec::new();
     let content: &ByteSlice = content[..].into();
-    minicbor::encode((name, database, is_transactional, prefix, content), &mut row).expect(WRITES);
+    cbor::append((name, database, is_transactional, prefix, content), &mut row);
     let relation = u64::from(FIRST_SET) << 32 | u64::from(RELATION.number);
     let work = Work::WriteRows(vec![RowPut {
         relation,

@@ -1,19 +1,15 @@
 //! The control plane's commands for its sessions, and their results (`phantomdb/core/sql`).
 //!
-//! ```text
-//! open   [0, handle, role, database, timeout in ms]  ->  [true, true]
-//! call   [1, handle, [[text, [parameter..]]..]]      ->  [true, [is in block, outcome]]
-//! close  [2, handle]                                     no result
-//! ```
-//!
-//! A parameter is null, bytes (binary format) or a string (text format). A call's outcome is
+//! A parameter is null, bytes (binary format) or a string (text format). A call's result is
+//! `[is in block, outcome]`, with an outcome of
 //! `[true, [[count, [name..], [[value..]..]]..]]` or `[false, [SQLSTATE, message]]`.
 
-use minicbor::Decoder;
 use minicbor::data::Type;
+use minicbor::encode::Write;
+use minicbor::{Decode, Decoder, Encode, Encoder};
+use phantom_base::cbor::{Read, Written};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_leader::answers::{encode_bool, encode_failed, encode_ok};
-use phantom_leader::cbor::{Out, Read, Written, counted, expect_fields, write_list};
+use phantom_leader::answers::{encode_failed, encode_ok};
 use phantom_types::TypeId;
 
 use super::super::{Sessions, TxnServices};
@@ -22,10 +18,18 @@ use crate::caller::{CallOutcome, Parameter, Rows};
 
 type Statement<'a> = (&'a str, Vec<Parameter<'a>>);
 
+/// Each command begins with the handle of its session.
+#[derive(Decode)]
+#[cbor(flat)]
 enum Command<'a> {
-    Open { role: &'a str, database: &'a str, timeout_ms: u64 },
-    Call(Vec<Statement<'a>>),
-    Close,
+    /// The role, the database and the timeout in milliseconds.
+    #[n(0)]
+    Open(#[n(0)] u64, #[n(1)] &'a str, #[n(2)] &'a str, #[n(3)] u64),
+    #[n(1)]
+    Call(#[n(0)] u64, #[b(1)] Vec<Statement<'a>>),
+    /// It has no result.
+    #[n(2)]
+    Close(#[n(0)] u64),
 }
 
 impl Sessions {
@@ -36,17 +40,17 @@ impl Sessions {
         token: u64,
         command: &[u8],
     ) -> Option<Vec<u8>> {
-        let command = decode(command).map_err(|error| Error::internal(error.to_string()));
-        let result = command.and_then(|(handle, command)| match command {
-            Command::Open { role, database, timeout_ms } => {
+        let command = minicbor::decode(command).map_err(|error| Error::internal(error.to_string()));
+        let result = command.and_then(|command| match command {
+            Command::Open(handle, role, database, timeout_ms) => {
                 let id = self.open_own(role, Some(timeout_ms.min(i32::MAX as u64)));
                 self.own.by_handle.insert(handle, id);
                 if !database.is_empty() {
                     self.enter_own(id, database)?;
                 }
-                Ok(Some(encode_bool(true)))
+                Ok(Some(encode_ok(true)))
             }
-            Command::Call(statements) => {
+            Command::Call(handle, statements) => {
                 statements.iter().try_for_each(check)?;
                 let id = *self.own.by_handle.get(&handle).ok_or_else(has_ended)?;
                 self.call(services, id, Recipient::Control(token), |caller| {
@@ -57,7 +61,7 @@ impl Sessions {
                 })?;
                 Ok(None)
             }
-            Command::Close => {
+            Command::Close(handle) => {
                 if let Some(id) = self.own.by_handle.remove(&handle) {
                     self.close_own(services, id);
                 }
@@ -81,59 +85,47 @@ fn check((text, parameters): &Statement<'_>) -> Result<()> {
     Ok(())
 }
 
-fn decode(bytes: &[u8]) -> Read<(u64, Command<'_>)> {
-    let input = &mut Decoder::new(bytes);
-    counted(input)?;
-    let (tag, handle) = (input.u8()?, input.u64()?);
-    let command = match tag {
-        0 => Command::Open { role: input.str()?, database: input.str()?, timeout_ms: input.u64()? },
-        1 => Command::Call((0..counted(input)?).map(|_| statement(input)).collect::<Read<_>>()?),
-        _ => Command::Close,
-    };
-    Ok((handle, command))
-}
-
-fn statement<'a>(input: &mut Decoder<'a>) -> Read<Statement<'a>> {
-    expect_fields(input, 2)?;
-    let text = input.str()?;
-    let parameters = (0..counted(input)?).map(|_| match input.datatype()? {
-        Type::Null => input.null().map(|()| Parameter::Null),
-        Type::Bytes => input.bytes().map(Parameter::Binary),
-        _ => input.str().map(|text| Parameter::Text(text.as_bytes())),
-    });
-    Ok((text, parameters.collect::<Read<_>>()?))
+impl<'b: 'a, 'a, C> Decode<'b, C> for Parameter<'a> {
+    fn decode(input: &mut Decoder<'b>, _: &mut C) -> Read<Self> {
+        match input.datatype()? {
+            Type::Null => input.null().map(|()| Self::Null),
+            Type::Bytes => input.bytes().map(Self::Binary),
+            _ => input.str().map(|text| Self::Text(text.as_bytes())),
+        }
+    }
 }
 
 /// Encodes only whether a call has succeeded.
 pub fn encode_outcome(called: &CallOutcome) -> Vec<u8> {
-    called.results.as_ref().map_or_else(encode_failed, |_| encode_bool(true))
+    called.results.as_ref().map_or_else(encode_failed, |_| encode_ok(true))
 }
 
 /// Encodes the result of a call.
 pub fn encode(called: &CallOutcome) -> Vec<u8> {
-    encode_ok(|out| {
-        out.array(2)?.bool(called.is_in_block)?.array(2)?.bool(called.results.is_ok())?;
-        match &called.results {
-            Ok(results) => write_list(results, out, write_rows),
-            Err(error) => out.array(2)?.str(error.sqlstate.as_str())?.str(&error.message).map(drop),
-        }
-    })
+    match &called.results {
+        Ok(results) => encode_ok((called.is_in_block, (true, results))),
+        Err(error) => encode_ok((called.is_in_block, (false, (error.sqlstate, &error.message)))),
+    }
 }
 
-fn write_rows(result: &Rows, out: &mut Out<'_>) -> Written {
-    out.array(3)?.u64(result.count)?;
-    write_list(&result.columns, out, |(name, _), out| out.str(name).map(drop))?;
-    write_list(&result.rows, out, |row, out| {
-        out.array(row.len() as u64)?;
-        row.iter().zip(&result.columns).try_for_each(|(value, (_, oid))| match value {
-            Some(bytes) => write_value(TypeId(*oid), bytes, out),
-            None => out.null().map(drop),
+// The type of each column decides the form of its values, which a derived codec cannot do.
+impl<C> Encode<C> for Rows {
+    fn encode<W: Write>(&self, out: &mut Encoder<W>, _: &mut C) -> Written<W> {
+        out.array(3)?.u64(self.count)?.array(self.columns.len() as u64)?;
+        self.columns.iter().try_for_each(|(name, _)| out.str(name)?.ok())?;
+        out.array(self.rows.len() as u64)?;
+        self.rows.iter().try_for_each(|row| {
+            out.array(row.len() as u64)?;
+            row.iter().zip(&self.columns).try_for_each(|(value, (_, oid))| match value {
+                Some(bytes) => write_value(TypeId(*oid), bytes, out),
+                None => out.null()?.ok(),
+            })
         })
-    })
+    }
 }
 
 /// Writes a value that is in binary format. Types without a CBOR counterpart stay bytes.
-fn write_value(ty: TypeId, bytes: &[u8], out: &mut Out<'_>) -> Written {
+fn write_value<W: Write>(ty: TypeId, bytes: &[u8], out: &mut Encoder<W>) -> Written<W> {
     let bits = || bytes.iter().fold(0_u64, |bits, byte| bits << 8 | u64::from(*byte));
     match ty {
         TypeId::BOOL => out.bool(bits() != 0),

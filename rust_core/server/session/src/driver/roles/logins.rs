@@ -246,9 +246,7 @@ impl Sessions {
         let bypasses =
             catalog.is_superuser(oid) || role.is_some_and(|it| it.has(Attribute::BypassRls));
         let is_restricted = !bypasses && catalog.find(Term::RowSecurity).next().is_some();
-        answers::encode_ok(|out| {
-            out.encode((oid, verifier, catalog.is_superuser(oid), names, is_restricted)).map(drop)
-        })
+        answers::encode_ok((oid, verifier, catalog.is_superuser(oid), names, is_restricted))
     }
 }
 

@@ -7,10 +7,10 @@
 pub(super) mod normalize;
 
 use minicbor::Encode;
+use phantom_base::cbor;
 use phantom_base::sync::Arc;
 use phantom_base::{Nanos, NumberIndex};
 use phantom_catalog::CatalogSnapshot;
-use phantom_leader::cbor::WRITES;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use self::normalize::{BYTES_MAX, normalize};
@@ -192,7 +192,7 @@ impl Statistics {
     /// greatest ns, sum of squares]..]] as CBOR, in no order.
     pub fn encode(&self) -> Vec<u8> {
         let entries: Vec<&Entry> = self.entries.values().collect();
-        minicbor::to_vec((self.evicted, entries)).expect(WRITES)
+        cbor::encode((self.evicted, entries))
     }
 }
 

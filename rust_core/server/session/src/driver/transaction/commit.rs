@@ -1,5 +1,6 @@
 //! COMMIT: finds the groups that must take part, and commits with one entry or across groups.
 
+use phantom_base::cbor;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Result, Set, Timestamp};
 use phantom_catalog::CatalogSnapshot;
@@ -12,7 +13,6 @@ use phantom_mvcc::key::RelationId;
 
 use super::Transaction;
 use crate::driver::catalogs::SessionCatalogs;
-use crate::driver::decisions::WRITES;
 use crate::driver::decisions::change::Change;
 use crate::driver::internal_requests::messages;
 use crate::driver::slow::Wait;
@@ -51,7 +51,7 @@ impl Transaction {
         if let Some(written) = written.filter(|_| !database.publications.is_empty()) {
             let oids: Vec<u32> = self.modified.iter().copied().collect();
             let mut row = Vec::new();
-            minicbor::encode((name, database.oid, oids), &mut row).expect(WRITES);
+            cbor::append((name, database.oid, oids), &mut row);
             // No other transaction has this key, so it needs no lock.
             let key = messages::RELATION.key(&columns);
             Arc::make_mut(&mut written.overlay).write(key, Some(row.into()), Timestamp::MIN);

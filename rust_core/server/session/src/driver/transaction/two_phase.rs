@@ -9,17 +9,17 @@
 //! answer  as for a call; after `commit`, one row with the commit timestamp
 //! ```
 
-use minicbor::bytes::ByteArray;
+use phantom_base::cbor::named::Bytes;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Result, Severity, Timestamp, sqlstate};
 use phantom_gateway::commit::Commit;
 use phantom_gateway::{Input, Owner};
 use phantom_groups::entry::TxnId;
-use phantom_leader::cbor::WRITES;
 use phantom_leader::lost_registration;
 use phantom_statement::{Body, TwoPhaseVerb};
 use phantom_types::is_temporary;
 
+use crate::driver::decisions::RequestBody;
 use crate::driver::roles::rights::role_of;
 use crate::driver::slow::Wait;
 use crate::driver::state::{AfterFlush, Procedure, Running, Session, Stage};
@@ -152,11 +152,18 @@ fn state_of(running: &mut Option<Running>) -> &mut TwoPhase {
 fn ask(sessions: &mut Sessions, services: &TxnServices<'_>, id: SessionId, step: &str) {
     let session = &mut sessions.live[id];
     session.timing.wait(services.now, Some(Wait::Decision));
-    let TwoPhase { name, role, is_superuser, database, txn, number, participants, .. } =
-        &*state_of(&mut session.running);
-    let groups: Vec<u64> = participants.iter().map(|it| it.0).collect();
-    let event = (step, name, role, is_superuser, database, ByteArray::from(*txn), number, groups);
-    let event = minicbor::to_vec(event).expect(WRITES);
+    let state = &*state_of(&mut session.running);
+    let request = RequestBody::TwoPhase {
+        step,
+        name: &state.name,
+        role: state.role,
+        is_superuser: state.is_superuser,
+        database: state.database,
+        transaction: Bytes(state.txn),
+        number: state.number,
+        participants: &state.participants,
+    };
+    let event = request.encode();
     sessions.ask(id, "two_phase", event);
 }
 

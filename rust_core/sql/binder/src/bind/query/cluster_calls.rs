@@ -2,6 +2,7 @@
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SelectStmt};
+use phantom_base::cbor::named;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_catalog::Table;
@@ -17,7 +18,6 @@ use phantom_statement::cluster_calls::{
     DROP_SUBSCRIPTION, OPTIONS, PREPARED_XACTS, RESULTS, SUBSCRIPTION_VIEWS, SUBSCRIPTIONS, VIEWS,
     functions_named,
 };
-use phantom_statement::schema::message;
 
 fn node(node: Node) -> protobuf::Node {
     protobuf::Node { node: Some(node) }
@@ -78,7 +78,7 @@ pub(in crate::bind) fn subscription_statement(
     // It may have a password, so neither its plan nor its text may be cached.
     binder.dependencies.is_single_use = true;
     let digits: Vec<String> =
-        message::encode(node).iter().map(|byte| format!("{byte:02x}")).collect();
+        named::encode(node).iter().map(|byte| format!("{byte:02x}")).collect();
     let arguments = vec![Expr::constant(Datum::text(&digits.concat()), TypeId::TEXT)];
     binder.cluster_call = Some(Arc::new(ClusterCall { function, arguments }));
     Some((Bound::Query(Box::new(Query::select(Vec::new(), Vec::new()))), Vec::new()))

@@ -4,9 +4,6 @@
 //!
 //! The Hamming distance of bits is the squared Euclidean distance of their zeros and ones, so it has that metric.
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::encode::{Error as EncodeError, Write};
-use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::TypeId;
 use phantom_types::vector::distance::Metric;
@@ -142,32 +139,27 @@ impl Hnsw {
         Ok(())
     }
 
-    /// Writes [metric and flags, `m` or null, `ef_construction` or null].
-    pub fn write<W: Write>(
-        self,
-        out: &mut Encoder<W>,
-    ) -> std::result::Result<(), EncodeError<W::Error>> {
+    /// The stored form: the metric with the flags, `m` and `ef_construction`.
+    pub(super) fn numbers(self) -> Vec<Option<u16>> {
         let flags = u8::from(self.ty == TypeId::BIT) * IS_BIT
             + u8::from(self.is_converted) * IS_CONVERTED
             + u8::from(self.ty == TypeId::HALFVEC) * IS_HALF
             + u8::from(self.is_ivfflat) * IS_IVFFLAT;
-        out.encode((self.metric as u8 | flags, self.m, self.ef_construction)).map(drop)
+        vec![Some((self.metric as u8 | flags).into()), self.m, self.ef_construction]
     }
 
-    /// Reads the options, or a null in their place.
-    pub(crate) fn read(input: &mut Decoder<'_>) -> std::result::Result<Option<Self>, DecodeError> {
-        let fields: Option<(u8, _, _)> = input.decode()?;
-        let Some((number, m, ef_construction)) = fields else { return Ok(None) };
-        let metric = Metric::ALL
-            .get(usize::from(number & !FLAGS))
-            .ok_or_else(|| DecodeError::message("unknown metric"))?;
+    /// Reads the stored form.
+    pub(super) fn of_numbers(numbers: &[Option<u16>]) -> Option<Self> {
+        let &[Some(number), m, ef_construction] = numbers else { return None };
+        let number = u8::try_from(number).ok()?;
+        let metric = *Metric::ALL.get(usize::from(number & !FLAGS))?;
         let ty = match number & (IS_BIT | IS_HALF) {
             0 => TypeId::VECTOR,
             IS_HALF => TypeId::HALFVEC,
             _ => TypeId::BIT,
         };
         let (is_converted, is_ivfflat) = (number & IS_CONVERTED != 0, number & IS_IVFFLAT != 0);
-        Ok(Some(Self { metric: *metric, ty, is_converted, is_ivfflat, m, ef_construction }))
+        Some(Self { metric, ty, is_converted, is_ivfflat, m, ef_construction })
     }
 }
 

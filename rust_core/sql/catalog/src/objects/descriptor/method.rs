@@ -2,9 +2,7 @@
 
 use std::borrow::Cow;
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::encode::{Error as EncodeError, Write};
-use minicbor::{Decoder, Encoder};
+use phantom_base::cbor::{self, Malformed};
 use phantom_base::{Error, sqlstate};
 use phantom_functions::builtins::extensions::{BLOOM_MARKER, BTREE_GIN_MARKER, BTREE_GIST_MARKER};
 use phantom_functions::inverted::{Class, VERSION};
@@ -203,39 +201,41 @@ impl Method {
         matches!(self, Self::BTree)
     }
 
-    /// Writes null for a B-tree, the options of `hnsw`, or [kind, version of the items, class..].
-    pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Result<(), EncodeError<W::Error>> {
+    /// The stored form: null for a B-tree, the options of `hnsw`, or [kind, version of the items, class..].
+    fn numbers(&self) -> Option<Vec<Option<u16>>> {
         match self {
-            Self::BTree => out.null().map(drop),
-            Self::Hnsw(hnsw) => hnsw.write(out),
+            Self::BTree => None,
+            Self::Hnsw(hnsw) => Some(hnsw.numbers()),
             Self::Inverted(Inverted { kind, classes }) => {
                 let classes = classes.iter().map(|class| class.map_or(0, |class| class as u8));
                 let head = [FIRST_KIND + *kind as u8, VERSION];
-                out.encode(head.into_iter().chain(classes).collect::<Vec<u8>>()).map(drop)
+                Some(head.into_iter().chain(classes).map(|number| Some(number.into())).collect())
             }
         }
     }
 
-    /// Reads the method of an index with so many keys.
-    pub(crate) fn read(input: &mut Decoder<'_>, keys: usize) -> Result<Self, DecodeError> {
-        let mut ahead = input.clone();
-        if !ahead.array().and_then(|_| ahead.u8()).is_ok_and(|first| first >= FIRST_KIND) {
-            return Ok(Hnsw::read(input)?.map_or(Self::BTree, Self::Hnsw));
+    /// Reads the stored form of any method but the B-tree.
+    fn of_numbers(numbers: &[Option<u16>]) -> Option<Self> {
+        if (*numbers.first()?)? < FIRST_KIND.into() {
+            return Hnsw::of_numbers(numbers).map(Self::Hnsw);
         }
-        let numbers: Vec<u8> = input.decode()?;
+        let byte = |number: &Option<u16>| u8::try_from((*number)?).ok();
+        let bytes: Vec<u8> = numbers.iter().map(byte).collect::<Option<_>>()?;
+        let [kind, VERSION, classes @ ..] = bytes.as_slice() else { return None };
+        let kind = *Kind::ALL.get(usize::from(kind - FIRST_KIND))?;
         let class = |number: &u8| match number {
             0 => Some(None),
-            _ => NamedClass::ALL.into_iter().find(|it| *it as u8 == *number).map(Some),
+            _ => NamedClass::ALL.into_iter().find(|class| *class as u8 == *number).map(Some),
         };
-        let inverted = || {
-            let [kind, VERSION, classes @ ..] = numbers.as_slice() else { return None };
-            let kind = *Kind::ALL.get(usize::from(kind - FIRST_KIND))?;
-            let classes: Vec<_> = classes.iter().map(class).collect::<Option<_>>()?;
-            (classes.len() == keys).then_some(Self::Inverted(Inverted { kind, classes }))
-        };
-        inverted().ok_or_else(|| DecodeError::message("an inverted index of another release"))
+        let classes = classes.iter().map(class).collect::<Option<_>>()?;
+        Some(Self::Inverted(Inverted { kind, classes }))
     }
 }
+
+cbor::converted!(Method as Option<Vec<Option<u16>>>, Method::numbers, |numbers| {
+    let method = numbers.map_or(Some(Method::BTree), |numbers| Method::of_numbers(&numbers));
+    method.ok_or_else(|| Malformed::message("an index method of another release"))
+});
 
 impl Index {
     /// The access method that it was declared with.

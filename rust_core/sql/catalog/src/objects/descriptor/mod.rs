@@ -1,7 +1,7 @@
 //! A table's descriptor, which is stored as a catalog row, and its CBOR form.
 //!
-//! The form is an array, its fields in the order of the struct, led by a format number; a newer
-//! node may append fields, which an older one skips. Python reads the same bytes
+//! The form is an array that begins with a format number. Each format appends fields to those of
+//! the one before, and a node skips fields that it does not know. Python reads the same bytes
 //! (`phantomdb/control/catalog/descriptors.py`).
 
 mod column;
@@ -13,13 +13,14 @@ mod statistics_object;
 
 use std::sync::Arc;
 
-use minicbor::data::Type;
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder};
+use minicbor::encode::Write;
+use minicbor::{Decode, Decoder, Encode, Encoder};
+use phantom_base::cbor::{self, Malformed, Read, Written, ensure, field};
 use phantom_base::{Error, Set, sqlstate};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{KEPT_SCHEMA, TypeId};
 
+use super::codec::{Header, read_format, read_kind};
 use super::{
     Access, Check, Comment, Distribution, ForeignKey, Index, Inheritance, Partition, Partitioning,
     Policy, RowSecurity, Sequence, Trigger, View,
@@ -32,30 +33,9 @@ pub use prefixes::KeyPrefixes;
 pub use statistics_object::StatisticsObject;
 
 /// The format that is written. It is also the newest that the previous release reads.
-const FORMAT: u32 = FORMAT_WITH_STATISTICS;
-/// The number of its fields.
-const FIELDS: u64 = 30;
-
-/// The first format that always lists indexes and constraints.
-const FORMAT_WITH_RULES: u32 = 2;
-/// The format that adds the distribution.
-const FORMAT_DISTRIBUTED: u32 = 4;
-/// The format that adds key prefixes. The next one adds the search mapping.
-const FORMAT_WITH_PREFIXES: u32 = 5;
-/// The first format that may have hints.
-const FORMAT_WITH_GENERATED: u32 = 7;
-/// The format that adds triggers.
-const FORMAT_WITH_ROUTINES: u32 = 8;
-/// The format that adds row security.
-const FORMAT_WITH_POLICIES: u32 = 10;
-/// The format that adds the partition key and the partition bound.
-const FORMAT_WITH_PARTITIONS: u32 = 11;
-/// The format that adds whether a materialized view is populated.
-const FORMAT_MATERIALIZED: u32 = 12;
-/// The format that adds parents and children.
-const FORMAT_WITH_INHERITANCE: u32 = 13;
-/// The format that adds statistics objects.
-const FORMAT_WITH_STATISTICS: u32 = 14;
+const FORMAT: u32 = 14;
+/// The fewest fields of each format, from 1 on. `docs/internals/formats.md` lists what each adds.
+const FIELDS_MIN: [u64; FORMAT as usize] = [11, 16, 16, 20, 21, 22, 22, 24, 24, 25, 27, 28, 29, 30];
 
 /// The kind tag of a table's descriptor.
 const TABLE: u8 = 0;
@@ -73,64 +53,92 @@ pub fn types_in(text: &str) -> impl Iterator<Item = u32> {
 }
 
 /// A table, or a sequence. Column numbers (`attnum`) are 1-based positions in `columns`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Table {
     /// Its OID; never reused.
+    #[n(1)]
     pub oid: u32,
     /// Incremented by each change. A write batch names the version that it was bound to.
+    #[n(2)]
     pub version: u32,
     /// The relation number in its data keys. It is separate from the OID, because TRUNCATE changes
     /// it.
+    #[n(3)]
     pub storage_id: u32,
     /// The set of its descriptor and first schema key, and of its rows unless it is distributed.
+    #[n(4)]
     pub colocation: u32,
     /// The schema that it is in.
+    #[n(6)]
     pub schema: String,
     /// Its name.
+    #[n(7)]
     pub name: String,
     /// Its columns in order.
+    #[cbor(n(8), with = "field")]
     pub columns: Vec<Column>,
     /// Column numbers of the primary key in key order; empty: a hidden row id is the key.
+    #[n(9)]
     pub primary_key: Vec<u16>,
     /// The name of the primary key's constraint; empty without one.
+    #[n(10)]
     pub primary_key_name: String,
     /// Set if this is a sequence, which has no columns.
+    #[cbor(n(11), with = "field")]
     pub sequence: Option<Sequence>,
     /// Its indexes other than the primary key.
+    #[cbor(n(12), with = "field", default)]
     pub indexes: Vec<Index>,
     /// Its CHECK constraints.
+    #[cbor(n(13), with = "field", default)]
     pub checks: Vec<Check>,
     /// Its foreign keys.
+    #[cbor(n(14), with = "field", default)]
     pub foreign_keys: Vec<ForeignKey>,
     /// The distinct OIDs of the tables with foreign keys to this one, possibly including itself.
+    #[cbor(n(15), default)]
     pub referenced_by: Vec<u32>,
     /// The comments on the table and its parts.
+    #[cbor(n(16), default)]
     pub comments: Vec<Comment>,
     /// The query of a view or a materialized view.
+    #[n(17)]
     pub view: Option<View>,
     /// Its owner and grants.
+    #[cbor(n(18), encode_with = "encode_access", decode_with = "decode_access", default)]
     pub access: Access,
     /// Whether its rows are spread over shards.
+    #[cbor(n(19), with = "field", default)]
     pub distribution: Distribution,
     /// The keys of the Redis protocol that are bound to its rows.
+    #[cbor(n(20), with = "field", default)]
     pub prefixes: KeyPrefixes,
     /// The option `phantom.search_mapping`: JSON that defines the search index of its rows.
+    #[cbor(n(21), with = "field")]
     pub search_mapping: Option<Arc<str>>,
     /// The hints on the table, its columns and its indexes.
+    #[cbor(n(22), default)]
     pub hints: Vec<Hint>,
     /// Its triggers, sorted by name.
+    #[cbor(n(23), with = "field", default)]
     pub triggers: Vec<Trigger>,
     /// Its row security.
+    #[cbor(n(24), default)]
     pub security: RowSecurity,
     /// Set if it is partitioned.
+    #[n(25)]
     pub partitioning: Option<Partitioning>,
     /// Set if it is a partition.
+    #[n(26)]
     pub partition: Option<Partition>,
     /// Set if it is a materialized view: whether it has been filled.
+    #[n(27)]
     pub is_populated: Option<bool>,
     /// Its parents and children.
+    #[cbor(n(28), default)]
     pub inheritance: Inheritance,
     /// Its statistics objects.
+    #[cbor(n(29), default)]
     pub statistics: Vec<StatisticsObject>,
 }
 
@@ -194,9 +202,17 @@ impl Table {
 
     /// Its CBOR form.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::new();
-        self.write(&mut Encoder::new(&mut out)).expect("writing to a Vec cannot fail");
-        out
+        let header = Header {
+            format: FORMAT,
+            oid: self.oid,
+            version: self.version,
+            storage_id: self.storage_id,
+            colocation: self.colocation,
+            kind: self.kind_tag(),
+            schema: &self.schema,
+            name: &self.name,
+        };
+        header.over(&cbor::encode(self), u64::MAX)
     }
 
     fn kind_tag(&self) -> u8 {
@@ -207,104 +223,9 @@ impl Table {
         }
     }
 
-    fn write(
-        &self,
-        out: &mut Encoder<&mut Vec<u8>>,
-    ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        out.array(FIELDS)?.u32(FORMAT)?.u32(self.oid)?.u32(self.version)?.u32(self.storage_id)?;
-        out.u32(self.colocation)?.u8(self.kind_tag())?;
-        out.str(&self.schema)?.str(&self.name)?;
-        out.array(self.columns.len() as u64)?;
-        for column in &self.columns {
-            column.write(out)?;
-        }
-        out.encode(&self.primary_key)?.str(&self.primary_key_name)?;
-
-        // The parts that only some relations have are null or empty in the others.
-        match &self.sequence {
-            Some(sequence) => sequence.write(out)?,
-            None => drop(out.null()?),
-        }
-        self.write_rules(out)?;
-        out.encode(&self.comments)?.encode(&self.view)?;
-        out.encode(Some(&self.access).filter(|access| **access != Access::default()))?;
-        if self.distribution == Distribution::Local {
-            out.null()?;
-        } else {
-            self.distribution.write(out)?;
-        }
-        self.prefixes.write(out)?;
-        out.encode(self.search_mapping.as_deref())?.encode(&self.hints)?;
-        out.array(self.triggers.len() as u64)?;
-        self.triggers.iter().try_for_each(|trigger| trigger.write(out))?;
-        out.encode(&self.security)?.encode(&self.partitioning)?.encode(&self.partition)?;
-        out.encode(self.is_populated)?.encode(&self.inheritance)?.encode(&self.statistics)?;
-        Ok(())
-    }
-
     /// Whether it has an expression index or a partial index.
     pub fn has_formulas(&self) -> bool {
         !self.indexes.iter().all(Index::is_plain)
-    }
-
-    fn write_rules(
-        &self,
-        out: &mut Encoder<&mut Vec<u8>>,
-    ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        out.array(self.indexes.len() as u64)?;
-        self.indexes.iter().try_for_each(|index| index.write(out))?;
-        out.array(self.checks.len() as u64)?;
-        self.checks.iter().try_for_each(|check| check.write(out))?;
-        out.array(self.foreign_keys.len() as u64)?;
-        self.foreign_keys.iter().try_for_each(|key| key.write(out))?;
-        out.array(self.referenced_by.len() as u64)?;
-        for oid in &self.referenced_by {
-            out.u32(*oid)?;
-        }
-        Ok(())
-    }
-
-    /// Reads the indexes and constraints, and checks that their columns exist.
-    fn read_rules(&mut self, input: &mut Decoder<'_>) -> Result<(), DecodeError> {
-        self.indexes =
-            (0..counted(input)?).map(|_| Index::read(input)).collect::<Result<_, _>>()?;
-        self.checks = (0..counted(input)?).map(|_| Check::read(input)).collect::<Result<_, _>>()?;
-        let keys = (0..counted(input)?).map(|_| ForeignKey::read(input));
-        self.foreign_keys = keys.collect::<Result<_, _>>()?;
-        self.referenced_by = (0..counted(input)?).map(|_| input.u32()).collect::<Result<_, _>>()?;
-        let of_checks = self.checks.iter().flat_map(Check::columns);
-        let of_indexes =
-            self.indexes.iter().flat_map(|index| [index.reads(), index.included.clone()].concat());
-        let of_keys = self.foreign_keys.iter().flat_map(|it| &it.columns).copied();
-        if of_indexes.chain(of_keys).chain(of_checks).any(|column| self.column(column).is_none()) {
-            return Err(DecodeError::message("a constraint names a missing column"));
-        }
-        Ok(())
-    }
-
-    /// Reads the optional fields that follow the constraints.
-    fn read_more(
-        &mut self,
-        input: &mut Decoder<'_>,
-        fields: u64,
-        is_view: bool,
-    ) -> Result<(), DecodeError> {
-        if fields > 16 {
-            self.comments =
-                (0..counted(input)?).map(|_| input.decode()).collect::<Result<_, _>>()?;
-        }
-        if is_view {
-            self.view = Some(input.decode()?);
-        } else if fields > 17 {
-            input.skip()?;
-        }
-        if fields > 18 {
-            match input.datatype()? {
-                Type::Null => input.null()?,
-                _ => self.access = input.decode()?,
-            }
-        }
-        Ok(())
     }
 
     /// Reads the CBOR form.
@@ -312,156 +233,65 @@ impl Table {
     /// # Errors
     /// `0A000` for a newer format, `XX001` for bytes that are not a descriptor.
     pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
-        let mut input = Decoder::new(bytes);
-        Self::read(&mut input).map_err(|error| {
-            Error::new(
-                sqlstate::DATA_CORRUPTED,
-                format!("table descriptor does not decode: {error}"),
-            )
-        })?
-    }
-
-    fn read(input: &mut Decoder<'_>) -> Result<Result<Self, Error>, DecodeError> {
-        // A newer format is reported as unsupported, not as damage.
-        let fields = counted(input)?;
-        let format = input.u32()?;
+        let damaged = |error| {
+            let message = format!("table descriptor does not decode: {error}");
+            Error::new(sqlstate::DATA_CORRUPTED, message)
+        };
+        let (fields, format) = read_format(bytes).map_err(damaged)?;
         if format > FORMAT {
             let what = format!("table descriptor of format {format} (this release reads {FORMAT})");
-            return Ok(Err(Error::unsupported(what)));
+            return Err(Error::unsupported(what));
         }
-        let has_rules = format >= FORMAT_WITH_RULES;
-        if has_rules && fields < 16 {
-            return Err(DecodeError::message("table has too few fields"));
-        }
-
-        // The fields that every descriptor has.
-        let (oid, version, storage_id) = (input.u32()?, input.u32()?, input.u32()?);
-        let colocation = input.u32()?;
-        let (is_sequence, is_view) = match input.u8()? {
-            TABLE | DROPPED => (false, false),
-            SEQUENCE if fields >= 12 => (true, false),
-            VIEW if fields >= 18 => (false, true),
-            other => return Err(DecodeError::message(format!("unknown table kind {other}"))),
-        };
-        let (schema, name) = (input.str()?.to_owned(), input.str()?.to_owned());
-        let mut columns = Vec::new();
-        for _ in 0..counted(input)? {
-            columns.push(Column::read(input)?);
-        }
-        let mut primary_key = Vec::new();
-        for _ in 0..counted(input)? {
-            primary_key.push(input.u16()?);
-        }
-        let primary_key_name = input.str()?.to_owned();
-        let sequence = is_sequence.then(|| Sequence::read(input)).transpose()?;
-        if !primary_key.iter().all(|at| (1..=columns.len()).contains(&usize::from(*at))) {
-            return Err(DecodeError::message("primary key names a missing column"));
-        }
-
-        let writes_all = fields >= 16;
-        if writes_all && !is_sequence {
-            input.null()?;
-        }
-        let mut table = Self {
-            oid,
-            version,
-            storage_id,
-            colocation,
-            schema,
-            name,
-            columns,
-            primary_key,
-            primary_key_name,
-            sequence,
-            ..Self::default()
-        };
-
-        // The optional fields, whose presence depends on the count and the format.
-        if writes_all {
-            table.read_rules(input)?;
-        }
-        table.read_more(input, fields, is_view)?;
-        let known = if writes_all { fields.min(19) } else { 11 + u64::from(is_sequence) };
-        let known = known + table.read_placement(input, format)?;
-        table.read_last(input, format, fields.saturating_sub(known))?;
-        Ok(Ok(table))
+        Self::read(bytes, fields, format).map_err(damaged)
     }
 
-    /// Reads the remaining `fields`: the hints and all later ones, if the format has them.
-    fn read_last(
-        &mut self,
-        input: &mut Decoder<'_>,
-        format: u32,
-        fields: u64,
-    ) -> Result<(), DecodeError> {
-        let mut known = 0;
-        if format >= FORMAT_WITH_GENERATED && fields > 0 {
-            self.hints = input.decode()?;
-            known += 1;
+    fn read(bytes: &[u8], fields: u64, format: u32) -> Read<Self> {
+        let fields_min = FIELDS_MIN[format.saturating_sub(1) as usize];
+        ensure(fields >= fields_min, "table has too few fields")?;
+        let mut table: Self = minicbor::decode(bytes)?;
+        table.triggers.sort_by(|one, other| one.name.cmp(&other.name));
+
+        // Only a view has a query, and the kind must agree with the fields.
+        let kind = match read_kind(bytes)? {
+            DROPPED => TABLE,
+            kind => kind,
+        };
+        table.view.take_if(|_| kind != VIEW);
+        if kind != table.kind_tag() {
+            return Err(Malformed::message(format!("invalid table of kind {kind}")));
         }
-        if format >= FORMAT_WITH_ROUTINES {
-            let triggers = (0..counted(input)?).map(|_| Trigger::read(input, self));
-            self.triggers = triggers.collect::<Result<_, _>>()?;
-            self.triggers.sort_by(|one, other| one.name.cmp(&other.name));
-            known += 1;
-        }
-        if format >= FORMAT_WITH_POLICIES {
-            self.security = input.decode()?;
-            known += 1;
-        }
-        if format >= FORMAT_WITH_PARTITIONS {
-            self.partitioning = input.decode()?;
-            self.partition = input.decode()?;
-            known += 2;
-        }
-        if format >= FORMAT_MATERIALIZED {
-            self.is_populated = input.decode()?;
-            known += 1;
-        }
-        if format >= FORMAT_WITH_INHERITANCE {
-            self.inheritance = input.decode()?;
-            known += 1;
-        }
-        if format >= FORMAT_WITH_STATISTICS {
-            self.statistics = input.decode()?;
-            known += 1;
-        }
-        skip(input, fields, known)
+        table.check_columns()?;
+        Ok(table)
     }
 
-    /// Reads the distribution and the options, if the format has them; returns the number of fields.
-    fn read_placement(&mut self, input: &mut Decoder<'_>, format: u32) -> Result<u64, DecodeError> {
-        if format < FORMAT_DISTRIBUTED {
-            return Ok(0);
-        }
-        if format >= FORMAT_WITH_PREFIXES && input.datatype()? == Type::Null {
-            input.null()?;
-        } else {
-            self.distribution = Distribution::read(input, self)?;
-        }
-        if format == FORMAT_DISTRIBUTED {
-            return Ok(1);
-        }
-        self.prefixes = KeyPrefixes::read(input)?;
-        if format == FORMAT_WITH_PREFIXES {
-            return Ok(2);
-        }
-        self.search_mapping = input.decode::<Option<&str>>()?.map(Arc::from);
-        Ok(3)
+    /// Checks that the columns exist that its parts name.
+    fn check_columns(&self) -> Read<()> {
+        let exists = |column: u16| self.column(column).is_some();
+        ensure(self.primary_key.iter().copied().all(exists), "primary key names a missing column")?;
+
+        let of_checks = self.checks.iter().flat_map(Check::columns);
+        let of_indexes =
+            self.indexes.iter().flat_map(|index| [index.reads(), index.included.clone()].concat());
+        let of_keys = self.foreign_keys.iter().flat_map(|key| &key.columns).copied();
+        let mut of_constraints = of_indexes.chain(of_keys).chain(of_checks);
+        ensure(of_constraints.all(exists), "a constraint names a missing column")?;
+
+        let mut of_triggers = self.triggers.iter().flat_map(Trigger::column_numbers);
+        ensure(of_triggers.all(exists), "a trigger names a missing column")?;
+
+        let is_in_key = |column| self.primary_key.is_empty() || self.primary_key.contains(&column);
+        let hashed = self.sharding().map(|sharding| sharding.column).filter(|column| *column != 0);
+        ensure(hashed.is_none_or(|column| exists(column) && is_in_key(column)), "invalid sharding")
     }
 }
 
-/// Reads an array's length. Arrays of indefinite length are never written, and are rejected.
-pub(super) fn counted(input: &mut Decoder<'_>) -> Result<u64, DecodeError> {
-    input.array()?.ok_or_else(|| DecodeError::message("array of unknown length"))
+/// The default access is stored as null.
+fn encode_access<C, W: Write>(access: &Access, out: &mut Encoder<W>, _: &mut C) -> Written<W> {
+    out.encode((*access != Access::default()).then_some(access))?.ok()
 }
 
-/// Skips the fields that a newer release has appended.
-pub(super) fn skip(input: &mut Decoder<'_>, fields: u64, known: u64) -> Result<(), DecodeError> {
-    for _ in known..fields {
-        input.skip()?;
-    }
-    Ok(())
+fn decode_access<C>(input: &mut Decoder<'_>, _: &mut C) -> Read<Access> {
+    input.decode().map(Option::unwrap_or_default)
 }
 
 /// The row layout of a table.

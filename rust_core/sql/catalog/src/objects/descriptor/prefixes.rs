@@ -1,7 +1,7 @@
 //! The table options that bind keys of the Redis protocol to a table's rows.
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, never_omitted};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{Right, is_temporary};
 
@@ -13,13 +13,17 @@ use crate::objects::{CatalogSnapshot, FIRST_DATABASE};
 const PREFIX_BYTES_MAX: usize = 256;
 
 /// The options `phantom.key_prefix` and `phantom.follow_prefix` of a table.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct KeyPrefixes {
     /// Keys with this prefix are the table's rows.
+    #[n(0)]
     pub key: Option<String>,
     /// Keys with this prefix disappear when their row changes.
+    #[cbor(n(1), with = "never_omitted", has_nil)]
     pub follow: Option<String>,
 }
+
+cbor::record!(KeyPrefixes, 2);
 
 impl KeyPrefixes {
     /// The options' names, in the order of the fields.
@@ -34,18 +38,6 @@ impl KeyPrefixes {
     pub fn options(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let all = Self::NAMES.into_iter().zip([&self.key, &self.follow]);
         all.filter_map(|(name, prefix)| Some((name, prefix.as_deref()?)))
-    }
-
-    /// Writes `[key, follow]`, each a string or null.
-    pub fn write<W: minicbor::encode::Write>(
-        &self,
-        out: &mut Encoder<W>,
-    ) -> std::result::Result<(), minicbor::encode::Error<W::Error>> {
-        out.encode((&self.key, &self.follow)).map(drop)
-    }
-
-    pub(super) fn read(input: &mut Decoder<'_>) -> std::result::Result<Self, DecodeError> {
-        input.decode().map(|(key, follow)| Self { key, follow })
     }
 }
 

@@ -137,10 +137,10 @@ fn the_bytes_are_those_of_the_python_half() {
 fn in_format(table: &Table, format: u32, fields: u64) -> Vec<u8> {
     let bytes = table.encode();
     let mut input = Decoder::new(&bytes);
-    counted(&mut input).unwrap();
+    cbor::array_length(&mut input).unwrap();
     input.skip().unwrap();
     let start = input.position();
-    skip(&mut input, fields, 1).unwrap();
+    crate::objects::codec::skip(&mut input, fields - 1).unwrap();
 
     let mut head = Vec::new();
     Encoder::new(&mut head).array(fields).unwrap().u32(format).unwrap();

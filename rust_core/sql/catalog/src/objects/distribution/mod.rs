@@ -23,9 +23,8 @@ mod tests;
 
 use std::ops::Range;
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::encode::{Error as EncodeError, Write};
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, Malformed, Read, ensure};
 use phantom_base::sync::Arc;
 use phantom_base::{Set, mutant};
 use phantom_types::codec::key;
@@ -33,7 +32,6 @@ use phantom_types::{Datum, TypeId};
 
 pub use self::sets::Sets;
 pub use self::shard_map::{Shard, ShardMap, Split};
-use super::descriptor::{counted, skip};
 use super::{CatalogSnapshot, ForeignKey, Index, Table, Term};
 use crate::equality::same_keys;
 
@@ -47,12 +45,6 @@ pub const SHARD_ID_FACTOR: i64 = 1_000;
 const SHARD_SETS: Range<u32> = FIRST_SHARD_SET..u32::MAX - SHARD_COUNT_MAX;
 
 const HIDDEN_PREFIX: &str = "........pg.rows.";
-
-const REFERENCE: u8 = 1;
-const HASH: u8 = 2;
-const HOME: u8 = 3;
-const SPLIT_HASH: u8 = 4;
-const PROXIED: u8 = 5;
 
 /// Where the rows of a table are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -142,61 +134,48 @@ impl Distribution {
         Self::Hash(Sharding { entries: Some(route), ..sharding.clone() })
     }
 
-    /// Writes null, [1] for a reference table, [2, column, first set, count], [3, set] for a home,
-    /// [4, column, first set, count, splits], or [5] for a local table with proxies.
-    pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Result<(), EncodeError<W::Error>> {
-        match self {
-            Self::Local => out.null(),
-            Self::Reference => out.array(1)?.u8(REFERENCE),
-            Self::Proxied => out.array(1)?.u8(PROXIED),
+    fn stored(&self) -> Option<StoredDistribution> {
+        Some(match self {
+            Self::Local => return None,
+            Self::Reference => StoredDistribution::Reference {},
+            Self::Proxied => StoredDistribution::Proxied {},
             Self::Hash(Sharding { column: 0, map, .. }) => {
-                out.array(2)?.u8(HOME)?.u32(map.sets().first())
+                StoredDistribution::Home(map.sets().first())
             }
             Self::Hash(Sharding { column, map, .. }) => {
                 let sets = map.initial_sets();
+                let count = sets.end - sets.start;
                 if map.is_split() {
-                    out.encode((SPLIT_HASH, column, sets.start, sets.len(), map.split_fields()))
+                    StoredDistribution::SplitHash(*column, sets.start, count, map.split_fields())
                 } else {
-                    out.encode((HASH, column, sets.start, sets.len()))
+                    StoredDistribution::Hash(*column, sets.start, count)
                 }
             }
-        }
-        .map(drop)
+        })
     }
 
-    /// Reads the distribution of a table that is not local, and checks it against the table's columns.
-    pub(super) fn read(input: &mut Decoder<'_>, table: &Table) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        match input.u8()? {
-            REFERENCE => skip(input, fields, 1).map(|()| Self::Reference),
-            PROXIED => skip(input, fields, 1).map(|()| Self::Proxied),
-            HOME => {
-                let set = read_home(input)?;
-                skip(input, fields, 2).map(|()| Self::home(set))
+    /// The table checks the column.
+    fn of_stored(stored: Option<StoredDistribution>) -> Read<Self> {
+        let (column, first_set, count, splits) = match stored {
+            None => return Ok(Self::Local),
+            Some(StoredDistribution::Reference {}) => return Ok(Self::Reference),
+            Some(StoredDistribution::Proxied {}) => return Ok(Self::Proxied),
+            Some(StoredDistribution::Home(set)) => {
+                return check_home(Some(set)).map(|()| Self::home(set));
             }
-            tag @ (HASH | SPLIT_HASH) => {
-                let (column, first_set, count) = (input.u16()?, input.u32()?, input.u32()?);
-                let splits: Vec<(u32, u32, Vec<u32>)> =
-                    if tag == SPLIT_HASH { input.decode()? } else { Vec::new() };
-                let splits = splits.into_iter().map(|(parent, first_set, points)| Split {
-                    parent,
-                    first_set,
-                    points,
-                });
-                skip(input, fields, if tag == SPLIT_HASH { 5 } else { 4 })?;
+            Some(StoredDistribution::Hash(column, first, count)) => (column, first, count, vec![]),
+            Some(StoredDistribution::SplitHash(column, first, count, splits)) => {
+                (column, first, count, splits)
+            }
+        };
+        let is_valid = (1..=SHARD_COUNT_MAX).contains(&count) && SHARD_SETS.contains(&first_set);
+        ensure(column != 0 && is_valid, "invalid sharding")?;
 
-                let is_valid = table.column(column).is_some()
-                    && (table.primary_key.is_empty() || table.primary_key.contains(&column))
-                    && (1..=SHARD_COUNT_MAX).contains(&count)
-                    && SHARD_SETS.contains(&first_set);
-                let even = is_valid.then(|| Sharding::new(column, first_set, count));
-                let sharding = even.and_then(|it| {
-                    Some(Sharding { map: it.map.with_splits(splits.collect())?, ..it })
-                });
-                sharding.map(Self::Hash).ok_or_else(|| DecodeError::message("invalid sharding"))
-            }
-            other => Err(DecodeError::message(format!("unknown distribution {other}"))),
-        }
+        let even = Sharding::new(column, first_set, count);
+        let split = |(parent, first_set, points)| Split { parent, first_set, points };
+        let map = even.map.with_splits(splits.into_iter().map(split).collect());
+        let map = map.ok_or_else(|| Malformed::message("invalid splits"))?;
+        Ok(Self::Hash(Sharding { map, ..even }))
     }
 }
 
@@ -483,11 +462,34 @@ pub fn only_home(tables: &[Arc<Table>]) -> Option<u32> {
     tables.first()?.home().filter(|set| tables.iter().all(|it| it.home() == Some(*set)))
 }
 
-/// Reads the set of a home.
-pub(super) fn read_home(input: &mut Decoder<'_>) -> Result<u32, DecodeError> {
-    let set = Some(input.u32()?).filter(|it| SHARD_SETS.contains(it));
-    set.ok_or_else(|| DecodeError::message("invalid home"))
+/// Checks the home of a decoded object, if it has one.
+pub(super) fn check_home(home: Option<u32>) -> Read<()> {
+    ensure(home.is_none_or(|set| SHARD_SETS.contains(&set)), "invalid home")
 }
+
+/// The stored form of a distribution other than `Local`. A variant without braces would not skip appended fields.
+#[derive(Encode, Decode)]
+#[cbor(flat)]
+enum StoredDistribution {
+    #[n(1)]
+    Reference {},
+    /// The column, the first set and the number of shards.
+    #[n(2)]
+    Hash(#[n(0)] u16, #[n(1)] u32, #[n(2)] u32),
+    #[n(3)]
+    Home(#[n(0)] u32),
+    /// Like `Hash`, with `ShardMap::split_fields`.
+    #[n(4)]
+    SplitHash(#[n(0)] u16, #[n(1)] u32, #[n(2)] u32, #[n(3)] Vec<(u32, u32, Vec<u32>)>),
+    #[n(5)]
+    Proxied {},
+}
+
+cbor::converted!(
+    Distribution as Option<StoredDistribution>,
+    Distribution::stored,
+    Distribution::of_stored
+);
 
 fn high_bits(hash: u64) -> u16 {
     (hash >> 48) as u16

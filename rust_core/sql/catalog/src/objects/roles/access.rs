@@ -4,13 +4,13 @@
 //! inherits from. Grants are stored and shown as in PostgreSQL.
 
 use minicbor::{Decode, Encode};
+use phantom_base::cbor::never_omitted;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::Right;
 
 use super::POSTGRES;
 use super::Role;
 use super::database::schema_shown;
-use crate::objects::codec::never_omitted;
 use crate::objects::{CatalogSnapshot, NO_COLOCATION, Table};
 
 /// The OID that stands for PUBLIC.
@@ -45,7 +45,7 @@ pub struct Access {
     #[n(0)]
     pub owner: u32,
     /// The grants, including the owner's; `None` until the first GRANT or REVOKE.
-    #[cbor(n(1), encode_with = "Encode::encode", is_nil = "never_omitted")]
+    #[cbor(n(1), with = "never_omitted", has_nil)]
     pub grants: Option<Vec<Grant>>,
     /// The grants on single columns of a table, each with its column's number.
     #[n(2)]

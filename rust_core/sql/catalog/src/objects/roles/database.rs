@@ -6,17 +6,14 @@
 
 use std::sync::LazyLock;
 
-use minicbor::data::Type;
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decode, Decoder, Encode, Encoder};
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, Read, is_default};
 use phantom_base::sync::Arc;
 use phantom_types::{Right, is_temporary};
 
 use super::access::{Access, Grant, PUBLIC_ROLE};
-use crate::objects::descriptor::{counted, skip};
-use crate::objects::distribution::read_home;
-use crate::objects::namespace::CATALOG_SET;
-use crate::objects::object::{DATABASE, Object};
+use crate::objects::distribution::check_home;
+use crate::objects::object::Object;
 use crate::objects::{CatalogSnapshot, Collation, Publication, Table, UserCollation};
 
 /// The OID of the database that every cluster has.
@@ -110,8 +107,6 @@ impl DefaultAccess {
 impl Database {
     /// The reserved schema that holds the names of databases.
     pub const SCHEMA: &str = "pg_database";
-    /// The number of CBOR fields after those that all objects have.
-    const OWN_FIELDS: u64 = 2;
 
     /// The initial database, which every cluster has.
     pub fn first() -> &'static Arc<Self> {
@@ -191,94 +186,87 @@ impl Database {
             || vec![grant(PUBLIC_ROLE, Right::PUBLIC_DEFAULT), grant(owner, Right::OF_DATABASES)];
         Access { owner, grants: Some(grants.unwrap_or_else(defaults)), columns: None }
     }
+}
 
-    pub(in crate::objects) fn write(
-        &self,
-        out: &mut Encoder<&mut Vec<u8>>,
-    ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        let are_set = [
-            self.home.is_some(),
-            !self.publications.is_empty(),
-            self.first_home.is_some(),
-            self.has_collations(),
-            self.has_options(),
-        ];
-        let appended = are_set.iter().rposition(|it| *it).map_or(0, |last| last as u64 + 1);
-        let writes_defaults = self.has_defaults() || appended > 0;
-        out.array(8 + Self::OWN_FIELDS + 2 * u64::from(writes_defaults) + appended)?;
-        out.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
-        out.u32(CATALOG_SET)?.u8(DATABASE)?.str("")?.str(&self.name)?;
-        match &self.comment {
-            Some(comment) => out.str(comment)?,
-            None => out.null()?,
-        };
-        out.encode(&self.access)?;
-        if writes_defaults {
-            out.encode(&self.settings)?.encode(&self.default_access)?;
+/// The stored form of a database.
+#[derive(Encode, Decode)]
+struct StoredDatabase {
+    #[n(1)]
+    oid: u32,
+    #[n(2)]
+    version: u32,
+    #[n(7)]
+    name: String,
+    #[n(8)]
+    comment: Option<String>,
+    #[n(9)]
+    access: Access,
+    #[cbor(n(10), skip_if = "is_default")]
+    settings: Vec<(u32, String, String)>,
+    /// `None` only if the array ends with the access.
+    #[n(11)]
+    default_access: Option<Vec<DefaultAccess>>,
+    #[n(12)]
+    home: Option<u32>,
+    #[cbor(n(13), skip_if = "is_default")]
+    publications: Vec<Publication>,
+    #[n(14)]
+    first_home: Option<u32>,
+    #[cbor(n(15), skip_if = "is_default")]
+    collations: (Collation, Vec<UserCollation>),
+    /// `is_template` and `allows_connections`, unless they have their defaults.
+    #[n(16)]
+    options: Option<(bool, bool)>,
+}
+
+cbor::converted!(
+    Database as StoredDatabase,
+    StoredDatabase::of,
+    StoredDatabase::into_database,
+    10 | 12..
+);
+
+impl StoredDatabase {
+    fn of(database: &Database) -> Self {
+        let has_options = database.has_options();
+        let is_long = database.has_defaults()
+            || database.home.or(database.first_home).is_some()
+            || !database.publications.is_empty()
+            || database.has_collations()
+            || has_options;
+        let database = database.clone();
+        Self {
+            oid: database.oid,
+            version: database.version,
+            name: database.name,
+            comment: database.comment,
+            access: database.access,
+            settings: database.settings,
+            default_access: is_long.then_some(database.default_access),
+            home: database.home,
+            publications: database.publications,
+            first_home: database.first_home,
+            collations: (database.collation, database.collations),
+            options: has_options.then_some((database.is_template, database.allows_connections)),
         }
-        if appended > 0 {
-            out.encode(self.home)?;
-        }
-        if appended > 1 {
-            out.encode(&self.publications)?;
-        }
-        if appended > 2 {
-            out.encode(self.first_home)?;
-        }
-        if appended > 3 {
-            out.encode((self.collation, &self.collations))?;
-        }
-        if appended > 4 {
-            out.encode((self.is_template, self.allows_connections))?;
-        }
-        Ok(())
     }
 
-    pub(in crate::objects) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        if fields < 8 + Self::OWN_FIELDS {
-            return Err(DecodeError::message("database has too few fields"));
-        }
-        input.skip()?;
-        let (oid, version) = (input.u32()?, input.u32()?);
-        skip(input, 7, 3)?;
-        let name = input.str()?.to_owned();
-        let mut comment = None;
-        if input.datatype()? == Type::Null {
-            input.null()?;
-        } else {
-            comment = Some(input.str()?.to_owned());
-        }
-        let access = input.decode()?;
-        let (mut settings, mut default_access) = (Vec::new(), Vec::new());
-        if fields > 8 + Self::OWN_FIELDS {
-            settings = input.decode()?;
-            default_access = input.decode()?;
-        }
-        let appended = fields.saturating_sub(10 + Self::OWN_FIELDS);
-        let optional_home = |input: &mut Decoder<'_>| match input.datatype()? {
-            Type::Null => input.null().map(|()| None),
-            _ => read_home(input).map(Some),
-        };
-        let home = if appended > 0 { optional_home(input)? } else { None };
-        let publications = if appended > 1 { input.decode()? } else { Vec::new() };
-        let first_home = if appended > 2 { optional_home(input)? } else { None };
-        let (collation, collations) =
-            if appended > 3 { input.decode()? } else { (Collation::Default, Vec::new()) };
-        let (is_template, allows_connections) =
-            if appended > 4 { input.decode()? } else { (false, true) };
-        skip(input, fields, 15 + Self::OWN_FIELDS)?;
-        Ok(Self {
-            oid,
-            version,
-            name,
-            comment,
-            access,
-            settings,
-            default_access,
-            home,
-            first_home,
-            publications,
+    fn into_database(self) -> Read<Database> {
+        check_home(self.home)?;
+        check_home(self.first_home)?;
+        let (collation, collations) = self.collations;
+        let (is_template, allows_connections) = self.options.unwrap_or((false, true));
+        Ok(Database {
+            oid: self.oid,
+            version: self.version,
+            name: self.name,
+            comment: self.comment,
+            access: self.access,
+            settings: self.settings,
+            default_access: self.default_access.unwrap_or_default(),
+            home: self.home,
+            first_home: self.first_home,
+            publications: self.publications,
             collation,
             collations,
             is_template,

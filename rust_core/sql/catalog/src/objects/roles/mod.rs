@@ -9,16 +9,14 @@ pub mod database;
 
 use std::sync::LazyLock;
 
-use minicbor::data::Type;
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decode, Decoder, Encode, Encoder};
+use minicbor::{Decode, Encode};
 use phantom_base::Set;
+use phantom_base::cbor;
 use phantom_base::sync::Arc;
 use phantom_types::MembershipKind;
 use phantom_types::ROLES;
 
 use super::CatalogSnapshot;
-use super::descriptor::{counted, skip};
 use access::DATABASE_OWNER;
 
 /// The OID of the bootstrap superuser.
@@ -64,29 +62,41 @@ pub struct Membership {
 }
 
 /// A role.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Role {
     /// Its OID; never reused.
+    #[n(1)]
     pub oid: u32,
     /// Incremented by each change; 0 for a built-in role without a catalog row.
+    #[n(2)]
     pub version: u32,
     /// Its name.
+    #[n(7)]
     pub name: String,
     /// A mask of `Attribute`s.
+    #[n(8)]
     pub attributes: u8,
     /// The maximum number of its sessions on one node; -1 is unlimited.
+    #[n(9)]
     pub connection_limit: i32,
     /// When its password expires, in microseconds since 2000-01-01 UTC.
+    #[n(10)]
     pub valid_until: Option<i64>,
     /// The verifier of its password.
+    #[n(11)]
     pub password: Option<String>,
     /// The roles that it is a member of.
+    #[n(13)]
     pub member_of: Vec<Membership>,
     /// The initial settings of its sessions.
+    #[n(14)]
     pub settings: Vec<(String, String)>,
     /// The text of COMMENT ON.
+    #[n(12)]
     pub comment: Option<String>,
 }
+
+cbor::record!(Role, 15..);
 
 /// The built-in roles.
 static KNOWN: LazyLock<Vec<Arc<Role>>> = LazyLock::new(|| {
@@ -118,8 +128,6 @@ impl Role {
 
     /// The reserved schema that holds the names of roles.
     pub const SCHEMA: &str = "pg_authid";
-    /// The number of CBOR fields after those that all objects have.
-    const OWN_FIELDS: u64 = 7;
 
     /// The built-in roles, in their initial state.
     pub fn known() -> &'static [Arc<Self>] {
@@ -140,85 +148,6 @@ impl Role {
     pub fn is_known(&self) -> bool {
         ROLES.iter().any(|(oid, _)| *oid == self.oid)
     }
-
-    pub(in crate::objects) fn write(
-        &self,
-        out: &mut Encoder<&mut Vec<u8>>,
-    ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        out.array(8 + Self::OWN_FIELDS)?.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
-        out.u32(super::namespace::CATALOG_SET)?.u8(super::object::ROLE)?;
-        out.str(Self::SCHEMA)?.str(&self.name)?;
-        out.u8(self.attributes)?.i32(self.connection_limit)?;
-        match self.valid_until {
-            Some(end) => out.i64(end)?,
-            None => out.null()?,
-        };
-        for text in [&self.password, &self.comment] {
-            match text {
-                Some(text) => out.str(text)?,
-                None => out.null()?,
-            };
-        }
-        out.encode(&self.member_of)?;
-        out.array(self.settings.len() as u64)?;
-        for (name, value) in &self.settings {
-            out.array(2)?.str(name)?.str(value)?;
-        }
-        Ok(())
-    }
-
-    pub(in crate::objects) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        if fields < 8 + Self::OWN_FIELDS {
-            return Err(DecodeError::message("role has too few fields"));
-        }
-
-        // The header has the layout of a table's descriptor. Roles use only part of it.
-        input.skip()?;
-        let (oid, version) = (input.u32()?, input.u32()?);
-        skip(input, 7, 3)?;
-        let name = input.str()?.to_owned();
-
-        // The role's own fields.
-        let (attributes, connection_limit) = (input.u8()?, input.i32()?);
-        let valid_until = if is_null(input)? { None } else { Some(input.i64()?) };
-        let password = if is_null(input)? { None } else { Some(input.str()?.to_owned()) };
-        let comment = if is_null(input)? { None } else { Some(input.str()?.to_owned()) };
-        let mut member_of = Vec::new();
-        for _ in 0..counted(input)? {
-            member_of.push(input.decode()?);
-        }
-        let mut settings = Vec::new();
-        for _ in 0..counted(input)? {
-            let fields = counted(input)?;
-            settings.push((input.str()?.to_owned(), input.str()?.to_owned()));
-            skip(input, fields, 2)?;
-        }
-
-        // Ignore fields that a newer release has appended.
-        skip(input, fields, 8 + Self::OWN_FIELDS)?;
-        Ok(Self {
-            oid,
-            version,
-            name,
-            attributes,
-            connection_limit,
-            valid_until,
-            password,
-            member_of,
-            settings,
-            comment,
-        })
-    }
-}
-
-/// Skips a null, and returns whether there was one.
-fn is_null(input: &mut Decoder<'_>) -> Result<bool, DecodeError> {
-    let is_null = input.datatype()? == Type::Null;
-    if is_null {
-        input.null()?;
-    }
-    Ok(is_null)
 }
 
 impl CatalogSnapshot {

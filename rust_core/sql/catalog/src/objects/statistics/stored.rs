@@ -1,117 +1,111 @@
 //! The stored format of statistics: CBOR, in which values are rows of one type (`codec::row`).
-//!
-//! ```text
-//! statistics  [format, rows | null, bytes, stored bytes, [column..]]
-//! column      [number, type, modifier, nulls, width, distinct, correlation | null, common values, [part..], bounds]
-//! ```
 
-use std::convert::Infallible;
+use std::borrow::Cow;
 
-use minicbor::data::Type;
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, Malformed, Read, ensure, field};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::codec::row::RowLayout;
+use phantom_types::codec::row::{COLUMNS_MAX, RowLayout};
 use phantom_types::{Datum, TypeId};
 
 use super::{ColumnStatistics, KeyedValue, Statistics};
+use crate::objects::codec::read_format;
 
-/// The only format so far. Statistics in a newer format are ignored.
+/// The only format so far, and its number of fields. Statistics in a newer format are ignored.
 const FORMAT: u32 = 1;
+const FIELDS: u64 = 5;
 
-type Out<'a> = Encoder<&'a mut Vec<u8>>;
-type Written = std::result::Result<(), minicbor::encode::Error<Infallible>>;
-type Read<T> = std::result::Result<T, minicbor::decode::Error>;
+#[derive(Encode, Decode)]
+struct StoredStatistics<'a> {
+    #[n(0)]
+    format: u32,
+    #[n(1)]
+    rows: Option<f64>,
+    #[n(2)]
+    bytes: f64,
+    #[n(3)]
+    stored_bytes: u64,
+    #[n(4)]
+    columns: Cow<'a, [ColumnStatistics]>,
+}
 
 impl Statistics {
     /// Their CBOR form.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        self.write(&mut Encoder::new(&mut bytes)).expect("writing to a Vec cannot fail");
-        bytes
-    }
-
-    fn write(&self, out: &mut Out<'_>) -> Written {
-        out.array(5)?.u32(FORMAT)?;
-        match self.rows {
-            Some(rows) => out.f64(rows)?,
-            None => out.null()?,
-        };
-        out.f64(self.bytes)?.u64(self.stored_bytes)?.array(self.columns.len() as u64)?;
-        self.columns.iter().try_for_each(|column| column.write(out))
+        let Self { rows, bytes, stored_bytes, ref columns } = *self;
+        let columns = columns.into();
+        cbor::encode(StoredStatistics { format: FORMAT, rows, bytes, stored_bytes, columns })
     }
 
     /// Decodes statistics; `None` if a newer release wrote them.
     ///
     /// # Errors
     /// `XX001` for malformed bytes.
-    pub fn decode(bytes: &[u8]) -> Result<Option<Self>> {
-        Self::read(&mut Decoder::new(bytes)).map_err(|error| {
+    pub fn decode(encoded: &[u8]) -> Result<Option<Self>> {
+        let damaged = |error| {
             Error::new(sqlstate::DATA_CORRUPTED, format!("statistics do not decode: {error}"))
-        })
-    }
-
-    fn read(input: &mut Decoder<'_>) -> Read<Option<Self>> {
-        let fields = input.array()?;
-        if input.u32()? != FORMAT || fields != Some(5) {
+        };
+        if read_format(encoded).map_err(damaged)? != (FIELDS, FORMAT) {
             return Ok(None);
         }
-        let rows = maybe(input, Decoder::f64)?;
-        let (bytes, stored_bytes) = (input.f64()?, input.u64()?);
-        let count = input.array()?.unwrap_or(0);
-        let columns = (0..count).map(|_| ColumnStatistics::read(input)).collect::<Read<_>>()?;
-        Ok(Some(Self { rows, bytes, stored_bytes, columns }))
+        let StoredStatistics { rows, bytes, stored_bytes, columns, .. } =
+            minicbor::decode(encoded).map_err(damaged)?;
+        Ok(Some(Self { rows, bytes, stored_bytes, columns: columns.into_owned() }))
     }
 }
 
-impl ColumnStatistics {
-    fn write(&self, out: &mut Out<'_>) -> Written {
-        let (ty, typmod) = self.ty;
-        out.array(10)?.u16(self.column)?.u32(ty.0)?.i32(typmod)?;
-        out.f32(self.nulls)?.i32(self.width)?.f32(self.distinct)?;
-        match self.correlation {
-            Some(correlation) => out.f32(correlation)?,
-            None => out.null()?,
-        };
-        out.bytes(&row_of(ty, self.common.iter().map(|(of, _)| of)))?;
-        out.array(self.common.len() as u64)?;
-        for (_, part) in &self.common {
-            out.f32(*part)?;
-        }
-        out.bytes(&row_of(ty, &self.bounds))?;
-        Ok(())
-    }
-
-    fn read(input: &mut Decoder<'_>) -> Read<Self> {
-        if input.array()? != Some(10) {
-            return Err(minicbor::decode::Error::message("wrong number of column fields"));
-        }
-        let column = input.u16()?;
-        let ty = TypeId::from_oid(input.u32()?);
-        let ty = ty.ok_or_else(|| minicbor::decode::Error::message("a column without a type"))?;
-        let ty = (ty, input.i32()?);
-        let (nulls, width, distinct) = (input.f32()?, input.i32()?, input.f32()?);
-        let correlation = maybe(input, Decoder::f32)?;
-        let common = values_of(ty.0, input.bytes()?)?;
-        let count = input.array()?.unwrap_or(0);
-        let parts = (0..count).map(|_| input.f32()).collect::<Read<Vec<f32>>>()?;
-        if parts.len() != common.len() {
-            return Err(minicbor::decode::Error::message("values and frequencies differ in count"));
-        }
-        let common = common.into_iter().zip(parts).collect();
-        let bounds = values_of(ty.0, input.bytes()?)?;
-        Ok(Self { column, ty, nulls, width, distinct, common, bounds, correlation })
-    }
+#[derive(Encode, Decode)]
+struct StoredColumn {
+    #[n(0)]
+    column: u16,
+    #[n(1)]
+    ty: TypeId,
+    #[n(2)]
+    typmod: i32,
+    #[n(3)]
+    nulls: f32,
+    #[n(4)]
+    width: i32,
+    #[n(5)]
+    distinct: f32,
+    #[n(6)]
+    correlation: Option<f32>,
+    #[cbor(n(7), with = "field")]
+    common_values: Vec<u8>,
+    #[n(8)]
+    frequencies: Vec<f32>,
+    #[cbor(n(9), with = "field")]
+    bounds: Vec<u8>,
 }
 
-fn maybe<'b, T>(
-    input: &mut Decoder<'b>,
-    read: impl FnOnce(&mut Decoder<'b>) -> Read<T>,
-) -> Read<Option<T>> {
-    if input.datatype()? == Type::Null {
-        input.null()?;
-        return Ok(None);
+cbor::converted!(ColumnStatistics as StoredColumn, StoredColumn::of, StoredColumn::into_column, 10);
+
+impl StoredColumn {
+    fn of(statistics: &ColumnStatistics) -> Self {
+        let ColumnStatistics { column, ty: (ty, typmod), nulls, width, distinct, .. } = *statistics;
+        Self {
+            column,
+            ty,
+            typmod,
+            nulls,
+            width,
+            distinct,
+            correlation: statistics.correlation,
+            common_values: row_of(ty, statistics.common.iter().map(|(value, _)| value)),
+            frequencies: statistics.common.iter().map(|(_, frequency)| *frequency).collect(),
+            bounds: row_of(ty, &statistics.bounds),
+        }
     }
-    read(input).map(Some)
+
+    fn into_column(self) -> Read<ColumnStatistics> {
+        let Self { column, ty, typmod, nulls, width, distinct, correlation, .. } = self;
+        let values = values_of(ty, &self.common_values)?;
+        ensure(values.len() == self.frequencies.len(), "values and frequencies differ in count")?;
+        let common = values.into_iter().zip(self.frequencies).collect();
+        let bounds = values_of(ty, &self.bounds)?;
+        let ty = (ty, typmod);
+        Ok(ColumnStatistics { column, ty, nulls, width, distinct, common, bounds, correlation })
+    }
 }
 
 /// Values of one type as a row with a column for each.
@@ -124,13 +118,11 @@ fn row_of<'v>(ty: TypeId, values: impl IntoIterator<Item = &'v KeyedValue>) -> V
 }
 
 fn values_of(ty: TypeId, row: &[u8]) -> Read<Vec<KeyedValue>> {
-    let wrong = |_| minicbor::decode::Error::message("values that do not decode");
+    let wrong = |_| Malformed::message("values that do not decode");
     // The number of columns follows the format byte.
     let count = row.get(1..3).and_then(|count| count.try_into().ok()).map_or(0, u16::from_le_bytes);
     let count = usize::from(count);
-    if count > phantom_types::codec::row::COLUMNS_MAX {
-        return Err(minicbor::decode::Error::message("too many values"));
-    }
+    ensure(count <= COLUMNS_MAX, "too many values")?;
     let layout = RowLayout::new(&vec![ty; count]);
     let values = layout.open(row).and_then(|row| row.values(layout.defaults())).map_err(wrong)?;
     Ok(values.into_iter().map(KeyedValue::from).collect())

@@ -4,6 +4,9 @@
 //! are never reused; a reader refuses what it does not know. Values travel in PostgreSQL's binary
 //! format, which `phantom_types` reads and writes for every type.
 //!
+//! The types that cannot contain an expression derive their codecs. The others are read by `Reader`,
+//! which bounds their depth, and most of them flatten a part into its parent's array.
+//!
 //! ```text
 //! query     [format, command, relations, from, filter, grouping, targets, distinct, sort, limit, offset, parameters,
 //!            with, locks, distinct_on, windows, checks, indexes, dependents, switched, analysis]  [[number, query]..],
@@ -24,6 +27,8 @@
 //! expr      [tag, type, typmod, ..]          null marks an absent field
 //! ```
 
+#[cfg(test)]
+mod golden;
 mod pure;
 mod reader;
 mod writer;

@@ -2,7 +2,7 @@
 
 use minicbor::Decoder;
 use minicbor::data::Type;
-use minicbor::decode::Error as DecodeError;
+use phantom_base::cbor::{Field, Malformed, Read, array_length};
 use phantom_functions::aggregates::Phase;
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
@@ -10,13 +10,10 @@ use super::{FORMAT, tag};
 use crate::bound::depth::{DEPTH_MAX, QUERY_LEVELS};
 use crate::bound::{
     Aggregate, Analysis, AnalysisMode, Checked, Command, Cte, Dependent, Derived, Exclusion, Expr,
-    ExprKind, Frame, FrameEnd, FrameMode, Grouping, IndexFormulas, Insert, JoinKind, JoinTree,
-    LockStrength, Nested, Outer, Query, Recursion, Relation, RelationNames, RowLock, Rows, SetCall,
-    SetOperation, SortKey, Subquery, SubqueryKind, Survey, Target, Test, Upsert, WaitPolicy,
-    Window, WindowCall,
+    ExprKind, Frame, FrameEnd, FrameMode, Grouping, IndexFormulas, Insert, JoinTree, Nested, Outer,
+    Query, Recursion, RelationNames, RowLock, Rows, SetCall, Subquery, SubqueryKind, Survey,
+    Target, Upsert, WaitPolicy, Window, WindowCall,
 };
-
-type Read<T> = Result<T, DecodeError>;
 
 pub(super) struct Reader<'a> {
     pub input: Decoder<'a>,
@@ -37,36 +34,33 @@ impl Reader<'_> {
         // The fields that every query has.
         let query = Query {
             command: self.command()?,
-            relations: self.list(|r| {
-                r.array_of(2)?;
-                Ok(Relation { table: r.input.u32()?, version: r.input.u32()? })
-            })?,
+            relations: self.field()?,
             from: self.list(Self::join_tree)?,
             filter: self.maybe(Self::expr)?,
             grouping: self.maybe(Self::grouping)?,
             targets: self.list(Self::target)?,
             distinct: self.input.bool()?,
-            sort: self.sort()?,
+            sort: self.field()?,
             limit: self.maybe(Self::expr)?,
             offset: self.maybe(Self::expr)?,
-            parameters: self.list(Self::type_id)?,
+            parameters: self.field()?,
             ..Query::select(Vec::new(), Vec::new())
         };
 
         // The writer omits trailing fields that have their defaults.
         let with = if fields > 12 { self.list(Self::common)? } else { Vec::new() };
         let locks = if fields > 13 { self.list(Self::lock)? } else { Vec::new() };
-        let distinct_on = if fields > 14 { self.list(|r| r.input.u16())? } else { Vec::new() };
+        let distinct_on = if fields > 14 { self.field()? } else { Vec::new() };
         let windows = if fields > 15 { self.list(Self::window)? } else { Vec::new() };
         let checks = if fields > 16 { self.list(Self::check)? } else { Vec::new() };
         let indexes = if fields > 17 { self.list(Self::index)? } else { Vec::new() };
         let dependents = if fields > 18 { self.list(Self::dependent)? } else { Vec::new() };
-        let switched = if fields > 19 { self.numbers()? } else { Vec::new() };
+        let switched = if fields > 19 { self.field()? } else { Vec::new() };
         let analysis = if fields > 20 { self.maybe(Self::analysis)? } else { None };
         let target = if fields > 21 { self.input.u16()? } else { 0 };
         let with_ties = fields > 22 && self.input.bool()?;
         let generated = if fields > 23 { self.assignments()? } else { Vec::new() };
-        let watched = if fields > 24 { self.numbers()? } else { Vec::new() };
+        let watched = if fields > 24 { self.field()? } else { Vec::new() };
         let triggers = if fields > 25 { self.list(super::pure::read_trigger)? } else { Vec::new() };
         let query = Query { with, windows, distinct_on, locks, checks, indexes, watched, ..query };
         Ok(Query {
@@ -102,16 +96,11 @@ impl Reader<'_> {
         let names = self.list(|r| {
             r.array_of(3)?;
             let (relation, name) = (r.input.u16()?, r.input.str()?.to_owned());
-            Ok((relation, (name, r.list(|r| Ok(r.input.str()?.to_owned()))?)))
+            Ok((relation, (name, r.field()?)))
         })?;
         let names = RelationNames(names.into_iter().collect());
         let has_costs = fields == 4 || self.input.bool()?;
-        let mode = match if fields == 6 { self.input.u8()? } else { 0 } {
-            0 => AnalysisMode::Run,
-            1 => AnalysisMode::PlanOnly,
-            2 => AnalysisMode::Task,
-            other => return Err(wrong(format!("unknown analysis mode {other}"))),
-        };
+        let mode = if fields == 6 { self.input.decode()? } else { AnalysisMode::Run };
         Ok(Analysis { names, is_json, has_times, has_summary, has_costs, mode })
     }
 
@@ -130,7 +119,7 @@ impl Reader<'_> {
         self.array_of(6)?;
         let relation = self.input.u16()?;
         let (partition, order) = (self.list(Self::expr)?, self.list(Self::expr)?);
-        let sort = self.sort()?;
+        let sort = self.field()?;
         let frame = self.frame()?;
         let calls = self.list(|r| {
             r.array_of(4)?;
@@ -138,7 +127,7 @@ impl Reader<'_> {
                 procedure: r.input.u32()?,
                 arguments: r.list(Self::expr)?,
                 filter: r.maybe(Self::expr)?,
-                ty: r.type_id()?,
+                ty: r.field()?,
             })
         })?;
         Ok(Window { relation, partition, order, sort, frame, calls })
@@ -168,31 +157,11 @@ impl Reader<'_> {
         })
     }
 
-    fn sort(&mut self) -> Read<Vec<SortKey>> {
-        self.list(|r| {
-            r.array_of(3)?;
-            let (target, descending) = (r.input.u16()?, r.input.bool()?);
-            Ok(SortKey { target, descending, nulls_first: r.input.bool()? })
-        })
-    }
-
     fn lock(&mut self) -> Read<RowLock> {
-        self.array_of(3)?;
-        let relation = self.input.u16()?;
-        let strength = match self.input.u8()? {
-            0 => LockStrength::KeyShare,
-            1 => LockStrength::Share,
-            2 => LockStrength::NoKeyUpdate,
-            3 => LockStrength::Update,
-            other => return Err(wrong(format!("unknown lock strength {other}"))),
-        };
-        let taken = match self.input.u8()? {
-            0 => WaitPolicy::Wait,
-            1 => WaitPolicy::Skip,
-            2 => WaitPolicy::Fail,
-            other => return Err(wrong(format!("unknown lock wait policy {other}"))),
-        };
-        Ok(RowLock { relation, strength, taken })
+        match self.input.decode()? {
+            (_, _, WaitPolicy::Pass) => Err(wrong("unknown lock wait policy".into())),
+            (relation, strength, taken) => Ok(RowLock { relation, strength, taken }),
+        }
     }
 
     fn common(&mut self) -> Read<Cte> {
@@ -212,18 +181,13 @@ impl Reader<'_> {
     #[inline(never)]
     fn derived(&mut self) -> Read<Box<Derived>> {
         let relation = self.input.u16()?;
-        let types = self.list(Self::type_id)?;
+        let types = self.field()?;
         let fields = self.count()?;
         let rows = match (self.input.u8()?, fields) {
             (0, 2) => Rows::Query(Box::new(self.nested()?)),
             (1, 2) => Rows::Values(self.list(|r| r.list(Self::expr))?),
             (2, 4) => {
-                let operation = match self.input.u8()? {
-                    0 => SetOperation::Union,
-                    1 => SetOperation::Intersect,
-                    2 => SetOperation::Except,
-                    other => return Err(wrong(format!("unknown set operation {other}"))),
-                };
+                let operation = self.input.decode()?;
                 let all = self.input.bool()?;
                 Rows::Set { operation, all, of: self.list(Self::inner_query)? }
             }
@@ -233,7 +197,7 @@ impl Reader<'_> {
                 let of = self.list(|r| {
                     r.array_of(3)?;
                     let (procedure, arguments) = (r.input.u32()?, r.list(Self::expr)?);
-                    Ok(SetCall { procedure, arguments, types: r.list(Self::type_id)? })
+                    Ok(SetCall { procedure, arguments, types: r.field()? })
                 })?;
                 Rows::Calls { of, counted: self.input.bool()? }
             }
@@ -277,7 +241,7 @@ impl Reader<'_> {
     }
 
     fn count(&mut self) -> Read<usize> {
-        let count = self.input.array()?.ok_or_else(|| wrong("array of unknown length".into()))?;
+        let count = array_length(&mut self.input)?;
         usize::try_from(count).map_err(|_| wrong(format!("invalid array length {count}")))
     }
 
@@ -300,9 +264,9 @@ impl Reader<'_> {
         read(self).map(Some)
     }
 
-    fn type_id(&mut self) -> Read<TypeId> {
-        let oid = self.input.u32()?;
-        TypeId::from_oid(oid).ok_or_else(|| wrong(format!("type {oid}")))
+    /// Reads a value whose codec is derived.
+    fn field<T: Field<()>>(&mut self) -> Read<T> {
+        T::read(&mut self.input, &mut ())
     }
 
     fn command(&mut self) -> Read<Command> {
@@ -313,24 +277,20 @@ impl Reader<'_> {
                 let rows = self.list(|r| r.list(Self::expr))?;
                 let skip_conflicts = self.input.bool()?;
                 let update = if fields == 3 { None } else { self.maybe(Self::upsert)? };
-                let arbiters = if fields < 5 { Vec::new() } else { self.numbers()? };
+                let arbiters = if fields < 5 { Vec::new() } else { self.field()? };
                 Ok(Command::Insert(Insert { rows, skip_conflicts, arbiters, update }))
             }
             (2, 2) => Ok(Command::Update { assignments: self.assignments()? }),
             (3, 1) => Ok(Command::Delete),
-            (4, 2) => Ok(Command::Enforce(self.numbers()?)),
-            (5, 2) => Ok(Command::Settle(self.numbers()?)),
-            (6, 2) => Ok(Command::Analyze(Survey::Columns(self.numbers()?))),
+            (4, 2) => Ok(Command::Enforce(self.field()?)),
+            (5, 2) => Ok(Command::Settle(self.field()?)),
+            (6, 2) => Ok(Command::Analyze(Survey::Columns(self.field()?))),
             (6, 3) => Ok(Command::Analyze(Survey::Given {
                 rows: self.input.decode()?,
                 pages: self.input.decode()?,
             })),
             (tag, _) => Err(wrong(format!("unknown command {tag} with {fields} fields"))),
         }
-    }
-
-    fn numbers(&mut self) -> Read<Vec<u32>> {
-        self.list(|r| r.input.u32())
     }
 
     fn upsert(&mut self) -> Read<Upsert> {
@@ -353,14 +313,7 @@ impl Reader<'_> {
             match (r.input.u8()?, fields) {
                 (0, 2) => Ok(JoinTree::Relation(r.input.u16()?)),
                 (1, 5) => {
-                    let kind = match r.input.u8()? {
-                        0 => JoinKind::Inner,
-                        1 => JoinKind::Left,
-                        2 => JoinKind::Full,
-                        3 => JoinKind::Semi,
-                        4 => JoinKind::Anti,
-                        other => return Err(wrong(format!("unknown join kind {other}"))),
-                    };
+                    let kind = r.input.decode()?;
                     let left = Box::new(r.join_tree()?);
                     let right = Box::new(r.join_tree()?);
                     Ok(JoinTree::Join { kind, left, right, on: r.maybe(Self::expr)? })
@@ -384,12 +337,12 @@ impl Reader<'_> {
                 arguments: r.list(Self::expr)?,
                 distinct: r.input.bool()?,
                 filter: r.maybe(Self::expr)?,
-                ty: r.type_id()?,
+                ty: r.field()?,
                 sort: Vec::new(),
                 keys: Vec::new(),
                 phase: if fields == 6 { r.phase()? } else { Phase::Whole },
             };
-            let sort = if fields > 6 { r.sort()? } else { Vec::new() };
+            let sort = if fields > 6 { r.field()? } else { Vec::new() };
             let keys = if fields > 6 { r.list(Self::expr)? } else { Vec::new() };
             Ok(Aggregate { sort, keys, ..aggregate })
         })?;
@@ -441,7 +394,7 @@ impl Reader<'_> {
         self.deeper(|r| {
             let fields = r.count()?;
             let tag = r.input.u8()?;
-            let ty = r.type_id()?;
+            let ty = r.field()?;
             let typmod = r.input.i32()?;
             let kind = r.expr_kind(tag, ty, fields)?;
             Ok(Expr { kind, ty, typmod })
@@ -472,13 +425,7 @@ impl Reader<'_> {
             (tag::OR, 4) => ExprKind::Or(self.list(Self::expr)?),
             (tag::NOT, 4) => ExprKind::Not(self.boxed()?),
             (tag::IS, 5) => {
-                let test = match self.input.u8()? {
-                    0 => Test::Null,
-                    1 => Test::True,
-                    2 => Test::False,
-                    3 => Test::Unknown,
-                    other => return Err(wrong(format!("test {other}"))),
-                };
+                let test = self.input.decode()?;
                 ExprKind::Is(test, self.boxed()?)
             }
             (tag::DISTINCT, 6) => {
@@ -524,6 +471,6 @@ impl Reader<'_> {
     }
 }
 
-fn wrong(what: String) -> DecodeError {
-    DecodeError::message(what)
+fn wrong(what: String) -> Malformed {
+    Malformed::message(what)
 }

@@ -2,13 +2,12 @@
 
 use minicbor::Encoder;
 use phantom_functions::aggregates::Phase;
-use phantom_types::{Datum, TypeId, format};
+use phantom_types::{Datum, format};
 
 use super::{FORMAT, tag};
 use crate::bound::{
     Analysis, AnalysisMode, Checked, Command, Derived, Expr, ExprKind, FrameEnd, FrameMode,
-    Grouping, JoinKind, JoinTree, LockStrength, Nested, Query, Rows, SetOperation, SortKey,
-    SubqueryKind, Survey, Target, Test, WaitPolicy, Window,
+    Grouping, JoinTree, Nested, Query, Rows, SubqueryKind, Survey, Target, WaitPolicy, Window,
 };
 
 type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
@@ -43,10 +42,7 @@ impl Writer {
         // The twelve fields that every query has.
         self.out.array(fields)?.u32(FORMAT)?;
         self.command(&query.command)?;
-        self.list(&query.relations, |w, relation| {
-            w.out.array(2)?.u32(relation.table)?.u32(relation.version)?;
-            Ok(())
-        })?;
+        self.out.encode(&query.relations)?;
         self.list(&query.from, Self::join_tree)?;
         self.maybe(query.filter.as_ref())?;
         match &query.grouping {
@@ -57,10 +53,10 @@ impl Writer {
         }
         self.list(&query.targets, Self::target)?;
         self.out.bool(query.distinct)?;
-        self.sort(&query.sort)?;
+        self.out.encode(&query.sort)?;
         self.maybe(query.limit.as_ref())?;
         self.maybe(query.offset.as_ref())?;
-        self.types(&query.parameters)?;
+        self.out.encode(&query.parameters)?;
 
         // The optional fields, in the order of `last`.
         if fields > 12 {
@@ -75,13 +71,13 @@ impl Writer {
         }
         if fields > 13 {
             self.list(&query.locks, |w, lock| {
-                let numbers = (strength_number(lock.strength), taken_number(lock.taken));
-                w.out.array(3)?.u16(lock.relation)?.u8(numbers.0)?.u8(numbers.1)?;
-                Ok(())
+                let taken =
+                    if lock.taken == WaitPolicy::Pass { WaitPolicy::Wait } else { lock.taken };
+                w.out.encode((lock.relation, lock.strength, taken))?.ok()
             })?;
         }
         if fields > 14 {
-            self.list(&query.distinct_on, |w, target| w.out.u16(*target).map(|_| ()))?;
+            self.out.encode(&query.distinct_on)?;
         }
         if fields > 15 {
             self.list(&query.windows, Self::window)?;
@@ -111,7 +107,7 @@ impl Writer {
             })?;
         }
         if fields > 19 {
-            self.numbers(&query.switched)?;
+            self.out.encode(&query.switched)?;
         }
         match &query.analysis {
             Some(analysis) => self.analysis(analysis)?,
@@ -128,7 +124,7 @@ impl Writer {
             self.assignments(&query.generated)?;
         }
         if fields > 24 {
-            self.numbers(&query.watched)?;
+            self.out.encode(&query.watched)?;
         }
         if fields > 25 {
             self.list(&query.triggers, |w, it| super::pure::write_trigger(it, w))
@@ -143,14 +139,13 @@ impl Writer {
         self.out.array(fields)?.bool(*is_json)?.bool(*has_times)?.bool(*has_summary)?;
         self.out.array(names.0.len() as u64)?;
         for (relation, (name, columns)) in &names.0 {
-            self.out.array(3)?.u16(*relation)?.str(name)?;
-            self.list(columns, |w, column| w.out.str(column).map(|_| ()))?;
+            self.out.array(3)?.u16(*relation)?.str(name)?.encode(columns)?;
         }
         if fields > 4 {
             self.out.bool(*has_costs)?;
         }
         if fields > 5 {
-            self.out.u8(*mode as u8)?;
+            self.out.encode(mode)?;
         }
         Ok(())
     }
@@ -164,7 +159,7 @@ impl Writer {
         self.out.array(6)?.u16(window.relation)?;
         self.list(&window.partition, Self::expr)?;
         self.list(&window.order, Self::expr)?;
-        self.sort(&window.sort)?;
+        self.out.encode(&window.sort)?;
         let is_basic = window.frame.is_basic();
         self.out.array(if is_basic { 3 } else { 5 })?.bool(window.frame.mode == FrameMode::Rows)?;
         self.frame_end(&window.frame.start)?;
@@ -194,20 +189,9 @@ impl Writer {
         offset.map_or(Ok(()), |offset| self.expr(offset))
     }
 
-    fn sort(&mut self, keys: &[SortKey]) -> Written {
-        self.list(keys, |w, key| {
-            w.out.array(3)?.u16(key.target)?.bool(key.descending)?.bool(key.nulls_first)?;
-            Ok(())
-        })
-    }
-
-    fn types(&mut self, types: &[TypeId]) -> Written {
-        self.list(types, |w, ty| w.out.u32(ty.0).map(|_| ()))
-    }
-
     fn derived(&mut self, derived: &Derived) -> Written {
         self.out.array(4)?.u8(2)?.u16(derived.relation)?;
-        self.types(&derived.types)?;
+        self.out.encode(&derived.types)?;
         match &derived.rows {
             Rows::Query(nested) => {
                 self.out.array(2)?.u8(0)?;
@@ -218,11 +202,7 @@ impl Writer {
                 self.list(rows, |w, row| w.list(row, Self::expr))
             }
             Rows::Set { operation, all, of } => {
-                self.out.array(4)?.u8(2)?.u8(match operation {
-                    SetOperation::Union => 0,
-                    SetOperation::Intersect => 1,
-                    SetOperation::Except => 2,
-                })?;
+                self.out.array(4)?.u8(2)?.encode(operation)?;
                 self.out.bool(*all)?;
                 self.list(of, Self::query)
             }
@@ -233,7 +213,7 @@ impl Writer {
                 self.list(of, |w, call| {
                     w.out.array(3)?.u32(call.procedure)?;
                     w.list(&call.arguments, Self::expr)?;
-                    w.types(&call.types)
+                    w.out.encode(&call.types)?.ok()
                 })?;
                 self.out.bool(*counted).map(|_| ())
             }
@@ -282,7 +262,7 @@ impl Writer {
                     None if fields > 3 => drop(self.out.null()?),
                     None => {}
                 }
-                if fields > 4 { self.numbers(&insert.arbiters) } else { Ok(()) }
+                if fields > 4 { self.out.encode(&insert.arbiters)?.ok() } else { Ok(()) }
             }
             Command::Update { assignments } => {
                 self.out.array(2)?.u8(2)?;
@@ -291,24 +271,20 @@ impl Writer {
             Command::Delete => self.out.array(1)?.u8(3).map(|_| ()),
             Command::Enforce(rules) => {
                 self.out.array(2)?.u8(4)?;
-                self.numbers(rules)
+                self.out.encode(rules)?.ok()
             }
             Command::Settle(keys) => {
                 self.out.array(2)?.u8(5)?;
-                self.numbers(keys)
+                self.out.encode(keys)?.ok()
             }
             Command::Analyze(Survey::Given { rows, pages }) => {
                 self.out.array(3)?.u8(6)?.encode(rows)?.encode(pages).map(drop)
             }
             Command::Analyze(Survey::Columns(columns)) => {
                 self.out.array(2)?.u8(6)?;
-                self.numbers(columns)
+                self.out.encode(columns)?.ok()
             }
         }
-    }
-
-    fn numbers(&mut self, numbers: &[u32]) -> Written {
-        self.list(numbers, |w, number| w.out.u32(*number).map(|_| ()))
     }
 
     fn assignments(&mut self, assignments: &[(u16, Expr)]) -> Written {
@@ -323,13 +299,7 @@ impl Writer {
             JoinTree::Derived(derived) => self.derived(derived),
             JoinTree::Relation(relation) => self.out.array(2)?.u8(0)?.u16(*relation).map(|_| ()),
             JoinTree::Join { kind, left, right, on } => {
-                self.out.array(5)?.u8(1)?.u8(match kind {
-                    JoinKind::Inner => 0,
-                    JoinKind::Left => 1,
-                    JoinKind::Full => 2,
-                    JoinKind::Semi => 3,
-                    JoinKind::Anti => 4,
-                })?;
+                self.out.array(5)?.u8(1)?.encode(kind)?;
                 self.join_tree(left)?;
                 self.join_tree(right)?;
                 self.maybe(on.as_ref())
@@ -351,7 +321,7 @@ impl Writer {
             if fields == 6 {
                 w.out.u8(aggregate.phase as u8)?;
             } else if fields == 7 {
-                w.sort(&aggregate.sort)?;
+                w.out.encode(&aggregate.sort)?;
                 w.list(&aggregate.keys, Self::expr)?;
             }
             Ok(())
@@ -403,7 +373,7 @@ impl Writer {
             ExprKind::Or(of) => self.open(tag::OR, expr, 1)?.list(of, Self::expr),
             ExprKind::Not(of) => self.open(tag::NOT, expr, 1)?.expr(of),
             ExprKind::Is(test, of) => {
-                self.open(tag::IS, expr, 2)?.out.u8(test_number(*test))?;
+                self.open(tag::IS, expr, 2)?.out.encode(test)?;
                 self.expr(of)
             }
             ExprKind::Distinct(equal, left, right) => {
@@ -475,31 +445,5 @@ fn kind_number(kind: SubqueryKind) -> u8 {
         SubqueryKind::Any => 2,
         SubqueryKind::All => 3,
         SubqueryKind::Call(_) => unreachable!("a query is encoded before its calls are lowered"),
-    }
-}
-
-fn strength_number(strength: LockStrength) -> u8 {
-    match strength {
-        LockStrength::KeyShare => 0,
-        LockStrength::Share => 1,
-        LockStrength::NoKeyUpdate => 2,
-        LockStrength::Update => 3,
-    }
-}
-
-fn taken_number(taken: WaitPolicy) -> u8 {
-    match taken {
-        WaitPolicy::Pass | WaitPolicy::Wait => 0,
-        WaitPolicy::Skip => 1,
-        WaitPolicy::Fail => 2,
-    }
-}
-
-fn test_number(test: Test) -> u8 {
-    match test {
-        Test::Null => 0,
-        Test::True => 1,
-        Test::False => 2,
-        Test::Unknown => 3,
     }
 }

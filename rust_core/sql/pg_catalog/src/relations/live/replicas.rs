@@ -1,5 +1,6 @@
 //! `pg_stat_replication` and `pg_replication_slots`: the other nodes, as a primary of PostgreSQL shows its standbys.
 
+use minicbor::Decode;
 use phantom_base::Result;
 use phantom_catalog::system::relation;
 use phantom_catalog::system::rows::Rows;
@@ -15,21 +16,28 @@ pub const SLOT_STATISTICS: u32 = 12_262;
 pub const SLOT_VIEWS: [u32; 3] = [REPLICATION, SLOTS, SLOT_STATISTICS];
 
 /// Another node, as it last reported itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Decode)]
 pub struct ShownReplica {
     /// Its node number, which is distinct from every session's pid.
+    #[n(0)]
     pub node: i32,
     /// Its name.
+    #[n(1)]
     pub name: String,
     /// Its host.
+    #[n(2)]
     pub host: String,
     /// Whether there is a link to it.
+    #[n(3)]
     pub is_linked: bool,
     /// Its applied log position, in bytes.
+    #[n(4)]
     pub position: Option<i64>,
     /// An upper bound of its staleness, in microseconds; `None` until it has caught up once.
+    #[n(5)]
     pub lag_us: Option<i64>,
     /// Whether it votes in the system group.
+    #[n(6)]
     pub is_voter: bool,
 }
 

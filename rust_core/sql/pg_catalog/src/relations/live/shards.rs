@@ -5,6 +5,7 @@
 
 use std::ops::RangeInclusive;
 
+use minicbor::Decode;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_catalog::system::relation;
 use phantom_catalog::system::rows::Rows;
@@ -28,19 +29,25 @@ pub fn is_live(oid: u32) -> bool {
 const ID_FACTOR: i64 = 1_000;
 
 /// A member of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Decode)]
 pub struct ShownNode {
     /// Its number.
+    #[n(0)]
     pub node: u32,
     /// Its name.
+    #[n(1)]
     pub name: String,
     /// The host of its SQL listener.
+    #[n(2)]
     pub host: String,
     /// The port of its SQL listener.
+    #[n(3)]
     pub port: u16,
     /// Whether it runs and can be reached from here.
+    #[n(4)]
     pub is_active: bool,
     /// The nodes that it has links to, itself included; empty if that is unknown.
+    #[n(5)]
     pub linked: Vec<u32>,
 }
 

@@ -15,6 +15,7 @@ mod split;
 mod time_partitions;
 mod units;
 
+use phantom_base::cbor::named::Bytes;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_catalog::{
@@ -32,7 +33,7 @@ use self::request::{Colocation, NO_COLUMN, ShardRequest, column_type};
 pub(super) use self::split::SplitPlan;
 pub(super) use self::units::Unit;
 use self::units::copying_positions;
-use super::message::Bytes;
+use super::message::descriptor;
 use super::{Step, TableName};
 
 /// A call of such a function.
@@ -250,8 +251,8 @@ impl DistributionChange {
         let reference = (plan.target == Target::Reference).then_some(TargetMessage::Reference);
         let target = plan.request.clone().map(TargetMessage::ShardRequest).or(reference);
         let (schema, database) = match &plan.unit {
-            Some(Unit::Schema(it)) => (Some(Bytes::descriptor(&**it)), None),
-            Some(Unit::Database(it)) => (None, Some(Bytes::descriptor(&**it))),
+            Some(Unit::Schema(it)) => (Some(descriptor(&**it)), None),
+            Some(Unit::Database(it)) => (None, Some(descriptor(&**it))),
             None => (None, None),
         };
         DistributionMessage { moves: moves.collect(), target, schema, database }

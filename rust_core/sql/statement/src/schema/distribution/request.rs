@@ -1,11 +1,10 @@
 //! The request for shard groups, which `phantomdb/control/sharding/colocation.py` answers.
 
 use phantom_base::Set;
+use phantom_base::cbor::named::{Bytes, encode};
 use phantom_catalog::{CatalogSnapshot, Sharding, Table, Term};
 use phantom_types::TypeId;
 use serde::Serialize;
-
-use crate::schema::message::{Bytes, encode};
 
 /// Stands for the type of the distribution column in a home, which has none.
 pub(super) const NO_COLUMN: TypeId = TypeId(0);

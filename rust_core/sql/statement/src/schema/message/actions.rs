@@ -2,10 +2,11 @@
 
 #![expect(clippy::ref_option_ref, reason = "the derived encoder borrows each field")]
 
+use phantom_base::cbor::named::Bytes;
 use serde::Serialize;
 
-use super::Bytes;
 use super::relations::{IndexMessage, Names};
+use super::stored;
 use crate::schema::{Action, HintTarget, PolicyAction};
 
 #[derive(Serialize)]
@@ -80,7 +81,7 @@ impl<'a> ActionMessage<'a> {
             }
             Action::SetSearchMapping(text) => Self::SetSearchMapping { text: text.as_deref() },
             Action::MoveRows(old) => Self::MoveRows { old },
-            Action::Comment(comment) => Self::Comment { comment: Bytes::part(comment) },
+            Action::Comment(comment) => Self::Comment { comment: stored(comment) },
             Action::SetHint(on, name, value) => Self::SetHint { on, name, value: value.as_deref() },
             Action::SetParameters { on, parameters, resets } => {
                 Self::SetParameters { on, parameters, resets: *resets }
@@ -95,18 +96,14 @@ impl<'a> ActionMessage<'a> {
             },
             Action::EnableSecurity(is_on) => Self::EnableSecurity { is_on: *is_on },
             Action::ForceSecurity(is_on) => Self::ForceSecurity { is_on: *is_on },
-            Action::Policy(PolicyAction::Create(it)) => {
-                Self::CreatePolicy { policy: Bytes::part(it) }
-            }
-            Action::Policy(PolicyAction::Alter(it)) => {
-                Self::AlterPolicy { policy: Bytes::part(it) }
-            }
+            Action::Policy(PolicyAction::Create(it)) => Self::CreatePolicy { policy: stored(it) },
+            Action::Policy(PolicyAction::Alter(it)) => Self::AlterPolicy { policy: stored(it) },
             Action::Policy(PolicyAction::Drop(name, if_exists)) => {
                 Self::DropPolicy { name, if_exists: *if_exists }
             }
             &Action::SetParent { parent, inherits } => Self::SetParent { parent, inherits },
             &Action::SetPartition { child, ref bound, is_concurrent } => {
-                Self::SetPartition { child, bound: bound.as_ref().map(Bytes::part), is_concurrent }
+                Self::SetPartition { child, bound: bound.as_ref().map(stored), is_concurrent }
             }
             &Action::Refresh { is_populated, keeps_rows } => {
                 Self::Refresh { is_populated, keeps_rows }
@@ -114,7 +111,7 @@ impl<'a> ActionMessage<'a> {
 
             // Actions on columns.
             Action::AddColumn { column, missing, if_not_exists } => Self::AddColumn {
-                column: Bytes::column(column),
+                column: stored(column),
                 missing: missing.clone().map(Bytes),
                 if_not_exists: *if_not_exists,
             },
@@ -141,7 +138,7 @@ impl<'a> ActionMessage<'a> {
                     name: column,
                     identity: *identity as u8,
                     sequence_name: name,
-                    options: Bytes::written(|out| sequence.write(out)),
+                    options: stored(sequence),
                     fills_rows: *fills_rows,
                 }
             }
@@ -162,7 +159,7 @@ impl<'a> ActionMessage<'a> {
             }
             Action::AddKey { name, columns, included } => Self::AddKey { name, columns, included },
             Action::KeyIsUsedBy(views) => Self::KeyIsUsedBy { views },
-            Action::AddCheck(check) => Self::AddCheck { check: Bytes::check(check) },
+            Action::AddCheck(check) => Self::AddCheck { check: stored(check) },
             Action::AddForeignKey(_) => Self::AddForeignKey,
             &Action::Invalidate(table, key) => Self::Invalidate { table, key },
             Action::AlterConstraint(name, deferral) => {

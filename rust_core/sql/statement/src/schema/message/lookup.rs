@@ -4,6 +4,7 @@
 //! The handler keeps no state. It replies with all its look-ups so far, and receives the statement again with
 //! their results, from the same catalog snapshot.
 
+use phantom_base::cbor::named::{self, Bytes};
 use phantom_base::sync::Arc;
 use phantom_base::{Result, Set};
 use phantom_catalog::{CatalogSnapshot, Object, Role, StatisticsObject, Term};
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::role_oid;
 use super::request::{connected, descriptor_named};
-use super::{Bytes, encode};
+use super::{descriptor, stored};
 use crate::schema::rights::Privilege;
 use crate::schema::{Delegated, EXTENSIONS, Extension, PLPGSQL, Password, SessionNames};
 
@@ -102,14 +103,6 @@ struct StatementMessage<'a> {
     results: Vec<Found<'a>>,
 }
 
-/// Decodes the look-ups in a handler's reply.
-///
-/// # Errors
-/// If the bytes are malformed.
-pub fn decode_lookups(bytes: &[u8]) -> std::result::Result<Vec<Lookup>, minicbor::decode::Error> {
-    minicbor_serde::from_slice(bytes).map_err(minicbor::decode::Error::message)
-}
-
 /// Encodes a statement with the results of look-ups. `text` is its text, and `role` is the current role.
 ///
 /// # Errors
@@ -141,7 +134,7 @@ fn encode_with(
         Password::Kept(verifier) => verifier.as_str(),
         Password::Plaintext(_) => unreachable!("passwords are hashed before they are encoded"),
     });
-    encode(&StatementMessage {
+    named::encode(&StatementMessage {
         tree: Bytes(statement.tree.clone()),
         session: &statement.session,
         caller: Caller { oid, is_superuser: catalog.is_superuser(oid), inherited },
@@ -151,7 +144,7 @@ fn encode_with(
         collations: statement.collations.as_deref(),
         new_schema: statement.new_schema.as_deref(),
         search_path: &statement.search_path,
-        keys: statement.keys.iter().map(Bytes::part).collect(),
+        keys: statement.keys.iter().map(stored).collect(),
         setting_value: statement.setting_value.as_deref(),
         rebuilt_indexes: statement.reindex.as_ref().map_or(&[], |it| &it.indexes),
         results,
@@ -239,7 +232,7 @@ impl Lookup {
 fn descriptors<'a, T: Clone + Into<Object> + 'a>(
     all: impl Iterator<Item = &'a Arc<T>>,
 ) -> Found<'a> {
-    Found::Descriptors(all.map(|it| Bytes::descriptor(&**it)).collect())
+    Found::Descriptors(all.map(|it| descriptor(&**it)).collect())
 }
 
 fn with_terms(catalog: &CatalogSnapshot, terms: impl Iterator<Item = Term>) -> Found<'_> {
@@ -290,7 +283,7 @@ fn schema<'a>(catalog: &CatalogSnapshot, name: &'a str) -> Option<Schema<'a>> {
     Some(Schema {
         oid: catalog.schema_oid(name).filter(|_| catalog.has_schema(name))?,
         name,
-        access: Bytes::part(&catalog.access_of_schema(name)),
-        row: catalog.namespace(name).map(|it| Bytes::descriptor(&**it)),
+        access: stored(&catalog.access_of_schema(name)),
+        row: catalog.namespace(name).map(|it| descriptor(&**it)),
     })
 }

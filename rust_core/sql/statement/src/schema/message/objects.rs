@@ -1,9 +1,10 @@
 //! The messages for changes of schemas, types, routines and triggers.
 
+use phantom_base::cbor::named::Bytes;
 use phantom_catalog::{CatalogSnapshot, Column, Routine};
 use serde::Serialize;
 
-use super::Bytes;
+use super::{descriptor, stored};
 use crate::schema::{
     DomainAction, NamespaceChange, RoutineAction, RoutineChange, RoutineOption, TriggerAction,
     TriggerChange, UserTypeAction, UserTypeChange,
@@ -84,7 +85,7 @@ pub(super) fn role_oid(catalog: &CatalogSnapshot, name: &str) -> u32 {
 
 impl<'a> ObjectMessage<'a> {
     pub(super) fn of_schema(change: &'a NamespaceChange, catalog: &CatalogSnapshot) -> Self {
-        let database = || Bytes::descriptor(&**catalog.database());
+        let database = || descriptor(&**catalog.database());
         match change {
             NamespaceChange::Create { name, if_not_exists, owner, .. } => Self::CreateSchema {
                 name,
@@ -93,13 +94,13 @@ impl<'a> ObjectMessage<'a> {
             },
             NamespaceChange::Rename(names) => Self::RenameSchema {
                 names,
-                access: Bytes::part(&catalog.access_of_schema(&names[0])),
+                access: stored(&catalog.access_of_schema(&names[0])),
                 database: database(),
             },
             NamespaceChange::SetOwner(name, owner) => Self::OwnSchema {
                 name,
                 owner: role_oid(catalog, owner),
-                access: Bytes::part(&catalog.access_of_schema(name)),
+                access: stored(&catalog.access_of_schema(name)),
             },
             NamespaceChange::Drop { names, if_exists, cascades } => Self::DropSchema {
                 names,
@@ -117,22 +118,22 @@ impl<'a> ObjectMessage<'a> {
             .names
             .first()
             .map_or(("", ""), |(schema, name)| (schema.as_str(), name.as_str()));
-        let stored = |columns: &[Column]| columns.iter().map(Bytes::column).collect();
+        let all_stored = |columns: &[Column]| columns.iter().map(stored).collect();
         let alter = |action| Self::AlterType { type_name, action };
 
         match &change.action {
             UserTypeAction::Create(labels) => Self::CreateEnum { schema, name, labels },
             UserTypeAction::CreateComposite(columns) => {
-                Self::CreateComposite { schema, name, columns: stored(columns) }
+                Self::CreateComposite { schema, name, columns: all_stored(columns) }
             }
             UserTypeAction::CreateDomain(base, checks) => Self::CreateDomain {
                 schema,
                 name,
-                base: Bytes::column(base),
-                checks: checks.iter().map(Bytes::check).collect(),
+                base: stored(base),
+                checks: checks.iter().map(stored).collect(),
             },
             UserTypeAction::SetAttributes([old, new]) => {
-                Self::SetAttributes { old: stored(old), new: stored(new) }
+                Self::SetAttributes { old: all_stored(old), new: all_stored(new) }
             }
             UserTypeAction::AlterDomain(domain) => {
                 Self::AlterDomain { name: type_name, action: DomainMessage::of(&domain.action) }
@@ -169,7 +170,7 @@ impl<'a> ObjectMessage<'a> {
         match &change.action {
             RoutineAction::Create { routine, options, replaces, checks_body, position, .. } => {
                 Self::CreateRoutine {
-                    routine: Bytes::descriptor(&**routine),
+                    routine: descriptor(&**routine),
                     options: options.iter().map(OptionMessage::of).collect(),
                     replaces: *replaces,
                     checks_body: *checks_body,
@@ -205,10 +206,9 @@ impl<'a> ObjectMessage<'a> {
 
     pub(super) fn of_trigger(change: &'a TriggerChange) -> Self {
         let action = match &change.action {
-            TriggerAction::Create { trigger, replaces } => TriggerMessage::CreateTrigger {
-                trigger: Bytes::written(|out| trigger.write(out)),
-                replaces: *replaces,
-            },
+            TriggerAction::Create { trigger, replaces } => {
+                TriggerMessage::CreateTrigger { trigger: stored(trigger), replaces: *replaces }
+            }
             TriggerAction::Rename(name) => TriggerMessage::Rename { name },
             TriggerAction::Comment(text) => TriggerMessage::SetComment { text: text.as_deref() },
             TriggerAction::Drop(notice) => {
@@ -224,7 +224,7 @@ impl<'a> DomainMessage<'a> {
         match action {
             DomainAction::SetDefault(text) => Self::SetDefault { text: text.as_deref() },
             DomainAction::SetNotNull(is_set) => Self::SetNotNull { is_set: *is_set },
-            DomainAction::AddCheck(check) => Self::AddCheck { check: Bytes::check(check) },
+            DomainAction::AddCheck(check) => Self::AddCheck { check: stored(check) },
             DomainAction::DropCheck(name, if_exists) => {
                 Self::DropCheck { name, if_exists: *if_exists }
             }

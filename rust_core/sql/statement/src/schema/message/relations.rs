@@ -2,11 +2,12 @@
 //! they are free in the catalog that the change is decided for.
 
 use phantom_base::Set;
+use phantom_base::cbor::named::Bytes;
 use phantom_catalog::{CatalogSnapshot, Table};
 use serde::Serialize;
 
-use super::Bytes;
 use super::actions::ActionMessage;
+use super::{descriptor, stored};
 use crate::schema::distribution::{DistributionMessage, SplitPlan};
 use crate::schema::{
     Action, AlterSequence, AlterTable, CreateIndex, CreateSequence, CreateTable, CreateView, Drop,
@@ -83,7 +84,7 @@ impl<'a> RelationMessage<'a> {
             column: own.column,
             identity: own.identity as u8,
             name: names.free(&table.column(own.column).expect("the column exists").name, "seq"),
-            options: Bytes::written(|out| own.sequence.write(out)),
+            options: stored(&own.sequence),
         };
         Self::CreateTable {
             table: Bytes(table.encode()),
@@ -112,7 +113,7 @@ impl<'a> RelationMessage<'a> {
             cascades: truncate.cascades,
             restarts: truncate.restarts,
             is_replicated: truncate.is_replicated,
-            sequences: restarted.into_iter().map(Bytes::descriptor).collect(),
+            sequences: restarted.into_iter().map(descriptor).collect(),
         }
     }
 
@@ -139,7 +140,7 @@ impl<'a> RelationMessage<'a> {
         Self::CreateSequence {
             schema: &create.name.0,
             name: &create.name.1,
-            options: Bytes::written(|out| create.sequence.write(out)),
+            options: stored(&create.sequence),
             persistence: create.persistence.unwrap_or_default(),
             if_not_exists: create.if_not_exists,
         }
@@ -148,7 +149,7 @@ impl<'a> RelationMessage<'a> {
     pub(super) fn alter_sequence(alter: &'a AlterSequence) -> Self {
         Self::AlterSequence {
             name: alter.names.first().map_or("", |(_, name)| name),
-            options: Bytes::written(|out| alter.sequence.write(out)),
+            options: stored(&alter.sequence),
             restarts: alter.restarts,
             if_exists: alter.if_exists,
         }
@@ -198,11 +199,11 @@ impl<'a> IndexMessage<'a> {
             is_unique: index.is_unique,
             is_constraint: index.is_constraint,
             nulls_are_equal: index.nulls_are_equal,
-            deferrable: index.deferrable.as_ref().map(Bytes::part),
-            exclusion: index.exclusion.as_ref().map(|it| Bytes::part(&it.numbers())),
-            expressions: index.expressions.iter().map(Bytes::part).collect(),
-            condition: index.condition.as_ref().map(Bytes::part),
-            method: method.map(|it| Bytes::written(|out| it.write(out))),
+            deferrable: index.deferrable.as_ref().map(stored),
+            exclusion: index.exclusion.as_ref().map(|it| stored(&it.numbers())),
+            expressions: index.expressions.iter().map(stored).collect(),
+            condition: index.condition.as_ref().map(stored),
+            method: method.map(stored),
             included: &index.included,
             parameters: &index.parameters,
         }
@@ -270,7 +271,7 @@ impl<'a> Names<'a> {
     pub fn owned_sequences(&self) -> Vec<Bytes> {
         let table = self.catalog.table(&self.table.0, &self.table.1);
         let owned = owned_by(&table.iter().map(|it| it.oid).collect(), self.catalog);
-        owned.into_iter().map(Bytes::descriptor).collect()
+        owned.into_iter().map(descriptor).collect()
     }
 
     /// The name of the owning table, if the relation is a column's sequence.

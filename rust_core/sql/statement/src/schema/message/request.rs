@@ -1,14 +1,15 @@
 //! Encodes a schema change for the control plane, with the descriptors that it needs to decide.
 
+use phantom_base::cbor::named::{Bytes, encode};
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Set};
 use phantom_catalog::{CatalogSnapshot, Object, PartitionBound, Routine, Table, Term};
 use serde::Serialize;
 
+use super::descriptor;
 use super::lookup::encode_statement;
 use super::objects::ObjectMessage;
 use super::relations::RelationMessage;
-use super::{Bytes, encode};
 use crate::schema::foreign_keys::ResolvedKey;
 use crate::schema::{SchemaChange, StepKind, TableName};
 
@@ -96,10 +97,9 @@ pub fn encode_request(
     let mut types = catalog.find_any(routines.iter().map(|it| Term::DependsOn(it.oid)));
     types.extend(change.types_concerned(catalog).iter().map(|it| it.oid));
     let types = types.into_iter().filter_map(|oid| catalog.user_type_by_oid(oid));
-    let routines = routines.into_iter().map(|it| ReachedRoutine {
-        routine: Bytes::descriptor(&**it),
-        signature: it.signature(catalog),
-    });
+    let routines = routines
+        .into_iter()
+        .map(|it| ReachedRoutine { routine: descriptor(&**it), signature: it.signature(catalog) });
 
     // Only steps may change the inherited parts of a partition.
     let guarded = tables.filter(|_| !step.is_some_and(StepKind::covers_all_rows));
@@ -107,7 +107,7 @@ pub fn encode_request(
         change: message,
         existing: names.iter().map(|name| descriptor_named(catalog, name)).collect(),
         related: related.values().map(|table| Bytes(table.encode())).collect(),
-        types: types.map(|it| Bytes::descriptor(&**it)).collect(),
+        types: types.map(|it| descriptor(&**it)).collect(),
         foreign_keys,
         new_schema: change.new_schema(catalog),
         routines: routines.collect(),
@@ -128,10 +128,10 @@ pub(super) fn descriptor_named(
 ) -> Option<Bytes> {
     let namespace = catalog.namespace(name).filter(|_| schema.is_empty());
     namespace
-        .map(|it| Bytes::descriptor(&**it))
+        .map(|it| descriptor(&**it))
         .or_else(|| catalog.holder(schema, name).map(|it| Bytes(it.encode())))
-        .or_else(|| catalog.user_type_named(schema, name).map(|it| Bytes::descriptor(&**it)))
-        .or_else(|| catalog.routine_named(schema, name).map(|it| Bytes::descriptor(&**it)))
+        .or_else(|| catalog.user_type_named(schema, name).map(|it| descriptor(&**it)))
+        .or_else(|| catalog.routine_named(schema, name).map(|it| descriptor(&**it)))
 }
 
 fn inherited<'c>(catalog: &'c CatalogSnapshot, table: &'c Table) -> Option<Inherited<'c>> {

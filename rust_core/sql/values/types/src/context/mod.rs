@@ -8,6 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 pub use locales::Locales;
+use minicbor::{Decode, Encode};
 use phantom_base::{Clock, Error, Map, Random, Result, SecureRandom, Set, sqlstate};
 use phantom_memory::Meter;
 
@@ -300,10 +301,13 @@ impl Default for TextSettings {
 }
 
 /// How bytes are printed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
 pub enum BytesOutput {
     /// `\\x00ff`
+    #[n(0)]
     Hex,
     /// Printable characters as they are, other bytes as `\\377`.
+    #[n(1)]
     Escape,
 }

@@ -12,6 +12,7 @@ pub mod row_array;
 
 use std::fmt;
 
+use phantom_base::cbor::{self, Malformed};
 use phantom_base::{Error, Result, sqlstate};
 
 pub(crate) use builtin::builtin_types;
@@ -53,6 +54,10 @@ const FRACTION_DIGITS_MAX: i32 = 6;
 /// A user's type has an even OID, and its array type the next one. High bits tell its kind.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TypeId(pub u32);
+
+cbor::converted!(TypeId as u32, |ty| ty.0, |oid| {
+    TypeId::from_oid(oid).ok_or_else(|| Malformed::message(format!("unknown type {oid}")))
+});
 
 /// `pg_type.typcategory`, as far as our types need it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,6 +14,8 @@
 
 mod bundles;
 mod gather;
+#[cfg(test)]
+mod golden;
 mod inbox;
 mod peers;
 mod placing;

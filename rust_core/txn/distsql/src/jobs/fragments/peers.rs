@@ -4,13 +4,13 @@
 //! one fragment, and its own query only forwards the rows. It ends when the gateway cancels it or
 //! the link closes.
 
+use phantom_base::cbor::Read;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, NodeId, Result, sqlstate};
 use phantom_gateway::{Delivery, EncodedBatch, FlowEvent, Gateway, Owner, TaskId};
 use phantom_groups::frame::Section;
 use phantom_ir::bound::{self, DERIVED, Derived, Expr, ExprKind, JoinTree, Rows, Target, codec};
 use phantom_leader::catalog::Catalog;
-use phantom_leader::cbor::Read;
 use phantom_leader::work::Work;
 use phantom_leader::{read_parameters, stale_schema, use_local_names};
 use phantom_mvcc::Overlay;
@@ -51,7 +51,7 @@ impl Spans {
             }
             Request::Run(order) => match serve(*order, catalog) {
                 Ok(query) => {
-                    self.submit(owner, crate::jobs::Request::Query(Box::new(query)), gateway)
+                    self.submit(owner, crate::jobs::Request::Query(Box::new(query)), gateway);
                 }
                 Err(error) => self.reply_to_peer(peer, id, FlowEvent::Failed(error)),
             },

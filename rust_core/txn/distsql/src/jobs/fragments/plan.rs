@@ -1,22 +1,10 @@
 //! The planner's input and output, as CBOR, and the pruning of shards by a statement's parameters.
 //!
-//! ```text
-//! facts     [query, [table..], [equality..], [comparison..], [volatile function..],
-//!            [listing aggregate..], [min or max..]]
-//! table     [name, rows, [first set, count] | null, key column, its name, its type,
-//!            [indexed column..], [globally indexed column..], [[column of a unique key..]..], [search..]]
-//! search    [function, its argument that an inverted index has, that column or 0 for an expression]
-//! plan      [gateway's query | null, reason, [pin..], [fragment..], reads few shards, reads many rows]
-//! pin       [relation, [[value, is an array of values]..]]
-//! fragment  [query, gathered relation, driving relation, [split relation..], tasks, workers,
-//!            strategy, reason]
-//! ```
-//!
-//! Queries and values are in the codec of bound queries. The key column is the distribution column,
-//! or the first column of a local table's primary key, or 0.
+//! Queries and values are in the codec of bound queries.
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder};
+use minicbor::bytes::ByteSlice;
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, Malformed, Read, ensure};
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Set};
@@ -29,7 +17,6 @@ use phantom_ir::bound::{
     listing_aggregates,
 };
 use phantom_ir::scalar::{NoColumns, Scope};
-use phantom_leader::cbor::{Out, Read, WRITES, Written, expect_fields, list, maybe, write_list};
 use phantom_memory::Meter;
 use phantom_statement::Planned;
 use phantom_types::signature::Volatility;
@@ -90,22 +77,21 @@ impl Plan {
     /// # Errors
     /// Fails if the bytes are not a plan of that statement.
     pub fn decode(bytes: &[u8], statement: &Query) -> Read<Self> {
-        let input = &mut Decoder::new(bytes);
-        expect_fields(input, 6)?;
-        let gateway = maybe(input, |input| read_query(input, statement))?.map(Arc::new);
-        let reason = input.str()?.to_owned();
-        let pins = list(input, |input| {
-            expect_fields(input, 2)?;
-            Ok((read_relation(input, statement)?, list(input, read_pinned)?))
-        })?;
-        let fragments = list(input, |input| read_fragment(input, statement))?;
+        let plan: PlannerOutput<'_> = minicbor::decode(bytes)?;
+        let gateway = plan.gateway.map(|query| read_query(query, statement)).transpose()?;
+        let pins = plan.pins.into_iter().map(|(relation, values)| {
+            check_relation(relation, statement)?;
+            Ok((relation, values.into_iter().map(read_pinned).collect::<Read<_>>()?))
+        });
+        let fragments =
+            plan.fragments.into_iter().map(|fragment| read_fragment(fragment, statement));
         Ok(Self {
-            gateway,
-            reason,
-            pins,
-            fragments,
-            reads_few_shards: input.bool()?,
-            reads_many_rows: Some(input.bool()?),
+            gateway: gateway.map(Arc::new),
+            reason: plan.reason,
+            pins: pins.collect::<Read<_>>()?,
+            fragments: fragments.collect::<Read<_>>()?,
+            reads_few_shards: plan.reads_few_shards,
+            reads_many_rows: Some(plan.reads_many_rows),
         })
     }
 
@@ -175,13 +161,48 @@ fn sets_of(table: &Table, values: &[(Expr, bool)], scope: &Scope<'_>) -> Option<
     Some(sets)
 }
 
+/// See `Plan`.
+#[derive(Decode)]
+struct PlannerOutput<'a> {
+    #[b(0)]
+    gateway: Option<&'a ByteSlice>,
+    #[n(1)]
+    reason: String,
+    #[b(2)]
+    pins: Vec<(u16, Vec<(&'a ByteSlice, bool)>)>,
+    #[b(3)]
+    fragments: Vec<PlannedFragment<'a>>,
+    #[n(4)]
+    reads_few_shards: bool,
+    #[n(5)]
+    reads_many_rows: bool,
+}
+
+/// See `FragmentPlan`.
+#[derive(Decode)]
+struct PlannedFragment<'a> {
+    #[b(0)]
+    query: &'a ByteSlice,
+    #[n(1)]
+    relation: u16,
+    #[n(2)]
+    driver: u16,
+    #[n(3)]
+    split: Vec<u16>,
+    #[n(4)]
+    tasks_max: u16,
+    #[n(5)]
+    workers_max: u16,
+    #[n(6)]
+    strategy: String,
+    #[n(7)]
+    reason: String,
+}
+
 /// Reads a part of a statement, which shares the statement's tables and parameters.
-fn read_query(input: &mut Decoder<'_>, statement: &Query) -> Read<Query> {
-    let query =
-        codec::decode(input.bytes()?).map_err(|it| DecodeError::message(it.message.clone()))?;
-    if query.is_write() || query.has_locks() {
-        return Err(DecodeError::message("fragment plan writes or locks"));
-    }
+fn read_query(bytes: &[u8], statement: &Query) -> Read<Query> {
+    let query = codec::decode(bytes).map_err(|error| Malformed::message(&error.message))?;
+    ensure(!query.is_write() && !query.has_locks(), "fragment plan writes or locks")?;
     Ok(Query {
         relations: statement.relations.clone(),
         parameters: statement.parameters.clone(),
@@ -192,46 +213,71 @@ fn read_query(input: &mut Decoder<'_>, statement: &Query) -> Read<Query> {
     })
 }
 
-fn read_relation(input: &mut Decoder<'_>, statement: &Query) -> Read<u16> {
-    let relation = input.u16()?;
-    let is_table = usize::from(relation) < statement.relations.len();
-    is_table.then_some(relation).ok_or_else(|| DecodeError::message(format!("relation {relation}")))
+fn check_relation(relation: u16, statement: &Query) -> Read<()> {
+    ensure(usize::from(relation) < statement.relations.len(), "a plan names a missing relation")
 }
 
-fn read_pinned(input: &mut Decoder<'_>) -> Read<(Expr, bool)> {
-    expect_fields(input, 2)?;
-    let value = codec::decode_expr(input.bytes()?);
-    Ok((value.map_err(|it| DecodeError::message(it.message.clone()))?, input.bool()?))
+fn read_pinned((value, is_array): (&ByteSlice, bool)) -> Read<(Expr, bool)> {
+    Ok((codec::decode_expr(value).map_err(|error| Malformed::message(&error.message))?, is_array))
 }
 
-fn read_fragment(input: &mut Decoder<'_>, statement: &Query) -> Read<FragmentPlan> {
-    expect_fields(input, 8)?;
-    let mut query = read_query(input, statement)?;
-    if query.calls.take().is_some() && query.has_call() {
-        return Err(DecodeError::message("a fragment calls a routine of the session"));
-    }
+fn read_fragment(fragment: PlannedFragment<'_>, statement: &Query) -> Read<FragmentPlan> {
+    let mut query = read_query(fragment.query, statement)?;
+    let calls_routine = query.calls.take().is_some() && query.has_call();
+    ensure(!calls_routine, "a fragment calls a routine of the session")?;
     if let Some(analysis) = &mut query.analysis {
         analysis.mode = AnalysisMode::Task;
     }
-    let (relation, driver) = (input.u16()?, read_relation(input, statement)?);
+    for relation in fragment.split.iter().chain([&fragment.driver]) {
+        check_relation(*relation, statement)?;
+    }
 
     // A peer may not know the table that the statement fills, which only the gateway needs.
     let mut sent = query.clone();
     if statement.is_write() {
         sent.relations[usize::from(statement.target)] =
-            statement.relations[usize::from(driver)].clone();
+            statement.relations[usize::from(fragment.driver)].clone();
     }
     Ok(FragmentPlan {
         encoded: codec::encode(&sent),
         query: Arc::new(query),
-        relation,
-        driver,
-        split: list(input, |input| read_relation(input, statement))?,
-        tasks_max: input.u16()?.max(1).into(),
-        workers_max: input.u16()?.max(1).into(),
-        strategy: input.str()?.to_owned(),
-        reason: input.str()?.to_owned(),
+        relation: fragment.relation,
+        driver: fragment.driver,
+        split: fragment.split,
+        tasks_max: fragment.tasks_max.max(1).into(),
+        workers_max: fragment.workers_max.max(1).into(),
+        strategy: fragment.strategy,
+        reason: fragment.reason,
     })
+}
+
+/// The facts about a table that the planner needs.
+#[derive(Encode)]
+struct TableFacts<'a> {
+    #[n(0)]
+    name: &'a str,
+    #[n(1)]
+    rows: u64,
+    /// A number that is equal for tables with equal shards, and the number of shards. `None` counts as local.
+    #[n(2)]
+    shards: Option<(usize, u32)>,
+    /// The distribution column, or the first column of a local table's primary key, or 0.
+    #[n(3)]
+    key: u16,
+    #[n(4)]
+    key_name: &'a str,
+    #[n(5)]
+    key_type: u32,
+    /// The columns that lead an index, and those that lead a global one.
+    #[n(6)]
+    indexed: Vec<u16>,
+    #[n(7)]
+    globally_indexed: Vec<u16>,
+    #[n(8)]
+    unique_keys: Vec<Vec<u16>>,
+    /// A function, its argument that an inverted index has, and that column or 0 for an expression.
+    #[n(9)]
+    searches: Vec<(u32, u8, u16)>,
 }
 
 /// Encodes the facts that the planner needs about a statement. `rows` has the estimated row counts
@@ -250,57 +296,48 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
         let volatility = volatility.or_else(|| phantom_ir::bound::Pure::volatility_of(*oid));
         volatility.is_none_or(|it| it == Volatility::Volatile)
     };
-    let volatile = called.iter().copied().filter(is_volatile).collect();
+    let volatile: Vec<u32> = called.iter().copied().filter(is_volatile).collect();
     let is_distance =
         |oid: &u32| catalog::procedure(*oid).is_some_and(|it| it.properties.is_distance);
-    let distances = called.iter().copied().filter(is_distance).collect();
-    let (listing, extremes) = (listing_aggregates().collect(), extreme_aggregates().collect());
+    let distances: Vec<u32> = called.iter().copied().filter(is_distance).collect();
+    let listing: Vec<u32> = listing_aggregates().collect();
+    let extremes: Vec<u32> = extreme_aggregates().collect();
     let (equalities, comparisons) = (of_operators(&["="]), of_operators(&["<", "<=", ">", ">="]));
 
-    let mut bytes = Vec::new();
-    let out = &mut Encoder::new(&mut bytes);
-    let write = || -> Written {
-        out.array(8)?.bytes(&planned.encoded)?.array(rows.len() as u64)?;
-        let mut colocations = Map::new();
-        let has_shards = only_home(&planned.tables).is_none();
-        for (at, (table, rows)) in planned.tables.iter().zip(rows).enumerate() {
-            let colocation = *colocations.entry(table.shard_map()).or_insert(at);
-            write_table(table, *rows, has_shards.then_some(colocation), out)?;
-            out.encode(searches(table, &called, &equalities))?;
-        }
-        for oids in [equalities, comparisons, volatile, listing, extremes, distances] {
-            write_list(&oids, out, |oid, out| out.u32(*oid).map(drop))?;
-        }
-        Ok(())
-    };
-    write().expect(WRITES);
-    bytes
+    let mut colocations = Map::new();
+    let has_shards = only_home(&planned.tables).is_none();
+    let tables = planned.tables.iter().zip(rows).enumerate().map(|(at, (table, rows))| {
+        let colocation = *colocations.entry(table.shard_map()).or_insert(at);
+        let searches = searches(table, &called, &equalities);
+        TableFacts { searches, ..table_facts(table, *rows, has_shards.then_some(colocation)) }
+    });
+    let tables: Vec<_> = tables.collect();
+    let query = <&ByteSlice>::from(&*planned.encoded);
+    cbor::encode((query, tables, equalities, comparisons, volatile, listing, extremes, distances))
 }
 
-/// Writes all fields of a table but its searches. `colocation` is equal for tables with equal shards. Without it, the
-/// table counts as local.
-fn write_table(table: &Table, rows: u64, colocation: Option<usize>, out: &mut Out<'_>) -> Written {
-    out.array(10)?.str(&table.name)?.u64(rows)?;
+/// All facts of a table but its searches. Without `colocation`, the table counts as local.
+fn table_facts(table: &Table, rows: u64, colocation: Option<usize>) -> TableFacts<'_> {
     let sharding = table.sharding().filter(|_| colocation.is_some());
-    match sharding {
-        Some(sharding) => out.encode((colocation, sharding.map.count()))?,
-        None => out.null()?,
-    };
     let first = table.primary_key.first().copied();
     let key = sharding.map(|sharding| sharding.column).or(first).unwrap_or(0);
-    let column = table.column(key);
-    out.u16(key)?.str(column.map_or("", |it| &it.name))?.u32(column.map_or(0, |it| it.ty.0))?;
     let leading =
         |index: &Index| index.columns().next().filter(|_| index.method.inverted().is_none());
-    let indexed: Vec<u16> = table.indexes.iter().filter_map(leading).chain(first).collect();
     let global = table.indexes.iter().filter(|index| index.is_global(table));
-    let global: Vec<u16> = global.filter_map(leading).collect();
-    write_list(&indexed, out, |column, out| out.u16(*column).map(drop))?;
-    write_list(&global, out, |column, out| out.u16(*column).map(drop))?;
-    let unique = table.indexes.iter().filter(|it| it.is_unique).map(|it| it.columns().collect());
-    let keys: Vec<Vec<u16>> =
-        unique.chain([table.primary_key.clone()]).filter(|it| !it.is_empty()).collect();
-    out.encode(keys).map(drop)
+    let unique = table.indexes.iter().filter(|index| index.is_unique);
+    let keys = unique.map(|index| index.columns().collect()).chain([table.primary_key.clone()]);
+    TableFacts {
+        name: &table.name,
+        rows,
+        shards: colocation.zip(sharding.map(|sharding| sharding.map.count())),
+        key,
+        key_name: table.column(key).map_or("", |column| &column.name),
+        key_type: table.column(key).map_or(0, |column| column.ty.0),
+        indexed: table.indexes.iter().filter_map(leading).chain(first).collect(),
+        globally_indexed: global.filter_map(leading).collect(),
+        unique_keys: keys.filter(|columns| !columns.is_empty()).collect(),
+        searches: Vec::new(),
+    }
 }
 
 /// The uses of the called functions that a table's inverted indexes serve.

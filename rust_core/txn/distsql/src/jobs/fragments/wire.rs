@@ -1,26 +1,14 @@
 //! The messages between a gateway and a node that runs one of its fragments.
 //!
-//! ```text
-//! message  FC | [tag, job, task, ..]
-//! request  [0, .., order] | [1, .., bytes] credit | [2, ..] cancel | [3, .., [[group, fence]..]]
-//! order    [catalog version, read at, query, [value | null..], eval, [[set..]..], [split relation..],
-//!           driving relation, shard count, workers]       one list of sets for each relation;
-//!          then the [[group, index]..] that the gateway has fenced, if there are any
-//! reply    [0, .., count, credit, rows] | [1, .., workers, [line..]] summary | [2, ..] done | [3, .., error]
-//!          | [4, .., count] rows read | [5, .., [[group, index]..]] fenced
-//! ```
+//! A message is the byte `FRAGMENT`, then a CBOR array of a tag, the job, the task's number and the fields.
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder};
+use std::borrow::Cow;
+
+use minicbor::{Decode, Decoder, Encode};
+use phantom_base::cbor::{self, Read, ensure, field, is_default};
 use phantom_base::{Error, GroupId, LogIndex, Timestamp};
 use phantom_gateway::TaskId;
-use phantom_leader::cbor::{
-    Out, Read, WRITES, Written, counted, expect_fields, list, maybe, write_list, write_maybe,
-};
-use phantom_leader::wire::{
-    read_error, read_eval, read_range, read_request, write_error, write_eval, write_range,
-    write_request,
-};
+use phantom_leader::wire::{PeerContext, SentShardWork};
 use phantom_leader::work::{KeyRange, ShardWork};
 use phantom_types::EvalContext;
 
@@ -33,6 +21,7 @@ pub fn is_fragment_message(content: &[u8]) -> bool {
 }
 
 /// A message from a gateway.
+#[derive(Debug)]
 pub enum Request {
     Run(Box<Order>),
     /// The gateway has consumed rows worth this much credit.
@@ -43,6 +32,7 @@ pub enum Request {
 }
 
 /// One node's share of a fragment.
+#[derive(Debug)]
 pub struct Order {
     /// The catalog that the node must have applied.
     pub catalog_version: u64,
@@ -64,6 +54,7 @@ pub struct Order {
 }
 
 /// A message for a gateway.
+#[derive(Debug)]
 pub enum Reply {
     /// Rows as encoded by `columns`.
     Rows {
@@ -88,147 +79,221 @@ pub enum Reply {
     Failed(Error),
 }
 
-fn encode(
-    id: TaskId,
-    (tag, fields): (u8, u64),
-    write: impl FnOnce(&mut Out<'_>) -> Written,
-) -> Vec<u8> {
+/// The tags of an order, and of one that records reads.
+const ORDER: u8 = 0;
+const RECORDING_ORDER: u8 = 4;
+
+/// See `Order`. It has two tags, so it is no variant of `SentRequest`.
+#[derive(Encode, Decode)]
+struct SentOrder<'a> {
+    #[n(0)]
+    tag: u8,
+    #[n(1)]
+    job: u64,
+    #[n(2)]
+    number: u64,
+    #[n(3)]
+    catalog_version: u64,
+    #[n(4)]
+    read_ts: Timestamp,
+    #[cbor(n(5), with = "field")]
+    query: Cow<'a, [u8]>,
+    #[cbor(n(6), with = "field")]
+    parameters: Cow<'a, [Option<Vec<u8>>]>,
+    #[cbor(n(7), with = "field")]
+    context: PeerContext<'a>,
+    #[n(8)]
+    sets: Cow<'a, [Vec<u32>]>,
+    #[n(9)]
+    split: Cow<'a, [u16]>,
+    #[n(10)]
+    driver: u16,
+    #[n(11)]
+    shard_count: usize,
+    #[n(12)]
+    workers_max: usize,
+    #[cbor(n(13), with = "field", skip_if = "is_default")]
+    fenced: Cow<'a, [(GroupId, LogIndex)]>,
+}
+
+cbor::record!(SentOrder<'_>, 13 | 14);
+
+/// See `Request`. Each variant begins with its job and its task's number.
+#[derive(Encode, Decode)]
+#[cbor(flat)]
+enum SentRequest<'a> {
+    #[n(1)]
+    Credit(#[n(0)] u64, #[n(1)] u64, #[n(2)] usize),
+    #[n(2)]
+    Cancel(#[n(0)] u64, #[n(1)] u64),
+    #[n(3)]
+    Fence(
+        #[n(0)] u64,
+        #[n(1)] u64,
+        #[cbor(n(2), with = "field")] Vec<(GroupId, SentShardWork<'a>)>,
+    ),
+}
+
+cbor::variants!(SentRequest<'_>, (2, 3) | (1 | 3, 4));
+
+/// See `Reply`. Each variant begins with its job and its task's number.
+#[derive(Encode, Decode)]
+#[cbor(flat)]
+enum SentReply<'a> {
+    #[n(0)]
+    Rows(
+        #[n(0)] u64,
+        #[n(1)] u64,
+        #[n(2)] u64,
+        #[n(3)] usize,
+        #[cbor(n(4), with = "field")] Cow<'a, [u8]>,
+    ),
+    #[n(1)]
+    Summary(#[n(0)] u64, #[n(1)] u64, #[n(2)] usize, #[n(3)] Cow<'a, [String]>),
+    #[n(2)]
+    Done(#[n(0)] u64, #[n(1)] u64),
+    #[n(3)]
+    Failed(#[n(0)] u64, #[n(1)] u64, #[n(2)] Cow<'a, Error>),
+    #[n(4)]
+    RowsRead(#[n(0)] u64, #[n(1)] u64, #[n(2)] u64),
+    #[n(5)]
+    Fenced(#[n(0)] u64, #[n(1)] u64, #[cbor(n(2), with = "field")] Cow<'a, [(GroupId, LogIndex)]>),
+    #[n(6)]
+    Queued(#[n(0)] u64, #[n(1)] u64, #[n(2)] bool),
+    #[n(7)]
+    Reads(#[n(0)] u64, #[n(1)] u64, #[cbor(n(2), with = "field")] Cow<'a, [KeyRange]>),
+}
+
+cbor::variants!(SentReply<'_>, (0, 6) | (1, 5) | (2, 3) | (3..=7, 4));
+
+fn encode(message: impl Encode<()>) -> Vec<u8> {
     let mut bytes = vec![FRAGMENT];
-    let mut out = Encoder::new(&mut bytes);
-    let head = out.array(3 + fields).and_then(|out| out.u8(tag)?.u64(id.job)?.u64(id.number));
-    head.and_then(write).expect(WRITES);
+    cbor::append(message, &mut bytes);
     bytes
 }
 
 /// The gateway's job that a message about a fragment belongs to; `None` if it does not decode.
 pub fn job_of_message(content: &[u8]) -> Option<u64> {
-    open(content).ok().map(|(id, ..)| id.job)
+    open(content).ok().map(|(task, ..)| task.job)
 }
 
-/// Reads a message's head: the task, the tag, and the number of further fields.
-fn open(content: &[u8]) -> Read<(TaskId, (u8, u64), Decoder<'_>)> {
-    let mut input = Decoder::new(content.get(1..).unwrap_or_default());
-    let (fields, tag) = (counted(&mut input)?, input.u8()?);
-    let id = TaskId { job: input.u64()?, number: input.u64()? };
-    Ok((id, (tag, fields.wrapping_sub(3)), input))
+/// Reads a message's task and tag, and returns them with its CBOR.
+fn open(content: &[u8]) -> Read<(TaskId, u8, &[u8])> {
+    let message = content.get(1..).unwrap_or_default();
+    let mut head = Decoder::new(message);
+    cbor::array_length(&mut head)?;
+    let tag = head.u8()?;
+    Ok((TaskId { job: head.u64()?, number: head.u64()? }, tag, message))
 }
 
 impl Request {
-    pub fn encode(&self, id: TaskId) -> Vec<u8> {
-        match self {
-            Self::Run(order) => {
-                let tag = if order.records_reads { 4 } else { 0 };
-                encode(id, (tag, 10 + u64::from(!order.fenced.is_empty())), |out| order.write(out))
+    pub fn encode(&self, task: TaskId) -> Vec<u8> {
+        let TaskId { job, number } = task;
+        encode(match self {
+            Self::Run(order) => return encode(SentOrder::of(task, order)),
+            Self::Credit(bytes) => SentRequest::Credit(job, number, *bytes),
+            Self::Cancel => SentRequest::Cancel(job, number),
+            Self::Fence(fences) => {
+                let fences = fences.iter().map(|(group, fence)| (*group, SentShardWork::of(fence)));
+                SentRequest::Fence(job, number, fences.collect())
             }
-            Self::Fence(fences) => encode(id, (3, 1), |out| {
-                write_list(fences, out, |(group, it), out| {
-                    write_request(it, out.array(2)?.u64(group.0)?)
-                })
-            }),
-            Self::Credit(bytes) => encode(id, (1, 1), |out| out.encode(bytes).map(drop)),
-            Self::Cancel => encode(id, (2, 0), |_| Ok(())),
-        }
+        })
     }
 
     pub fn decode(content: &[u8]) -> Read<(TaskId, Self)> {
-        let (id, kind, mut input) = open(content)?;
-        let request = match kind {
-            (tag @ (0 | 4), 10 | 11) => Self::Run(Box::new(Order {
-                records_reads: tag == 4,
-                ..Order::read(&mut input, kind.1 == 11)?
-            })),
-            (3, 1) => Self::Fence(list(&mut input, read_fence)?),
-            (1, 1) => Self::Credit(input.decode()?),
-            (2, 0) => Self::Cancel,
-            other => {
-                return Err(DecodeError::message(format!("unknown fragment request {other:?}")));
+        let (task, tag, message) = open(content)?;
+        if matches!(tag, ORDER | RECORDING_ORDER) {
+            let order = cbor::decode::<SentOrder<'_>>(message)?.into_order();
+            return Ok((task, Self::Run(Box::new(order))));
+        }
+        let fence = |(group, sent): (GroupId, SentShardWork<'_>)| {
+            let work = sent.into_work()?;
+            ensure(matches!(work, ShardWork::Fence(_)), "a bundle may contain only fences")?;
+            Ok((group, work))
+        };
+        let request = match cbor::decode(message)? {
+            SentRequest::Credit(_, _, bytes) => Self::Credit(bytes),
+            SentRequest::Cancel(..) => Self::Cancel,
+            SentRequest::Fence(_, _, fences) => {
+                Self::Fence(fences.into_iter().map(fence).collect::<Read<_>>()?)
             }
         };
-        Ok((id, request))
+        Ok((task, request))
     }
 }
 
-impl Order {
-    fn write(&self, out: &mut Out<'_>) -> Written {
-        out.u64(self.catalog_version)?.u64(self.read_ts.0)?.bytes(&self.query)?;
-        write_list(&self.parameters, out, |value, out| write_maybe(value.as_deref(), out))?;
-        write_eval(&self.eval, true, out)?;
-        out.encode(&self.sets)?.encode(&self.split)?.u16(self.driver)?;
-        out.encode(self.shard_count)?.encode(self.workers_max)?;
-        if self.fenced.is_empty() { Ok(()) } else { write_fenced(&self.fenced, out) }
+impl<'a> SentOrder<'a> {
+    fn of(task: TaskId, order: &'a Order) -> Self {
+        Self {
+            tag: if order.records_reads { RECORDING_ORDER } else { ORDER },
+            job: task.job,
+            number: task.number,
+            catalog_version: order.catalog_version,
+            read_ts: order.read_ts,
+            query: Cow::Borrowed(&order.query),
+            parameters: Cow::Borrowed(&order.parameters),
+            context: PeerContext { eval: Cow::Borrowed(&order.eval), has_hnsw: true },
+            sets: Cow::Borrowed(&order.sets),
+            split: Cow::Borrowed(&order.split),
+            driver: order.driver,
+            shard_count: order.shard_count,
+            workers_max: order.workers_max,
+            fenced: Cow::Borrowed(&order.fenced),
+        }
     }
 
-    fn read(input: &mut Decoder<'_>, is_fenced: bool) -> Read<Self> {
-        Ok(Self {
-            catalog_version: input.u64()?,
-            read_ts: Timestamp(input.u64()?),
-            query: input.bytes()?.to_vec(),
-            parameters: list(input, |input| maybe(input, |input| Ok(input.bytes()?.to_vec())))?,
-            eval: read_eval(input)?,
-            sets: input.decode()?,
-            split: input.decode()?,
-            driver: input.u16()?,
-            shard_count: input.decode()?,
-            workers_max: input.decode()?,
-            records_reads: false,
-            fenced: if is_fenced { read_fenced(input)? } else { Vec::new() },
-        })
+    fn into_order(self) -> Order {
+        Order {
+            catalog_version: self.catalog_version,
+            read_ts: self.read_ts,
+            query: self.query.into(),
+            parameters: self.parameters.into(),
+            eval: self.context.eval.into_owned(),
+            sets: self.sets.into(),
+            split: self.split.into(),
+            driver: self.driver,
+            shard_count: self.shard_count,
+            workers_max: self.workers_max,
+            fenced: self.fenced.into(),
+            records_reads: self.tag == RECORDING_ORDER,
+        }
     }
 }
 
 impl Reply {
-    pub fn encode(&self, id: TaskId) -> Vec<u8> {
-        match self {
+    pub fn encode(&self, TaskId { job, number }: TaskId) -> Vec<u8> {
+        encode(match self {
             Self::Rows { count, credit, bytes } => {
-                encode(id, (0, 3), |out| out.u64(*count)?.encode(credit)?.bytes(bytes).map(drop))
+                SentReply::Rows(job, number, *count, *credit, bytes.into())
             }
             Self::Summary { workers, task_plan } => {
-                encode(id, (1, 2), |out| out.encode(workers)?.encode(task_plan).map(drop))
+                SentReply::Summary(job, number, *workers, task_plan.into())
             }
-            Self::Queued(it) => encode(id, (6, 1), |out| out.bool(*it).map(drop)),
-            Self::RowsRead(count) => encode(id, (4, 1), |out| out.u64(*count).map(drop)),
-            Self::Fenced(answers) => encode(id, (5, 1), |out| write_fenced(answers, out)),
-            Self::Reads(spans) => encode(id, (7, 1), |out| write_list(spans, out, write_range)),
-            Self::Done => encode(id, (2, 0), |_| Ok(())),
-            Self::Failed(error) => encode(id, (3, 1), |out| write_error(error, out)),
-        }
+            Self::Done => SentReply::Done(job, number),
+            Self::Failed(error) => SentReply::Failed(job, number, Cow::Borrowed(error)),
+            Self::RowsRead(count) => SentReply::RowsRead(job, number, *count),
+            Self::Fenced(answers) => SentReply::Fenced(job, number, answers.into()),
+            Self::Queued(is_queued) => SentReply::Queued(job, number, *is_queued),
+            Self::Reads(spans) => SentReply::Reads(job, number, spans.into()),
+        })
     }
 
     pub fn decode(content: &[u8]) -> Read<(TaskId, Self)> {
-        let (id, kind, mut input) = open(content)?;
-        let reply = match kind {
-            (0, 3) => {
-                let (count, credit) = (input.u64()?, input.decode()?);
-                Self::Rows { count, credit, bytes: input.bytes()?.to_vec() }
+        let (task, _, message) = open(content)?;
+        let reply = match cbor::decode(message)? {
+            SentReply::Rows(_, _, count, credit, bytes) => {
+                Self::Rows { count, credit, bytes: bytes.into() }
             }
-            (1, 2) => {
-                let workers = input.decode()?;
-                Self::Summary { workers, task_plan: list(&mut input, |it| Ok(it.str()?.into()))? }
+            SentReply::Summary(_, _, workers, lines) => {
+                Self::Summary { workers, task_plan: lines.into() }
             }
-            (5, 1) => Self::Fenced(read_fenced(&mut input)?),
-            (7, 1) => Self::Reads(list(&mut input, read_range)?),
-            (2, 0) => Self::Done,
-            (4, 1) => Self::RowsRead(input.u64()?),
-            (6, 1) => Self::Queued(input.bool()?),
-            (3, 1) => Self::Failed(read_error(&mut input)?),
-            other => return Err(DecodeError::message(format!("unknown fragment reply {other:?}"))),
+            SentReply::Done(..) => Self::Done,
+            SentReply::Failed(_, _, error) => Self::Failed(error.into_owned()),
+            SentReply::RowsRead(_, _, count) => Self::RowsRead(count),
+            SentReply::Fenced(_, _, answers) => Self::Fenced(answers.into()),
+            SentReply::Queued(_, _, is_queued) => Self::Queued(is_queued),
+            SentReply::Reads(_, _, spans) => Self::Reads(spans.into()),
         };
-        Ok((id, reply))
+        Ok((task, reply))
     }
-}
-
-fn read_fence(input: &mut Decoder<'_>) -> Read<(GroupId, ShardWork)> {
-    expect_fields(input, 2)?;
-    match (GroupId(input.u64()?), read_request(input)?) {
-        fence @ (_, ShardWork::Fence(_)) => Ok(fence),
-        _ => Err(DecodeError::message("a bundle may contain only fences")),
-    }
-}
-
-fn write_fenced(answers: &[(GroupId, LogIndex)], out: &mut Out<'_>) -> Written {
-    write_list(answers, out, |(group, index), out| out.encode((group.0, index.0)).map(drop))
-}
-
-fn read_fenced(input: &mut Decoder<'_>) -> Read<Vec<(GroupId, LogIndex)>> {
-    list(input, |input| input.decode().map(|(group, index)| (GroupId(group), LogIndex(index))))
 }

@@ -81,6 +81,8 @@ pub struct UnlockedReads {
     pub listed_at: Option<u64>,
 }
 
+phantom_base::cbor::scalars!(UnlockedReads);
+
 impl UnlockedReads {
     /// The check of a request that locks keys which were listed `at` a time.
     pub fn of_listing(at: Timestamp) -> Arc<Self> {

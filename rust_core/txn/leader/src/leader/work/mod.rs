@@ -8,11 +8,14 @@
 //! sorted_rows  the rows of a bulk load  draws   requests for the values of sequences
 //! ```
 
+mod codec;
 mod draws;
 mod replies;
 mod shards;
 mod sorted_rows;
 
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, field, never_omitted};
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Nanos, NodeId, Term, Timestamp};
 use phantom_catalog::Table;
@@ -117,13 +120,17 @@ pub struct Staleness {
 
 /// Identifies a transaction's locks at a leader. If the locks are lost, later grants differ, which reveals
 /// the loss.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Grant {
     /// The term of the leader that holds the locks.
+    #[n(0)]
     pub term: Term,
     /// The transaction's lock owner id at that leader.
+    #[n(1)]
     pub owner: u64,
 }
+
+cbor::record!(Grant, 2);
 
 /// A session's session-level advisory locks. They belong to a separate transaction that writes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,13 +144,17 @@ pub struct Held {
 }
 
 /// An isolation level.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
 pub enum Level {
     /// Each statement sees the data committed before it began.
+    #[n(0)]
     ReadCommitted,
     /// All statements see one snapshot, and none overwrites data committed after it.
+    #[n(1)]
     RepeatableRead,
     /// Like `RepeatableRead`, and the commit also validates that nothing read has changed.
+    #[n(2)]
     Serializable,
 }
 
@@ -421,26 +432,36 @@ fn value_bytes(value: &Datum) -> usize {
 }
 
 /// Rows of a system relation: one, or all.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RowSpan {
     /// Colocation set and number.
+    #[n(0)]
     pub relation: u64,
     /// Encoded key columns of one row.
+    #[cbor(n(1), with = "never_omitted", has_nil)]
     pub key: Option<Vec<u8>>,
 }
 
+cbor::record!(RowSpan, 2);
+
 /// A system row to be written.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RowPut {
     /// Colocation set and number.
+    #[n(0)]
     pub relation: u64,
     /// Encoded key columns.
+    #[cbor(n(1), with = "field")]
     pub key: Vec<u8>,
     /// The new row; `None` removes it.
+    #[cbor(n(2), with = "field")]
     pub value: Option<Vec<u8>>,
     /// The precondition on the existing row.
+    #[cbor(n(3), with = "field")]
     pub expected: Expected,
 }
+
+cbor::record!(RowPut, 4);
 
 /// The precondition for writing a system row.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,5 +1,7 @@
 //! Requests and replies that exist because a statement or a transaction spans several groups.
 
+use minicbor::{Decode, Encode};
+use phantom_base::cbor::{self, field};
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Timestamp};
 use phantom_groups::entry::{BoundTable, TxnId};
@@ -113,15 +115,20 @@ pub struct RowPage {
 }
 
 /// A row of a page.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PageRow {
     /// Its whole key.
+    #[cbor(n(0), with = "field")]
     pub key: Vec<u8>,
     /// Its bytes.
+    #[cbor(n(1), with = "field")]
     pub bytes: Vec<u8>,
     /// Its commit timestamp.
+    #[n(2)]
     pub version: Timestamp,
 }
+
+cbor::record!(PageRow, 3);
 
 impl PageRow {
     /// The memory that it takes.
@@ -150,17 +157,23 @@ pub struct Apply {
 }
 
 /// A row that a statement locks without writing it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RowLock {
     /// Its whole key.
+    #[cbor(n(0), with = "field")]
     pub key: Vec<u8>,
     /// The version that the statement saw; `None` accepts any row.
+    #[n(1)]
     pub version: Option<Timestamp>,
     /// The mode of the lock.
+    #[n(2)]
     pub mode: Mode,
     /// The action to take if another transaction holds the lock.
+    #[n(3)]
     pub taken: WaitPolicy,
 }
+
+cbor::record!(RowLock, 4);
 
 impl RowLock {
     /// The memory that it takes.
@@ -170,22 +183,22 @@ impl RowLock {
 }
 
 /// The last step of an `Apply`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
 pub enum ApplyAction {
     /// The rows join the transaction's overlay.
     #[default]
+    #[n(0)]
     Keep,
     /// The rows are logged as intents.
+    #[n(1)]
     WriteIntents,
     /// Nothing: the statement runs again under these locks.
+    #[n(2)]
     Hold,
     /// Like `Hold`, and the statement also locks its tables against all other writers.
+    #[n(3)]
     HoldTables,
-}
-
-impl ApplyAction {
-    /// All of them, in the order of their numbers between nodes.
-    pub const ALL: [Self; 4] = [Self::Keep, Self::WriteIntents, Self::Hold, Self::HoldTables];
 }
 
 /// The result of an `Apply`. It travels as the count of its `UncommittedResult`.
@@ -301,21 +314,29 @@ pub enum ShardReply {
 }
 
 /// A request that waits for locks of other sessions.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LockWait {
     /// The group in which it waits.
+    #[n(0)]
     pub group: GroupId,
     /// The request's number at the leader.
+    #[n(1)]
     pub request: u64,
     /// Its transaction; younger ones have greater ids.
+    #[cbor(n(2), with = "field")]
     pub txn: TxnId,
     /// The pid of its session.
+    #[n(3)]
     pub pid: u32,
     /// Whether the request waits to change or lock a whole table.
+    #[n(4)]
     pub wants_table: bool,
     /// The pids of the sessions that it waits for.
+    #[n(5)]
     pub blockers: Vec<u32>,
 }
+
+cbor::record!(LockWait, 6);
 
 impl Apply {
     /// Turns a transaction's buffered rows into intents, under the locks that its commit would take.

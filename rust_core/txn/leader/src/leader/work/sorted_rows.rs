@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 use phantom_base::Timestamp;
+use phantom_base::cbor;
 use phantom_mvcc::{COVERED, SortedKeys};
 
 /// The bytes that a row takes in a log entry besides its key and its value: a header, a timestamp and flags.
@@ -63,6 +64,11 @@ pub struct SortedRows {
     slots: Vec<Slot>,
 }
 
+cbor::record!(SortedRows, 2.., |rows: &SortedRows| cbor::ensure(
+    rows.is_valid(),
+    "invalid rows in a load"
+));
+
 impl SortedRows {
     /// Creates an empty list with space for this many rows and bytes.
     pub fn with_capacity(rows: usize, bytes: usize) -> Self {
@@ -105,7 +111,7 @@ impl SortedRows {
     }
 
     /// Whether rows from a peer lie within their buffer, and have ascending keys.
-    pub fn is_valid(&self) -> bool {
+    fn is_valid(&self) -> bool {
         let end =
             |slot: &Slot| [slot.start, slot.key_len, slot.row_len].map(u64::from).iter().sum();
         self.slots.iter().map(end).all(|end: u64| end <= self.bytes.len() as u64)

@@ -6,6 +6,8 @@
 
 use std::sync::Arc;
 
+use minicbor::{Decode, Encode};
+use phantom_base::cbor;
 use phantom_base::{Error, Result, sqlstate};
 
 use super::{CatalogView, Relations};
@@ -16,15 +18,20 @@ use crate::{KEPT_SCHEMA, TypeId, vector};
 pub const ENUM_IN: &str = "enum_in";
 
 /// A label of an enumerated type.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Label {
     /// Its OID in `pg_enum`; never reused.
+    #[n(0)]
     pub oid: u32,
     /// The number that represents the label in values.
+    #[n(1)]
     pub position: u32,
     /// Its text.
+    #[n(2)]
     pub text: String,
 }
+
+cbor::record!(Label, 3..);
 
 impl CatalogView {
     /// All labels of an enumerated type, in their order; none for any other type.
