@@ -8,8 +8,6 @@ from collections.abc import Sequence
 
 from phantomdb.base.errors import Refused
 
-#: Set in the sessions of a link, whose rows the trigger of a search index must leave as they are.
-LINK_SETTING = "phantom_region.is_link"
 #: Keeps a user's function from standing in for one that a transaction creates objects with.
 OWN_PATH = "SET LOCAL search_path = pg_catalog"
 #: Finds the schema `$1` and its relations and functions, if neither a superuser nor the caller owns

@@ -17,7 +17,6 @@ import psycopg
 from psycopg.rows import TupleRow
 
 from phantomdb.base.errors import PhantomError
-from phantomdb.base.own_schemas import LINK_SETTING
 from phantomdb.base.retries import NO_QUORUM, TRANSIENT_SQL
 from phantomdb.base.sql_templates import identifiers
 from phantomdb.base.world import Address
@@ -170,7 +169,6 @@ class Session:
             # A session that applies changes keeps its foreign keys, which the repairs need.
             connection.execute("SET session_replication_role = replica")
             connection.execute("SET phantom.applies_changes = on")
-            connection.execute(t"SET {Template(LINK_SETTING):q} = on")
         except psycopg.Error:
             connection.close()
             raise

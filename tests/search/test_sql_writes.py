@@ -6,11 +6,13 @@ import pytest
 from kit.cluster.nodes import running_cluster, session, wait_until
 from kit.search.indexes import new_name, ok, refusal, send
 
-from phantomdb.base.own_schemas import LINK_SETTING
-
 REPRICED = """(b._source::jsonb || '{"price": 12}')::json"""
 UPDATE = f"UPDATE TABLE_ b SET _source = {REPRICED} WHERE _id = '1'"
+#: The settings of a link, in this release and in 0.3.0.
+APPLYING = "SET session_replication_role = replica; SET phantom.applies_changes = on"
 CHANGES = {
+    "subscription": f"{APPLYING}; SET phantom.applied_foreign_keys = off; {UPDATE}",
+    "any client's setting": f"SET phantom_region.is_link = on; {UPDATE}",
     "update": UPDATE,
     "replica": f"SET session_replication_role = replica; {UPDATE}",
     "scan": f"UPDATE TABLE_ b SET _source = {REPRICED}",
@@ -94,7 +96,7 @@ def test_an_index_without_its_trigger_takes_no_conditions(search_node, db, index
 
 
 def test_a_link_keeps_the_numbers_of_the_other_cluster(search_node, db, index):
-    db.execute(f"SET session_replication_role = replica; SET {LINK_SETTING} = on")
+    db.execute(APPLYING)
     write(db, index, "UPDATE TABLE_ SET _seq_no = 7")
     document = ok(search_node, "GET", f"/{index}/_doc/1")
     assert (document["_seq_no"], document["_version"]) == (7, 1)

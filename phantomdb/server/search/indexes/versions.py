@@ -6,7 +6,6 @@ assigns and branches: the binder inlines it, and statements by key keep their po
 
 from string.templatelib import Template
 
-from phantomdb.base.own_schemas import LINK_SETTING
 from phantomdb.base.sql_templates import join, render_text
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.server.search.errors import SearchError, illegal
@@ -20,13 +19,15 @@ FIRST_SEQ_NO = t"phantom.clock() * 1000"
 HAS_FUNCTION = t"SELECT 1 WHERE pg_catalog.to_regprocedure('{_FUNCTION:q}') IS NOT NULL"
 #: A write that raises `_seq_no` itself also chooses its `_version`, which may be an external one.
 #: A link's rows keep their numbers, since both clusters must end with equal rows. The clock keeps
-#: two clusters from giving one number to different writes.
+#: two clusters from giving one number to different writes. Only a link applies changes with
+#: foreign keys, and only superusers can choose those settings.
 CREATE_FUNCTION = (
     t"""CREATE OR REPLACE FUNCTION {_FUNCTION:q} RETURNS trigger LANGUAGE plpgsql AS $$
     BEGIN
         IF NEW._seq_no OPERATOR(pg_catalog.<=) OLD._seq_no
-            AND (pg_catalog.current_setting({LINK_SETTING:l}, true) OPERATOR(pg_catalog.=) 'on')
-                IS NOT TRUE THEN
+            AND (pg_catalog.current_setting('phantom.applies_changes') OPERATOR(pg_catalog.=) 'off'
+                OR pg_catalog.current_setting('phantom.applied_foreign_keys', true)
+                    OPERATOR(pg_catalog.=) 'off') THEN
             NEW._seq_no := greatest(OLD._seq_no OPERATOR(pg_catalog.+) 1,
                 phantom.clock() OPERATOR(pg_catalog.*) 1000);
             IF NEW._version OPERATOR(pg_catalog.=) OLD._version THEN
