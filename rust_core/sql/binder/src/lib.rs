@@ -1,5 +1,5 @@
 //! The binder of queries, expressions and utility statements.
 //!
-//! The crate `ddl` binds DDL with the public parts of this one, and passes that step in as `Context::ddl`.
+//! The crate `ddl` binds DDL with the public parts of this one, and passes that step in as `SessionContext::ddl`.
 
 pub mod bind;

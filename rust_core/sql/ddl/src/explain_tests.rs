@@ -2,10 +2,10 @@
 
 use phantom_functions::catalog::default_format;
 use phantom_ir::bound::{ExprKind, JoinTree, Rows};
+use phantom_statement::Body;
 use phantom_types::format;
 
 use crate::tests::bind_with;
-use phantom_statement::Body;
 
 fn explained(text: &str) -> String {
     let prepared = bind_with(text, &[]).unwrap_or_else(|error| panic!("{text}: {error}"));

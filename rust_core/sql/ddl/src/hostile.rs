@@ -356,6 +356,6 @@ fn no_odd_statement_ends_the_binder() {
         for declared in DECLARED {
             let _ = bind_with(text, declared);
         }
-        let _ = phantom_binder::bind::split(text);
+        let _ = phantom_parser::split(text);
     }
 }

@@ -1,4 +1,4 @@
-//! Binds schema changes. The binder calls it through `Context::ddl`.
+//! Binds schema changes. The binder calls it through `SessionContext::ddl`.
 //!
 //! As the last crate of the front end, it also has the tests that go from SQL text to a plan.
 
@@ -11,4 +11,4 @@ pub mod operator_classes;
 #[cfg(test)]
 mod tests;
 
-pub use ddl::{bind_ddl, conflict_query_of};
+pub use ddl::{bind_ddl, conflict_query_of, view_definition};

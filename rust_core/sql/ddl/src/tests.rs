@@ -1,9 +1,10 @@
 //! Tests of bound statements and of binder errors.
 
 use phantom_base::{Error, SqlState, sqlstate};
-use phantom_binder::bind::{Context, prepare, split};
+use phantom_binder::bind::{SessionContext, prepare};
 use phantom_catalog::{CatalogSnapshot, Column, Table};
 use phantom_ir::bound::{Command, ExprKind, codec};
+use phantom_parser::split;
 use phantom_settings::Settings;
 use phantom_statement::schema::SchemaChange;
 use phantom_statement::{Body, Planned, Prepared};
@@ -71,7 +72,7 @@ pub(super) fn bind_with(text: &str, types: &[u32]) -> Result<Prepared, Error> {
     prepare(
         text,
         types,
-        Context {
+        SessionContext {
             catalog: &catalog,
             settings: &settings,
             role: "ada",

@@ -35,6 +35,14 @@ pub struct Dependencies {
 }
 
 impl Dependencies {
+    /// Records a user's type, or the element of an array, so that a change of that type invalidates the plan.
+    pub fn add_type(&mut self, catalog: &CatalogSnapshot, ty: phantom_types::TypeId) {
+        let found = ty.user_type().and_then(|of| catalog.user_type_by_oid(of.0));
+        if let Some(found) = found.filter(|found| !self.types.contains(found)) {
+            self.types.push(Arc::clone(found));
+        }
+    }
+
     /// Adds them to a statement that was bound in `catalog`.
     pub fn record_in(self, mut prepared: Prepared, catalog: &CatalogSnapshot) -> Prepared {
         prepared.is_single_use |= self.is_single_use;

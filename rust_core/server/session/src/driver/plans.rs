@@ -8,9 +8,9 @@
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, sqlstate};
-use phantom_binder::bind::{SessionObjects, Splitter};
+use phantom_binder::bind::SessionObjects;
 use phantom_functions::catalog::built_in_view;
-use phantom_parser::{CHUNK_BYTES, PARSER_ROUTINE, Shape};
+use phantom_parser::{CHUNK_BYTES, PARSER_ROUTINE, Shape, Splitter};
 use phantom_statement::partition_choice::Selection;
 use phantom_statement::routine::Binding;
 use phantom_statement::schema::Exemptions;

@@ -2,8 +2,9 @@
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
-use phantom_binder::bind::{self, Splitter};
+use phantom_binder::bind;
 use phantom_catalog::CatalogSnapshot;
+use phantom_parser::Splitter;
 use phantom_parser::{Shape, charged};
 use phantom_protocol::scram::{Source, Verifier};
 use phantom_settings::Settings;
@@ -59,9 +60,9 @@ pub struct Task {
 }
 
 impl Task {
-    fn context(&self) -> bind::Context<'_> {
+    fn context(&self) -> bind::SessionContext<'_> {
         let Self { catalog, settings, role, eval, .. } = self;
-        bind::Context {
+        bind::SessionContext {
             catalog,
             settings,
             role,
@@ -150,7 +151,7 @@ impl Task {
         }
     }
 
-    fn pieces(&self, pieces: Vec<bind::Piece>) -> Result<Vec<Piece>, Error> {
+    fn pieces(&self, pieces: Vec<phantom_parser::Piece>) -> Result<Vec<Piece>, Error> {
         let is_one = pieces.len() == 1;
         let mut split = Vec::with_capacity(pieces.len());
         for piece in pieces {

@@ -5,36 +5,36 @@ use std::cell::RefCell;
 
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_catalog::Table;
-use phantom_types::{Right, is_temporary};
-
-use super::Binder;
-use super::stored::constants::is_stored;
 use phantom_statement::needs::{self, Need, SchemaUsage};
 use phantom_statement::schema::{Action, SchemaChange};
 use phantom_statement::{Body, Utility};
+use phantom_types::{Right, is_temporary};
+
+use super::stored::constants::is_stored;
+use super::{BindContext, Binder, Resolver};
 
 /// The role `pg_checkpoint`.
 const CHECKPOINTER: u32 = 4544;
 
 /// The look-ups of a statement that depend on USAGE on schemas.
 #[derive(Default)]
-pub(super) struct Lookups {
-    pub schemas: RefCell<SchemaUsage>,
+pub struct Lookups {
+    pub(super) schemas: RefCell<SchemaUsage>,
     /// The sequences of the identity columns that the statement fills. They need no privilege.
-    pub identities: Set<u32>,
+    pub(super) identities: Set<u32>,
     /// The types that the expression names, if it will be stored.
-    pub named_types: Option<Set<u32>>,
+    pub(super) named_types: Option<Set<u32>>,
     /// For each relation, whether the user has named it, rather than only a stored text or a step.
     relations: Map<u32, bool>,
 }
 
 impl Lookups {
-    pub fn note(&mut self, relation: u32, is_named: bool) {
+    pub(super) fn note(&mut self, relation: u32, is_named: bool) {
         *self.relations.entry(relation).or_default() |= is_named;
     }
 
     /// Waives USAGE on the schemas of the relations that the user has not named.
-    pub fn applied_to(&self, mut needs: Vec<Need>) -> Vec<Need> {
+    pub(super) fn applied_to(&self, mut needs: Vec<Need>) -> Vec<Need> {
         for need in &mut needs {
             need.is_named = self.relations.get(&need.of) != Some(&false);
         }
@@ -45,17 +45,22 @@ impl Lookups {
 /// Records a relation in FROM, or the target of a write.
 pub(super) fn note_relation(binder: &mut Binder<'_>, oid: u32) {
     // The names in a view are checked for its owner when it is read.
-    let is_named = !binder.views.is_empty() || !(is_stored(binder) || is_maintenance(binder));
+    let is_named = !binder.source.views.is_empty()
+        || !(is_stored(&binder.source) || is_maintenance(binder.resolver()));
     binder.lookups.note(oid, is_named);
 }
 
 /// Checks USAGE on the schemas of the tables that a definition names.
 pub fn check_named_tables(binder: &Binder<'_>) -> Result<()> {
-    for read in &binder.read {
+    for read in &binder.definition.tables {
         // Entries for literals and for the rows of functions have a marker instead of a schema.
-        if binder.context.catalog.table_by_oid(read.oid).is_some_and(|it| it.schema == read.schema)
+        if binder
+            .context
+            .catalog
+            .table_by_oid(read.oid)
+            .is_some_and(|table| table.schema == read.schema)
         {
-            check_usage(binder, &read.schema)?;
+            check_usage(binder.resolver(), &read.schema)?;
         }
     }
     Ok(())
@@ -66,17 +71,17 @@ pub(super) fn check_literal(binder: &mut Binder<'_>, text: &str, oid: u32) -> Re
     if text.parse::<u32>().is_err()
         && let Some(table) = binder.context.catalog.table_by_oid(oid)
     {
-        check_usage(binder, &table.schema)?;
+        check_usage(binder.resolver(), &table.schema)?;
     }
-    if binder.context.catalog.table_by_oid(oid).is_some_and(|it| it.sequence.is_some()) {
+    if binder.context.catalog.table_by_oid(oid).is_some_and(|table| table.sequence.is_some()) {
         binder.lookups.note(oid, false);
     }
     Ok(())
 }
 
 /// The OID of the current role, or one that matches none if it has been dropped.
-fn role(binder: &Binder<'_>) -> u32 {
-    binder.context.catalog.role(binder.context.role).map_or(u32::MAX, |it| it.oid)
+fn role(context: &BindContext<'_>) -> u32 {
+    context.catalog.role(context.role).map_or(u32::MAX, |role| role.oid)
 }
 
 fn require(is_allowed: bool, message: impl FnOnce() -> String) -> Result<()> {
@@ -84,70 +89,81 @@ fn require(is_allowed: bool, message: impl FnOnce() -> String) -> Result<()> {
 }
 
 /// Whether names may be looked up in a schema. The search path skips the others.
-pub(super) fn may_use(binder: &Binder<'_>, schema: &str) -> bool {
-    let catalog = binder.context.catalog;
+pub(super) fn may_use(resolver: Resolver<'_>, schema: &str) -> bool {
+    let catalog = resolver.context.catalog;
     // The names in a stored text were checked for its author.
-    if binder.context.role.is_empty()
-        || is_stored(binder)
+    if resolver.context.role.is_empty()
+        || is_stored(resolver.source)
         || is_temporary(schema)
         || !catalog.has_schema(schema)
     {
         return true;
     }
-    binder.lookups.schemas.borrow_mut().ask(catalog, binder.context.role, schema)
+    resolver.lookups.schemas.borrow_mut().ask(catalog, resolver.context.role, schema)
 }
 
 /// Whether the text is that of a step, whose names were checked with its schema change.
-pub(super) fn is_step(binder: &Binder<'_>) -> bool {
-    binder.exemptions.is_some() && !binder.routines.has_variables()
+pub(super) fn is_step(resolver: Resolver<'_>) -> bool {
+    resolver.context.exemptions.is_some() && !resolver.is_in_routine
 }
 
 /// Removes the privileges that a step does without. An owner who has revoked its own can still move, rewrite and
 /// refresh a relation.
-pub(super) fn waive_for_owner(binder: &Binder<'_>, needs: &mut Vec<Need>) {
-    if !is_step(binder) {
+pub(super) fn waive_for_owner(resolver: Resolver<'_>, needs: &mut Vec<Need>) {
+    if !is_step(resolver) {
         return;
     }
-    let catalog = binder.context.catalog;
+    let catalog = resolver.context.catalog;
     let writes = Right::Insert as u16 | Right::Delete as u16;
     let filled: Set<u32> =
-        needs.iter().filter(|it| it.rights & writes != 0).map(|it| it.of).collect();
+        needs.iter().filter(|need| need.rights & writes != 0).map(|need| need.of).collect();
     needs.retain(|need| {
         let table = catalog.table_by_oid(need.of);
-        let is_owned = table.is_some_and(|it| catalog.acts_for(role(binder), it.access.owner));
+        let is_owned =
+            table.is_some_and(|table| catalog.acts_for(role(resolver.context), table.access.owner));
         // Only the user's expressions call the functions of sequences that accept any of several privileges.
-        let is_internal = !need.any && (is_maintenance(binder) || filled.contains(&need.of));
+        let is_internal = !need.any && (is_maintenance(resolver) || filled.contains(&need.of));
         !(is_owned && is_internal && need.by.is_none())
     });
 }
 
-fn is_maintenance(binder: &Binder<'_>) -> bool {
-    is_step(binder) && binder.exemptions.as_ref().is_some_and(|it| it.kind.covers_all_rows())
+fn is_maintenance(resolver: Resolver<'_>) -> bool {
+    is_step(resolver)
+        && resolver
+            .context
+            .exemptions
+            .as_ref()
+            .is_some_and(|exemptions| exemptions.kind.covers_all_rows())
 }
 
 /// Checks USAGE on the schema of a qualified name.
-pub fn check_usage(binder: &Binder<'_>, schema: &str) -> Result<()> {
-    require(is_step(binder) || may_use(binder, schema), || {
+pub fn check_usage(resolver: Resolver<'_>, schema: &str) -> Result<()> {
+    require(is_step(resolver) || may_use(resolver, schema), || {
         format!("permission denied for schema {schema}")
     })
 }
 
 /// Checks that the role has the privileges of an object's owner.
-pub fn check_owner(binder: &Binder<'_>, owner: u32, kind: &str, name: &str) -> Result<()> {
-    require(binder.context.catalog.acts_for(role(binder), owner), || {
+pub fn check_owner(context: &BindContext<'_>, owner: u32, kind: &str, name: &str) -> Result<()> {
+    require(context.catalog.acts_for(role(context), owner), || {
         format!("must be owner of {kind} {name}")
     })
 }
 
 /// Checks that the role owns a table or has MAINTAIN on it.
-pub fn check_maintainer(binder: &Binder<'_>, table: &Table, kind: &str, name: &str) -> Result<()> {
-    require(binder.context.catalog.may_maintain(role(binder), table), || {
+pub fn check_maintainer(
+    context: &BindContext<'_>,
+    table: &Table,
+    kind: &str,
+    name: &str,
+) -> Result<()> {
+    require(context.catalog.may_maintain(role(context), table), || {
         format!("must be owner of {kind} {name}")
     })
 }
 
-pub(super) fn check_checkpoint(binder: &Binder<'_>) -> Result<()> {
-    require(binder.context.catalog.acts_for(role(binder), CHECKPOINTER), || {
+pub(super) fn check_checkpoint(context: &BindContext<'_>) -> Result<()> {
+    require(context.catalog.acts_for(role(context), CHECKPOINTER), || {
         "must be superuser or have privileges of pg_checkpoint to do CHECKPOINT".to_owned()
     })
 }
@@ -170,17 +186,17 @@ pub(super) fn check_command(binder: &Binder<'_>, body: &Body) -> Result<()> {
             .names()
             .iter()
             .take(existing)
-            .try_for_each(|(schema, _)| check_usage(binder, schema))?;
+            .try_for_each(|(schema, _)| check_usage(binder.resolver(), schema))?;
     }
 
     let runs_calls = match body {
         Body::Schema(SchemaChange::AlterTable(alter)) => {
-            alter.actions.iter().any(|it| matches!(it, Action::AddColumn { .. }))
+            alter.actions.iter().any(|action| matches!(action, Action::AddColumn { .. }))
         }
         Body::Schema(SchemaChange::CreateIndex(_)) | Body::Utility(Utility::Execute { .. }) => true,
         _ => false,
     };
-    if !runs_calls || is_step(binder) {
+    if !runs_calls || is_step(binder.resolver()) {
         return Ok(());
     }
     let called = binder.routines.called.iter().chain(&binder.seen.routines);

@@ -8,11 +8,12 @@ use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_catalog::{CatalogSnapshot, Deferral, ForeignKey, Table, Term};
 use phantom_ir::bound::{Command, Query, Relation};
-
-use super::routines::staged::deferred_firings;
-use super::{Binder, Bound, BoundStatement, inner};
+use phantom_statement::dependencies::Dependencies;
 use phantom_statement::schema::foreign_keys::{BY_OID, TRIGGERS_BY_OID};
 use phantom_statement::{Body, Utility};
+
+use super::routines::staged::deferred_firings;
+use super::{BindContext, Binder, Bound, BoundStatement, RangeTable, inner};
 
 pub(super) fn set_constraints(
     binder: &mut Binder<'_>,
@@ -27,10 +28,16 @@ pub(super) fn set_constraints(
             return Ok(due_constraints(binder, oids_of(set)));
         }
         if may_name_oids && range.schemaname == TRIGGERS_BY_OID {
-            let body = deferred_firings(binder, oids_of(set));
+            let body = deferred_firings(&binder.context, &mut binder.routines, oids_of(set));
             return Ok((Bound::Other(Box::new(body)), Vec::new()));
         }
-        named_constraints(binder, range, set.deferred, &mut named)?;
+        named_constraints(
+            &binder.context,
+            &mut binder.dependencies,
+            range,
+            set.deferred,
+            &mut named,
+        )?;
     }
     let named = (!set.constraints.is_empty()).then_some(named);
     let utility = Utility::Constraints { named, deferred: set.deferred };
@@ -42,24 +49,25 @@ pub(super) fn set_constraints(
 /// # Errors
 /// `42704` if none exists, `42809` for deferring a constraint that is not deferrable.
 fn named_constraints(
-    binder: &mut Binder<'_>,
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
     range: &protobuf::RangeVar,
     deferred: bool,
     named: &mut Vec<u32>,
 ) -> Result<()> {
     let protobuf::RangeVar { catalogname: database, schemaname: schema, relname: name, .. } = range;
-    if !database.is_empty() && database != binder.database() {
+    if !database.is_empty() && database != context.database() {
         let shown = format!("{database}.{schema}.{name}");
         let message = format!("cross-database references are not implemented: \"{shown}\"");
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     let schemas = if schema.is_empty() {
-        binder.context.settings.path().to_vec()
+        context.settings.path().to_vec()
     } else {
-        binder.check_schema(schema)?;
+        context.check_schema(schema)?;
         vec![schema.clone()]
     };
-    let catalog = binder.context.catalog;
+    let catalog = context.catalog;
     let has_it = |schema: &String| {
         let mut tables = catalog.tables_with(Term::name(schema, name));
         tables.any(|table| table.has_constraint(name))
@@ -78,7 +86,7 @@ fn named_constraints(
         for part in catalog.partition_tree(table) {
             named.extend(part.name_like(table, name).and_then(|own| deferrable_oid(part, own)));
             // Recreating the constraints changes their OIDs, so depend on the table.
-            binder.dependencies.relations.push(part.clone());
+            dependencies.relations.push(part.clone());
         }
     }
     Ok(())
@@ -86,10 +94,11 @@ fn named_constraints(
 
 /// The OID of the foreign key, index or trigger of a table's constraint, if that is deferrable.
 fn deferrable_oid(table: &Table, name: &str) -> Option<u32> {
-    let keys = table.foreign_keys.iter().map(|it| (it.oid, &it.name, it.deferral));
-    let indexes = table.checked_keys().map(|it| (it.oid, &it.name, it.deferral()));
-    let triggers =
-        table.constraint_triggers().map(|(trigger, it)| (trigger.oid, &it.name, it.deferral));
+    let keys = table.foreign_keys.iter().map(|key| (key.oid, &key.name, key.deferral));
+    let indexes = table.checked_keys().map(|index| (index.oid, &index.name, index.deferral()));
+    let triggers = table
+        .constraint_triggers()
+        .map(|(trigger, constraint)| (trigger.oid, &constraint.name, constraint.deferral));
     keys.chain(indexes).chain(triggers).find_map(|(oid, own, deferral)| {
         (own == name && deferral != Deferral::Never).then_some(oid)
     })
@@ -111,7 +120,7 @@ fn due_constraints(binder: &mut Binder<'_>, oids: Set<u32>) -> BoundStatement {
     for oid in oids {
         if let Some((table, _)) = catalog.index_by_oid(oid) {
             keys.push(oid);
-            connect_table(binder, table);
+            connect_table(&mut binder.range_table, table);
             continue;
         }
         let Some((table, key)) = catalog.foreign_key_by_oid(oid) else {
@@ -125,16 +134,18 @@ fn due_constraints(binder: &mut Binder<'_>, oids: Set<u32>) -> BoundStatement {
             keys.push(key.oid);
             binder.dependencies.is_single_use = true;
         }
-        let parents =
-            catalog.table_by_oid(key.parent).into_iter().flat_map(|it| catalog.partition_tree(it));
+        let parents = catalog
+            .table_by_oid(key.parent)
+            .into_iter()
+            .flat_map(|table| catalog.partition_tree(table));
         for table in [table].into_iter().chain(parents) {
-            connect_table(binder, table);
+            connect_table(&mut binder.range_table, table);
         }
     }
     if keys.is_empty() {
         return (Bound::Other(Box::new(Body::Empty)), Vec::new());
     }
-    let relations = std::mem::take(&mut binder.relations);
+    let relations = std::mem::take(&mut binder.range_table.tables);
     let command = Command::Settle(keys);
     let query = Query { command, relations, ..Query::select(Vec::new(), Vec::new()) };
     (Bound::Query(Box::new(query)), Vec::new())
@@ -149,21 +160,20 @@ fn may_reference_own_writes(catalog: &CatalogSnapshot, child: &Table, key: &Fore
     else {
         return false;
     };
-    let is_new = !old_child
-        .foreign_keys
-        .iter()
-        .any(|it| (it.oid, it.is_not_valid) == (key.oid, key.is_not_valid));
-    let mut branches = child.foreign_keys.iter().filter(|it| it.oid == key.oid);
+    let is_new = !old_child.foreign_keys.iter().any(|foreign_key| {
+        (foreign_key.oid, foreign_key.is_not_valid) == (key.oid, key.is_not_valid)
+    });
+    let mut branches = child.foreign_keys.iter().filter(|foreign_key| foreign_key.oid == key.oid);
     is_new
-        || branches.any(|it| {
-            let parent = committed.table_by_oid(it.parent).zip(catalog.table_by_oid(it.parent));
-            parent.is_some_and(|(old, new)| it.is_moved_by(old, new))
+        || branches.any(|key| {
+            let parent = committed.table_by_oid(key.parent).zip(catalog.table_by_oid(key.parent));
+            parent.is_some_and(|(old, new)| key.is_moved_by(old, new))
         })
 }
 
 /// Adds a table to the statement's relations, unless it is already there.
-pub(super) fn connect_table(binder: &mut Binder<'_>, table: &Table) {
-    if binder.relations.iter().all(|relation| relation.table != table.oid) {
-        binder.relations.push(Relation { table: table.oid, version: table.version });
+pub(super) fn connect_table(range_table: &mut RangeTable, table: &Table) {
+    if range_table.tables.iter().all(|relation| relation.table != table.oid) {
+        range_table.tables.push(Relation { table: table.oid, version: table.version });
     }
 }

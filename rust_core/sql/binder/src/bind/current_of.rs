@@ -10,13 +10,14 @@ use phantom_types::{Datum, TypeId};
 
 use super::Binder;
 use super::calls::builtin::call_by_name;
+use super::expr::text;
 use super::routines::built_in;
-use super::scope::{Item, Scope};
+use super::scope::{FromItem, Scope};
 
 /// The `tableoid` and the key of an item's row.
-fn identity(item: &Item) -> Option<[Expr; 2]> {
+fn identity(item: &FromItem) -> Option<[Expr; 2]> {
     // Reading them would need privileges on further columns.
-    item.table.as_ref().filter(|it| it.access.columns.is_none())?;
+    item.table.as_ref().filter(|table| table.access.columns.is_none())?;
     Some([item.table_oid().ok()??, item.row_key()?])
 }
 
@@ -32,20 +33,21 @@ pub(super) fn add_keys(binder: &Binder<'_>, query: &mut Query) -> Vec<u32> {
     }
     let of_relation = |relation: u16| {
         let range = binder
-            .ranges
+            .range_table
+            .entries
             .get(&relation)
-            .filter(|_| query.from.iter().any(|it| it.relations().0.contains(&relation)))?;
+            .filter(|_| query.from.iter().any(|tree| tree.relations().0.contains(&relation)))?;
         Some((
             range.table.as_ref()?.oid,
             identity(Scope::of(relation, range, false).items.first()?)?,
         ))
     };
     let found: Option<(Vec<_>, Vec<_>)> =
-        query.locks.iter().map(|it| of_relation(it.relation)).collect();
+        query.locks.iter().map(|lock| of_relation(lock.relation)).collect();
     let (tables, keys) = found.unwrap_or_default();
 
     let visible = query.visible_targets().count();
-    for key in query.sort.iter_mut().filter(|it| usize::from(it.target) >= visible) {
+    for key in query.sort.iter_mut().filter(|key| usize::from(key.target) >= visible) {
         key.target += 2 * tables.len() as u16;
     }
     query.targets.splice(visible..visible, keys.into_iter().flatten().map(Target::of));
@@ -55,7 +57,7 @@ pub(super) fn add_keys(binder: &Binder<'_>, query: &mut Query) -> Vec<u32> {
 /// The condition of an UPDATE or DELETE, whose table is the first in scope.
 pub(super) fn condition(binder: &mut Binder<'_>, clause: &CurrentOfExpr) -> Result<Expr> {
     let item = &binder.level.scope.items[0];
-    let table = item.table.clone().filter(|it| !it.is_view()).ok_or_else(|| {
+    let table = item.table.clone().filter(|table| !table.is_view()).ok_or_else(|| {
         Error::new(sqlstate::FEATURE_NOT_SUPPORTED, "WHERE CURRENT OF on a view is not supported")
     })?;
     let [partition, key] = identity(item)
@@ -64,9 +66,10 @@ pub(super) fn condition(binder: &mut Binder<'_>, clause: &CurrentOfExpr) -> Resu
     let name = &clause.cursor_name;
     let variable = binder
         .variables()
-        .and_then(|it| it.find(&[name]))
+        .and_then(|variables| variables.find(&[name]))
         .transpose()?
-        .filter(|it| it.ty == TypeId::REFCURSOR);
+        .map(|variable| variable.expr)
+        .filter(|variable| variable.ty == TypeId::REFCURSOR);
     let has_relatives =
         table.partition.is_some() || table.partitioning.is_some() || table.has_inheritance();
     let arguments = vec![
@@ -74,10 +77,10 @@ pub(super) fn condition(binder: &mut Binder<'_>, clause: &CurrentOfExpr) -> Resu
             Expr::constant(Datum::packed(TypeId::REFCURSOR, name.as_bytes()), TypeId::REFCURSOR)
         }),
         Expr::constant(Datum::Oid(table.oid), TypeId::OID),
-        Expr::constant(Datum::text(&table.name), TypeId::TEXT),
+        text(&table.name),
         Expr::truth(has_relatives),
     ];
-    let current = built_in::call(binder, CURRENT_OF, arguments, TypeId::TID);
+    let current = built_in::call(&mut binder.routines, CURRENT_OF, arguments, TypeId::TID);
     call_by_name(
         binder,
         "tideq",

@@ -6,14 +6,15 @@ use pg_query::protobuf::{self, FetchDirection};
 use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_ir::bound::{CursorLocks, Expr, Query};
 use phantom_ir::scalar::{NoColumns, Scope};
+use phantom_parser::{unsupported, words};
+use phantom_statement::internal_requests::RowReader;
+use phantom_statement::{Declared, Direction, ExecutedValue, FetchRows, Utility};
 use phantom_types::{DateOutput, Datum, EvalContext, NO_TYPMOD, SessionFormat, TypeId, format};
 
 use super::execute::{as_parameter, wrong_parameter_type};
 use super::expr::coerce::assignment_cast;
 use super::expr::location_of;
-use super::{Binder, Bound, BoundStatement, inner, unsupported, words};
-use phantom_statement::internal_requests::RowReader;
-use phantom_statement::{Declared, Direction, ExecutedValue, FetchRows, Utility};
+use super::{Binder, Bound, BoundStatement, inner};
 
 /// Bits of DECLARE's options, as the grammar sets them.
 const BINARY: i32 = 0x01;
@@ -56,7 +57,7 @@ pub(super) fn declare_cursor(
     binder.routines.cursor = Some(CursorLocks::AtStart);
     binder.routines.reader = RowReader::Cursor;
     binder.routines.is_named_cursor = !has(HOLD);
-    binder.declared = Some(Declared {
+    binder.extras.declared = Some(Declared {
         name: declare.portalname.clone(),
         scroll: (has(SCROLL) || has(NO_SCROLL)).then(|| has(SCROLL)),
         is_binary: declare.options & BINARY != 0,
@@ -78,7 +79,7 @@ fn check_read_only(query: &Query, options: i32) -> Result<()> {
         let message = "DECLARE CURSOR must not contain data-modifying statements in WITH";
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
-    let Some(clause) = query.locks.first().map(|it| it.strength) else { return Ok(()) };
+    let Some(clause) = query.locks.first().map(|lock| lock.strength) else { return Ok(()) };
     let (error, kind) = if options & SCROLL != 0 {
         let message = format!("DECLARE SCROLL CURSOR ... {clause} is not supported");
         (Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message), "Scrollable")
@@ -124,13 +125,14 @@ pub(super) fn execute_statement(
     execute: &protobuf::ExecuteStmt,
 ) -> Result<Utility> {
     // Plain literals are converted at each run, so sessions can share the result, whatever they have prepared.
-    let is_literal = |it| matches!(inner(Some(it)), Some(Node::AConst(_)));
+    let is_literal = |node| matches!(inner(Some(node)), Some(Node::AConst(_)));
     let is_shared = execute.params.iter().all(is_literal);
     binder.dependencies.is_single_use |= !is_shared;
 
-    let target = binder.context.session.and_then(|it| it.prepared.get(&execute.name));
-    let target = target.filter(|it| !is_shared && it.parameters.len() == execute.params.len());
-    let types = target.map_or_default(|it| it.parameters.as_slice());
+    let target = binder.context.session.and_then(|session| session.prepared.get(&execute.name));
+    let target =
+        target.filter(|statement| !is_shared && statement.parameters.len() == execute.params.len());
+    let types = target.map_or_default(|statement| statement.parameters.as_slice());
     let values = executed_values(binder, execute, types)?;
     Ok(Utility::Execute { name: execute.name.clone(), values })
 }
@@ -172,7 +174,7 @@ pub(super) fn executed_values(
         let param = inner(Some(param)).ok_or_else(|| Error::internal("a value is missing"))?;
         let clause = binder.level.no_aggregates_in.replace("EXECUTE parameters");
         let sets = binder.level.no_sets_in.replace("EXECUTE parameters");
-        let mut value = binder.expr(param)?;
+        let mut value = binder.expr(param)?.expr;
         if let Some(ty) = types.get(values.len()) {
             value = as_parameter(binder, value, *ty, values.len(), location_of(param))?;
         }
@@ -182,11 +184,11 @@ pub(super) fn executed_values(
                 sqlstate::FEATURE_NOT_SUPPORTED,
                 "a subquery in EXECUTE is not supported",
             );
-            return Err(binder.located(location_of(param), error));
+            return Err(binder.context.located(location_of(param), error));
         }
         if value.has_call() {
             let error = Error::unsupported("a call of a routine in EXECUTE");
-            return Err(binder.located(location_of(param), error));
+            return Err(binder.context.located(location_of(param), error));
         }
         let ty = value.ty;
         let value = Scope::new(&[], binder.context.eval).value(&value, &NoColumns);
@@ -196,10 +198,10 @@ pub(super) fn executed_values(
                 || binder.context.eval.meter.ran_out() && error.sqlstate.as_str() == "XX000";
             let absent =
                 Error::unsupported("EXECUTE with a large computed value or a sequence call");
-            if is_refused { binder.located(location_of(param), absent) } else { error }
+            if is_refused { binder.context.located(location_of(param), absent) } else { error }
         })?;
         let text = (!value.is_null()).then(|| exact_text(&value, ty, binder.context.eval));
-        let position = phantom_parser::position_of(binder.text, location_of(param));
+        let position = phantom_parser::position_of(binder.context.text, location_of(param));
         values.push(ExecutedValue { text, ty, position });
     }
     Ok(values)
@@ -228,7 +230,9 @@ fn exact_text(value: &Datum, ty: TypeId, eval: &EvalContext) -> String {
     let mut text = String::new();
     format::write_text(value, &eval.format, &mut text);
     let is_exact = eval.format.date_output == DateOutput::Iso && eval.format.extra_float_digits > 0;
-    if !is_exact && !format::read_text(ty, NO_TYPMOD, &text, eval).is_ok_and(|it| it == *value) {
+    if !is_exact
+        && !format::read_text(ty, NO_TYPMOD, &text, eval).is_ok_and(|datum| datum == *value)
+    {
         let exact = SessionFormat {
             date_output: DateOutput::Iso,
             extra_float_digits: 1,

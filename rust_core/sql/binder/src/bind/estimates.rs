@@ -9,10 +9,10 @@ use phantom_catalog::equality::is_equality;
 use phantom_catalog::system::numbers::CLASSES;
 use phantom_ir::bound::{Command, Expr, ExprKind, Query, Survey};
 use phantom_ir::scalar::{NoColumns, Scope};
+use phantom_statement::is_asked;
 use phantom_types::{Datum, FIRST_USER_OID};
 
-use super::{Binder, Bound, BoundStatement, constraints};
-use phantom_statement::is_asked;
+use super::{BindContext, Binder, Bound, BoundStatement, constraints};
 
 /// The OIDs of `pg_relation_size` and `pg_table_size`.
 const RELATION_SIZE: u32 = 2325;
@@ -27,20 +27,20 @@ pub(super) fn overriding(binder: &mut Binder<'_>, write: &Query) -> Result<Optio
         && write.from.len() == 1
         && write.targets.is_empty()
         && write.with.is_empty()
-        && !binder.shows_plan;
+        && !binder.context.shows_plan;
     if !is_plain
-        || !catalog.role(binder.context.role).is_some_and(|it| catalog.is_superuser(it.oid))
+        || !catalog.role(binder.context.role).is_some_and(|role| catalog.is_superuser(role.oid))
     {
         return Ok(None);
     }
-    let Some(table) = chosen_table(binder, &classes, write.filter.as_ref())? else {
+    let Some(table) = chosen_table(&binder.context, &classes, write.filter.as_ref())? else {
         return Ok(None);
     };
 
     let mut rows = None;
     let mut pages = None;
     for (attnum, value) in assignments {
-        match (name_of(&classes, *attnum), constant(binder, value)?) {
+        match (name_of(&classes, *attnum), constant(&binder.context, value)?) {
             ("reltuples", Some(Datum::Float4(count))) if count.is_finite() && count >= 0.0 => {
                 rows = Some(count);
             }
@@ -50,64 +50,68 @@ pub(super) fn overriding(binder: &mut Binder<'_>, write: &Query) -> Result<Optio
     }
 
     binder.dependencies.is_single_use = true;
-    binder.relations.clear();
-    constraints::connect_table(binder, &table);
-    let relations = std::mem::take(&mut binder.relations);
+    binder.range_table.tables.clear();
+    constraints::connect_table(&mut binder.range_table, &table);
+    let relations = std::mem::take(&mut binder.range_table.tables);
     let command = Command::Analyze(Survey::Given { rows, pages });
     let query = Query { command, relations, ..Query::select(Vec::new(), Vec::new()) };
     Ok(Some((Bound::Query(Box::new(query)), Vec::new())))
 }
 
 fn name_of(table: &Table, attnum: u16) -> &str {
-    table.column(attnum).map_or("", |it| &it.name)
+    table.column(attnum).map_or("", |column| &column.name)
 }
 
 /// The value of an expression that depends on neither a row nor the execution.
-fn constant(binder: &Binder<'_>, value: &Expr) -> Result<Option<Datum>> {
-    let mut is_open = |it: &Expr| match it.kind {
+fn constant(context: &BindContext<'_>, value: &Expr) -> Result<Option<Datum>> {
+    let mut is_open = |expr: &Expr| match expr.kind {
         // A size is the only volatile value that is known without running the statement.
         ExprKind::Call(RELATION_SIZE | TABLE_SIZE, _)
         | ExprKind::Const(_)
         | ExprKind::Relabel(_)
         | ExprKind::CastByText(_) => false,
         ExprKind::Call(oid, _) => {
-            is_asked(it) || Expr::call(oid, Vec::new(), it.ty).may_be_volatile()
+            is_asked(expr) || Expr::call(oid, Vec::new(), expr.ty).may_be_volatile()
         }
         _ => true,
     };
     if value.any(&mut is_open) {
         return Ok(None);
     }
-    Scope::new(&[], &binder.context.eval_now()).value(value, &NoColumns).map(Some)
+    Scope::new(&[], &context.eval_now()).value(value, &NoColumns).map(Some)
 }
 
 /// The only relation for which `oid = ..` or `relname = ..` holds, if it is a user's table with rows.
 fn chosen_table(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     classes: &Table,
     filter: Option<&Expr>,
 ) -> Result<Option<Arc<Table>>> {
-    let catalog = binder.context.catalog;
-    let Some(ExprKind::Call(operator, sides)) = filter.map(|it| &it.kind) else { return Ok(None) };
+    let catalog = context.catalog;
+    let Some(ExprKind::Call(operator, sides)) = filter.map(|filter| &filter.kind) else {
+        return Ok(None);
+    };
     let ([Expr { kind: ExprKind::Column { attnum, .. }, .. }, value], true) =
         (&sides[..], is_equality(*operator))
     else {
         return Ok(None);
     };
-    let found = match (name_of(classes, *attnum), constant(binder, value)?) {
+    let found = match (name_of(classes, *attnum), constant(context, value)?) {
         ("oid", Some(Datum::Oid(oid) | Datum::Registered(_, oid))) => catalog.table_by_oid(oid),
         ("relname", Some(name)) => {
             let name = name.as_str().unwrap_or_default();
-            let mut holders = catalog.tables().filter(|it| {
-                it.name == name
-                    || it.primary_key_name == name
-                    || it.indexes.iter().any(|index| index.name == name)
+            let mut holders = catalog.tables().filter(|table| {
+                table.name == name
+                    || table.primary_key_name == name
+                    || table.indexes.iter().any(|index| index.name == name)
             });
-            holders.next().filter(|it| it.name == name && holders.next().is_none())
+            holders.next().filter(|table| table.name == name && holders.next().is_none())
         }
         _ => None,
     };
     Ok(found
-        .filter(|it| it.oid >= FIRST_USER_OID && it.kind() == "table" && it.partitioning.is_none())
+        .filter(|table| {
+            table.oid >= FIRST_USER_OID && table.kind() == "table" && table.partitioning.is_none()
+        })
         .cloned())
 }

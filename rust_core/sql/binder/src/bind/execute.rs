@@ -8,23 +8,24 @@ use pg_query::protobuf::{self, ExecuteStmt};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_ir::bound::Expr;
-use phantom_types::{NO_TYPMOD, TypeId, always_quoted};
-
-use super::cursor::{INVALID_CURSOR_DEFINITION, executed_values, text_of};
-use super::expr::coerce::{self, can_coerce};
-use super::{Binder, Context, inner, prepare_again, statement_of};
 use phantom_parser::editor::Editor;
 use phantom_statement::Prepared;
 use phantom_statement::routine::Bound;
+use phantom_types::postgres::CastContext;
+use phantom_types::{NO_TYPMOD, TypeId, always_quoted};
+
+use super::cursor::{INVALID_CURSOR_DEFINITION, executed_values, text_of};
+use super::expr::coerce::can_coerce;
+use super::{Binder, SessionContext, inner, prepare_again, statement_of, wrapped};
 
 /// A statement whose EXECUTE has been replaced.
-pub(super) struct Expanded {
+pub(super) struct ExpandedExecute {
     pub text: String,
     /// The names of its result's columns, which the literals may have changed.
     names: Vec<String>,
 }
 
-impl Expanded {
+impl ExpandedExecute {
     /// Restores those names in the bound text.
     pub fn with_names(self, mut bound: Bound) -> Bound {
         if let Bound::Statement(statement) = &mut bound {
@@ -37,29 +38,33 @@ impl Expanded {
 }
 
 /// Replaces a statement's EXECUTE, if it has one.
-pub(super) fn expand(text: &str, node: &Node, context: Context<'_>) -> Result<Option<Expanded>> {
+pub(super) fn expand(
+    text: &str,
+    node: &Node,
+    context: SessionContext<'_>,
+) -> Result<Option<ExpandedExecute>> {
     let inside = match node {
-        Node::ExplainStmt(it) => inner(it.query.as_deref()),
-        Node::CreateTableAsStmt(it) => inner(it.query.as_deref()),
+        Node::ExplainStmt(explain) => inner(explain.query.as_deref()),
+        Node::CreateTableAsStmt(create) => inner(create.query.as_deref()),
         other => Some(other),
     };
     let Some(Node::ExecuteStmt(execute)) = inside else { return Ok(None) };
     let target = target_of(execute, context)?;
     let query = with_values(&mut Binder::new(text, &[], context)?, execute, target)?;
-    let names: Vec<_> = target.columns.iter().map(|it| it.name.clone()).collect();
+    let names: Vec<_> = target.columns.iter().map(|field| field.name.clone()).collect();
 
-    let child = |node| protobuf::Node { node: Some(node) };
+    let child = |node| wrapped(node);
     let mut node = node.clone();
     match (&mut node, statement_of(&query)?) {
-        (Node::ExplainStmt(it), query) => it.query = Some(Box::new(child(query))),
-        (Node::CreateTableAsStmt(it), Node::SelectStmt(mut query)) => {
-            let into = it.into.as_mut().expect("the statement has INTO");
+        (Node::ExplainStmt(explain), query) => explain.query = Some(Box::new(child(query))),
+        (Node::CreateTableAsStmt(create), Node::SelectStmt(mut query)) => {
+            let into = create.into.as_mut().expect("the statement has INTO");
             // WITH NO DATA still checks privileges here, and reports a count.
             if std::mem::take(&mut into.skip_data) {
                 query.limit_count = Some(Box::new(child(super::stored::parsed("0")?)));
                 query.set_limit_option(protobuf::LimitOption::Count);
             }
-            it.query = Some(Box::new(child(Node::SelectStmt(query))));
+            create.query = Some(Box::new(child(Node::SelectStmt(query))));
             let listed = &mut into.col_names;
             let others = names.into_iter().skip(listed.len());
             listed.extend(others.map(|sval| child(Node::String(protobuf::String { sval }))));
@@ -70,18 +75,18 @@ pub(super) fn expand(text: &str, node: &Node, context: Context<'_>) -> Result<Op
                 "prepared statement is not a SELECT",
             ));
         }
-        _ => return Ok(Some(Expanded { text: query, names })),
+        _ => return Ok(Some(ExpandedExecute { text: query, names })),
     }
-    Ok(Some(Expanded { text: text_of(&node)?, names: Vec::new() }))
+    Ok(Some(ExpandedExecute { text: text_of(&node)?, names: Vec::new() }))
 }
 
 /// Refuses to open a cursor for the EXECUTE of a statement that has no rows, or does not exist.
-pub(super) fn check_cursor(node: &Node, context: Context<'_>) -> Result<()> {
+pub(super) fn check_cursor(node: &Node, context: SessionContext<'_>) -> Result<()> {
     let Node::ExecuteStmt(execute) = node else { return Ok(()) };
     if context
         .session
-        .and_then(|it| it.prepared.get(&execute.name))
-        .is_some_and(|it| it.returns_rows())
+        .and_then(|session| session.prepared.get(&execute.name))
+        .is_some_and(|statement| statement.returns_rows())
     {
         return Ok(());
     }
@@ -89,9 +94,9 @@ pub(super) fn check_cursor(node: &Node, context: Context<'_>) -> Result<()> {
 }
 
 /// The statement that an EXECUTE names, if its text still has the same meaning.
-fn target_of<'a>(execute: &ExecuteStmt, context: Context<'a>) -> Result<&'a Prepared> {
+fn target_of<'a>(execute: &ExecuteStmt, context: SessionContext<'a>) -> Result<&'a Prepared> {
     let name = &execute.name;
-    let Some(target) = context.session.and_then(|it| it.prepared.get(name)) else {
+    let Some(target) = context.session.and_then(|session| session.prepared.get(name)) else {
         return Err(Error::new(
             sqlstate::INVALID_SQL_STATEMENT_NAME,
             format!("prepared statement \"{name}\" does not exist"),
@@ -116,9 +121,9 @@ fn target_of<'a>(execute: &ExecuteStmt, context: Context<'a>) -> Result<&'a Prep
         ));
     }
 
-    let types: Vec<_> = target.parameters.iter().map(|it| it.0).collect();
+    let types: Vec<_> = target.parameters.iter().map(|ty| ty.0).collect();
     if !prepare_again(target, &types, context)
-        .map_err(|it| it.with_position(0))?
+        .map_err(|error| error.with_position(0))?
         .has_result_of(target)
     {
         return Err(Error::new(
@@ -172,13 +177,13 @@ pub(super) fn as_parameter(
     at: usize,
     location: i32,
 ) -> Result<Expr> {
-    let how = coerce::Context::Assignment;
-    if !binder.parameters.is_empty() {
+    let how = CastContext::Assignment;
+    if binder.has_parameters() {
         return Err(binder.unsupported(location, "a parameter in EXECUTE"));
     }
     if !can_coerce(value.ty, ty, how) {
         let error = wrong_parameter_type(at, &binder.type_name(value.ty), &binder.type_name(ty));
-        return Err(binder.located(location, error));
+        return Err(binder.context.located(location, error));
     }
     binder.coerce(value, ty, NO_TYPMOD, how, location)
 }

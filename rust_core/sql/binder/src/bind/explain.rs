@@ -10,19 +10,20 @@ use phantom_ir::bound::{
     Analysis, AnalysisMode, DERIVED, Derived, Expr, ExprKind, JoinTree, Query, RelationNames, Rows,
     Target,
 };
-use phantom_types::{NO_TYPMOD, TypeId, format};
-
-use super::scope::Range;
-use super::{Binder, Context, inner, words};
-use phantom_parser::position_of;
+use phantom_parser::{position_of, words};
 use phantom_statement::routine::staged::{Part, Staged};
 use phantom_statement::{Body, Planned, Prepared, ResultColumn};
+use phantom_types::{NO_TYPMOD, TypeId, format};
+
+use super::scope::RangeEntry;
+use super::{BindContext, Binder, SessionContext, inner};
 
 /// The name of the only column.
 const COLUMN: &str = "QUERY PLAN";
 
-fn names_of(ranges: &Map<u16, Range>) -> RelationNames {
-    let columns = |range: &Range| range.columns.iter().map(|column| column.name.clone()).collect();
+fn names_of(ranges: &Map<u16, RangeEntry>) -> RelationNames {
+    let columns =
+        |range: &RangeEntry| range.columns.iter().map(|column| column.name.clone()).collect();
     let names = ranges.iter().map(|(at, range)| (*at, (range.name.clone(), columns(range))));
     RelationNames(names.collect())
 }
@@ -49,20 +50,22 @@ fn enclosed_query(
     text: &str,
     node: &Node,
     parameter_types: &[u32],
-    context: Context<'_>,
+    context: SessionContext<'_>,
 ) -> Result<Option<Node>> {
     let (query, into) = match node {
-        Node::DeclareCursorStmt(it) => (inner(it.query.as_deref()).cloned(), None),
-        Node::CreateTableAsStmt(it) => (inner(it.query.as_deref()).cloned(), it.into.as_ref()),
-        Node::SelectStmt(it) if it.into_clause.is_some() => {
-            let query = protobuf::SelectStmt { into_clause: None, ..(**it).clone() };
-            (Some(Node::SelectStmt(Box::new(query))), it.into_clause.as_ref())
+        Node::DeclareCursorStmt(declare) => (inner(declare.query.as_deref()).cloned(), None),
+        Node::CreateTableAsStmt(create) => {
+            (inner(create.query.as_deref()).cloned(), create.into.as_ref())
+        }
+        Node::SelectStmt(select) if select.into_clause.is_some() => {
+            let query = protobuf::SelectStmt { into_clause: None, ..(**select).clone() };
+            (Some(Node::SelectStmt(Box::new(query))), select.into_clause.as_ref())
         }
         _ => return Ok(None),
     };
-    let Some(range) = into.and_then(|it| it.rel.as_ref()) else { return Ok(query) };
+    let Some(range) = into.and_then(|into| into.rel.as_ref()) else { return Ok(query) };
     let binder = Binder::new(text, parameter_types, context)?;
-    Ok(query.filter(|_| binder.relation(&range.schemaname, &range.relname).is_none()))
+    Ok(query.filter(|_| binder.resolver().relation(&range.schemaname, &range.relname).is_none()))
 }
 
 /// Prepares an EXPLAIN.
@@ -73,7 +76,7 @@ pub(super) fn explain(
     text: &str,
     explain: &protobuf::ExplainStmt,
     parameter_types: &[u32],
-    context: Context<'_>,
+    context: SessionContext<'_>,
 ) -> Result<Prepared> {
     let options = options(text, &explain.options)?;
     let node = inner(explain.query.as_deref()).expect("EXPLAIN has a statement");
@@ -83,9 +86,10 @@ pub(super) fn explain(
     check_explainable(node)?;
 
     // Prepare the explained statement. It fires triggers only if it runs.
-    let mut binder = Binder::new(text, parameter_types, context)?;
+    let context = BindContext { shows_plan: true, ..BindContext::new(text, context) };
+    let mut binder = Binder::in_context(context, parameter_types)?;
     binder.routines.is_explained = !options.analyzes;
-    binder.shows_plan = true;
+
     let bound = binder.statement(node)?;
     let (prepared, ranges) = binder.finish(bound)?;
     let (planned, staged) = match &prepared.body {

@@ -2,13 +2,14 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
-use phantom_catalog::Table;
+use phantom_catalog::{CatalogSnapshot, Table};
 use phantom_ir::bound::{Query, depth};
 use phantom_memory::Meter;
 use phantom_optimizer::simplify::{fold, forget_unnamed, simplify};
+use phantom_statement::described::DescribedType;
 use phantom_statement::partition_choice::Selection;
 use phantom_statement::schema::SchemaChange;
-use phantom_statement::{Body, Planned, Prepared, needs};
+use phantom_statement::{Body, Planned, Prepared, ResultColumn, needs};
 use phantom_types::EvalContext;
 
 use super::expr::collation;
@@ -16,8 +17,9 @@ use super::query::nearest_ranks::limit_ranked_rows;
 use super::query::volatile_sets;
 use super::rewrite::{partitions, policies, selectors};
 use super::routines::{lazy_sets, subqueries};
-use super::scope::Range;
-use super::{Binder, Bound, BoundStatement, Context, access, literals, names, temporary};
+use super::scope::RangeEntry;
+use super::{Binder, Bound, BoundStatement, SessionContext, access, literals, names, temporary};
+use crate::bind::DeclaredType;
 use crate::bind::stored::formulas;
 
 impl Binder<'_> {
@@ -25,13 +27,13 @@ impl Binder<'_> {
     pub(super) fn finish(
         mut self,
         (body, mut columns): BoundStatement,
-    ) -> Result<(Prepared, Map<u16, Range>)> {
-        let context = self.context;
+    ) -> Result<(Prepared, Map<u16, RangeEntry>)> {
+        let context = *self.context;
         if let Bound::Query(query) = &body {
-            self.check_parameters(query)?;
+            self.parameters.check_uses(&self.context, query)?;
         }
-        let parameters = self.finish_parameters()?;
-        super::described::describe(context.catalog, &mut columns);
+        let parameters = self.parameters.types()?;
+        describe(context.catalog, &mut columns);
         let (mut plan_error, mut needs) = (None, Vec::new());
         let mut cursor_tables = Vec::new();
         let body = match body {
@@ -46,9 +48,9 @@ impl Binder<'_> {
                 body.check_sequences(context.catalog)?;
                 // Inlined triggers may call functions.
                 needs.extend(self.seen.routines.iter().copied().map(needs::Need::execute));
-                self.seen.others.retain(|it| !needs.contains(it));
+                self.seen.others.retain(|need| !needs.contains(need));
                 needs.append(&mut self.seen.others);
-                access::waive_for_owner(&self, &mut needs);
+                access::waive_for_owner(self.resolver(), &mut needs);
                 body
             }
             Bound::Other(body) => {
@@ -57,21 +59,14 @@ impl Binder<'_> {
             }
         };
         // The step of a VACUUM or a DROP INDEX has checked ownership instead.
-        if let (Body::Lock(lock), None) = (&body, self.step_kind()) {
+        if let (Body::Lock(lock), None) = (&body, self.context.step_kind()) {
             needs = lock.needs();
         }
-        names::refuse_system_writes(&self, &body)?;
+        names::refuse_system_writes(&self.context, &body)?;
         temporary::refuse_others(&body, context)?;
         temporary::refuse_defaults(&body, &self.dependencies.named, context)?;
-        let own = context.settings.temporary_schema();
-        let is_own = |change: &SchemaChange| change.names().iter().any(|(it, _)| **it == **own);
-        self.dependencies.is_single_use |= matches!(&body, Body::Schema(change) if is_own(change));
-        if matches!(body, Body::Schema(_)) {
-            // The new relation's columns derive from the tables that were read, so it depends on them.
-            let read = self.relations.iter().map(|relation| relation.table);
-            self.dependencies
-                .relations
-                .extend(read.filter_map(|oid| context.catalog.table_by_oid(oid).cloned()));
+        if let Body::Schema(change) = &body {
+            self.add_dependencies_of(change);
         }
         let is_query = matches!(body, Body::Query(_) | Body::Staged(_));
         self.dependencies.follows_catalog |= self.routines.is_used && is_query;
@@ -85,20 +80,32 @@ impl Binder<'_> {
             absent_routines: self.routines.absent.into_iter().collect(),
             needs: self.lookups.applied_to(needs),
             plan_error,
-            cluster_call: self.cluster_call,
-            partition_steps: self.partition_steps,
-            exemptions: self.exemptions,
+            cluster_call: self.extras.cluster_call,
+            partition_steps: self.extras.partition_steps,
+            exemptions: self.context.exemptions.cloned(),
             cursor: self.routines.cursor,
-            parameter_domains: self.parameter_domains,
+            parameter_domains: self.parameters.domains(),
             cursor_tables,
-            ..Prepared::new(self.text, body, parameters, columns)
+            ..Prepared::new(self.context.text, body, parameters, columns)
         };
         let prepared = self.dependencies.record_in(prepared, context.catalog);
-        let prepared = match self.declared {
+        let prepared = match self.extras.declared {
             Some(declared) => prepared.declared(declared),
             None => prepared,
         };
-        Ok((prepared, self.ranges))
+        Ok((prepared, self.range_table.entries))
+    }
+
+    /// Records the facts that a schema change relies on.
+    fn add_dependencies_of(&mut self, change: &SchemaChange) {
+        let temporary = self.context.settings.temporary_schema();
+        self.dependencies.is_single_use |=
+            change.names().iter().any(|(schema, _)| **schema == **temporary);
+
+        // The new relation's columns derive from the tables that were read, so it depends on them.
+        let read = self.range_table.tables.iter().map(|relation| relation.table);
+        let tables = read.filter_map(|oid| self.context.catalog.table_by_oid(oid).cloned());
+        self.dependencies.relations.extend(tables);
     }
 
     /// Makes a query ready to run. Also returns the error of constant folding.
@@ -107,14 +114,15 @@ impl Binder<'_> {
         // Folding and inlined triggers can name further sequences.
         self.seen.others.extend(needs::of_sequences(&query, &self.lookups.identities));
         simplify(&mut query)?;
-        let tables = tables_of(&query, self.context);
+        let tables = tables_of(&query, *self.context);
         limit_ranked_rows(self, &mut query, &tables)?;
-        volatile_sets::tie_to_rows(self, &mut query, &tables)?;
-        let choice = if self.shows_plan { None } else { selectors::choice_of(self, &mut query)? };
+        volatile_sets::tie_to_rows(&mut self.range_table, &mut query, &tables)?;
+        let choice =
+            if self.context.shows_plan { None } else { selectors::choice_of(self, &mut query)? };
         let planned = match choice {
             Some(choice) => {
                 depth::bound(&mut query.clone())?;
-                let tables = tables_of(&query, self.context);
+                let tables = tables_of(&query, *self.context);
                 Planned {
                     point: None,
                     shared: None,
@@ -131,15 +139,18 @@ impl Binder<'_> {
 /// Applies the passes that need a statement's whole query, as it was written.
 fn complete(binder: &mut Binder<'_>, query: &mut Query) -> Result<()> {
     subqueries::inline_sets(binder, query);
-    lazy_sets::check(binder, query)?;
+    lazy_sets::check(&binder.context, &mut binder.routines, query)?;
     collation::strip(query);
     forget_unnamed(query);
     super::system_columns::refuse_places(query);
-    super::money::check_locale(binder, query)
+    super::money::check_locale(&binder.context, &mut binder.dependencies, query)
 }
 
-fn tables_of(query: &Query, context: Context<'_>) -> Vec<Arc<Table>> {
-    let tables = query.relations.iter().map(|it| context.catalog.table_by_oid(it.table).cloned());
+fn tables_of(query: &Query, context: SessionContext<'_>) -> Vec<Arc<Table>> {
+    let tables = query
+        .relations
+        .iter()
+        .map(|relation| context.catalog.table_by_oid(relation.table).cloned());
     tables.collect::<Option<_>>().expect("a bound table is in the catalog snapshot")
 }
 
@@ -154,7 +165,7 @@ fn with_partitions(
     query.indexes = formulas::index_formulas(binder, &query.relations)?;
     query.dependents = binder.dependents(&query)?;
 
-    let tables = tables_of(&query, binder.context);
+    let tables = tables_of(&query, *binder.context);
     Ok(Planned::new(query, tables))
 }
 
@@ -166,14 +177,14 @@ fn with_partitions(
 pub fn prepare_partitions(
     statement: &Prepared,
     selection: Selection,
-    context: Context<'_>,
+    context: SessionContext<'_>,
 ) -> Result<Arc<Prepared>> {
     let general = statement.query().expect("the statement is a query");
     let choice = general.choice.as_ref().expect("the statement chooses partitions");
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
-    let mut binder = Binder::new(&statement.text, &[], Context { eval: &eval, ..context })?;
-    binder.next_derived = choice.counts.derived;
-    binder.next_common = choice.counts.common;
+    let mut binder = Binder::new(&statement.text, &[], SessionContext { eval: &eval, ..context })?;
+    binder.range_table.next_derived = choice.counts.derived;
+    binder.range_table.next_cte = choice.counts.common;
 
     let mut query = Query::clone(&general.query);
     query.relations.truncate(choice.counts.relations);
@@ -188,4 +199,14 @@ pub fn prepare_partitions(
         choice.keep(selection, Arc::clone(&plan));
     }
     Ok(plan)
+}
+
+/// Adds the types that clients see to the result columns that are arrays or rows.
+fn describe(catalog: &CatalogSnapshot, columns: &mut [ResultColumn]) {
+    for column in columns.iter_mut().filter(|column| column.ty.is_array() || column.ty.is_row()) {
+        let fits = |oid: &u32| catalog.domain_column(*oid).is_some_and(|base| base.ty == column.ty);
+        let domain = DeclaredType::of_domain(column.domain.filter(fits));
+        let oid = column.row_type.map_or(domain, DeclaredType::Row).oid(column.ty);
+        column.described = DescribedType::of(catalog, oid, column.ty).map(Arc::new);
+    }
 }

@@ -2,22 +2,20 @@
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ObjectType, RoleSpecType};
-
 use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_catalog::large_objects::{COMMENT, GRANT, SCHEMA, SET_OWNER, object_tables};
 use phantom_catalog::{PUBLIC_ROLE, Role};
+use phantom_statement::routine::staged::Verb;
+use phantom_statement::schema::{Step, StepKind};
 use phantom_types::Right;
 
 use super::routines::block_statement;
-use super::{Binder, BoundStatement, inner, objects};
-use phantom_statement::routine::staged::Verb;
-use phantom_statement::schema::{Step, StepKind};
+use super::{BindContext, Binder, BoundStatement, Resolver, inner, objects};
 
 /// Whether a schema is that of large objects, and the role is a superuser.
-pub fn may_create_schema(binder: &Binder<'_>, name: &str) -> bool {
-    let catalog = binder.context.catalog;
-    name == SCHEMA
-        && catalog.role(binder.context.role).is_some_and(|it| catalog.is_superuser(it.oid))
+pub fn may_create_schema(context: &BindContext<'_>, name: &str) -> bool {
+    let catalog = context.catalog;
+    name == SCHEMA && catalog.role(context.role).is_some_and(|role| catalog.is_superuser(role.oid))
 }
 
 /// The FROM item that has the rows of `pg_largeobject`, `pg_largeobject_metadata` or `pg_description`, once large
@@ -30,13 +28,16 @@ pub(super) fn stored_range(
     range: &protobuf::RangeVar,
 ) -> Result<Option<Node>> {
     let name = &range.relname;
-    let is_in_view = binder.routines.is_printed || !binder.views.is_empty();
+    let is_in_view = binder.routines.is_printed || !binder.source.views.is_empty();
     if !(name.starts_with("pg_largeobject") || name == "pg_description" && !is_in_view)
-        || binder.relation(&range.schemaname, name).is_none_or(|it| it.schema != "pg_catalog")
+        || binder
+            .resolver()
+            .relation(&range.schemaname, name)
+            .is_none_or(|table| table.schema != "pg_catalog")
     {
         return Ok(None);
     }
-    binder.looked_for((SCHEMA.to_owned(), name.clone()));
+    binder.resolver().looked_for((SCHEMA.to_owned(), name.clone()));
     if binder.context.catalog.table(SCHEMA, name).is_none() {
         return Ok(None);
     }
@@ -47,17 +48,17 @@ pub(super) fn stored_range(
 }
 
 /// Whether a large object of the database has ever had a comment.
-pub(super) fn has_comments(binder: &Binder<'_>) -> bool {
-    binder.looked_for((SCHEMA.to_owned(), "pg_description".to_owned()));
-    binder.context.catalog.table(SCHEMA, "pg_description").is_some()
+pub(super) fn has_comments(resolver: Resolver<'_>) -> bool {
+    resolver.looked_for((SCHEMA.to_owned(), "pg_description".to_owned()));
+    resolver.context.catalog.table(SCHEMA, "pg_description").is_some()
 }
 
 /// Whether a statement changes the owner, the privileges or the comment of large objects.
 pub(super) fn are_changed_by(node: &Node) -> bool {
     let kind = match node {
-        Node::AlterOwnerStmt(it) => it.object_type(),
-        Node::GrantStmt(it) => it.objtype(),
-        Node::CommentStmt(it) => it.objtype(),
+        Node::AlterOwnerStmt(alter) => alter.object_type(),
+        Node::GrantStmt(grant) => grant.objtype(),
+        Node::CommentStmt(comment) => comment.objtype(),
         _ => return false,
     };
     kind == ObjectType::ObjectLargeobject
@@ -132,9 +133,9 @@ fn grant_call(binder: &Binder<'_>, grant: &protobuf::GrantStmt) -> Result<String
         };
     }
 
-    let objects: Vec<_> = grant.objects.iter().map(|it| number_of(Some(it))).collect();
+    let objects: Vec<_> = grant.objects.iter().map(|node| number_of(Some(node))).collect();
     let [objects, roles] = [objects, roles]
-        .map(|it| format!("pg_catalog.unnest('{{{}}}'::pg_catalog.oid[])", it.join(",")));
+        .map(|oids| format!("pg_catalog.unnest('{{{}}}'::pg_catalog.oid[])", oids.join(",")));
     Ok(format!("{GRANT}(o, r, {rights}, {}) FROM {objects} o, {roles} r", grant.is_grant))
 }
 
@@ -142,9 +143,9 @@ fn grant_call(binder: &Binder<'_>, grant: &protobuf::GrantStmt) -> Result<String
 /// looks for them in all databases.
 pub fn steps_for_owners(binder: &mut Binder<'_>, node: &Node) -> Vec<Step> {
     let (roles, new) = match node {
-        Node::DropRoleStmt(it) => (&it.roles, None),
-        Node::DropOwnedStmt(it) => (&it.roles, None),
-        Node::ReassignOwnedStmt(it) => (&it.roles, it.newrole.as_ref()),
+        Node::DropRoleStmt(removal) => (&removal.roles, None),
+        Node::DropOwnedStmt(removal) => (&removal.roles, None),
+        Node::ReassignOwnedStmt(reassign) => (&reassign.roles, reassign.newrole.as_ref()),
         _ => return Vec::new(),
     };
     binder.dependencies.is_single_use = true;
@@ -154,16 +155,22 @@ pub fn steps_for_owners(binder: &mut Binder<'_>, node: &Node) -> Vec<Step> {
 
     // Find the tables of objects, each with its database unless that is the session's.
     let mut stores: Vec<_> =
-        catalog.table(SCHEMA, "objects").map(|it| (it, None)).into_iter().collect();
-    if let Some(cluster) = binder.context.session.map(|it| &it.cluster).filter(|_| drops_role) {
-        for table in object_tables(cluster).filter(|it| catalog.table_by_oid(it.oid).is_none()) {
+        catalog.table(SCHEMA, "objects").map(|table| (table, None)).into_iter().collect();
+    if let Some(cluster) =
+        binder.context.session.map(|session| &session.cluster).filter(|_| drops_role)
+    {
+        for table in
+            object_tables(cluster).filter(|table| catalog.table_by_oid(table.oid).is_none())
+        {
             let database = cluster.database_by_oid(cluster.database_of(table));
-            stores.extend(database.map(|it| (table, Some((it.name.clone(), it.oid)))));
+            stores.extend(
+                database.map(|database| (table, Some((database.name.clone(), database.oid)))),
+            );
         }
     }
 
     // The statement itself reports unknown roles, before its steps run.
-    let new = new.and_then(|it| objects::existing_role(binder, it).ok());
+    let new = new.and_then(|role| objects::existing_role(binder, role).ok());
     let existing = roles.iter().filter_map(|role| match inner(Some(role))? {
         Node::RoleSpec(role) => objects::existing_role(binder, role).ok(),
         _ => None,
@@ -171,16 +178,16 @@ pub fn steps_for_owners(binder: &mut Binder<'_>, node: &Node) -> Vec<Step> {
     let mut steps = Vec::new();
     for old in existing {
         for (table, database) in &stores {
-            let owner = catalog.role_by_oid(table.access.owner).map(|it| it.name.clone());
+            let owner = catalog.role_by_oid(table.access.owner).map(|role| role.name.clone());
             let own = match new {
                 Some(new) => moves(old, new),
                 None if matches!(node, Node::DropOwnedStmt(_)) => removals(old),
                 None => vec![search_for(old, database.clone())],
             };
-            steps.extend(own.into_iter().map(|it| Step {
+            steps.extend(own.into_iter().map(|step| Step {
                 owner: owner.clone(),
                 owners_purpose: StepKind::Maintenance,
-                ..it
+                ..step
             }));
         }
     }
@@ -188,9 +195,10 @@ pub fn steps_for_owners(binder: &mut Binder<'_>, node: &Node) -> Vec<Step> {
 }
 
 /// The OIDs of the tables that the steps of DROP ROLE search.
-pub fn searched_tables(binder: &Binder<'_>) -> Vec<u32> {
-    let of_cluster = binder.context.session.into_iter().flat_map(|it| object_tables(&it.cluster));
-    of_cluster.chain(binder.context.catalog.table(SCHEMA, "objects")).map(|it| it.oid).collect()
+pub fn searched_tables(context: &BindContext<'_>) -> Vec<u32> {
+    let of_cluster =
+        context.session.into_iter().flat_map(|session| object_tables(&session.cluster));
+    of_cluster.chain(context.catalog.table(SCHEMA, "objects")).map(|table| table.oid).collect()
 }
 
 /// The steps that give a role's objects to another. Those with grants are changed one at a time.

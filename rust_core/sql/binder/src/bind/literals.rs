@@ -7,12 +7,12 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_catalog::Language;
+use phantom_statement::LiteralReading;
 use phantom_types::{
     DateOrder, Datum, EvalContext, IntervalOutput, SessionFormat, TimeZone, TypeId, format,
 };
 
-use super::{Binder, Context};
-use phantom_statement::LiteralReading;
+use super::{Binder, SessionContext};
 
 /// The state of a statement's literals that depend on the session.
 #[derive(Default)]
@@ -36,11 +36,11 @@ pub(super) fn note(binder: &mut Binder<'_>, ty: TypeId) -> EvalContext {
     binder.literals.has_any = true;
 
     let routine =
-        binder.routines.inlining.last().and_then(|it| binder.context.catalog.routine(*it));
-    if routine.is_some_and(|it| it.language == Language::Sql) {
+        binder.routines.inlining.last().and_then(|oid| binder.context.catalog.routine(*oid));
+    if routine.is_some_and(|routine| routine.language == Language::Sql) {
         binder.literals.has_inlined = true;
         // The body itself is one level.
-        if binder.outer.len() > 1 || !binder.parameters.is_empty() {
+        if binder.outer.levels.len() > 1 || binder.has_parameters() {
             binder.dependencies.follows_formats = true;
             return eval;
         }
@@ -59,10 +59,10 @@ pub(super) fn check_inlined(
     (value, reads_clock): &(Datum, bool),
 ) -> Result<()> {
     let mut routines =
-        binder.routines.inlining.iter().filter_map(|it| binder.context.catalog.routine(*it));
+        binder.routines.inlining.iter().filter_map(|oid| binder.context.catalog.routine(*oid));
     if binder.literals.is_in_storable_call
         || ty.is_registered()
-        || routines.all(|it| it.language == Language::Sql)
+        || routines.all(|routine| routine.language == Language::Sql)
     {
         return Ok(());
     }
@@ -94,14 +94,14 @@ pub(super) fn reading(binder: &Binder<'_>) -> Option<Arc<LiteralReading>> {
     if binder.literals.kept.is_some() || !binder.literals.has_any {
         return binder.literals.kept.clone();
     }
-    let Context { catalog, settings, eval, .. } = binder.context;
-    let tables = binder.ranges.values().filter_map(|it| it.table.as_ref());
+    let SessionContext { catalog, settings, eval, .. } = *binder.context;
+    let tables = binder.range_table.entries.values().filter_map(|entry| entry.table.as_ref());
     let relations = tables
         .chain(&binder.dependencies.relations)
-        .filter_map(|it| catalog.table_by_oid(it.oid))
+        .filter_map(|table| catalog.table_by_oid(table.oid))
         .cloned()
         .collect();
     let routines =
-        binder.routines.called.iter().filter_map(|it| catalog.routine(*it)).cloned().collect();
+        binder.routines.called.iter().filter_map(|oid| catalog.routine(*oid)).cloned().collect();
     Some(Arc::new(LiteralReading::new(relations, routines, catalog, settings, eval)))
 }

@@ -9,23 +9,21 @@ use pg_query::protobuf::{self, BoolExpr, BoolExprType, SelectStmt};
 use phantom_base::sync::Arc;
 use phantom_catalog::Table;
 use phantom_ir::bound::{CursorLocks, Expr, ExprKind, JoinKind, JoinTree, Query, WaitPolicy};
+use phantom_statement::LockingCursor;
+use phantom_statement::routine::{Binding, Bound, CursorPart, Environment, Shape, Usage};
 use phantom_types::{TypeId, quoted};
 
-use super::Binder;
 use super::cursor::text_of;
 use super::routines::CURRENT_SETTING;
 use super::routines::nested::bind_text;
+use super::{Binder, wrapped};
+use crate::bind::routines::Routines;
 use crate::bind::stored::parsed;
-use phantom_statement::LockingCursor;
-use phantom_statement::routine::{Binding, Bound, CursorPart, Environment, Shape, Usage};
-
-fn node(node: Node) -> protobuf::Node {
-    protobuf::Node { node: Some(node) }
-}
+use crate::bind::{BindContext, RangeTable};
 
 /// Prepares the binder for a routine's text, which may be the query of a cursor or a part of one.
-pub(super) fn enter(binder: &mut Binder<'_>, environment: &Environment) {
-    (binder.routines.cursor, binder.routines.is_named_cursor) = match environment.cursor_part {
+pub(super) fn enter(routines: &mut Routines, environment: &Environment) {
+    (routines.cursor, routines.is_named_cursor) = match environment.cursor_part {
         Some(CursorPart::Listing) => (Some(CursorLocks::AtFetch), false),
         Some(CursorPart::Locking { has_keys }) => (None, has_keys),
         None => (environment.is_cursor.then_some(CursorLocks::AtStart), environment.is_cursor),
@@ -40,16 +38,18 @@ pub(super) fn split(
     query: &Query,
     environment: Option<&Environment>,
 ) {
-    let is_declared = binder.declared.is_some() && environment.is_none();
+    let is_declared = binder.extras.declared.is_some() && environment.is_none();
     let statement = match statement {
-        Node::DeclareCursorStmt(declare) => declare.query.as_ref().and_then(|it| it.node.as_ref()),
+        Node::DeclareCursorStmt(declare) => {
+            declare.query.as_ref().and_then(|node| node.node.as_ref())
+        }
         other => Some(other),
     };
     if let Some(Node::SelectStmt(select)) = statement
         && binder.routines.cursor == Some(CursorLocks::AtStart)
         && is_divisible(query)
-        && !follows_session(binder, query)
-        && (is_declared || is_queue(binder, query))
+        && !follows_session(&binder.range_table, query)
+        && (is_declared || is_queue(&binder.context, &binder.range_table, query))
         && let Some(environment) = environment.cloned().or_else(|| of_parameters(binder))
     {
         binder.routines.locking = parts(binder, select, query, environment);
@@ -60,7 +60,7 @@ pub(super) fn split(
 fn is_divisible(query: &Query) -> bool {
     let mut has_subquery = false;
     query.for_each_query(&mut |_| has_subquery = true);
-    let tables: usize = query.from.iter().map(|it| it.relations().0.len()).sum();
+    let tables: usize = query.from.iter().map(|tree| tree.relations().0.len()).sum();
     !query.locks.is_empty()
         && query.locks.len() == tables
         && query.limit.is_none()
@@ -70,29 +70,29 @@ fn is_divisible(query: &Query) -> bool {
 }
 
 /// Whether policies or settings decide its rows. Later parts would see their later states.
-fn follows_session(binder: &Binder<'_>, query: &Query) -> bool {
+fn follows_session(range_table: &RangeTable, query: &Query) -> bool {
     let mut is_setting =
-        |it: &Expr| matches!(&it.kind, ExprKind::Call(oid, _) if CURRENT_SETTING.contains(oid));
+        |expr: &Expr| matches!(&expr.kind, ExprKind::Call(oid, _) if CURRENT_SETTING.contains(oid));
     let mut reads_setting = false;
-    query.for_each_expr(&mut |it| reads_setting |= it.any(&mut is_setting));
-    reads_setting || tables_of(binder).any(|it| it.security.is_enabled)
+    query.for_each_expr(&mut |expr| reads_setting |= expr.any(&mut is_setting));
+    reads_setting || tables_of(range_table).any(|table| table.security.is_enabled)
 }
 
 /// Whether it skips locked rows, so that locking them all would hide them from other sessions. Each part is checked as a
 /// statement that also reads the keys, so its rights must be the session's own, and cover whole tables.
-fn is_queue(binder: &Binder<'_>, query: &Query) -> bool {
-    query.locks.iter().all(|it| it.taken == WaitPolicy::Skip)
-        && !binder.context.settings.is_in_definer()
-        && tables_of(binder).all(|it| it.access.columns.is_none())
+fn is_queue(context: &BindContext<'_>, range_table: &RangeTable, query: &Query) -> bool {
+    query.locks.iter().all(|lock| lock.taken == WaitPolicy::Skip)
+        && !context.settings.is_in_definer()
+        && tables_of(range_table).all(|table| table.access.columns.is_none())
 }
 
-fn tables_of<'b>(binder: &'b Binder<'_>) -> impl Iterator<Item = &'b Arc<Table>> {
-    binder.ranges.values().filter_map(|it| it.table.as_ref())
+fn tables_of(range_table: &RangeTable) -> impl Iterator<Item = &Arc<Table>> {
+    range_table.entries.values().filter_map(|entry| entry.table.as_ref())
 }
 
 /// The parameters of a client's statement, as variables.
 fn of_parameters(binder: &mut Binder<'_>) -> Option<Environment> {
-    let shapes: Vec<Shape> = binder.finish_parameters().ok()?.into_iter().map(Shape::of).collect();
+    let shapes: Vec<Shape> = binder.parameters.types().ok()?.into_iter().map(Shape::of).collect();
     Some(Environment {
         positional: shapes.len(),
         shapes,
@@ -109,12 +109,12 @@ fn parts(
     mut environment: Environment,
 ) -> Option<LockingCursor> {
     let (keys, arrays): (Vec<String>, Vec<TypeId>) =
-        keys_of_rows(binder, query)?.into_iter().unzip();
+        keys_of_rows(&binder.range_table, query)?.into_iter().unzip();
     let bind = |text: &str, environment: &Environment| match bind_text(
         text,
         &Usage::Statement,
         environment,
-        binder.context,
+        *binder.context,
     ) {
         Ok(Bound::Statement(statement)) => Some(statement),
         _ => None,
@@ -123,7 +123,8 @@ fn parts(
     environment.cursor_part = Some(CursorPart::Listing);
     let select = with_keys(select, &keys)?;
     let listing_text = text_of(&Node::SelectStmt(Box::new(select.clone()))).ok()?;
-    let listing = bind(&listing_text, &environment).filter(|it| it.cursor.is_some())?;
+    let listing =
+        bind(&listing_text, &environment).filter(|statement| statement.cursor.is_some())?;
 
     // The arrays of keys are further variables.
     let first_array = environment.shapes.len();
@@ -142,9 +143,9 @@ fn parts(
 fn with_keys(select: &SelectStmt, keys: &[String]) -> Option<SelectStmt> {
     let mut listing = select.clone();
     for key in keys {
-        let val = Some(Box::new(node(parsed(key).ok()?)));
+        let val = Some(Box::new(wrapped(parsed(key).ok()?)));
         let target = protobuf::ResTarget { name: "?key?".to_owned(), val, ..Default::default() };
-        listing.target_list.push(node(Node::ResTarget(Box::new(target))));
+        listing.target_list.push(wrapped(Node::ResTarget(Box::new(target))));
     }
     Some(listing)
 }
@@ -158,13 +159,13 @@ fn locking_text(select: &SelectStmt, keys: &[String], arrays: &[String]) -> Opti
         .collect();
     if keys.len() > 1 {
         let unnested: Vec<String> =
-            arrays.iter().map(|it| format!("pg_catalog.unnest({})", quoted(it))).collect();
+            arrays.iter().map(|array| format!("pg_catalog.unnest({})", quoted(array))).collect();
         conditions.push(format!("({}) IN (SELECT {})", keys.join(", "), unnested.join(", ")));
     }
-    let mut filter = node(parsed(&conditions.join(" AND ")).ok()?);
+    let mut filter = wrapped(parsed(&conditions.join(" AND ")).ok()?);
     if let Some(own) = select.where_clause.as_deref() {
         let args = vec![own.clone(), filter];
-        filter = node(Node::BoolExpr(Box::new(BoolExpr {
+        filter = wrapped(Node::BoolExpr(Box::new(BoolExpr {
             boolop: BoolExprType::AndExpr.into(),
             args,
             ..Default::default()
@@ -175,11 +176,11 @@ fn locking_text(select: &SelectStmt, keys: &[String], arrays: &[String]) -> Opti
 }
 
 /// The qualified key columns that identify the query's rows, each with its array type.
-fn keys_of_rows(binder: &Binder<'_>, query: &Query) -> Option<Vec<(String, TypeId)>> {
+fn keys_of_rows(range_table: &RangeTable, query: &Query) -> Option<Vec<(String, TypeId)>> {
     let (mut pending, mut keys): (Vec<&JoinTree>, _) = (query.from.iter().collect(), Vec::new());
     while let Some(tree) = pending.pop() {
         let range = match tree {
-            JoinTree::Relation(relation) => binder.ranges.get(relation)?,
+            JoinTree::Relation(relation) => range_table.entries.get(relation)?,
             JoinTree::Join { kind: JoinKind::Inner, left, right, .. } => {
                 pending.extend([&**left, &**right]);
                 continue;
@@ -189,11 +190,13 @@ fn keys_of_rows(binder: &Binder<'_>, query: &Query) -> Option<Vec<(String, TypeI
         for attnum in &range
             .table
             .as_ref()
-            .filter(|it| !it.primary_key.is_empty() && !it.has_children())?
+            .filter(|table| !table.primary_key.is_empty() && !table.has_children())?
             .primary_key
         {
-            let column =
-                range.columns.get(usize::from(*attnum) - 1).filter(|it| !it.ty.is_array())?;
+            let column = range
+                .columns
+                .get(usize::from(*attnum) - 1)
+                .filter(|column| !column.ty.is_array())?;
             keys.push((
                 format!("{}.{}", quoted(&range.name), quoted(&column.name)),
                 column.ty.array()?,

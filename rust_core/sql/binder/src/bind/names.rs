@@ -4,17 +4,17 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AExprKind, MinMaxOp, SqlValueFunctionOp, SubLinkType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::Declared;
-use phantom_catalog::{NO_COLOCATION, Table, system};
+use phantom_catalog::{Declared, NO_COLOCATION, Table, system};
 use phantom_ir::bound::{Expr, ExprKind};
-
-use super::newer_columns;
-use super::routines::bound_names;
-use super::scope::{Item, Scope};
-use super::system_columns;
-use super::{Binder, inner, strings_of, unsupported};
+use phantom_parser::unsupported;
 use phantom_statement::Body;
 use phantom_statement::schema::SchemaChange;
+
+use super::routines::bound_names;
+use super::scope::{FromItem, Scope};
+use super::{
+    BindContext, Binder, RangeTable, TypedExpr, inner, newer_columns, strings_of, system_columns,
+};
 
 /// PostgreSQL's system columns, which are unsupported here.
 pub const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"];
@@ -33,7 +33,7 @@ pub fn refuse_system_catalog(schema: &str, name: &str) -> Result<()> {
 ///
 /// # Errors
 /// `42501`; `0A000` for row locks and a superuser's writes, which PostgreSQL allows.
-pub(super) fn refuse_system_writes(binder: &Binder<'_>, body: &Body) -> Result<()> {
+pub(super) fn refuse_system_writes(context: &BindContext<'_>, body: &Body) -> Result<()> {
     let refused = |name: &str| {
         let message = format!("permission denied: \"{name}\" is a system catalog");
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
@@ -42,9 +42,8 @@ pub(super) fn refuse_system_writes(binder: &Binder<'_>, body: &Body) -> Result<(
         Body::Query(planned) => {
             let is_systems = |table: &&Arc<Table>| table.colocation == NO_COLOCATION;
             if let Some(table) = planned.written_tables().find(is_systems) {
-                let catalog = binder.context.catalog;
-                if catalog.role(binder.context.role).is_some_and(|it| catalog.is_superuser(it.oid))
-                {
+                let catalog = context.catalog;
+                if catalog.role(context.role).is_some_and(|role| catalog.is_superuser(role.oid)) {
                     return Err(Error::unsupported(format!(
                         "writing system catalog {}",
                         table.name
@@ -98,21 +97,23 @@ pub fn qualified<'a>(words: &[&'a str], database: &str) -> Result<(Option<&'a st
     }
 }
 
-impl<'a> Binder<'a> {
-    /// The name of the database that the session is in.
-    pub fn database(&self) -> &'a str {
-        &self.context.catalog.database().name
+impl RangeTable {
+    /// The position of a column's first reference, preferring one outside aggregates.
+    pub(super) fn used_at(&self, relation: u16, attnum: u16) -> i32 {
+        let place = |inside| self.first_use.get(&(inside, relation, attnum)).copied();
+        place(false).or_else(|| place(true)).unwrap_or(-1)
     }
 }
 
 impl Binder<'_> {
     /// Resolves a column reference.
-    pub(super) fn column_reference(&mut self, column: &protobuf::ColumnRef) -> Result<Expr> {
+    pub(super) fn column_reference(&mut self, column: &protobuf::ColumnRef) -> Result<TypedExpr> {
         let fields = strings_of(&column.fields);
 
         // The only field that is not a name is `*`.
         if fields.len() != column.fields.len() {
-            let (schema, table) = self.at(column.location, qualified(&fields, self.database()))?;
+            let (schema, table) =
+                self.at(column.location, qualified(&fields, self.context.database()))?;
             self.at(column.location, self.qualified_item(schema, table))?;
             return Err(
                 self.unsupported(column.location, format!("whole-row reference to \"{table}\""))
@@ -123,7 +124,7 @@ impl Binder<'_> {
             [name] => self.bare_column(name),
             [table, name] => self.qualified_column(None, table, name),
             [schema, table, name] => self.qualified_column(Some(schema), table, name),
-            [database, schema, table, name] if *database == self.database() => {
+            [database, schema, table, name] if *database == self.context.database() => {
                 self.qualified_column(Some(schema), table, name)
             }
             [_, _, _, _] => Err(Error::new(
@@ -136,7 +137,7 @@ impl Binder<'_> {
             )),
         };
 
-        if self.is_kept() && fields.last() == Some(&"tableoid") {
+        if self.level.is_table_expression() && fields.last() == Some(&"tableoid") {
             // It would be stored as a constant, which is wrong for a new table, a child and a restored table.
             return Err(self.unsupported(
                 column.location,
@@ -158,26 +159,22 @@ impl Binder<'_> {
     pub(super) fn note_use(&mut self, expr: &Expr, location: i32) {
         if let ExprKind::Column { relation, attnum } = expr.kind {
             let place = (self.level.inside_aggregate, relation, attnum);
-            self.first_use.entry(place).or_insert(location);
-            if !self.is_kept() {
+            self.range_table.first_use.entry(place).or_insert(location);
+            if !self.level.is_table_expression() {
                 self.seen.columns.read.insert((relation, attnum));
             }
         }
     }
 
-    /// The position of a column's first reference, preferring one outside aggregates.
-    pub(super) fn used_at(&self, relation: u16, attnum: u16) -> i32 {
-        let place = |inside| self.first_use.get(&(inside, relation, attnum)).copied();
-        place(false).or_else(|| place(true)).unwrap_or(-1)
-    }
-
     /// The scopes that names are looked up in, the nearest first.
     pub(super) fn scopes(&self) -> impl Iterator<Item = &Scope> {
-        let outer = self.outer.iter().rev().map(|level| &level.scope);
-        std::iter::once(&self.level.scope).chain(outer).chain(self.variables().map(|it| &it.scope))
+        let outer = self.outer.levels.iter().rev().map(|level| &level.scope);
+        std::iter::once(&self.level.scope)
+            .chain(outer)
+            .chain(self.variables().map(|variables| &variables.scope))
     }
 
-    fn bare_column(&self, name: &str) -> Result<Expr> {
+    fn bare_column(&self, name: &str) -> Result<TypedExpr> {
         for scope in self.scopes() {
             if let Some(found) = scope.bare(name)? {
                 return Ok(found);
@@ -185,16 +182,19 @@ impl Binder<'_> {
             if name == "tableoid"
                 && let Some(oid) = scope.table_oid()?
             {
-                return Ok(oid);
+                return Ok(oid.into());
             }
         }
-        if let Some(newer) =
-            self.scopes().flat_map(|it| &it.items).find_map(|it| newer_columns::value(it, name))
+        if let Some(newer) = self
+            .scopes()
+            .flat_map(|scope| &scope.items)
+            .find_map(|item| newer_columns::value(item, name))
         {
-            return Ok(newer);
+            return Ok(newer.into());
         }
-        if SYSTEM_COLUMNS.contains(&name) && self.scopes().any(|it| !it.items.is_empty()) {
+        if SYSTEM_COLUMNS.contains(&name) && self.scopes().any(|scope| !scope.items.is_empty()) {
             return system_columns::bare(self, name)?
+                .map(TypedExpr::from)
                 .ok_or_else(|| Error::unsupported(format!("system column \"{name}\"")));
         }
         if let Some(item) = self.scopes().find_map(|scope| scope.item(name)) {
@@ -211,12 +211,14 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// `42P01` if there is none.
-    pub(super) fn qualified_item(&self, schema: Option<&str>, table: &str) -> Result<&Item> {
-        let schema = schema.map(|schema| self.schema_meant(schema));
+    pub(super) fn qualified_item(&self, schema: Option<&str>, table: &str) -> Result<&FromItem> {
+        let schema = schema.map(|schema| self.context.schema_meant(schema));
         // A view was checked at its creation, and its tables may have moved since.
-        let of_schema = |item: &&Item| {
+        let of_schema = |item: &&FromItem| {
             schema.is_none_or(|schema| {
-                item.schema.as_ref().is_some_and(|it| it == schema || !self.views.is_empty())
+                item.schema
+                    .as_ref()
+                    .is_some_and(|own| own == schema || !self.source.views.is_empty())
             })
         };
         let found = self.scopes().find_map(|scope| scope.item(table).filter(of_schema));
@@ -234,7 +236,7 @@ impl Binder<'_> {
                     "Perhaps you meant to reference the table alias \"{}\".",
                     hidden.name
                 )),
-                None if self.beside.iter().any(|beside| beside == table) || self.is_in_named_join(table) => Error::new(
+                None if self.outer.hidden_names.iter().any(|beside| beside == table) || self.is_in_named_join(table) => Error::new(
                     sqlstate::UNDEFINED_TABLE,
                     format!("invalid reference to FROM-clause entry for table \"{table}\""),
                 )
@@ -253,12 +255,15 @@ impl Binder<'_> {
 
     /// Whether the alias of a join hides an item of this name.
     fn is_in_named_join(&self, name: &str) -> bool {
-        let has_name = |relation| self.ranges.get(relation).is_some_and(|range| range.name == name);
-        self.scopes()
-            .any(|it| it.items.iter().any(|item| item.is_join) && it.relations.iter().any(has_name))
+        let has_name = |relation| {
+            self.range_table.entries.get(relation).is_some_and(|range| range.name == name)
+        };
+        self.scopes().any(|scope| {
+            scope.items.iter().any(|item| item.is_join) && scope.relations.iter().any(has_name)
+        })
     }
 
-    fn qualified_column(&self, schema: Option<&str>, table: &str, name: &str) -> Result<Expr> {
+    fn qualified_column(&self, schema: Option<&str>, table: &str, name: &str) -> Result<TypedExpr> {
         let item = self.qualified_item(schema, table)?;
         if let Some(column) = item.column(name)? {
             return Ok(column);
@@ -270,7 +275,7 @@ impl Binder<'_> {
                 newer_columns::value(item, name).or_else(|| system_columns::value(self, item, name))
             }
         };
-        system_column.ok_or_else(|| {
+        system_column.map(TypedExpr::from).ok_or_else(|| {
             if SYSTEM_COLUMNS.contains(&name) {
                 return Error::unsupported(format!("system column \"{table}.{name}\""));
             }

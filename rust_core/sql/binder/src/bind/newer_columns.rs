@@ -2,16 +2,15 @@
 
 use phantom_functions::catalog::MEMBERSHIP_OPTION;
 use phantom_ir::bound::{Expr, Test};
-use phantom_types::{Datum, TypeId};
+use phantom_types::TypeId;
 
-use super::expr::not;
-use super::scope::Item;
+use super::expr::{not, text};
+use super::scope::FromItem;
 
 /// The value of such a column of an item.
-pub(super) fn value(item: &Item, name: &str) -> Option<Expr> {
-    let table = item.table.as_ref().filter(|it| it.schema == "pg_catalog")?;
-    let column = |name| item.column(name).ok().flatten();
-    let text = |it| Expr::constant(Datum::text(it), TypeId::TEXT);
+pub(super) fn value(item: &FromItem, name: &str) -> Option<Expr> {
+    let table = item.table.as_ref().filter(|table| table.schema == "pg_catalog")?;
+    let column = |name| Some(item.column(name).ok()??.expr);
     // An outer join may have found no row.
     let constant = |value: Expr| Some(value.only_if(not(column("oid")?.is(Test::Null))));
 

@@ -5,8 +5,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{Role, Table, Term};
 
-use super::Binder;
 use super::names::refuse_system_catalog;
+use super::{Binder, Resolver};
 
 /// The role of a name, or of a keyword such as `CURRENT_USER`.
 ///
@@ -21,42 +21,42 @@ pub fn existing_role<'a>(binder: &Binder<'a>, role: &RoleSpec) -> Result<&'a Rol
         RoleSpecType::RolespecPublic => "public",
         _ => &role.rolename,
     };
-    let found = binder.context.catalog.role(name).map(|it| &**it);
+    let found = binder.context.catalog.role(name).map(|role| &**role);
     found.ok_or_else(|| {
         Error::new(sqlstate::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
     })
 }
 
 /// The relation of a possibly qualified name.
-pub fn existing_relation(binder: &Binder<'_>, names: &[&str]) -> Result<Arc<Table>> {
-    existing(binder, names, |schema, name| binder.context.catalog.table(schema, name).cloned())
+pub fn existing_relation(resolver: Resolver<'_>, names: &[&str]) -> Result<Arc<Table>> {
+    existing(resolver, names, |schema, name| resolver.context.catalog.table(schema, name).cloned())
 }
 
 /// The table of the index with a possibly qualified name.
-pub fn indexed_table(binder: &Binder<'_>, names: &[&str]) -> Result<Arc<Table>> {
-    existing(binder, names, |schema, name| {
+pub fn indexed_table(resolver: Resolver<'_>, names: &[&str]) -> Result<Arc<Table>> {
+    existing(resolver, names, |schema, name| {
         let has_index = |table: &&Arc<Table>| {
             let is_key = table.primary_key_name == name && !table.primary_key.is_empty();
             is_key || table.indexes.iter().any(|index| index.name == name)
         };
-        binder.context.catalog.tables_with(Term::name(schema, name)).find(has_index).cloned()
+        resolver.context.catalog.tables_with(Term::name(schema, name)).find(has_index).cloned()
     })
 }
 
 /// Looks a name up with `find`, along the search path if it has no schema.
 fn existing(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     names: &[&str],
     find: impl Fn(&str, &str) -> Option<Arc<Table>>,
 ) -> Result<Arc<Table>> {
     let found = match *names {
         [name] => {
             refuse_system_catalog("pg_catalog", name)?;
-            binder.along_path(name, |schema| find(schema, name))
+            resolver.along_path(name, |schema| find(schema, name))
         }
         [.., schema, name] => {
             refuse_system_catalog(schema, name)?;
-            find(binder.schema_meant(schema), name)
+            find(resolver.context.schema_meant(schema), name)
         }
         [] => None,
     };

@@ -4,7 +4,7 @@
 //! clauses see everything. A column merged by USING or NATURAL appears once unqualified, with the
 //! common type of both sides, and once per table when qualified, with that table's type.
 //!
-//! A `Range` describes a relation regardless of scope: relations are numbered for the whole
+//! A `RangeEntry` describes a relation regardless of scope: relations are numbered for the whole
 //! statement.
 
 use phantom_base::sync::Arc;
@@ -14,9 +14,11 @@ use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind, ROW_KEY, TABLE_OID, Test};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
+use super::{DeclaredType, TypedExpr};
+
 /// A range table entry: a relation of the statement, under its alias or name.
 #[derive(Clone, Debug)]
-pub struct Range {
+pub struct RangeEntry {
     /// The alias, or the table's name.
     pub name: String,
     /// The table, if it is one.
@@ -38,13 +40,11 @@ pub struct RangeColumn {
     pub collation: Collation,
     /// The source table and column number, if it is a plain column; (0, 0) for anything computed.
     pub origin: (u32, u16),
-    /// The OID of its domain; see `expr::domains`.
-    pub domain: Option<u32>,
-    /// See `ResultColumn::row_type`.
-    pub row_type: Option<u32>,
+    /// Its domain or row type.
+    pub declared: DeclaredType,
 }
 
-impl Range {
+impl RangeEntry {
     /// A table with the names of its columns.
     pub fn of_table(name: &str, table: Arc<Table>) -> Self {
         let column = |(attnum, column): (u16, &phantom_catalog::Column)| RangeColumn {
@@ -53,8 +53,7 @@ impl Range {
             typmod: column.typmod,
             collation: column.collation,
             origin: (table.oid, attnum),
-            domain: column.domain,
-            row_type: None,
+            declared: DeclaredType::of_domain(column.domain),
         };
         let columns = (1..).zip(&table.columns).map(column).collect();
         Self { name: name.to_owned(), table: Some(table), columns }
@@ -71,12 +70,19 @@ impl Range {
         let kind = ExprKind::Column { relation, attnum };
         Expr { kind, ty: column.ty, typmod: column.typmod }
     }
+
+    /// Like `column`, with the column's declared type.
+    pub fn typed_column(&self, relation: u16, attnum: u16) -> TypedExpr {
+        let declared =
+            self.columns.get(usize::from(attnum) - 1).map_or_default(|column| column.declared);
+        TypedExpr::new(self.column(relation, attnum), declared)
+    }
 }
 
 /// A named item of FROM.
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about one item")]
 #[derive(Clone, Debug)]
-pub struct Item {
+pub struct FromItem {
     /// The alias, or the table's name; empty without one.
     pub name: String,
     /// Whether an alias hides the table's name.
@@ -96,7 +102,7 @@ pub struct Item {
     /// Whether it is the alias of a join, whose columns belong to other relations.
     pub is_join: bool,
     /// Its columns.
-    pub columns: Vec<Visible>,
+    pub columns: Vec<NamedValue>,
     /// The type of its whole row, if that is the row type of a table or a view.
     pub row_type: Option<RowType>,
 }
@@ -112,40 +118,40 @@ pub struct RowType {
 
 /// A column under its name in this scope.
 #[derive(Clone, Debug)]
-pub struct Visible {
+pub struct NamedValue {
     /// Its name.
     pub name: String,
     /// Its value: a column reference, or the expression of a merged column.
-    pub value: Expr,
+    pub value: TypedExpr,
 }
 
 /// The names that are visible at one point of a query.
 #[derive(Clone, Debug, Default)]
 pub struct Scope {
     /// The FROM items.
-    pub items: Vec<Item>,
+    pub items: Vec<FromItem>,
     /// The columns in the order of `*`.
-    pub visible: Vec<Visible>,
+    pub visible: Vec<NamedValue>,
     /// The relations that are joined.
     pub relations: Vec<u16>,
 }
 
 impl Scope {
     /// The scope of one relation.
-    pub fn of(relation: u16, range: &Range, aliased: bool) -> Self {
-        let column = |(attnum, column): (u16, &RangeColumn)| Visible {
+    pub fn of(relation: u16, range: &RangeEntry, aliased: bool) -> Self {
+        let column = |(attnum, column): (u16, &RangeColumn)| NamedValue {
             name: column.name.clone(),
-            value: range.column(relation, attnum),
+            value: range.typed_column(relation, attnum),
         };
         let is_there = |(attnum, _): &(u16, &RangeColumn)| {
             let column = range.table.as_ref().and_then(|table| table.column(*attnum));
             column.is_none_or(|column| !column.is_dropped)
         };
         let columns = (1..).zip(&range.columns).filter(is_there);
-        let visible: Vec<Visible> = columns.map(column).collect();
+        let visible: Vec<NamedValue> = columns.map(column).collect();
         let (name, table) = (range.name.clone(), range.table.clone());
         let schema = table.as_ref().filter(|_| !aliased).map(|table| table.schema.clone());
-        let item = Item {
+        let item = FromItem {
             name,
             aliased,
             table,
@@ -155,7 +161,7 @@ impl Scope {
             is_scalar: false,
             is_join: false,
             columns: visible.clone(),
-            row_type: range.table.as_ref().map(|it| RowType { table: it.oid, relation }),
+            row_type: range.table.as_ref().map(|table| RowType { table: table.oid, relation }),
         };
         Self { items: vec![item], visible, relations: vec![relation] }
     }
@@ -192,7 +198,7 @@ impl Scope {
     /// The value of an unqualified `tableoid`.
     ///
     /// # Errors
-    /// `42702` if there are several tables; otherwise as `Item::table_oid`.
+    /// `42702` if there are several tables; otherwise as `FromItem::table_oid`.
     pub fn table_oid(&self) -> Result<Option<Expr>> {
         let mut tables = self.items.iter().filter(|item| item.table.is_some());
         let (Some(first), second) = (tables.next(), tables.next()) else { return Ok(None) };
@@ -209,13 +215,19 @@ impl Scope {
         let mut pending: Vec<(&Expr, bool)> = on.into_iter().map(|on| (on, true)).collect();
         while let Some((expr, is_condition)) = pending.pop() {
             match &expr.kind {
-                ExprKind::And(of) if is_condition => pending.extend(of.iter().map(|it| (it, true))),
-                ExprKind::Call(oid, of) if catalog::procedure(*oid).is_some_and(|it| it.strict) => {
-                    pending.extend(of.iter().map(|it| (it, false)));
+                ExprKind::And(of) if is_condition => {
+                    pending.extend(of.iter().map(|expr| (expr, true)));
+                }
+                ExprKind::Call(oid, of)
+                    if catalog::procedure(*oid).is_some_and(|function| function.strict) =>
+                {
+                    pending.extend(of.iter().map(|expr| (expr, false)));
                 }
                 ExprKind::Relabel(of) | ExprKind::Collate(_, of) => pending.push((of, false)),
                 ExprKind::Column { relation, .. } if lacking.contains(relation) => {
-                    let has_it = |item: &&mut Item| item.columns.iter().any(|it| it.value == *expr);
+                    let has_it = |item: &&mut FromItem| {
+                        item.columns.iter().any(|column| column.value.expr == *expr)
+                    };
                     if let Some(item) = self.items.iter_mut().find(has_it) {
                         item.witness.get_or_insert_with(|| expr.clone());
                     }
@@ -226,7 +238,7 @@ impl Scope {
     }
 
     /// The item with this name.
-    pub fn item(&self, name: &str) -> Option<&Item> {
+    pub fn item(&self, name: &str) -> Option<&FromItem> {
         self.items.iter().find(|item| item.name == name)
     }
 
@@ -234,12 +246,12 @@ impl Scope {
     ///
     /// # Errors
     /// `42702` if it is ambiguous.
-    pub fn bare(&self, name: &str) -> Result<Option<Expr>> {
+    pub fn bare(&self, name: &str) -> Result<Option<TypedExpr>> {
         only(&self.visible, name)
     }
 }
 
-impl Item {
+impl FromItem {
     /// The value of `tableoid`, if the item is a table.
     ///
     /// # Errors
@@ -249,17 +261,19 @@ impl Item {
         let mut oid = Expr::constant(Datum::Oid(table.oid), TypeId::OID);
         if table.partitioning.is_some() {
             // A placeholder with the whole row, for `resolve_table_oids`.
-            let mut row: Vec<Expr> =
-                [oid].into_iter().chain(table.columns.iter().map(|it| Expr::null(it.ty))).collect();
+            let mut row: Vec<Expr> = [oid]
+                .into_iter()
+                .chain(table.columns.iter().map(|column| Expr::null(column.ty)))
+                .collect();
             for column in &self.columns {
                 if let ExprKind::Column { attnum, .. } = column.value.kind {
-                    row[usize::from(attnum)] = column.value.clone();
+                    row[usize::from(attnum)] = column.value.expr.clone();
                 }
             }
             oid = Expr::call(catalog::PARTITION_OF, row, TypeId::OID);
         } else if table.has_children() {
             let Some(ExprKind::Column { relation, .. }) =
-                self.columns.first().map(|it| &it.value.kind)
+                self.columns.first().map(|column| &column.value.kind)
             else {
                 return Err(Error::unsupported("tableoid of a parent without columns"));
             };
@@ -286,7 +300,7 @@ impl Item {
             return Ok(value);
         }
         let column = |attnum| self.table.as_ref()?.column(attnum);
-        let is_there = self.columns.iter().map(|column| &column.value).find(|value| {
+        let is_there = self.columns.iter().map(|column| &column.value.expr).find(|value| {
             matches!(value.kind, ExprKind::Column { attnum, .. }
                 if column(attnum).is_some_and(|column| column.not_null))
         });
@@ -295,7 +309,7 @@ impl Item {
                 "{what} of a table on the nullable side of an outer join"
             )));
         };
-        let lacks = Expr::condition(ExprKind::Is(Test::Null, Box::new(column.clone())));
+        let lacks = column.clone().is(Test::Null);
         let ty = value.ty;
         let kind = ExprKind::Case {
             whens: vec![(lacks, Expr::null(ty))],
@@ -308,12 +322,12 @@ impl Item {
     ///
     /// # Errors
     /// `42702` if there are several.
-    pub fn column(&self, name: &str) -> Result<Option<Expr>> {
+    pub fn column(&self, name: &str) -> Result<Option<TypedExpr>> {
         only(&self.columns, name)
     }
 }
 
-fn only(columns: &[Visible], name: &str) -> Result<Option<Expr>> {
+fn only(columns: &[NamedValue], name: &str) -> Result<Option<TypedExpr>> {
     let mut found = columns.iter().filter(|column| column.name == name);
     let Some(first) = found.next() else { return Ok(None) };
     if found.next().is_some() {
@@ -324,8 +338,11 @@ fn only(columns: &[Visible], name: &str) -> Result<Option<Expr>> {
 }
 
 impl RangeColumn {
-    /// Its domain, if that can be named.
-    pub fn known_domain(&self) -> Option<u32> {
-        self.domain.filter(|it| super::expr::domains::is_known(*it))
+    /// A computed column with the type of a value.
+    pub fn of(name: &str, value: &TypedExpr) -> Self {
+        Self {
+            declared: value.declared,
+            ..super::query::rows::column(name, value.ty, value.typmod)
+        }
     }
 }

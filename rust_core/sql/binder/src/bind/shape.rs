@@ -12,14 +12,14 @@ use phantom_parser::Shape;
 use phantom_statement::{Body, Planned, Prepared};
 use phantom_types::{Datum, EvalContext};
 
-use super::{Context, prepare, prepare_partitions};
+use super::{SessionContext, prepare, prepare_partitions};
 
 /// Prepares a shape, and returns it with the text's literal values. `None` unless substituting them
 /// gives the same plan as `whole`, the bound original.
 pub fn prepare_shape(
     shape: &Shape,
     whole: &Prepared,
-    context: Context<'_>,
+    context: SessionContext<'_>,
 ) -> Option<(Prepared, Vec<Datum>)> {
     let wanted = plain(whole)?;
     let prepared = prepare(&shape.text, &shape.types(), context).ok()?;

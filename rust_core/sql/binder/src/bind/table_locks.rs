@@ -1,13 +1,14 @@
 //! LOCK TABLE. A view is locked together with all tables and views that it reads.
 
-use pg_query::protobuf::{LockStmt, node::Node};
+use pg_query::protobuf::LockStmt;
+use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, Set};
 use phantom_catalog::Table;
+use phantom_statement::needs::{Extent, Need};
+use phantom_statement::{LockTables, TableLockMode};
 
 use super::{Binder, inner, view};
 use crate::bind::query::from::table_or_view;
-use phantom_statement::needs::{Extent, Need};
-use phantom_statement::{LockTables, TableLockMode};
 
 /// The modes of LOCK TABLE, which the parser numbers from 1.
 const LOCK_MODES: [TableLockMode; 8] = [
@@ -36,12 +37,13 @@ pub(super) fn bind(binder: &mut Binder<'_>, lock: &LockStmt) -> Result<LockTable
     let mut expanded = Set::new();
     for relation in &lock.relations {
         let Some(Node::RangeVar(range)) = inner(Some(relation)) else { continue };
-        let named = table_or_view(binder, range).map_err(|error| error.with_position(0))?;
+        let named =
+            table_or_view(binder.resolver(), range).map_err(|error| error.with_position(0))?;
         let mut pending = vec![(&named, need(&named))];
         while let Some((table, checked)) = pending.pop() {
             let is_only = checked.is_named && !range.inh;
             let family = catalog.family(table).into_iter();
-            bound.tables.extend(family.filter(|it| !is_only || it.oid == table.oid).cloned());
+            bound.tables.extend(family.filter(|other| !is_only || other.oid == table.oid).cloned());
             bound.checked.push(checked);
 
             let Some(query) =
@@ -50,16 +52,17 @@ pub(super) fn bind(binder: &mut Binder<'_>, lock: &LockStmt) -> Result<LockTable
                 continue;
             };
             // The entry for a function's rows has no name.
-            let read =
-                query.tables.iter().rev().filter(|it| !it.is_literal() && !it.name.is_empty());
+            let read = query
+                .tables
+                .iter()
+                .rev()
+                .filter(|table| !table.is_literal() && !table.name.is_empty());
             let read = read
-                .filter_map(|it| catalog.table_by_oid(it.oid))
-                .filter(|it| it.is_view() || it.kind() == "table");
-            pending.extend(
-                read.map(|it| {
-                    (it, Need { by: view::reader_of(table), is_named: false, ..need(it) })
-                }),
-            );
+                .filter_map(|table| catalog.table_by_oid(table.oid))
+                .filter(|table| table.is_view() || table.kind() == "table");
+            pending.extend(read.map(|other| {
+                (other, Need { by: view::reader_of(table), is_named: false, ..need(other) })
+            }));
         }
     }
     binder.dependencies.relations.extend(bound.tables.iter().cloned());

@@ -5,23 +5,23 @@
 
 use pg_query::protobuf::{self, OnCommitAction};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::{TEMPORARY, is_temporary};
-
-use super::{Binder, Context};
 use phantom_statement::Body;
 use phantom_statement::schema::{OnCommit, SchemaChange};
+use phantom_types::{TEMPORARY, is_temporary};
+
+use super::{BindContext, SessionContext};
 
 /// The `relpersistence` of a name that is declared temporary.
 const PERSISTENCE_TEMPORARY: &str = "t";
 
-impl Binder<'_> {
+impl BindContext<'_> {
     /// The schema for a new temporary object; `None` if the object is permanent.
     ///
     /// # Errors
     /// `42P16` for a temporary object in another schema, and for another session's temporary
     /// schema.
     pub fn temporary_schema(&self, range: &protobuf::RangeVar) -> Result<Option<String>> {
-        let own = self.context.settings.temporary_schema();
+        let own = self.settings.temporary_schema();
         let is_explicit = range.relpersistence == PERSISTENCE_TEMPORARY;
         let message = match range.schemaname.as_str() {
             "" if !is_explicit => return Ok(None),
@@ -32,7 +32,7 @@ impl Binder<'_> {
             named if named == &**own => return Ok(Some(own.to_string())),
             named if is_temporary(named) => {
                 self.at(range.location, self.check_schema(named))?;
-                check_superuser(self.context, named)?;
+                check_superuser(**self, named)?;
                 "cannot create relations in temporary schemas of other sessions"
             }
             _ if is_explicit => "cannot create temporary relation in non-temporary schema",
@@ -76,7 +76,7 @@ pub fn refuse_moves(schema: &str) -> Result<()> {
 ///
 /// # Errors
 /// `42501`; for superusers `0A000`.
-pub(super) fn refuse_others(body: &Body, context: Context<'_>) -> Result<()> {
+pub(super) fn refuse_others(body: &Body, context: SessionContext<'_>) -> Result<()> {
     let own = &**context.settings.temporary_schema();
     let is_others = |schema: &&str| is_temporary(schema) && *schema != own;
     let refused = |schema: &str, what: &str| {
@@ -88,7 +88,8 @@ pub(super) fn refuse_others(body: &Body, context: Context<'_>) -> Result<()> {
         Body::Query(planned) => {
             let sequences = planned.sequences.iter();
             let sequences = sequences.filter_map(|(oid, _)| context.catalog.table_by_oid(*oid));
-            let mut touched = planned.tables.iter().chain(sequences).map(|it| it.schema.as_str());
+            let mut touched =
+                planned.tables.iter().chain(sequences).map(|table| table.schema.as_str());
             touched.find(is_others).map_or(Ok(()), |schema| refused(schema, "access"))
         }
         Body::Schema(change) => {
@@ -105,7 +106,7 @@ pub(super) fn refuse_others(body: &Body, context: Context<'_>) -> Result<()> {
             }
         }
         Body::Lock(lock) => {
-            let mut touched = lock.tables.iter().map(|it| it.schema.as_str());
+            let mut touched = lock.tables.iter().map(|table| table.schema.as_str());
             touched.find(is_others).map_or(Ok(()), |schema| refused(schema, "lock"))
         }
         // These statements are bound separately when they run.
@@ -120,7 +121,11 @@ pub(super) fn refuse_others(body: &Body, context: Context<'_>) -> Result<()> {
 ///
 /// # Errors
 /// `0A000`.
-pub(super) fn refuse_defaults(body: &Body, named: &[u32], context: Context<'_>) -> Result<()> {
+pub(super) fn refuse_defaults(
+    body: &Body,
+    named: &[u32],
+    context: SessionContext<'_>,
+) -> Result<()> {
     let name = match body {
         Body::Schema(SchemaChange::CreateTable(create)) if create.of_query.is_none() => {
             Some(&create.name)
@@ -138,7 +143,7 @@ pub(super) fn refuse_defaults(body: &Body, named: &[u32], context: Context<'_>) 
 }
 
 /// Only superusers may learn what another session's temporary schema holds.
-fn check_superuser(context: Context<'_>, schema: &str) -> Result<()> {
+fn check_superuser(context: SessionContext<'_>, schema: &str) -> Result<()> {
     let role = context.catalog.role(context.role);
     if role.is_some_and(|role| context.catalog.is_superuser(role.oid)) {
         return Ok(());

@@ -5,6 +5,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{UserType, ViewType};
 use phantom_ir::bound::Expr;
+use phantom_parser::unsupported;
 use phantom_types::{
     Array, Column, Datum, ENUM_IN, FIRST_USER_OID, KEPT_SCHEMA, Label, NO_TYPMOD, TypeId, format,
     quoted,
@@ -14,11 +15,53 @@ use crate::bind::access::may_use;
 use crate::bind::routines::bound_names;
 use crate::bind::stored::constants::is_stored;
 use crate::bind::stored::type_usage;
-use crate::bind::{Binder, strings_of, unsupported};
+use crate::bind::{BindContext, Binder, Resolver, strings_of};
+
+impl BindContext<'_> {
+    /// The user-defined type with a qualified name.
+    pub fn user_type_in(&self, schema: &str, name: &str) -> Option<TypeId> {
+        let catalog = self.catalog;
+        let array = || catalog.user_type_by_oid(catalog.array_element(schema, name)?)?.ty().array();
+        catalog.user_type(schema, name).map(|user_type| user_type.ty()).or_else(array)
+    }
+}
+
+impl Resolver<'_> {
+    /// The first user-defined type of a name on the search path.
+    pub fn user_type_on_path(self, name: &str) -> Option<TypeId> {
+        for schema in self.context.settings.path().iter() {
+            if let Some(found) =
+                self.context.user_type_in(schema, name).filter(|_| may_use(self, schema))
+            {
+                return Some(found);
+            }
+            self.looked_for((UserType::names_of(schema), name.to_owned()));
+        }
+        None
+    }
+
+    /// A type's name in messages.
+    pub fn type_name(self, ty: TypeId) -> String {
+        self.type_name_with_modifier(ty, NO_TYPMOD)
+    }
+
+    /// A type's name in messages, with its modifier.
+    pub fn type_name_with_modifier(self, ty: TypeId, typmod: i32) -> String {
+        let found = ty.user_type().and_then(|of| self.context.catalog.user_type_by_oid(of.0));
+        let Some(of) = found else {
+            let is_plain = typmod == NO_TYPMOD || ty.user_type().is_some();
+            return if is_plain { unsupported::shown(ty).to_owned() } else { ty.format(typmod) };
+        };
+        let is_visible = self.user_type_on_path(&of.name) == Some(of.ty());
+        let schema = if is_visible { String::new() } else { quoted(&of.schema) + "." };
+        let array = if ty.is_array() { "[]" } else { "" };
+        format!("{schema}{}{array}", quoted(&of.name))
+    }
+}
 
 impl Binder<'_> {
     /// Resolves the name of an enum type, or of its array type; `None` if there is no such type.
-    pub(in crate::bind) fn type_of_user(
+    pub(crate) fn type_of_user(
         &mut self,
         schema: Option<&str>,
         name: &str,
@@ -32,14 +75,14 @@ impl Binder<'_> {
         }
 
         // A view keeps the types that it resolved when it was created.
-        if let Some(view) = self.views.last().and_then(|table| table.view.as_ref()) {
+        if let Some(view) = self.source.views.last().and_then(|table| table.view.as_ref()) {
             let seen = |name: &str| {
-                let is_it = |it: &&ViewType| schema == Some(&*it.schema) && it.name == name;
-                view.types.iter().find(is_it).map(|it| TypeId(it.oid))
+                let is_it = |seen: &&ViewType| schema == Some(&*seen.schema) && seen.name == name;
+                view.types.iter().find(is_it).map(|seen| TypeId(seen.oid))
             };
             // The name of an array is that of its element, after one or more underscores.
             let mut elements =
-                std::iter::successors(name.strip_prefix('_'), |it| it.strip_prefix('_'));
+                std::iter::successors(name.strip_prefix('_'), |rest| rest.strip_prefix('_'));
             if let Some(ty) = seen(name).or_else(|| elements.find_map(seen)?.array()) {
                 self.note(|notes| notes.types.extend([(location, ty)]));
                 return Some(ty);
@@ -48,69 +91,26 @@ impl Binder<'_> {
 
         // Otherwise search the catalog, and record the schema of an unqualified name.
         let found = match schema {
-            Some(schema) => self.user_type_in(schema, name)?,
-            None if is_stored(self) && TypeId::of_extension(name).is_some() => return None,
-            None => self.user_type_on_path(name)?,
+            Some(schema) => self.context.user_type_in(schema, name)?,
+            None if is_stored(&self.source) && TypeId::of_extension(name).is_some() => return None,
+            None => self.resolver().user_type_on_path(name)?,
         };
-        if let (None, true, Ok(at)) = (schema, self.views.is_empty(), usize::try_from(location)) {
+        if let (None, true, Ok(at)) =
+            (schema, self.source.views.is_empty(), usize::try_from(location))
+        {
             let of = self.context.catalog.user_type_by_oid(found.user_type()?.0)?;
-            self.unqualified.push((at, of.schema.clone()));
+            self.definition.unqualified.push((at, of.schema.clone()));
         }
-        self.rest_on(found);
+        self.dependencies.add_type(self.context.catalog, found);
         bound_names::note_type(self, found);
         type_usage::note(self, found);
         Some(found)
     }
 
-    /// The user-defined type with a qualified name.
-    pub fn user_type_in(&self, schema: &str, name: &str) -> Option<TypeId> {
-        let catalog = self.context.catalog;
-        let array = || catalog.user_type_by_oid(catalog.array_element(schema, name)?)?.ty().array();
-        catalog.user_type(schema, name).map(|it| it.ty()).or_else(array)
-    }
-
-    /// The first user-defined type of a name on the search path.
-    pub fn user_type_on_path(&self, name: &str) -> Option<TypeId> {
-        for schema in self.context.settings.path().iter() {
-            if let Some(found) = self.user_type_in(schema, name).filter(|_| may_use(self, schema)) {
-                return Some(found);
-            }
-            self.looked_for((UserType::names_of(schema), name.to_owned()));
-        }
-        None
-    }
-
-    /// Records that the statement depends on an enum type, so that changing the type invalidates
-    /// it.
-    pub fn rest_on(&mut self, ty: TypeId) {
-        let found = ty.user_type().and_then(|of| self.context.catalog.user_type_by_oid(of.0));
-        if let Some(found) = found.filter(|found| !self.dependencies.types.contains(found)) {
-            self.dependencies.types.push(Arc::clone(found));
-        }
-    }
-
-    /// A type's name in messages.
-    pub fn type_name(&self, ty: TypeId) -> String {
-        self.called_with(ty, NO_TYPMOD)
-    }
-
-    /// A type's name in messages, with its modifier.
-    pub fn called_with(&self, ty: TypeId, typmod: i32) -> String {
-        let found = ty.user_type().and_then(|of| self.context.catalog.user_type_by_oid(of.0));
-        let Some(of) = found else {
-            let is_plain = typmod == NO_TYPMOD || ty.user_type().is_some();
-            return if is_plain { unsupported::shown(ty).to_owned() } else { ty.format(typmod) };
-        };
-        let is_visible = self.user_type_on_path(&of.name) == Some(of.ty());
-        let schema = if is_visible { String::new() } else { quoted(&of.schema) + "." };
-        let array = if ty.is_array() { "[]" } else { "" };
-        format!("{schema}{}{array}", quoted(&of.name))
-    }
-
     /// An enum type's labels. Inside a view, these are the labels as of its creation.
-    pub(in crate::bind) fn labels(&mut self, ty: TypeId) -> Arc<[Label]> {
-        let view = self.views.last().and_then(|table| table.view.as_ref());
-        if let Some(seen) = view.and_then(|view| view.types.iter().find(|it| it.oid == ty.0)) {
+    pub(crate) fn labels(&mut self, ty: TypeId) -> Arc<[Label]> {
+        let view = self.source.views.last().and_then(|table| table.view.as_ref());
+        if let Some(seen) = view.and_then(|view| view.types.iter().find(|seen| seen.oid == ty.0)) {
             let label = |(position, text): &(u32, String)| Label {
                 oid: 0,
                 position: *position,
@@ -118,23 +118,23 @@ impl Binder<'_> {
             };
             return seen.labels.iter().map(label).collect();
         }
-        self.rest_on(ty);
+        self.dependencies.add_type(self.context.catalog, ty);
         let found = self.context.catalog.user_type_by_oid(ty.0);
-        found.map_or_default(|it| Arc::clone(&it.labels))
+        found.map_or_default(|user_type| Arc::clone(&user_type.labels))
     }
 
-    /// Binds a literal of an enum type or an enum array. With `is_kept`, it comes from a stored
+    /// Binds a literal of an enum type or an enum array. With `is_stored`, it comes from a stored
     /// expression, where labels are written as positions.
     ///
     /// # Errors
     /// `22P02` for an unknown label.
-    pub(in crate::bind) fn label(&mut self, ty: TypeId, text: &str, is_kept: bool) -> Result<Expr> {
+    pub(crate) fn label(&mut self, ty: TypeId, text: &str, is_stored: bool) -> Result<Expr> {
         let of = ty.user_type().expect("the type is an enum");
         let labels = self.labels(of);
         let find = |text: &str| {
             let by_position = |label: &Label| text.parse() == Ok(label.position);
             let is_it =
-                |label: &&Label| if is_kept { by_position(label) } else { label.text == text };
+                |label: &&Label| if is_stored { by_position(label) } else { label.text == text };
             labels.iter().find(is_it).map(|label| Datum::Registered(of, label.position))
         };
         let found = |text: &str| {
@@ -166,6 +166,6 @@ impl Binder<'_> {
 }
 
 /// Whether a type is named by its OID, as in stored expressions.
-pub(in crate::bind) fn is_kept(name: &protobuf::TypeName) -> bool {
+pub(crate) fn is_named_by_oid(name: &protobuf::TypeName) -> bool {
     matches!(strings_of(&name.names).as_slice(), [KEPT_SCHEMA, _])
 }

@@ -4,22 +4,30 @@ use pg_query::protobuf::a_const::Val;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DiscardMode, TransactionStmtKind, VariableSetKind};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_parser::words;
+use phantom_statement::dependencies::Dependencies;
+use phantom_statement::{Body, Discard, ResultColumn, TransactionVerb, TwoPhaseVerb, Utility};
 use phantom_types::{TypeId, quoted};
 
 use super::access::check_checkpoint;
-use super::{Binder, Bound, BoundStatement, inner, words};
-use phantom_statement::{Body, Discard, ResultColumn, TransactionVerb, TwoPhaseVerb, Utility};
+use super::{BindContext, Bound, BoundStatement, inner};
 
-pub(super) fn utility_statement(binder: &mut Binder<'_>, node: &Node) -> Result<BoundStatement> {
+pub(super) fn utility_statement(
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
+    node: &Node,
+) -> Result<BoundStatement> {
     let utility = match node {
         Node::CheckPointStmt(_) => {
-            check_checkpoint(binder).map(|()| Utility::Maintain("CHECKPOINT"))?
+            check_checkpoint(context).map(|()| Utility::Maintain("CHECKPOINT"))?
         }
         Node::ListenStmt(listen) => Utility::Listen(listen.conditionname.clone()),
-        Node::UnlistenStmt(it) => {
-            Utility::Unlisten(Some(it.conditionname.clone()).filter(|name| !name.is_empty()))
+        Node::UnlistenStmt(unlisten) => {
+            Utility::Unlisten(Some(unlisten.conditionname.clone()).filter(|name| !name.is_empty()))
         }
-        Node::NotifyStmt(it) => Utility::Notify(it.conditionname.clone(), it.payload.clone()),
+        Node::NotifyStmt(notify) => {
+            Utility::Notify(notify.conditionname.clone(), notify.payload.clone())
+        }
         Node::VariableSetStmt(set) => bind_set(set)?,
         Node::VariableShowStmt(show) => {
             let name = setting_name(&show.name);
@@ -42,7 +50,7 @@ pub(super) fn utility_statement(binder: &mut Binder<'_>, node: &Node) -> Result<
         other => return Err(Error::unsupported(words::statement(other))),
     };
     // Its privileges are checked only here.
-    binder.dependencies.is_single_use |= matches!(utility, Utility::Maintain(_));
+    dependencies.is_single_use |= matches!(utility, Utility::Maintain(_));
     let columns = match &utility {
         Utility::Show(Some(name)) => vec![text_column(name)],
         Utility::Show(None) => ["name", "setting", "description"].map(text_column).into(),

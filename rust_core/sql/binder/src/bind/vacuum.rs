@@ -10,11 +10,11 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Severity, sqlstate};
 use phantom_catalog::{BY_OID, NO_COLOCATION, Table};
 use phantom_ir::bound::{Command, Query, Survey};
-use phantom_types::is_temporary;
-
-use super::{Binder, Bound, BoundStatement, constraints, inner, strings_of};
 use phantom_statement::schema::{Skip, Step};
 use phantom_statement::{Body, LockTables, TableLockMode, Utility};
+use phantom_types::is_temporary;
+
+use super::{BindContext, Binder, Bound, BoundStatement, Resolver, constraints, inner, strings_of};
 
 /// The limit on VACUUM's PARALLEL option.
 const WORKERS_MAX: i32 = 1024;
@@ -44,7 +44,7 @@ struct MaintenancePlan {
 
 /// Binds VACUUM or ANALYZE.
 pub(super) fn vacuum(binder: &mut Binder<'_>, vacuum: &VacuumStmt) -> Result<BoundStatement> {
-    let options = vacuum_options(binder, vacuum)?;
+    let options = vacuum_options(&binder.context, vacuum)?;
     let mut meant = MaintenancePlan::default();
     for relation in &vacuum.rels {
         let Some(Node::VacuumRelation(relation)) = inner(Some(relation)) else { continue };
@@ -57,13 +57,13 @@ pub(super) fn vacuum(binder: &mut Binder<'_>, vacuum: &VacuumStmt) -> Result<Bou
         if range.schemaname == BY_OID {
             return Ok(analyze(binder, range, &columns, &options));
         }
-        maintain_named(binder, range, &columns, &options, &mut meant)?;
+        maintain_named(binder.resolver(), range, &columns, &options, &mut meant)?;
     }
     if vacuum.rels.is_empty() {
         for table in binder.context.catalog.tables() {
             let has_rows = table.sequence.is_none() && !table.is_view();
-            if has_rows && may_maintain(binder, table, &options, &mut meant) {
-                meant.maintain(binder, table, &[], &options, false);
+            if has_rows && may_maintain(&binder.context, table, &options, &mut meant) {
+                meant.maintain(&binder.context, table, &[], &options, false);
             }
         }
     }
@@ -76,24 +76,26 @@ pub(super) fn vacuum(binder: &mut Binder<'_>, vacuum: &VacuumStmt) -> Result<Bou
 }
 
 fn maintain_named(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     range: &protobuf::RangeVar,
     columns: &[&str],
     options: &Options,
     meant: &mut MaintenancePlan,
 ) -> Result<()> {
-    if !range.schemaname.is_empty() && binder.schema_meant(&range.schemaname) == range.schemaname {
-        binder.check_schema(&range.schemaname)?;
+    if !range.schemaname.is_empty()
+        && resolver.context.schema_meant(&range.schemaname) == range.schemaname
+    {
+        resolver.context.check_schema(&range.schemaname)?;
     }
-    let (schema, name) = binder.whole_name(&range.schemaname, &range.relname);
-    let Some(table) = binder.context.catalog.holder(&schema, &name).cloned() else {
+    let (schema, name) = resolver.whole_name(&range.schemaname, &range.relname);
+    let Some(table) = resolver.context.catalog.holder(&schema, &name).cloned() else {
         // The look-up reports why there is no such table.
-        binder.look_up(range).map_err(|error| error.with_position(0))?;
+        resolver.look_up(range).map_err(|error| error.with_position(0))?;
         return Ok(());
     };
     // Each partition has an owner of its own.
-    let mut members = binder.context.catalog.partition_tree(&table);
-    members.retain(|it| may_maintain(binder, it, options, meant));
+    let mut members = resolver.context.catalog.partition_tree(&table);
+    members.retain(|table| may_maintain(resolver.context, table, options, meant));
     if members.is_empty() {
         return Ok(());
     }
@@ -121,25 +123,24 @@ fn maintain_named(
     }
     for member in members {
         let numbers: Vec<u16> =
-            numbers.iter().filter_map(|it| member.column_like(&table, *it)).collect();
-        meant.maintain(binder, member, &numbers, options, member.oid == table.oid);
+            numbers.iter().filter_map(|attnum| member.column_like(&table, *attnum)).collect();
+        meant.maintain(resolver.context, member, &numbers, options, member.oid == table.oid);
     }
     Ok(())
 }
 
 /// Whether the role owns the table or its database. If not, adds a warning.
 fn may_maintain(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     table: &Table,
     options: &Options,
     meant: &mut MaintenancePlan,
 ) -> bool {
-    let catalog = binder.context.catalog;
-    if is_temporary(&table.schema) && *table.schema != **binder.context.settings.temporary_schema()
-    {
+    let catalog = context.catalog;
+    if is_temporary(&table.schema) && *table.schema != **context.settings.temporary_schema() {
         return false; // Those of other sessions are skipped silently.
     }
-    let role = catalog.role(binder.context.role).map_or(0, |role| role.oid);
+    let role = catalog.role(context.role).map_or(0, |role| role.oid);
     if catalog.may_maintain(role, table) || catalog.acts_for(role, catalog.database().access.owner)
     {
         return true;
@@ -161,7 +162,7 @@ fn analyze(
     let table = range.relname.parse().ok().and_then(|oid| catalog.table_by_oid(oid)).cloned();
     let mut unreported = MaintenancePlan::default();
     let table: Option<Arc<Table>> =
-        table.filter(|table| may_maintain(binder, table, options, &mut unreported));
+        table.filter(|table| may_maintain(&binder.context, table, options, &mut unreported));
     let Some(table) = table else {
         binder.dependencies.is_single_use = true;
         return (Bound::Other(Box::new(Body::Empty)), Vec::new());
@@ -177,9 +178,9 @@ fn analyze(
         return (Bound::Other(Box::new(Body::Lock(lock))), Vec::new());
     }
     for member in catalog.partition_tree(&table) {
-        constraints::connect_table(binder, member);
+        constraints::connect_table(&mut binder.range_table, member);
     }
-    let relations = std::mem::take(&mut binder.relations);
+    let relations = std::mem::take(&mut binder.range_table.tables);
     let columns = columns.iter().filter_map(|column| column.parse().ok()).collect();
     let command = Command::Analyze(Survey::Columns(columns));
     let query = Query { command, relations, ..Query::select(Vec::new(), Vec::new()) };
@@ -188,7 +189,7 @@ fn analyze(
 
 /// # Errors
 /// PostgreSQL's errors for unknown or conflicting options.
-fn vacuum_options(binder: &Binder<'_>, vacuum: &VacuumStmt) -> Result<Options> {
+fn vacuum_options(context: &BindContext<'_>, vacuum: &VacuumStmt) -> Result<Options> {
     let mut options = Options { vacuums: vacuum.is_vacuumcmd, ..Options::default() };
     options.analyzes = !options.vacuums;
     let (mut is_full, mut reads_all, mut no_toast) = (false, false, false);
@@ -198,7 +199,7 @@ fn vacuum_options(binder: &Binder<'_>, vacuum: &VacuumStmt) -> Result<Options> {
         let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
         let name = option.defname.as_str();
         if !options.vacuums && !matches!(name, "verbose" | "skip_locked") {
-            return Err(unrecognized(binder, "ANALYZE", option));
+            return Err(unrecognized(context, "ANALYZE", option));
         }
         match name {
             "verbose" => options.is_verbose = switch(option)?,
@@ -209,8 +210,8 @@ fn vacuum_options(binder: &Binder<'_>, vacuum: &VacuumStmt) -> Result<Options> {
             "index_cleanup" if word(option).as_deref() == Some("auto") => {}
             "skip_locked" => options.skips_locked = switch(option)?,
             "freeze" | "truncate" | "index_cleanup" => drop(switch(option)?),
-            "parallel" => workers = worker_count(binder, option)?,
-            _ => return Err(unrecognized(binder, "VACUUM", option)),
+            "parallel" => workers = worker_count(context, option)?,
+            _ => return Err(unrecognized(context, "VACUUM", option)),
         }
     }
 
@@ -226,13 +227,13 @@ fn vacuum_options(binder: &Binder<'_>, vacuum: &VacuumStmt) -> Result<Options> {
     Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, refused))
 }
 
-fn unrecognized(binder: &Binder<'_>, verb: &str, option: &protobuf::DefElem) -> Error {
+fn unrecognized(context: &BindContext<'_>, verb: &str, option: &protobuf::DefElem) -> Error {
     let message = format!("unrecognized {verb} option \"{}\"", option.defname);
-    binder.error(sqlstate::SYNTAX_ERROR, option.location, message)
+    context.error(sqlstate::SYNTAX_ERROR, option.location, message)
 }
 
-fn worker_count(binder: &Binder<'_>, option: &protobuf::DefElem) -> Result<i32> {
-    let wrong = |message: String| binder.error(sqlstate::SYNTAX_ERROR, option.location, message);
+fn worker_count(context: &BindContext<'_>, option: &protobuf::DefElem) -> Result<i32> {
+    let wrong = |message: String| context.error(sqlstate::SYNTAX_ERROR, option.location, message);
     match inner(option.arg.as_deref()) {
         Some(Node::Integer(number)) if (0..=WORKERS_MAX).contains(&number.ival) => Ok(number.ival),
         None => Err(wrong(format!("parallel option requires a value between 0 and {WORKERS_MAX}"))),
@@ -250,7 +251,7 @@ impl MaintenancePlan {
     /// Adds the steps that the options require for one table.
     fn maintain(
         &mut self,
-        binder: &Binder<'_>,
+        context: &BindContext<'_>,
         table: &Table,
         columns: &[u16],
         options: &Options,
@@ -272,7 +273,7 @@ impl MaintenancePlan {
         // PostgreSQL's VACUUM updates `reltuples`, except a partitioned table's. An analysis may wait for locks.
         let refreshes = !options.skips_locked
             && table.partitioning.is_none()
-            && binder.context.catalog.statistics(table).is_some();
+            && context.catalog.statistics(table).is_some();
         if !(options.analyzes || refreshes) {
             return;
         }

@@ -5,11 +5,14 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DropStmt, ObjectType as O};
 use phantom_base::{Error, Result, Severity, sqlstate};
 use phantom_binder::bind::access::check_usage;
-use phantom_binder::bind::expr::coerce::{Context, can_coerce};
-use phantom_binder::bind::{Binder, inner, objects, strings_of, unsupported, words};
+use phantom_binder::bind::expr::coerce::can_coerce;
+use phantom_binder::bind::resolver::Resolver;
+use phantom_binder::bind::{Binder, inner, objects, strings_of};
 use phantom_functions::catalog;
+use phantom_parser::{unsupported, words};
 use phantom_statement::{Body, Utility};
 use phantom_types::TypeId;
+use phantom_types::postgres::CastContext;
 
 const INDEX_METHODS: [&str; 8] =
     ["btree", "hash", "gist", "gin", "spgist", "brin", "hnsw", "ivfflat"];
@@ -46,7 +49,7 @@ pub(super) fn drop(binder: &mut Binder<'_>, drop: &DropStmt) -> Result<Option<Bo
     let mut notices = Vec::new();
     for object in &drop.objects {
         let found = match inner(Some(object)) {
-            Some(Node::ObjectWithArgs(it)) => find_operator(binder, it, drop.missing_ok),
+            Some(Node::ObjectWithArgs(object)) => find_operator(binder, object, drop.missing_ok),
             Some(Node::List(types)) if kind == O::ObjectCast => {
                 find_cast(binder, &types.items, drop.missing_ok)
             }
@@ -57,9 +60,9 @@ pub(super) fn drop(binder: &mut Binder<'_>, drop: &DropStmt) -> Result<Option<Bo
                 {
                     return Err(missing("access method", names[0]));
                 }
-                find(binder, kind, noun, &names)
+                find(binder.resolver(), kind, noun, &names)
             }
-            _ => find(binder, kind, noun, &strings_of(std::slice::from_ref(object))),
+            _ => find(binder.resolver(), kind, noun, &strings_of(std::slice::from_ref(object))),
         };
         let Err(error) = found else {
             return Err(Error::unsupported(format!(
@@ -90,10 +93,10 @@ fn missing(noun: &str, name: &str) -> Error {
 }
 
 /// Checks the schema of a name. Returns whether built-in objects or those of extensions can have the name.
-fn check_qualifier(binder: &Binder<'_>, names: &[&str]) -> Result<bool> {
+fn check_qualifier(resolver: Resolver<'_>, names: &[&str]) -> Result<bool> {
     let [.., schema, _] = names else { return Ok(true) };
-    binder.check_schema(schema)?;
-    check_usage(binder, schema)?;
+    resolver.context.check_schema(schema)?;
+    check_usage(resolver, schema)?;
     Ok(matches!(*schema, "pg_catalog" | "public"))
 }
 
@@ -102,7 +105,7 @@ fn is_built_in_name(kind: O, name: &str) -> bool {
     let is_language = |name| {
         phantom_text::config::Config::named(name)
             .err()
-            .is_none_or(|it| it.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED)
+            .is_none_or(|error| error.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED)
     };
     match kind {
         O::ObjectAccessMethod => name == "heap" || INDEX_METHODS.contains(&name),
@@ -123,11 +126,11 @@ fn is_built_in_name(kind: O, name: &str) -> bool {
 }
 
 /// Succeeds if an object may exist.
-fn find(binder: &Binder<'_>, kind: O, noun: &str, names: &[&str]) -> Result<()> {
+fn find(resolver: Resolver<'_>, kind: O, noun: &str, names: &[&str]) -> Result<()> {
     let (name, before) = names.split_last().expect("the grammar gives a name");
     if kind == O::ObjectRule {
-        check_qualifier(binder, before)?;
-        let table = objects::existing_relation(binder, before)?;
+        check_qualifier(resolver, before)?;
+        let table = objects::existing_relation(resolver, before)?;
         if table.view.is_some() && *name == "_RETURN" {
             return Ok(());
         }
@@ -136,7 +139,7 @@ fn find(binder: &Binder<'_>, kind: O, noun: &str, names: &[&str]) -> Result<()> 
 
     let (method, names) =
         names.split_at(usize::from(matches!(kind, O::ObjectOpclass | O::ObjectOpfamily)));
-    if check_qualifier(binder, names)? && is_built_in_name(kind, name) {
+    if check_qualifier(resolver, names)? && is_built_in_name(kind, name) {
         return Ok(());
     }
     let error = missing(noun, &names.join("."));
@@ -144,7 +147,7 @@ fn find(binder: &Binder<'_>, kind: O, noun: &str, names: &[&str]) -> Result<()> 
         (_, [method]) => {
             Error::new(error.sqlstate, format!("{} for access method \"{method}\"", error.message))
         }
-        (O::ObjectForeignTable, _) if objects::existing_relation(binder, names).is_ok() => {
+        (O::ObjectForeignTable, _) if objects::existing_relation(resolver, names).is_ok() => {
             Error::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a foreign table"))
         }
         (O::ObjectForeignTable, _) => missing(noun, name),
@@ -153,11 +156,11 @@ fn find(binder: &Binder<'_>, kind: O, noun: &str, names: &[&str]) -> Result<()> 
 }
 
 fn types_of(binder: &mut Binder<'_>, nodes: &[protobuf::Node]) -> Result<Vec<TypeId>> {
-    let names = nodes.iter().filter_map(|it| match &it.node {
+    let names = nodes.iter().filter_map(|node| match &node.node {
         Some(Node::TypeName(name)) => Some(name),
         _ => None,
     });
-    names.map(|it| Ok(binder.resolve_type(it)?.0)).collect()
+    names.map(|type_name| Ok(binder.resolve_type(type_name)?.0)).collect()
 }
 
 fn find_cast(binder: &mut Binder<'_>, nodes: &[protobuf::Node], is_notice: bool) -> Result<()> {
@@ -165,7 +168,7 @@ fn find_cast(binder: &mut Binder<'_>, nodes: &[protobuf::Node], is_notice: bool)
     if from.user_type().is_none()
         && to.user_type().is_none()
         && (from != to || from.has_modifiers())
-        && can_coerce(from, to, Context::Explicit)
+        && can_coerce(from, to, CastContext::Explicit)
     {
         return Ok(());
     }
@@ -186,20 +189,20 @@ fn find_operator(
 ) -> Result<()> {
     let names = strings_of(&operator.objname);
     let name = names.last().expect("the grammar gives a name");
-    let may_be_built_in = check_qualifier(binder, &names)?;
+    let may_be_built_in = check_qualifier(binder.resolver(), &names)?;
     let types = types_of(binder, &operator.objargs)?;
     let is_known =
         unsupported::infix(name).contains(&types) || unsupported::prefix(name).contains(&types);
     let is_of_extension = catalog::OPERATORS
         .iter()
-        .filter(|it| it.name == *name)
-        .filter_map(|it| catalog::signature(it.procedure))
-        .any(|it| *it.args == *types);
+        .filter(|operator| operator.name == *name)
+        .filter_map(|operator| catalog::signature(operator.procedure))
+        .any(|signature| *signature.args == *types);
     if may_be_built_in && (is_known || is_of_extension) {
         return Ok(());
     }
 
-    let mut words: Vec<_> = types.iter().map(|it| binder.type_name(*it)).collect();
+    let mut words: Vec<_> = types.iter().map(|ty| binder.type_name(*ty)).collect();
     words.insert(types.len() - 1, names.join("."));
     let message = if is_notice {
         format!("operator {} does not exist", names.join("."))

@@ -8,21 +8,24 @@ use std::sync::Arc;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableType, ConstrType, DropBehavior, ObjectType};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::access::check_usage;
+use phantom_binder::bind::resolver::Resolver;
+use phantom_binder::bind::stored::{defaults, domain_rules};
+use phantom_binder::bind::{BindContext, Binder, inner, names, objects};
 use phantom_catalog::{Column, ColumnDefault, Deferral, Hint, Table};
 use phantom_ir::scalar::{NoColumns, Scope};
-use phantom_types::format;
-
-use super::column::{self, Constraints};
-use super::{
-    check, generated, hints, key, parents, partition, retype, table, table_options, trigger,
-    user_type,
-};
-use phantom_binder::bind::access::check_usage;
-use phantom_binder::bind::stored::{defaults, domain_rules};
-use phantom_binder::bind::{Binder, inner, names, objects, words};
+use phantom_parser::words;
 use phantom_statement::Body;
+use phantom_statement::dependencies::Dependencies;
 use phantom_statement::schema::{
     Action, AlterTable, HintTarget, Kind, SchemaChange, TableName, Truncate, UserTypeAction,
+};
+use phantom_types::format;
+
+use super::column::Constraints;
+use super::{
+    check, column, generated, hints, key, parents, partition, retype, table, table_options,
+    trigger, user_type,
 };
 
 /// The relation kind for ALTER's object type, if it is a supported one.
@@ -36,25 +39,25 @@ pub(super) fn altered_kind(specified: ObjectType) -> Option<Kind> {
     }
 }
 
-pub(crate) fn rename(binder: &mut Binder<'_>, rename: &protobuf::RenameStmt) -> Result<Body> {
+pub(crate) fn rename(resolver: Resolver<'_>, rename: &protobuf::RenameStmt) -> Result<Body> {
     match (rename.rename_type(), &rename.relation) {
         (ObjectType::ObjectSchema, _) => return super::namespace::rename_schema(rename),
         (ObjectType::ObjectType, _) => {
             let action = UserTypeAction::Rename(rename.newname.clone());
-            return user_type::change_type(binder, rename.object.as_deref(), action);
+            return user_type::change_type(resolver, rename.object.as_deref(), action);
         }
         (ObjectType::ObjectIndex, Some(range)) => {
-            let name = changed_name(binder, range)?;
+            let name = changed_name(resolver, range)?;
             let names = [name.clone(), (name.0, rename.newname.clone())];
             let if_exists = rename.missing_ok;
             return Ok(Body::Schema(SchemaChange::RenameIndex { names, if_exists }));
         }
         (ObjectType::ObjectTabconstraint, Some(range)) => {
-            let name = changed_name(binder, range)?;
+            let name = changed_name(resolver, range)?;
             let new = (name.0.clone(), rename.newname.clone());
             let action = Action::RenameConstraint(rename.subname.clone(), rename.newname.clone());
             let names = vec![name, new];
-            let (bound, if_exists) = (bound_to(binder, &names), rename.missing_ok);
+            let (bound, if_exists) = (bound_to(resolver.context, &names), rename.missing_ok);
             let alter = AlterTable {
                 if_exists,
                 is_only: !range.inh,
@@ -71,8 +74,8 @@ pub(crate) fn rename(binder: &mut Binder<'_>, rename: &protobuf::RenameStmt) -> 
         let kind = words::object(rename.rename_type());
         return Err(Error::unsupported(format!("ALTER {kind} .. RENAME")));
     };
-    let name = changed_name(binder, range)?;
-    check_kind(binder, &name, specified)?;
+    let name = changed_name(resolver, range)?;
+    check_kind(resolver.context, &name, specified)?;
     let mut names = vec![name.clone()];
     let action = if is_column {
         Action::RenameColumn(rename.subname.clone(), rename.newname.clone())
@@ -80,7 +83,7 @@ pub(crate) fn rename(binder: &mut Binder<'_>, rename: &protobuf::RenameStmt) -> 
         names.push((name.0, rename.newname.clone()));
         Action::Rename(rename.newname.clone())
     };
-    let (bound, if_exists) = (bound_to(binder, &names), rename.missing_ok);
+    let (bound, if_exists) = (bound_to(resolver.context, &names), rename.missing_ok);
     let alter = AlterTable {
         specified,
         if_exists,
@@ -96,11 +99,11 @@ pub(crate) fn rename(binder: &mut Binder<'_>, rename: &protobuf::RenameStmt) -> 
 /// # Errors
 /// `42809` for the wrong kind of relation.
 pub(super) fn check_kind(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     (schema, name): &TableName,
     specified: Kind,
 ) -> Result<()> {
-    match binder.context.catalog.table(schema, name) {
+    match context.catalog.table(schema, name) {
         Some(table) if specified != Kind::Table && table.kind() != specified.name() => {
             let message = format!("\"{name}\" is not a {}", specified.name());
             Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message))
@@ -110,32 +113,32 @@ pub(super) fn check_kind(
 }
 
 /// The table with the first of these names, if it exists.
-fn bound_to(binder: &Binder<'_>, names: &[TableName]) -> Option<Arc<Table>> {
+fn bound_to(context: &BindContext<'_>, names: &[TableName]) -> Option<Arc<Table>> {
     let (schema, name) = names.first()?;
-    binder.context.catalog.table(schema, name).cloned()
+    context.catalog.table(schema, name).cloned()
 }
 
-pub(crate) fn truncate(binder: &mut Binder<'_>, truncate: &protobuf::TruncateStmt) -> Result<Body> {
+pub(crate) fn truncate(resolver: Resolver<'_>, truncate: &protobuf::TruncateStmt) -> Result<Body> {
     let mut names = Vec::with_capacity(truncate.relations.len());
     for relation in &truncate.relations {
         match inner(Some(relation)) {
             Some(Node::RangeVar(range))
                 if !range.inh
-                    && binder.look_up(range).is_ok_and(|it| it.partitioning.is_some()) =>
+                    && resolver.look_up(range).is_ok_and(|table| table.partitioning.is_some()) =>
             {
                 return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table").with_hint("Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions directly."));
             }
             Some(Node::RangeVar(range)) => {
-                let name = changed_name(binder, range)?;
-                check_usage(binder, &name.0)?;
-                let catalog = binder.context.catalog;
+                let name = changed_name(resolver, range)?;
+                check_usage(resolver, &name.0)?;
+                let catalog = resolver.context.catalog;
                 let table = catalog.table(&name.0, &name.1).filter(|_| range.inh);
                 names.push(name);
                 names.extend(
                     table
                         .into_iter()
-                        .flat_map(|it| catalog.descendants(it))
-                        .map(|it| (it.schema.clone(), it.name.clone())),
+                        .flat_map(|table| catalog.descendants(table))
+                        .map(|table| (table.schema.clone(), table.name.clone())),
                 );
             }
             other => return Err(Error::unsupported(words::of(other))),
@@ -143,15 +146,47 @@ pub(crate) fn truncate(binder: &mut Binder<'_>, truncate: &protobuf::TruncateStm
     }
     let restarts = truncate.restart_seqs;
     let cascades = truncate.behavior() == DropBehavior::DropCascade;
-    let is_replicated = binder.context.settings.is_applying_changes();
+    let is_replicated = resolver.context.settings.is_applying_changes();
     Ok(Body::Schema(SchemaChange::Truncate(Truncate { names, restarts, cascades, is_replicated })))
 }
 
 /// The schema and name of a table to change, which need not exist.
-pub(super) fn changed_name(binder: &Binder<'_>, range: &protobuf::RangeVar) -> Result<TableName> {
+pub(super) fn changed_name(
+    resolver: Resolver<'_>,
+    range: &protobuf::RangeVar,
+) -> Result<TableName> {
     let absent = names::refuse_system_catalog(&range.schemaname, &range.relname);
-    binder.at(range.location, absent)?;
-    Ok(binder.whole_name(&range.schemaname, &range.relname))
+    resolver.context.at(range.location, absent)?;
+    Ok(resolver.whole_name(&range.schemaname, &range.relname))
+}
+
+/// The actions of ADD CONSTRAINT. A CHECK is added to `checks` instead.
+fn add_constraint(
+    binder: &mut Binder<'_>,
+    constraint: &protobuf::Constraint,
+    table: &Table,
+    checks: &mut Vec<protobuf::Constraint>,
+) -> Result<Vec<Action>> {
+    match constraint.contype() {
+        _ if !constraint.indexname.is_empty() => {
+            key::key_using_index(&binder.context, &mut binder.dependencies, constraint, table)
+        }
+        ConstrType::ConstrExclusion => {
+            Ok(vec![super::exclusion::added(binder, constraint, table)?])
+        }
+        ConstrType::ConstrUnique | ConstrType::ConstrForeign | ConstrType::ConstrPrimary => {
+            let mut found = Constraints::default();
+            table::table_constraint(binder, constraint, &mut found)?;
+            for key in found.keys.iter().filter(|key| !key.is_primary) {
+                table::key_columns(&binder.context, &table.columns, key).map_err(without_place)?;
+            }
+            Ok(key_actions(&binder.context, &mut binder.dependencies, found, table))
+        }
+        _ => {
+            checks.push(check::added_constraint(&binder.context, constraint)?);
+            Ok(Vec::new())
+        }
+    }
 }
 
 /// The actions of one command. `table` is the draft after the commands of earlier passes. CHECK constraints
@@ -164,32 +199,22 @@ pub(super) fn actions(
 ) -> Result<Vec<Action>> {
     use AlterTableType as At;
     if let Some(firing) = super::trigger::firing_of(command.subtype()) {
-        return Ok(vec![trigger::set_firing(binder, command, firing, table)?]);
+        let dependencies = &mut binder.dependencies;
+        return Ok(vec![trigger::set_firing(
+            &binder.context,
+            dependencies,
+            command,
+            firing,
+            table,
+        )?]);
     }
     match (command.subtype(), inner(command.def.as_deref())) {
         (At::AtAddColumn, Some(Node::ColumnDef(definition))) => {
             add_column(binder, definition, command.missing_ok, table, checks)
         }
-        (At::AtAddConstraint, Some(Node::Constraint(constraint))) => match constraint.contype() {
-            _ if !constraint.indexname.is_empty() => {
-                key::key_using_index(binder, constraint, table)
-            }
-            ConstrType::ConstrExclusion => {
-                Ok(vec![super::exclusion::added(binder, constraint, table)?])
-            }
-            ConstrType::ConstrUnique | ConstrType::ConstrForeign | ConstrType::ConstrPrimary => {
-                let mut found = Constraints::default();
-                table::table_constraint(binder, constraint, &mut found)?;
-                for key in found.keys.iter().filter(|key| !key.is_primary) {
-                    table::key_columns(binder, &table.columns, key).map_err(without_place)?;
-                }
-                Ok(key_actions(binder, found, table))
-            }
-            _ => {
-                checks.push(check::added_constraint(binder, constraint)?);
-                Ok(Vec::new())
-            }
-        },
+        (At::AtAddConstraint, Some(Node::Constraint(constraint))) => {
+            add_constraint(binder, constraint, table, checks)
+        }
         (At::AtAddIdentity, Some(Node::Constraint(constraint))) => {
             Ok(vec![key::added_identity(binder, constraint, table, command.name.clone())?])
         }
@@ -197,7 +222,7 @@ pub(super) fn actions(
             let owner = command
                 .newowner
                 .as_ref()
-                .map(|role| objects::existing_role(binder, role).map(|it| it.name.clone()));
+                .map(|role| objects::existing_role(binder, role).map(|role| role.name.clone()));
             Ok(owner.transpose()?.map(Action::SetOwner).into_iter().collect())
         }
         (At::AtAlterColumnType, Some(Node::ColumnDef(definition))) => {
@@ -213,17 +238,17 @@ pub(super) fn actions(
             kind == At::AtSetOptions,
         ),
         (kind @ (At::AtSetLogged | At::AtSetUnLogged), _) => {
-            Ok(hints::persistence(binder, table, kind == At::AtSetUnLogged))
+            Ok(hints::persistence(&binder.context, table, kind == At::AtSetUnLogged))
         }
         (At::AtAddOf, Some(Node::TypeName(name))) => super::typed::tie(binder, table, name),
         (At::AtDropOf, _) => Ok(vec![super::typed::untie(table)?]),
         (At::AtDropOids, _) => Ok(Vec::new()),
-        (At::AtAddInherit, _) if binder.is_maintained(0) => Ok(Vec::new()),
+        (At::AtAddInherit, _) if binder.context.is_maintained(0) => Ok(Vec::new()),
         (At::AtAddInherit, Some(Node::RangeVar(range))) => {
             Ok(vec![parents::inherit(binder, table, range)?])
         }
         (At::AtDropInherit, Some(Node::RangeVar(range))) => {
-            Ok(vec![parents::disinherit(binder, table, range)?])
+            Ok(vec![parents::disinherit(binder.resolver(), table, range)?])
         }
         (At::AtSetTableSpace, _) if command.name == "pg_default" => Ok(Vec::new()),
         _ => Ok(vec![action(binder, command, table)?]),
@@ -244,7 +269,7 @@ fn option_actions(
         return hints::actions(HintTarget::Table, options, has_values);
     }
     let own = table_options::actions(options, has_values)?;
-    let others = options.iter().filter(|it| !table_options::is_own(it));
+    let others = options.iter().filter(|node| !table_options::is_own(node));
     Ok([own, hints::actions(HintTarget::Table, others, has_values)?].concat())
 }
 
@@ -269,8 +294,8 @@ fn action(
             if let Some(sequence) = key::own_sequence(binder, value, column, &of)? {
                 return Ok(Action::SetSequence(name(), sequence));
             }
-            let default =
-                defaults::default_text(binder, value, column).map_err(|it| it.with_position(0))?;
+            let default = defaults::default_text(binder, value, column)
+                .map_err(|error| error.with_position(0))?;
             Action::SetDefault(name(), default)
         }
         At::AtDropIdentity => Action::DropIdentity { column: name(), if_exists },
@@ -296,7 +321,7 @@ fn action(
         At::AtValidateConstraint => Action::ValidateConstraint(name()),
         At::AtDropConstraint => Action::DropConstraint { name: name(), if_exists, cascades },
         At::AtSetStatistics | At::AtSetStorage | At::AtSetCompression => {
-            hints::of_column(binder, command, table)
+            hints::of_column(binder.resolver(), command, table)
         }
         At::AtClusterOn => Action::SetHint(
             HintTarget::Index(name()),
@@ -332,27 +357,31 @@ fn add_column(
         column.generated = Some(formula.map_err(|error| error.with_position(0))?);
     }
     checks.append(&mut found.checks);
-    let drawn = defined.sequence.map(|(identity, sequence)| {
-        let (column, name) =
-            (column.name.clone(), key::free_name(binder, table, &column.name, "seq"));
+    let identity_action = defined.sequence.map(|(identity, sequence)| {
+        let (column, name) = (
+            column.name.clone(),
+            key::free_name(&binder.context, &mut binder.dependencies, table, &column.name, "seq"),
+        );
         Action::AddIdentity { column, identity, name, sequence, fills_rows: true }
     });
-    let inheriting = domain_rules::with_domain_default(binder, &column);
+    let inheriting =
+        domain_rules::with_domain_default(&binder.context, &mut binder.dependencies, &column);
     let missing = missing_value(binder, &inheriting)?;
-    let hints =
-        hints::of_definition(binder, definition, column.ty)?.into_iter().map(|(name, letter)| {
+    let hints = hints::of_definition(binder.resolver(), definition, column.ty)?.into_iter().map(
+        |(name, letter)| {
             Action::SetHint(
                 HintTarget::Column(definition.colname.clone()),
                 name.to_owned(),
                 Some(letter),
             )
-        });
+        },
+    );
     let add = Action::AddColumn { column, missing, if_not_exists };
     Ok([add]
         .into_iter()
         .chain(hints)
-        .chain(drawn)
-        .chain(key_actions(binder, found, table))
+        .chain(identity_action)
+        .chain(key_actions(&binder.context, &mut binder.dependencies, found, table))
         .collect())
 }
 
@@ -372,19 +401,27 @@ fn missing_value(binder: &mut Binder<'_>, column: &Column) -> Result<Option<Vec<
 }
 
 /// The actions that add keys and foreign keys.
-fn key_actions(binder: &mut Binder<'_>, found: Constraints, table: &Table) -> Vec<Action> {
+fn key_actions(
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
+    found: Constraints,
+    table: &Table,
+) -> Vec<Action> {
     let mut actions = Vec::new();
     for key in found.keys {
         if key.deferral != Deferral::Never {
-            actions.extend(key::deferrable_key(binder, key, table));
+            actions.extend(key::deferrable_key(context, dependencies, key, table));
             continue;
         }
         if !key.is_primary {
             actions.push(Action::AddIndex(key.into_index()));
             continue;
         }
-        let name =
-            if key.name.is_empty() { key::free_name(binder, table, "", "pkey") } else { key.name };
+        let name = if key.name.is_empty() {
+            key::free_name(context, dependencies, table, "", "pkey")
+        } else {
+            key.name
+        };
         actions.push(Action::AddKey {
             name: name.clone(),
             columns: key.columns,

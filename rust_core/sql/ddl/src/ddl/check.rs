@@ -7,17 +7,17 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::{Check, Table, Term};
-use phantom_ir::bound::{Expr, ExprKind, shown};
-use phantom_types::quoted;
-
 use phantom_binder::bind::expr::location_of;
 use phantom_binder::bind::routines::index_domains::check_retyped_indexes;
 use phantom_binder::bind::stored::checks;
 use phantom_binder::bind::stored::constants::{keyword, with_keywords};
 use phantom_binder::bind::stored::type_usage::storing;
-use phantom_binder::bind::{Binder, inner, words};
+use phantom_binder::bind::{BindContext, Binder, inner};
+use phantom_catalog::{Check, Table, Term};
+use phantom_ir::bound::{Expr, ExprKind, shown};
+use phantom_parser::words;
 use phantom_statement::schema::{Action, Step, object_name};
+use phantom_types::quoted;
 
 /// Binds new CHECK constraints of a table whose columns are all known. They have no OIDs yet.
 ///
@@ -98,7 +98,7 @@ pub(super) fn kept_condition(
         let what = "the session's role or schema in a CHECK constraint";
         return Err(binder.unsupported(location_of(node), what));
     }
-    if !binder.parameters.is_empty() {
+    if binder.has_parameters() {
         return Err(binder.unsupported(location_of(node), "a parameter in a CHECK constraint"));
     }
 
@@ -135,7 +135,7 @@ pub(super) fn kept_condition(
 /// # Errors
 /// `0A000` for constraints of other kinds.
 pub(super) fn added_constraint(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     constraint: &protobuf::Constraint,
 ) -> Result<protobuf::Constraint> {
     let kind = constraint.contype();
@@ -143,7 +143,7 @@ pub(super) fn added_constraint(
         return Ok(constraint.clone());
     }
     let absent = words::constraint(kind);
-    Err(binder.unsupported(constraint.location, format!("ALTER TABLE .. ADD {absent}")))
+    Err(context.unsupported(constraint.location, format!("ALTER TABLE .. ADD {absent}")))
 }
 
 /// The steps that look for rows violating the CHECK constraints of an altered table: those that are new,
@@ -161,7 +161,8 @@ pub(super) fn validating(
         match action {
             Action::SetType(new) => {
                 // Polymorphic routines tell a domain from its base type, even if the values stay.
-                let keeps_domain = |at| former.column(at).is_some_and(|it| it.domain == new.domain);
+                let keeps_domain =
+                    |at| former.column(at).is_some_and(|column| column.domain == new.domain);
                 let attnum = table.attnum(&new.column);
                 retyped.extend(attnum.filter(|at| !(new.keeps_rows && keeps_domain(*at))));
             }

@@ -8,26 +8,26 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{AlterTableCmd, AlterTableType as At};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_binder::bind::access::check_owner;
+use phantom_binder::bind::{BindContext, statement_of};
 use phantom_catalog::{CatalogSnapshot, Column, Identity, Sequence, Table};
+use phantom_statement::schema::{Action, AlterTable, Step};
 use phantom_types::quoted;
 
-use super::inherit::{altering, commands_of, name_of, statement_of, without_keys};
+use super::inherit::{altering, commands_of, name_of, without_keys};
 use super::partition::check_definition;
-use phantom_binder::bind::Binder;
-use phantom_binder::bind::access::check_owner;
-use phantom_statement::schema::{Action, AlterTable, Step};
 
 /// The steps of a statement that changes `table`.
 pub(super) fn steps(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     table: &Table,
     alter: &AlterTable,
     node: &Node,
 ) -> Result<Vec<Step>> {
-    if alter.is_only || binder.step_kind().is_some() {
+    if alter.is_only || context.step_kind().is_some() {
         return Ok(Vec::new());
     }
-    let catalog = binder.context.catalog;
+    let catalog = context.catalog;
     let mut changed_table = table.clone();
     alter.actions.iter().for_each(|action| action.apply(&mut changed_table));
     let change = Change {
@@ -37,7 +37,7 @@ pub(super) fn steps(
         descendants: catalog.descendants(table),
         actions: &alter.actions,
     };
-    let losers: Vec<_> = alter.actions.iter().map(|it| change.losers(it)).collect();
+    let losers: Vec<_> = alter.actions.iter().map(|action| change.losers(action)).collect();
 
     let mut steps = Vec::new();
     for child in &change.descendants {
@@ -45,10 +45,10 @@ pub(super) fn steps(
         let mut draft = Table::clone(child);
         let mut commands = Vec::new();
         for (action, _) in
-            alter.actions.iter().zip(&losers).filter(|(_, it)| it.contains(&child.oid))
+            alter.actions.iter().zip(&losers).filter(|(_, oids)| oids.contains(&child.oid))
         {
             action.apply(&mut draft);
-            commands.extend(dropping(action).map(|it| command_of(&it)).transpose()?);
+            commands.extend(dropping(action).map(|text| command_of(&text)).transpose()?);
         }
         for command in commands_of(node) {
             commands.extend(change.repeated(&draft, command)?);
@@ -65,7 +65,7 @@ pub(super) fn steps(
             Some(altering(child, commands)?)
         };
         if let Some(step) = step {
-            check_owner(binder, child.access.owner, "table", &child.name)?;
+            check_owner(context, child.access.owner, "table", &child.name)?;
             steps.push(step);
         }
     }
@@ -124,7 +124,7 @@ fn dropping(action: &Action) -> Option<String> {
 }
 
 fn has_check(table: &Table, name: &str) -> bool {
-    table.inheritable_checks().any(|it| it.name == name)
+    table.inheritable_checks().any(|check| check.name == name)
 }
 
 /// A change of a parent.
@@ -145,8 +145,9 @@ impl Change<'_> {
             Action::DropConstraint { name, .. } => (name, false),
             _ => return Set::new(),
         };
-        let has_it =
-            |it: &Table| if is_column { it.attnum(name).is_some() } else { has_check(it, name) };
+        let has_it = |table: &Table| {
+            if is_column { table.attnum(name).is_some() } else { has_check(table, name) }
+        };
         let mut losers: Set<u32> = [self.table.oid].into();
         let mut count = 0;
         while has_it(self.table) && std::mem::replace(&mut count, losers.len()) < losers.len() {
@@ -158,7 +159,7 @@ impl Change<'_> {
                         .catalog
                         .parents(child)
                         .iter()
-                        .all(|it| losers.contains(&it.oid) || !has_it(it))
+                        .all(|table| losers.contains(&table.oid) || !has_it(table))
                 {
                     losers.insert(child.oid);
                 }
@@ -169,7 +170,7 @@ impl Change<'_> {
 
     /// A command as a descendant repeats it, if it does.
     fn repeated(&self, child: &Table, command: &AlterTableCmd) -> Result<Option<AlterTableCmd>> {
-        Ok(match (command.subtype(), command.def.as_ref().and_then(|it| it.node.as_ref())) {
+        Ok(match (command.subtype(), command.def.as_ref().and_then(|node| node.node.as_ref())) {
             (At::AtAddColumn, Some(Node::ColumnDef(column))) => {
                 return self.adding(child, command, &column.colname);
             }
@@ -197,12 +198,15 @@ impl Change<'_> {
         command: &AlterTableCmd,
         name: &str,
     ) -> Result<Option<AlterTableCmd>> {
-        if self.after.columns[self.table.columns.len()..].iter().all(|it| it.name != name) {
+        if self.after.columns[self.table.columns.len()..].iter().all(|column| column.name != name) {
             return Ok(None);
         }
         if child.attnum(name).is_some() {
-            let alone =
-                |it: &Column| Column { is_dropped: it.name != name, not_null: false, ..it.clone() };
+            let alone = |column: &Column| Column {
+                is_dropped: column.name != name,
+                not_null: false,
+                ..column.clone()
+            };
             let parent = Table {
                 columns: self.after.columns.iter().map(alone).collect(),
                 ..Table::default()
@@ -218,15 +222,15 @@ impl Change<'_> {
         let not_null = |column: &String| format!("ALTER {} SET NOT NULL", quoted(column));
         match action {
             Action::AddKey { columns, .. } => columns.iter().map(not_null).collect(),
-            Action::AddIndex(index) if index.deferrable.is_some_and(|it| it.is_primary) => {
-                index.keys.iter().map(|it| not_null(&it.column)).collect()
+            Action::AddIndex(index) if index.deferrable.is_some_and(|key| key.is_primary) => {
+                index.keys.iter().map(|key| not_null(&key.column)).collect()
             }
             Action::AddCheck(check) if !check.is_no_inherit => {
                 let condition = check.text(&self.after, false);
-                let mut same = child
-                    .inheritable_checks()
-                    .filter(|it| it.name == check.name && it.text(child, false) == condition);
-                if same.any(|it| check.is_not_valid || !it.is_not_valid) {
+                let mut same = child.inheritable_checks().filter(|other| {
+                    other.name == check.name && other.text(child, false) == condition
+                });
+                if same.any(|other| check.is_not_valid || !other.is_not_valid) {
                     return Vec::new();
                 }
                 let validity = if check.is_not_valid { " NOT VALID" } else { "" };

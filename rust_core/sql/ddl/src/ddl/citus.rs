@@ -2,12 +2,11 @@
 
 use pg_query::protobuf::{CallStmt, FuncCall, SelectStmt};
 use phantom_base::{Result, sqlstate};
-use phantom_types::NO_TYPMOD;
-
 use phantom_binder::bind::query::citus_calls::{self, arguments_by_position, distribution_call};
 use phantom_binder::bind::{Binder, Bound, BoundStatement};
 use phantom_statement::schema::{DistributionChange, DistributionFunction, SchemaChange};
 use phantom_statement::{Body, ResultColumn};
+use phantom_types::NO_TYPMOD;
 
 /// Binds a SELECT that is a call of a distribution function, as a schema change with one row.
 pub(crate) fn distribution_statement(
@@ -25,7 +24,9 @@ pub(crate) fn procedure_statement(
 ) -> Result<Option<BoundStatement>> {
     let call = statement.funccall.as_deref().expect("CALL has a call");
     let function = citus_calls::name_of(call).and_then(DistributionFunction::named);
-    function.filter(|it| it.is_procedure()).map_or(Ok(None), |it| bind_call(binder, it, call, None))
+    function
+        .filter(|function| function.is_procedure())
+        .map_or(Ok(None), |function| bind_call(binder, function, call, None))
 }
 
 /// `column` is the name of a SELECT's result.
@@ -50,9 +51,9 @@ fn bind_call(
     }
 
     let (parameters, required) = (function.parameters(), function.required());
-    let given = arguments_by_position(binder, call, parameters, required);
-    let given =
-        given.ok_or_else(|| citus_calls::wrong_arguments(binder, call, parameters, required))?;
+    let given = arguments_by_position(&binder.context, call, parameters, required);
+    let given = given
+        .ok_or_else(|| citus_calls::wrong_arguments(&binder.context, call, parameters, required))?;
     let arguments = citus_calls::call_arguments(binder, call, parameters, &given)?;
     let change = DistributionChange::new(function, arguments);
     let body = Body::Schema(SchemaChange::Distribution(Box::new(change)));

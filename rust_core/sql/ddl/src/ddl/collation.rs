@@ -3,19 +3,20 @@
 use pg_query::protobuf::ObjectType::ObjectCollation;
 use pg_query::protobuf::node::Node;
 use phantom_base::Result;
-use phantom_catalog::Collation;
-
-use super::user_type::new_type_name;
 use phantom_binder::bind::expr::collation::{find, named};
 use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_catalog::Collation;
 use phantom_statement::schema::Delegated;
+
+use super::user_type::new_type_name;
 
 /// Returns whether the statement is about collations.
 pub(super) fn resolve(binder: &mut Binder<'_>, node: &Node, bound: &mut Delegated) -> Result<bool> {
     let names: Vec<Vec<&str>> = match node {
-        Node::DefineStmt(it) if it.kind() == ObjectCollation => {
-            bound.new_schema = Some(new_type_name(binder, &strings_of(&it.defnames))?.0);
-            let copied = it.definition.iter().filter_map(|option| match &option.node {
+        Node::DefineStmt(define) if define.kind() == ObjectCollation => {
+            bound.new_schema =
+                Some(new_type_name(binder.resolver(), &strings_of(&define.defnames))?.0);
+            let copied = define.definition.iter().filter_map(|option| match &option.node {
                 Some(Node::DefElem(option)) if option.defname == "from" => {
                     Some(words(option.arg.as_deref()))
                 }
@@ -23,25 +24,25 @@ pub(super) fn resolve(binder: &mut Binder<'_>, node: &Node, bound: &mut Delegate
             });
             copied.collect()
         }
-        Node::AlterCollationStmt(it) => vec![strings_of(&it.collname)],
-        Node::RenameStmt(it) if it.rename_type() == ObjectCollation => {
-            vec![words(it.object.as_deref())]
+        Node::AlterCollationStmt(alter) => vec![strings_of(&alter.collname)],
+        Node::RenameStmt(rename) if rename.rename_type() == ObjectCollation => {
+            vec![words(rename.object.as_deref())]
         }
-        Node::AlterOwnerStmt(it) if it.object_type() == ObjectCollation => {
-            vec![words(it.object.as_deref())]
+        Node::AlterOwnerStmt(alter) if alter.object_type() == ObjectCollation => {
+            vec![words(alter.object.as_deref())]
         }
-        Node::AlterObjectSchemaStmt(it) if it.object_type() == ObjectCollation => {
-            vec![words(it.object.as_deref())]
+        Node::AlterObjectSchemaStmt(alter) if alter.object_type() == ObjectCollation => {
+            vec![words(alter.object.as_deref())]
         }
-        Node::CommentStmt(it) if it.objtype() == ObjectCollation => {
-            vec![words(it.object.as_deref())]
+        Node::CommentStmt(comment) if comment.objtype() == ObjectCollation => {
+            vec![words(comment.object.as_deref())]
         }
-        Node::DropStmt(it) if it.remove_type() == ObjectCollation => {
-            it.objects.iter().map(Some).map(words).collect()
+        Node::DropStmt(removal) if removal.remove_type() == ObjectCollation => {
+            removal.objects.iter().map(Some).map(words).collect()
         }
         _ => return Ok(false),
     };
-    let may_lack = matches!(node, Node::DropStmt(it) if it.missing_ok);
+    let may_lack = matches!(node, Node::DropStmt(removal) if removal.missing_ok);
     let resolve = |name: Vec<&str>| {
         let found = if may_lack { find(binder, &name)? } else { Some(named(binder, &name)?) };
         Ok(found.map(Collation::stored))

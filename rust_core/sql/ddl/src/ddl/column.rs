@@ -3,20 +3,21 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::expr::collation::is_collatable;
+use phantom_binder::bind::names::SYSTEM_COLUMNS;
+use phantom_binder::bind::stored::defaults;
+use phantom_binder::bind::{BindContext, Binder, inner, strings_of};
 use phantom_catalog::{Column, ColumnDefault, Deferral, Identity, Sequence};
+use phantom_parser::words;
+use phantom_statement::schema::foreign_keys::NewForeignKey;
 use phantom_types::TypeId;
 
 use super::table::refuse_key_options;
 use super::{domain, generated, sequence, table};
-use phantom_binder::bind::expr::collation::is_collatable;
-use phantom_binder::bind::names::SYSTEM_COLUMNS;
-use phantom_binder::bind::stored::defaults;
-use phantom_binder::bind::{Binder, inner, strings_of, words};
-use phantom_statement::schema::foreign_keys::NewForeignKey;
 
 /// A PRIMARY KEY or UNIQUE constraint.
 #[derive(Default)]
-pub(crate) struct Key {
+pub(crate) struct KeyConstraint {
     pub columns: Vec<String>,
     /// The constraint's name; empty if none was given.
     pub name: String,
@@ -35,14 +36,14 @@ pub(crate) struct Key {
 /// The constraints of a table, collected in the order of the statement.
 #[derive(Default)]
 pub(crate) struct Constraints {
-    pub keys: Vec<Key>,
+    pub keys: Vec<KeyConstraint>,
     pub foreign_keys: Vec<NewForeignKey>,
     /// The CHECK constraints, which can read the whole row.
     pub checks: Vec<protobuf::Constraint>,
     pub exclusions: Vec<protobuf::Constraint>,
 }
 
-impl Key {
+impl KeyConstraint {
     /// # Errors
     /// `0A000` for unsupported options.
     pub fn of(constraint: &protobuf::Constraint, columns: Vec<String>) -> Result<Self> {
@@ -61,7 +62,7 @@ impl Key {
 }
 
 /// A column that CREATE TABLE defines.
-pub(crate) struct Defined {
+pub(crate) struct ColumnDefinition {
     pub column: Column,
     /// The sequence that is created for the column.
     pub sequence: Option<(Identity, Sequence)>,
@@ -76,7 +77,7 @@ pub(super) fn column_definition(
     definition: &protobuf::ColumnDef,
     table: &str,
     found: &mut Constraints,
-) -> Result<Defined> {
+) -> Result<ColumnDefinition> {
     let name = &definition.colname;
     if SYSTEM_COLUMNS.contains(&name.as_str()) {
         let message = format!("column name \"{name}\" conflicts with a system column name");
@@ -94,7 +95,7 @@ pub(super) fn column_definition(
         return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     let not_null = definition.is_not_null || serial.is_some();
-    let mut defined = Defined {
+    let mut defined = ColumnDefinition {
         column: Column { name: name.clone(), not_null, ..of_type },
         sequence: serial.map(|ty| (Identity::Serial, Sequence::of(ty))),
         generation: None,
@@ -121,13 +122,13 @@ pub(super) fn inherited_column(
     table: &str,
     found: &mut Constraints,
 ) -> Result<Column> {
-    let defined = Defined {
+    let defined = ColumnDefinition {
         column: Column { default: None, ..column.clone() },
         sequence: None,
         generation: None,
         takes_null: false,
     };
-    let Defined { column: own, sequence: None, generation: None, .. } =
+    let ColumnDefinition { column: own, sequence: None, generation: None, .. } =
         with_constraints(binder, defined, definition, table, found)?
     else {
         return Err(Error::unsupported("an identity or a generated column in OF or PARTITION OF"));
@@ -137,18 +138,18 @@ pub(super) fn inherited_column(
 
 fn with_constraints(
     binder: &mut Binder<'_>,
-    mut defined: Defined,
+    mut defined: ColumnDefinition,
     definition: &protobuf::ColumnDef,
     table: &str,
     found: &mut Constraints,
-) -> Result<Defined> {
+) -> Result<ColumnDefinition> {
     let (mut before, mut when) = (ConstrType::Undefined, Timing::default());
     for constraint in &definition.constraints {
         let Some(Node::Constraint(constraint)) = inner(Some(constraint)) else { continue };
         let deferral = match before {
-            ConstrType::ConstrForeign => found.foreign_keys.last_mut().map(|it| &mut it.deferral),
+            ConstrType::ConstrForeign => found.foreign_keys.last_mut().map(|key| &mut key.deferral),
             ConstrType::ConstrPrimary | ConstrType::ConstrUnique => {
-                found.keys.last_mut().map(|it| &mut it.deferral)
+                found.keys.last_mut().map(|constraint| &mut constraint.deferral)
             }
             _ => None,
         };
@@ -177,11 +178,11 @@ fn with_constraints(
 fn column_constraint(
     binder: &mut Binder<'_>,
     constraint: &protobuf::Constraint,
-    defined: &mut Defined,
+    defined: &mut ColumnDefinition,
     table: &str,
     found: &mut Constraints,
 ) -> Result<()> {
-    refuse_second_source(binder, constraint, defined, table)?;
+    refuse_second_source(&binder.context, constraint, defined, table)?;
     let column = &mut defined.column;
     let location = constraint.location;
     match constraint.contype() {
@@ -205,7 +206,7 @@ fn column_constraint(
         }
         ConstrType::ConstrCheck => found.checks.push(constraint.clone()),
         ConstrType::ConstrPrimary | ConstrType::ConstrUnique => {
-            found.keys.push(Key::of(constraint, vec![column.name.clone()])?);
+            found.keys.push(KeyConstraint::of(constraint, vec![column.name.clone()])?);
         }
         ConstrType::ConstrForeign => {
             let columns = vec![column.name.clone()];
@@ -246,9 +247,9 @@ fn column_constraint(
 
 /// A column has at most one of a default, an identity and a generation expression.
 fn refuse_second_source(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     constraint: &protobuf::Constraint,
-    defined: &Defined,
+    defined: &ColumnDefinition,
     table: &str,
 ) -> Result<()> {
     use ConstrType::{ConstrDefault, ConstrGenerated, ConstrIdentity};
@@ -272,7 +273,7 @@ fn refuse_second_source(
     };
     let name = &defined.column.name;
     let message = format!("{what} specified for column \"{name}\" of table \"{table}\"");
-    Err(binder.error(sqlstate::SYNTAX_ERROR, constraint.location, message))
+    Err(context.error(sqlstate::SYNTAX_ERROR, constraint.location, message))
 }
 
 /// The DEFERRABLE and INITIALLY clauses of a constraint.

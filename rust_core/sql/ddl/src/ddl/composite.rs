@@ -3,22 +3,23 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::{Binder, inner};
 use phantom_catalog::{BoundName, CatalogSnapshot, Column, Term, UserType, types_in};
+use phantom_statement::Body;
+use phantom_statement::schema::{TableName, UserTypeAction};
 use phantom_types::TypeId;
 use phantom_types::codec::row::COLUMNS_MAX;
 use phantom_types::record::DEPTH_MAX;
 
-use super::column::{self, Constraints};
-use super::typed;
-use super::user_type::{self, change};
-use phantom_binder::bind::{Binder, inner};
-use phantom_statement::Body;
-use phantom_statement::schema::{TableName, UserTypeAction};
+use super::column::Constraints;
+use super::user_type::change;
+use super::{column, typed, user_type};
 
 /// The levels of rows and arrays in the values of a type.
 fn depth(ty: TypeId, catalog: &CatalogSnapshot) -> u8 {
     let of = ty.user_type().and_then(|of| catalog.user_type_by_oid(of.0));
-    let mut types: Vec<TypeId> = of.iter().flat_map(|it| &it.columns).map(|it| it.ty).collect();
+    let mut types: Vec<TypeId> =
+        of.iter().flat_map(|user_type| &user_type.columns).map(|column| column.ty).collect();
     types.sort_unstable();
     types.dedup();
     let inside = types.into_iter().map(|ty| depth(ty, catalog)).max().unwrap_or_default();
@@ -31,13 +32,13 @@ pub(super) fn create_composite(
 ) -> Result<Body> {
     let range = create.typevar.as_ref().expect("CREATE TYPE has a name");
     let words = words_of(range);
-    let name = user_type::new_type_name(binder, &words)?;
+    let name = user_type::new_type_name(binder.resolver(), &words)?;
     check_count(create.coldeflist.len())?;
     let mut columns: Vec<Column> = Vec::with_capacity(create.coldeflist.len());
     for definition in &create.coldeflist {
         let Some(Node::ColumnDef(definition)) = inner(Some(definition)) else { continue };
         let column = attribute(binder, definition, &name.1)?;
-        if columns.iter().any(|it| it.name == column.name) {
+        if columns.iter().any(|other| other.name == column.name) {
             let message = format!("column \"{}\" specified more than once", column.name);
             return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
@@ -73,21 +74,23 @@ fn altered<'c>(
 ) -> Result<((TableName, String), &'c UserType)> {
     let range = range.expect("ALTER TYPE has a name");
     let catalog = binder.context.catalog;
-    let name = user_type::changed_type(binder, &words_of(range), |it| {
-        format!("\"{it}\" is not a composite type")
+    let name = user_type::changed_type(binder.resolver(), &words_of(range), |name| {
+        format!("\"{name}\" is not a composite type")
     })?;
-    let Some(old) = catalog.user_type(&name.0.0, &name.0.1).filter(|it| it.ty().is_composite())
+    let Some(old) =
+        catalog.user_type(&name.0.0, &name.0.1).filter(|user_type| user_type.ty().is_composite())
     else {
         return Err(Error::new(
             sqlstate::UNDEFINED_TABLE,
             format!("relation \"{}\" does not exist", name.1),
         ));
     };
-    binder.rest_on(old.ty());
+    binder.dependencies.add_type(binder.context.catalog, old.ty());
 
     // Refuse a type that is nested in another type.
-    let is_own = |it: &Column| it.ty.user_type() == Some(old.ty());
-    if let Some(user) = catalog.user_types().find(|it| it.columns.iter().any(is_own)) {
+    let is_own = |column: &Column| column.ty.user_type() == Some(old.ty());
+    if let Some(user) = catalog.user_types().find(|user_type| user_type.columns.iter().any(is_own))
+    {
         return Err(Error::unsupported(format!(
             "altering a type that type \"{}\" uses",
             user.name
@@ -103,8 +106,8 @@ pub(super) fn rename_attribute(
     rename: &protobuf::RenameStmt,
 ) -> Result<Body> {
     let (name, old) = altered(binder, rename.relation.as_ref())?;
-    typed::check_unused(binder, old, rename.behavior())?;
-    let position = |name: &str| old.columns.iter().position(|it| it.name == name);
+    typed::check_unused(&binder.context, old, rename.behavior())?;
+    let position = |name: &str| old.columns.iter().position(|column| column.name == name);
     let Some(at) = position(&rename.subname) else {
         return Err(Error::new(
             sqlstate::UNDEFINED_COLUMN,
@@ -126,8 +129,8 @@ pub(super) fn rename_attribute(
 /// Refuses to rename an attribute that stored code may select. Such code is a text, which would keep the old name.
 fn check_unnamed(catalog: &CatalogSnapshot, attribute: &str) -> Result<()> {
     let forms = [attribute.to_owned(), phantom_types::quoted(attribute).clone()]
-        .map(|it| it.to_lowercase());
-    let is_in_word = |it: char| it.is_alphanumeric() || it == '_';
+        .map(|name| name.to_lowercase());
+    let is_in_word = |letter: char| letter.is_alphanumeric() || letter == '_';
     let selects = |text: &str| {
         let text = text.to_lowercase();
         forms.iter().any(|name| {
@@ -136,12 +139,12 @@ fn check_unnamed(catalog: &CatalogSnapshot, attribute: &str) -> Result<()> {
     };
     let routines = catalog
         .all_routines()
-        .filter(|it| it.standard_body.is_some() && selects(&it.source))
-        .map(|it| &it.name);
+        .filter(|routine| routine.standard_body.is_some() && selects(&routine.source))
+        .map(|routine| &routine.name);
     let domains = catalog
         .user_types()
-        .filter(|it| it.checks.iter().any(|check| selects(&check.condition)))
-        .map(|it| &it.name);
+        .filter(|user_type| user_type.checks.iter().any(|check| selects(&check.condition)))
+        .map(|user_type| &user_type.name);
     routines.chain(domains).next().map_or(Ok(()), |user| {
         Err(Error::unsupported(format!("renaming an attribute that \"{user}\" may use")))
     })
@@ -175,17 +178,18 @@ pub(crate) fn alter_composite(
     let mut columns = old.columns.clone();
     for command in &alter.cmds {
         let Some(Node::AlterTableCmd(command)) = inner(Some(command)) else { continue };
-        typed::check_unused(binder, old, command.behavior())?;
+        typed::check_unused(&binder.context, old, command.behavior())?;
         let new = match inner(command.def.as_deref()) {
             Some(Node::ColumnDef(definition)) => Some(attribute(binder, definition, &old.name)?),
             _ => None,
         };
         let is_added = command.name.is_empty();
-        let name = new.as_ref().filter(|_| is_added).map_or(&command.name, |it| &it.name).clone();
+        let name =
+            new.as_ref().filter(|_| is_added).map_or(&command.name, |column| &column.name).clone();
         let wrong = |code, what| {
             Err(Error::new(code, format!("column \"{name}\" of relation \"{}\" {what}", old.name)))
         };
-        match (columns.iter().position(|it| it.name == name), new) {
+        match (columns.iter().position(|column| column.name == name), new) {
             (Some(_), _) if is_added => {
                 return wrong(sqlstate::DUPLICATE_COLUMN, "already exists");
             }
@@ -199,7 +203,7 @@ pub(crate) fn alter_composite(
         }
     }
 
-    if columns.iter().any(|it| it.ty.user_type() == Some(old.ty())) {
+    if columns.iter().any(|column| column.ty.user_type() == Some(old.ty())) {
         let message = format!("composite type {} cannot be made a member of itself", old.name);
         return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
@@ -210,7 +214,7 @@ pub(crate) fn alter_composite(
 fn words_of(range: &protobuf::RangeVar) -> Vec<&str> {
     [&*range.catalogname, &range.schemaname, &range.relname]
         .into_iter()
-        .filter(|it| !it.is_empty())
+        .filter(|word| !word.is_empty())
         .collect()
 }
 

@@ -3,17 +3,21 @@
 //! Most need only a line in `describe`. The binder still resolves names that depend on the search path, reads
 //! values that depend on settings, and removes passwords.
 
+use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{
-    self, GrantTargetType, ObjectType, PublicationObjSpecType as Listed, VariableSetKind,
+    self, GrantTargetType, ObjectType, PublicationObjSpecType as TargetSetCalls, VariableSetKind,
 };
 use phantom_base::cbor::named;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::access::{check_owner, check_usage};
+use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::utility::setting_words;
-use phantom_binder::bind::{Binder, Node, inner, objects, string_of, strings_of, words};
+use phantom_binder::bind::{BindContext, Binder, inner, objects, string_of, strings_of};
 use phantom_catalog::{Routine, Table};
+use phantom_parser::words;
 use phantom_statement::Body;
+use phantom_statement::dependencies::Dependencies;
 use phantom_statement::schema::{
     Delegated, Password, SchemaChange, Scope, SessionNames, TableName,
 };
@@ -29,12 +33,14 @@ fn describe(node: &Node) -> Option<(&'static str, Scope)> {
     Some(match node {
         Node::CreateRoleStmt(_) => ("CREATE ROLE", Cluster),
         Node::AlterRoleStmt(_) | Node::AlterRoleSetStmt(_) => ("ALTER ROLE", Cluster),
-        Node::RenameStmt(it) if it.rename_type() == O::ObjectRole => ("ALTER ROLE", Cluster),
+        Node::RenameStmt(rename) if rename.rename_type() == O::ObjectRole => {
+            ("ALTER ROLE", Cluster)
+        }
         Node::DropRoleStmt(_) => ("DROP ROLE", Cluster),
-        Node::GrantRoleStmt(it) if it.is_grant => ("GRANT ROLE", Cluster),
+        Node::GrantRoleStmt(grant) if grant.is_grant => ("GRANT ROLE", Cluster),
         Node::GrantRoleStmt(_) => ("REVOKE ROLE", Cluster),
 
-        Node::GrantStmt(it) if it.is_grant => ("GRANT", Database),
+        Node::GrantStmt(grant) if grant.is_grant => ("GRANT", Database),
         Node::GrantStmt(_) => ("REVOKE", Database),
         Node::AlterDefaultPrivilegesStmt(_) => ("ALTER DEFAULT PRIVILEGES", Database),
         Node::ReassignOwnedStmt(_) => ("REASSIGN OWNED", Database),
@@ -42,49 +48,53 @@ fn describe(node: &Node) -> Option<(&'static str, Scope)> {
 
         Node::CreatedbStmt(_) => ("CREATE DATABASE", ClusterOutsideTransaction),
         Node::AlterDatabaseStmt(_) | Node::AlterDatabaseSetStmt(_) => ("ALTER DATABASE", Cluster),
-        Node::RenameStmt(it) if it.rename_type() == O::ObjectDatabase => {
+        Node::RenameStmt(rename) if rename.rename_type() == O::ObjectDatabase => {
             ("ALTER DATABASE", Cluster)
         }
-        Node::AlterOwnerStmt(it) if it.object_type() == O::ObjectDatabase => {
+        Node::AlterOwnerStmt(alter) if alter.object_type() == O::ObjectDatabase => {
             ("ALTER DATABASE", Cluster)
         }
         Node::DropdbStmt(_) => ("DROP DATABASE", ClusterOutsideTransaction),
 
         Node::CreatePublicationStmt(_) => ("CREATE PUBLICATION", Database),
         Node::AlterPublicationStmt(_) => ("ALTER PUBLICATION", Database),
-        Node::RenameStmt(it) if it.rename_type() == O::ObjectPublication => {
+        Node::RenameStmt(rename) if rename.rename_type() == O::ObjectPublication => {
             ("ALTER PUBLICATION", Database)
         }
-        Node::AlterOwnerStmt(it) if it.object_type() == O::ObjectPublication => {
+        Node::AlterOwnerStmt(alter) if alter.object_type() == O::ObjectPublication => {
             ("ALTER PUBLICATION", Database)
         }
-        Node::DropStmt(it) if it.remove_type() == O::ObjectPublication => {
+        Node::DropStmt(removal) if removal.remove_type() == O::ObjectPublication => {
             ("DROP PUBLICATION", Database)
         }
 
-        Node::DefineStmt(it) if it.kind() == O::ObjectCollation => ("CREATE COLLATION", Database),
+        Node::DefineStmt(define) if define.kind() == O::ObjectCollation => {
+            ("CREATE COLLATION", Database)
+        }
         Node::AlterCollationStmt(_) => ("ALTER COLLATION", Database),
-        Node::RenameStmt(it) if it.rename_type() == O::ObjectCollation => {
+        Node::RenameStmt(rename) if rename.rename_type() == O::ObjectCollation => {
             ("ALTER COLLATION", Database)
         }
-        Node::AlterOwnerStmt(it) if it.object_type() == O::ObjectCollation => {
+        Node::AlterOwnerStmt(alter) if alter.object_type() == O::ObjectCollation => {
             ("ALTER COLLATION", Database)
         }
-        Node::AlterObjectSchemaStmt(it) if it.object_type() == O::ObjectCollation => {
+        Node::AlterObjectSchemaStmt(alter) if alter.object_type() == O::ObjectCollation => {
             ("ALTER COLLATION", Database)
         }
-        Node::DropStmt(it) if it.remove_type() == O::ObjectCollation => {
+        Node::DropStmt(removal) if removal.remove_type() == O::ObjectCollation => {
             ("DROP COLLATION", Database)
         }
 
         Node::ReindexStmt(_) => ("REINDEX", Database),
-        Node::ClusterStmt(it) if it.relation.is_none() => ("CLUSTER", ClusterOutsideTransaction),
+        Node::ClusterStmt(cluster) if cluster.relation.is_none() => {
+            ("CLUSTER", ClusterOutsideTransaction)
+        }
         Node::ClusterStmt(_) => ("CLUSTER", Database),
         Node::CreateExtensionStmt(_) => ("CREATE EXTENSION", Database),
-        Node::DropStmt(it) if it.remove_type() == O::ObjectExtension => {
+        Node::DropStmt(removal) if removal.remove_type() == O::ObjectExtension => {
             ("DROP EXTENSION", Database)
         }
-        Node::CommentStmt(it) => ("COMMENT", scope_of_comment(it.objtype())?),
+        Node::CommentStmt(comment) => ("COMMENT", scope_of_comment(comment.objtype())?),
         _ => (super::statistics::tag_of(node)?, Database),
     })
 }
@@ -112,7 +122,7 @@ fn scope_of_comment(on: ObjectType) -> Option<Scope> {
 pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
     let Some((tag, scope)) = describe(node) else { return Ok(None) };
     let settings = binder.context.settings;
-    let database = binder.database();
+    let database = binder.context.database();
     let session = SessionNames {
         role: binder.context.role.to_owned(),
         session_role: settings.session_role().to_owned(),
@@ -126,13 +136,15 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
     match &mut tree {
         _ if super::collation::resolve(binder, node, &mut bound)?
             || super::statistics::resolve(binder, node, &mut bound)? => {}
-        Node::CreateRoleStmt(it) => role_values(binder, &mut it.options, &mut bound)?,
-        Node::AlterRoleStmt(it) => role_values(binder, &mut it.options, &mut bound)?,
-        Node::AlterRoleSetStmt(it) => {
-            bound.setting_value = setting_value(binder, it.setstmt.as_ref())?;
+        Node::CreateRoleStmt(protobuf::CreateRoleStmt { options, .. })
+        | Node::AlterRoleStmt(protobuf::AlterRoleStmt { options, .. }) => {
+            role_values(&binder.context, &mut binder.dependencies, options, &mut bound)?;
         }
-        Node::AlterDatabaseSetStmt(it) => {
-            bound.setting_value = setting_value(binder, it.setstmt.as_ref())?;
+        Node::AlterRoleSetStmt(alter) => {
+            bound.setting_value = setting_value(&binder.context, alter.setstmt.as_ref())?;
+        }
+        Node::AlterDatabaseSetStmt(alter) => {
+            bound.setting_value = setting_value(&binder.context, alter.setstmt.as_ref())?;
         }
         Node::GrantStmt(grant)
         | Node::AlterDefaultPrivilegesStmt(protobuf::AlterDefaultPrivilegesStmt {
@@ -141,27 +153,32 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
         }) => {
             bound.names = take_granted(binder, grant)?;
         }
-        Node::CreatePublicationStmt(it) => {
-            bound.names = take_published(binder, &mut it.pubobjects)?;
+        Node::CreatePublicationStmt(create) => {
+            bound.names = take_published(binder, &mut create.pubobjects)?;
         }
-        Node::AlterPublicationStmt(it) => bound.names = take_published(binder, &mut it.pubobjects)?,
-        Node::CommentStmt(it) => bound.names.extend(commented_relation(binder, it)?),
-        Node::ReindexStmt(it) => {
-            let reindex = bound.reindex.insert(super::reindex::bind(binder, it)?);
-            bound.names =
-                reindex.tables.iter().map(|it| (it.schema.clone(), it.name.clone())).collect();
+        Node::AlterPublicationStmt(alter) => {
+            bound.names = take_published(binder, &mut alter.pubobjects)?;
         }
-        Node::DropRoleStmt(it) => {
-            bound.searched_tables = phantom_binder::bind::large_objects::searched_tables(binder);
-            for role in &it.roles {
+        Node::CommentStmt(comment) => {
+            bound.names.extend(commented_relation(binder.resolver(), comment)?);
+        }
+        Node::ReindexStmt(statement) => {
+            let reindex = bound.reindex.insert(super::reindex::bind(binder, statement)?);
+            let tables = reindex.tables.iter();
+            bound.names = tables.map(|table| (table.schema.clone(), table.name.clone())).collect();
+        }
+        Node::DropRoleStmt(removal) => {
+            bound.searched_tables =
+                phantom_binder::bind::large_objects::searched_tables(&binder.context);
+            for role in &removal.roles {
                 if let Some(Node::RoleSpec(role)) = &role.node {
                     bound.dropped_roles.push(role.rolename.clone());
                 }
             }
         }
-        Node::DropOwnedStmt(it) => bound.dropped_owners = represented(binder, &it.roles)?,
+        Node::DropOwnedStmt(removal) => bound.dropped_owners = represented(binder, &removal.roles)?,
         Node::ClusterStmt(protobuf::ClusterStmt { relation: Some(range), .. }) => {
-            let table = relation_of(binder, range)?;
+            let table = relation_of(binder.resolver(), range)?;
             bound.names.push((table.schema.clone(), table.name.clone()));
         }
         _ => {}
@@ -175,10 +192,13 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
 }
 
 /// The relation that a statement names, which may be of any kind.
-pub(super) fn relation_of(binder: &Binder<'_>, range: &protobuf::RangeVar) -> Result<Arc<Table>> {
+pub(super) fn relation_of(
+    resolver: Resolver<'_>,
+    range: &protobuf::RangeVar,
+) -> Result<Arc<Table>> {
     let mut parts = vec![&*range.catalogname, &range.schemaname, &range.relname];
-    parts.retain(|it| !it.is_empty());
-    objects::existing_relation(binder, &parts)
+    parts.retain(|part| !part.is_empty());
+    objects::existing_relation(resolver, &parts)
 }
 
 /// The OIDs of the named roles whose privileges the current role has, except built-in ones.
@@ -188,7 +208,9 @@ fn represented(binder: &Binder<'_>, roles: &[protobuf::Node]) -> Result<Vec<u32>
     for role in roles {
         let Some(Node::RoleSpec(role)) = &role.node else { continue };
         let role = objects::existing_role(binder, role)?;
-        if role.oid >= FIRST_USER_OID && check_owner(binder, role.oid, "role", &role.name).is_ok() {
+        if role.oid >= FIRST_USER_OID
+            && check_owner(&binder.context, role.oid, "role", &role.name).is_ok()
+        {
             oids.push(role.oid);
         }
     }
@@ -197,7 +219,8 @@ fn represented(binder: &Binder<'_>, roles: &[protobuf::Node]) -> Result<Vec<u32>
 
 /// Reads VALID UNTIL, and moves the password out of the syntax tree.
 fn role_values(
-    binder: &mut Binder<'_>,
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
     options: &mut [protobuf::Node],
     bound: &mut Delegated,
 ) -> Result<()> {
@@ -205,12 +228,12 @@ fn role_values(
         let Some(Node::DefElem(option)) = &mut option.node else { continue };
         if option.defname == "password" {
             // Neither the statement's plan nor its text may be cached.
-            binder.dependencies.is_single_use = true;
+            dependencies.is_single_use = true;
             bound.password =
                 option.arg.take().as_deref().and_then(string_of).map(password).transpose()?;
         } else if option.defname == "validUntil" {
             let text = option.arg.as_deref().and_then(string_of).unwrap_or_default();
-            match format::read_text(TypeId::TIMESTAMPTZ, NO_TYPMOD, text, binder.context.eval)? {
+            match format::read_text(TypeId::TIMESTAMPTZ, NO_TYPMOD, text, context.eval)? {
                 Datum::TimestampTz(instant) => bound.valid_until = Some(instant),
                 other => unreachable!("expected a timestamptz, found {other:?}"),
             }
@@ -235,7 +258,7 @@ fn password(text: &str) -> Result<Password> {
 
 /// The value of a setting that sessions begin with; `None` for RESET, and for one that is not stored.
 fn setting_value(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     set: Option<&protobuf::VariableSetStmt>,
 ) -> Result<Option<String>> {
     let set = set.expect("the statement has SET");
@@ -251,7 +274,7 @@ fn setting_value(
         return Ok(None);
     }
     // Report an unknown setting or an invalid value now, not at the next login.
-    binder.context.settings.check_for_role(&name, value.as_deref())?;
+    context.settings.check_for_role(&name, value.as_deref())?;
     Ok(value)
 }
 
@@ -274,7 +297,9 @@ fn take_granted(
         }
     }
     if grant.targtype() == GrantTargetType::AclTargetAllInSchema {
-        strings_of(&grant.objects).into_iter().try_for_each(|it| check_usage(binder, it))?;
+        strings_of(&grant.objects)
+            .into_iter()
+            .try_for_each(|schema| check_usage(binder.resolver(), schema))?;
         return Ok(Vec::new());
     }
 
@@ -284,13 +309,14 @@ fn take_granted(
             Ok((Routine::names_of(&routine.schema), routine.unique_name()))
         }
         (Some(Node::List(name)), _) => {
-            super::user_type::granted_type(binder, &strings_of(&name.items))
+            super::user_type::granted_type(binder.resolver(), &strings_of(&name.items))
         }
         (Some(Node::RangeVar(range)), _) => {
-            let table = binder.relation(&range.schemaname, &range.relname).ok_or_else(|| {
-                let message = format!("relation \"{}\" does not exist", range.relname);
-                Error::new(sqlstate::UNDEFINED_TABLE, message)
-            })?;
+            let table =
+                binder.resolver().relation(&range.schemaname, &range.relname).ok_or_else(|| {
+                    let message = format!("relation \"{}\" does not exist", range.relname);
+                    Error::new(sqlstate::UNDEFINED_TABLE, message)
+                })?;
             Ok((table.schema.clone(), table.name.clone()))
         }
         (other, _) => Err(Error::unsupported(words::of(other.as_ref()))),
@@ -307,9 +333,9 @@ fn take_published(
     let mut names = Vec::new();
     for object in listed {
         let Some(Node::PublicationObjSpec(object)) = &mut object.node else { continue };
-        if object.pubobjtype() == Listed::PublicationobjTablesInCurSchema {
-            object.name = binder.first_schema()?;
-            object.set_pubobjtype(Listed::PublicationobjTablesInSchema);
+        if object.pubobjtype() == TargetSetCalls::PublicationobjTablesInCurSchema {
+            object.name = binder.resolver().first_schema()?;
+            object.set_pubobjtype(TargetSetCalls::PublicationobjTablesInSchema);
         }
         let Some(published) = object.pubtable.take() else { continue };
         if published.where_clause.is_some() {
@@ -319,18 +345,18 @@ fn take_published(
             return Err(Error::unsupported("a column list in a publication"));
         }
         let range = published.relation.expect("a published table has a name");
-        let table = relation_of(binder, &range)?;
+        let table = relation_of(binder.resolver(), &range)?;
         let has_children = range.inh && table.partitioning.is_none();
         let family =
             if has_children { binder.context.catalog.family(&table) } else { vec![&table] };
-        names.extend(family.iter().map(|it| (it.schema.clone(), it.name.clone())));
+        names.extend(family.iter().map(|table| (table.schema.clone(), table.name.clone())));
     }
     Ok(names)
 }
 
 /// The table that stores a comment, if its object is a relation or a part of one.
 fn commented_relation(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     comment: &protobuf::CommentStmt,
 ) -> Result<Option<TableName>> {
     let Some(Node::List(list)) = inner(comment.object.as_deref()) else { return Ok(None) };
@@ -339,15 +365,15 @@ fn commented_relation(
         names.pop();
     }
     if comment.objtype() == ObjectType::ObjectColumn
-        && objects::existing_relation(binder, &names).is_err()
+        && objects::existing_relation(resolver, &names).is_err()
         && let Some((name, qualifiers)) = names.split_last()
-        && is_composite_type(binder, qualifiers.last().copied().unwrap_or_default(), name)
+        && is_composite_type(resolver, qualifiers.last().copied().unwrap_or_default(), name)
     {
         return Err(Error::unsupported("COMMENT ON COLUMN of a composite type"));
     }
     let table = match comment.objtype() {
-        ObjectType::ObjectIndex => objects::indexed_table(binder, &names)?,
-        _ => objects::existing_relation(binder, &names)?,
+        ObjectType::ObjectIndex => objects::indexed_table(resolver, &names)?,
+        _ => objects::existing_relation(resolver, &names)?,
     };
     Ok(Some((table.schema.clone(), table.name.clone())))
 }

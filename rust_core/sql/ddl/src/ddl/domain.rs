@@ -7,21 +7,21 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType, ObjectType};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::{CatalogSnapshot, Check, Column, ColumnDefault, Table, UserType};
-use phantom_types::{NO_TYPMOD, TypeId, quoted};
-
-use super::check;
-use super::collation::words;
-use super::column::{self, Constraints};
-use super::rewrite::{is_null, null_values};
-use super::user_type::{self, change};
 use phantom_binder::bind::stored::defaults;
 use phantom_binder::bind::stored::domain_rules::{self, table_of};
 use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_catalog::{CatalogSnapshot, Check, Column, ColumnDefault, Table, UserType};
 use phantom_statement::Body;
 use phantom_statement::schema::{
     Action, AlterDomain, DomainAction, SchemaChange, Step, UserTypeAction, object_name,
 };
+use phantom_types::{NO_TYPMOD, TypeId, quoted};
+
+use super::collation::words;
+use super::column::Constraints;
+use super::rewrite::{is_null, null_values};
+use super::user_type::change;
+use super::{check, column, user_type};
 
 /// A statement about a domain as the same statement about a type; `None` for other statements.
 fn as_of_type(node: &Node) -> Option<Node> {
@@ -34,11 +34,11 @@ fn as_of_type(node: &Node) -> Option<Node> {
         _ => return None,
     };
     let kind = match &mut node {
-        Node::RenameStmt(it) => &mut it.rename_type,
-        Node::AlterObjectSchemaStmt(it) => &mut it.object_type,
-        Node::AlterOwnerStmt(it) => &mut it.object_type,
-        Node::CommentStmt(it) => &mut it.objtype,
-        Node::DropStmt(it) => &mut it.remove_type,
+        Node::RenameStmt(rename) => &mut rename.rename_type,
+        Node::AlterObjectSchemaStmt(alter) => &mut alter.object_type,
+        Node::AlterOwnerStmt(alter) => &mut alter.object_type,
+        Node::CommentStmt(comment) => &mut comment.objtype,
+        Node::DropStmt(removal) => &mut removal.remove_type,
         _ => return None,
     };
     let was = std::mem::replace(kind, ObjectType::ObjectType as i32);
@@ -85,7 +85,7 @@ fn validating(
 ) -> Vec<Step> {
     let check = match action {
         DomainAction::AddCheck(check) if !check.is_not_valid => Some(check),
-        DomainAction::Validate(name) => domain.checks.iter().find(|it| it.name == *name),
+        DomainAction::Validate(name) => domain.checks.iter().find(|check| check.name == *name),
         _ => None,
     };
     let step = |column: &Column| {
@@ -108,7 +108,12 @@ fn validating(
         let refusal = Error::from_fields(fields);
         Some(Step { refusal: Some(refusal), ..Step::of(probe(table, &condition)) })
     };
-    table.columns.iter().filter(|it| has_domain(it, domain.oid, catalog)).filter_map(step).collect()
+    table
+        .columns
+        .iter()
+        .filter(|column| has_domain(column, domain.oid, catalog))
+        .filter_map(step)
+        .collect()
 }
 
 /// A column without a name or constraints, of a type that may be a domain.
@@ -119,7 +124,7 @@ pub(super) fn column_of_type(binder: &mut Binder<'_>, name: &protobuf::TypeName)
     let (ty, typmod) = binder.resolve_type(name)?;
     Ok(Column {
         typmod,
-        collation: phantom_binder::bind::expr::collation::of_new_column(binder, ty),
+        collation: phantom_binder::bind::expr::collation::of_new_column(&binder.context, ty),
         ..Column::new("", ty)
     })
 }
@@ -130,12 +135,14 @@ pub(crate) fn domain_statement(binder: &mut Binder<'_>, node: &Node) -> Result<O
     let mut body = match (node, as_of_type(node)) {
         (Node::CreateDomainStmt(create), _) => create_domain(binder, create),
         (Node::AlterDomainStmt(alter), _) => alter_domain(binder, alter),
-        (Node::RenameStmt(it), _) if it.rename_type() == ObjectType::ObjectDomconstraint => {
-            let action = DomainAction::RenameCheck(it.subname.clone(), it.newname.clone());
-            change_domain(binder, &words(it.object.as_deref()), |_, _, _| Ok(action))
+        (Node::RenameStmt(rename), _)
+            if rename.rename_type() == ObjectType::ObjectDomconstraint =>
+        {
+            let action = DomainAction::RenameCheck(rename.subname.clone(), rename.newname.clone());
+            change_domain(binder, &words(rename.object.as_deref()), |_, _, _| Ok(action))
         }
-        (Node::CommentStmt(it), _) if it.objtype() == ObjectType::ObjectDomconstraint => {
-            comment_on_check(binder, it)
+        (Node::CommentStmt(comment), _) if comment.objtype() == ObjectType::ObjectDomconstraint => {
+            comment_on_check(binder, comment)
         }
         (_, Some(of_type)) => Ok(super::schema_statement(binder, &of_type)?
             .expect("a TYPE statement is a schema change")),
@@ -152,7 +159,7 @@ pub(crate) fn domain_statement(binder: &mut Binder<'_>, node: &Node) -> Result<O
         let found = binder.context.catalog.user_type(schema, name);
         let name = match &change.action {
             UserTypeAction::CreateDomain(..) => continue,
-            _ if found.is_none_or(|it| it.ty().is_domain()) => continue,
+            _ if found.is_none_or(|user_type| user_type.ty().is_domain()) => continue,
             UserTypeAction::Drop { .. } | UserTypeAction::Comment(_) => {
                 format!("\"{written}\"")
             }
@@ -165,7 +172,7 @@ pub(crate) fn domain_statement(binder: &mut Binder<'_>, node: &Node) -> Result<O
 
 fn create_domain(binder: &mut Binder<'_>, create: &protobuf::CreateDomainStmt) -> Result<Body> {
     let words = strings_of(&create.domainname);
-    let name = user_type::new_type_name(binder, &words)?;
+    let name = user_type::new_type_name(binder.resolver(), &words)?;
     let type_name = create.type_name.as_ref().expect("a domain has a base type");
     if column_of_type(binder, type_name)?.ty == TypeId::VOID {
         let message = "\"void\" is not a valid base type for a domain";
@@ -183,7 +190,7 @@ fn create_domain(binder: &mut Binder<'_>, create: &protobuf::CreateDomainStmt) -
         column::column_definition(binder, &definition, "", &mut Constraints::default())?.column;
 
     if base.domain.is_some() {
-        base = domain_rules::with_domain_default(binder, &base);
+        base = domain_rules::with_domain_default(&binder.context, &mut binder.dependencies, &base);
     }
 
     // The default and NOT NULL go into that column, and checks into a list.
@@ -252,8 +259,9 @@ fn domain_check(
     let labels = (0..).map(|n| if n == 0 { "check".to_owned() } else { format!("check{n}") });
     let generated = labels.map(|label| object_name(&base.name, "", &label));
     let mut names = [constraint.conname.clone()].into_iter().chain(generated);
-    let name =
-        names.find(|it| !it.is_empty() && !is_taken(it)).expect("some numbered name is unused");
+    let name = names
+        .find(|name| !name.is_empty() && !is_taken(name))
+        .expect("some numbered name is unused");
     Ok(Check {
         is_no_inherit: false,
         comment: None,
@@ -283,8 +291,8 @@ fn alter_domain(binder: &mut Binder<'_>, alter: &protobuf::AlterDomainStmt) -> R
             (kind @ ("N" | "O"), _) => DomainAction::SetNotNull(kind == "O"),
             ("X", _) => DomainAction::DropCheck(alter.name.clone(), alter.missing_ok),
             ("V", _) => DomainAction::Validate(alter.name.clone()),
-            (_, Some(Node::Constraint(it))) => {
-                DomainAction::AddCheck(domain_check(binder, it, base, checks)?)
+            (_, Some(Node::Constraint(constraint))) => {
+                DomainAction::AddCheck(domain_check(binder, constraint, base, checks)?)
             }
             _ => return Err(Error::unsupported("ALTER DOMAIN of this form")),
         })
@@ -297,7 +305,9 @@ fn change_domain(
     words: &[&str],
     action_for: impl FnOnce(&mut Binder<'_>, &Column, &[Check]) -> Result<DomainAction>,
 ) -> Result<Body> {
-    let name = user_type::changed_type(binder, words, |it| format!("{it} is not a domain"))?;
+    let name = user_type::changed_type(binder.resolver(), words, |name| {
+        format!("{name} is not a domain")
+    })?;
     let Some(bound) = binder.context.catalog.user_type(&name.0.0, &name.0.1).cloned() else {
         let message = format!("type \"{}\" does not exist", name.1);
         return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
@@ -318,7 +328,7 @@ fn change_domain(
 
     let users: Vec<_> = AlterDomain::users_of(bound.oid, binder.context.catalog).cloned().collect();
     let mut steps = Vec::new();
-    for table in users.iter().filter(|it| validates && !it.is_view()) {
+    for table in users.iter().filter(|table| validates && !table.is_view()) {
         check_not_nested(&bound, table, binder.context.catalog)?;
         steps.extend(validating(&bound, &action, table, binder.context.catalog));
     }
@@ -328,14 +338,15 @@ fn change_domain(
 
 /// Whether a column's type is a domain, or a domain that is based on it.
 fn has_domain(column: &Column, domain: u32, catalog: &CatalogSnapshot) -> bool {
-    std::iter::successors(column.domain, |it| catalog.user_type_by_oid(*it)?.base()?.domain)
-        .any(|it| it == domain)
+    std::iter::successors(column.domain, |oid| catalog.user_type_by_oid(*oid)?.base()?.domain)
+        .any(|oid| oid == domain)
 }
 
 /// Refuses to validate a domain that a table stores inside an array or a row, as PostgreSQL does.
 fn check_not_nested(domain: &UserType, table: &Table, catalog: &CatalogSnapshot) -> Result<()> {
-    let is_nested = |it: &&Column| {
-        AlterDomain::is_within(domain.oid, it, catalog) && !has_domain(it, domain.oid, catalog)
+    let is_nested = |column: &&Column| {
+        AlterDomain::is_within(domain.oid, column, catalog)
+            && !has_domain(column, domain.oid, catalog)
     };
     let Some(column) = table.columns.iter().find(is_nested) else { return Ok(()) };
     let message = format!(

@@ -1,9 +1,10 @@
 //! Binds EXCLUDE constraints, and the queries that validate them on a table's existing rows.
 
+use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
-use pg_query::protobuf::{self};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::stored::formulas::{EXPRESSIONS, PREDICATES, bound_formula};
 use phantom_binder::bind::stored::parsed;
 use phantom_binder::bind::{Binder, inner, strings_of};
@@ -43,7 +44,7 @@ pub(super) fn index_of(
     };
     let name = (table.schema.clone(), table.name.clone());
     let (declared, _) = index::new_index(binder, &create, &name, Some(table))?;
-    let method = declared.method.inverted().map(|it| it.kind);
+    let method = declared.method.inverted().map(|inverted| inverted.kind);
 
     // Sort the keys by their operators.
     let mut keys = Vec::new();
@@ -52,7 +53,8 @@ pub(super) fn index_of(
             return Err(Error::unsupported("COLLATE in an exclusion constraint"));
         }
         let ty = type_of((key, expression), table);
-        let operator = operator_of(binder, operator, method, ty.expect("the key was bound"))?;
+        let operator =
+            operator_of(binder.resolver(), operator, method, ty.expect("the key was bound"))?;
         keys.push((operator, position, key, expression));
     }
     keys.sort_by_key(|(operator, ..)| *operator);
@@ -80,7 +82,8 @@ fn add_width_class(
     index: &mut NewIndex,
     table: &Arc<Table>,
 ) -> Result<()> {
-    let Some(mut exclusion) = index.exclusion.clone().filter(|it| !it.conflicts_are_adjacent())
+    let Some(mut exclusion) =
+        index.exclusion.clone().filter(|exclusion| !exclusion.conflicts_are_adjacent())
     else {
         return Ok(());
     };
@@ -112,7 +115,7 @@ fn add_width_class(
         Some(table),
     )?;
 
-    let expressions_before = index.keys[..at].iter().filter(|it| it.column.is_empty()).count();
+    let expressions_before = index.keys[..at].iter().filter(|key| key.column.is_empty()).count();
     index.expressions.insert(expressions_before, hidden.expressions.remove(0));
     index.keys.insert(at, hidden.keys.remove(0));
     exclusion.operators.insert(at, ExclusionOperator::WidthClass);
@@ -125,11 +128,11 @@ fn add_width_class(
 type Part<'i> = (&'i NewIndexKey, Option<&'i KeyExpression>);
 
 fn type_of((key, expression): Part<'_>, table: &Table) -> Option<TypeId> {
-    expression.map(|it| it.ty).or_else(|| Some(table.column(table.attnum(&key.column)?)?.ty))
+    expression.map(|key| key.ty).or_else(|| Some(table.column(table.attnum(&key.column)?)?.ty))
 }
 
 fn text_of((key, expression): Part<'_>, table: &Table, brief: bool) -> String {
-    expression.map_or_else(|| quoted(&key.column), |it| it.text(table, brief))
+    expression.map_or_else(|| quoted(&key.column), |key| key.text(table, brief))
 }
 
 /// ADD EXCLUDE. The constraint is named here, for `formulas` and `probes`.
@@ -140,7 +143,13 @@ pub(super) fn added(
 ) -> Result<Action> {
     let mut index = index_of(binder, constraint, &Arc::new(table.clone()))?;
     if index.name.is_empty() {
-        index.name = key::free_name(binder, table, &index.name_of_keys(), "excl");
+        index.name = key::free_name(
+            &binder.context,
+            &mut binder.dependencies,
+            table,
+            &index.name_of_keys(),
+            "excl",
+        );
     }
     Ok(Action::AddIndex(index))
 }
@@ -162,17 +171,17 @@ fn parts(index: &NewIndex) -> impl Iterator<Item = Part<'_>> {
 }
 
 fn operator_of(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     name: &str,
     method: Option<InvertedKind>,
     ty: TypeId,
 ) -> Result<ExclusionOperator> {
-    let shown = binder.type_name(ty);
+    let shown = resolver.type_name(ty);
     let wrong = |why: &str| {
         let message = format!("operator {name}({shown},{shown}) is not {why}");
         Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message))
     };
-    match ExclusionOperator::ALL.into_iter().find(|it| it.name() == name) {
+    match ExclusionOperator::ALL.into_iter().find(|operator| operator.name() == name) {
         None if ["<", "<=", ">", ">=", "@>", "<@", "<<", ">>"].contains(&name) => {
             wrong("commutative")
         }
@@ -227,7 +236,7 @@ pub(super) fn probes(table: &Table, actions: &[Action]) -> Vec<Step> {
 /// The query that returns a row if a table violates an index's EXCLUDE constraint; `None` for other indexes.
 pub fn conflict_query_of(table: &Table, index: &Index) -> Option<String> {
     let key = |attnum| NewIndexKey {
-        column: table.column(attnum).map_or_default(|it| it.name.clone()),
+        column: table.column(attnum).map_or_default(|column| column.name.clone()),
         ..NewIndexKey::default()
     };
     let declared = NewIndex {
@@ -245,7 +254,7 @@ fn conflict_query(table: &Table, index: &NewIndex, exclusion: &Exclusion) -> Str
         |row: char| (0..index.keys.len()).map(|at| format!("{row}{at}")).collect::<Vec<_>>();
     let (a, b) = (names('a'), names('b'));
     let (a_list, b_list) = (a.join(", "), b.join(", "));
-    let texts = |brief| parts(index).map(|it| text_of(it, table, brief)).collect::<Vec<_>>();
+    let texts = |brief| parts(index).map(|part| text_of(part, table, brief)).collect::<Vec<_>>();
     let mut keys = texts(false);
     if exclusion.has_width_class() {
         // Keep only the class of the hidden key.
@@ -253,12 +262,14 @@ fn conflict_query(table: &Table, index: &NewIndex, exclusion: &Exclusion) -> Str
         *hidden = format!("{hidden} >> {0} << {0}", phantom_functions::Extent::BOUND_BITS);
     }
     let keys = keys.join(", ");
-    let condition = index.condition.as_ref().map_or("true".into(), |it| it.text(table, false));
+    let condition =
+        index.condition.as_ref().map_or("true".into(), |formula| formula.text(table, false));
     let rows = format!("FROM ONLY {} WHERE {condition}", inherit::name_of(table));
 
     // The pairs of rows to compare.
     let pairs = if exclusion.conflicts_are_adjacent() {
-        let next: Vec<_> = a.iter().map(|it| format!("pg_catalog.lead({it}) OVER w")).collect();
+        let next: Vec<_> =
+            a.iter().map(|value| format!("pg_catalog.lead({value}) OVER w")).collect();
         format!(
             "SELECT *, {} FROM (SELECT {keys} {rows}) keys ({a_list}) WINDOW w AS (ORDER BY {a_list})",
             next.join(", ")

@@ -6,17 +6,17 @@
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, SqlState, sqlstate};
-use phantom_catalog::{Column, Formula, Table};
-use phantom_ir::bound::{Expr, ExprKind, shown};
-use phantom_types::{NO_TYPMOD, TypeId};
-
 use phantom_binder::bind::Binder;
-use phantom_binder::bind::expr::coerce::{Context, can_coerce};
+use phantom_binder::bind::expr::coerce::can_coerce;
 use phantom_binder::bind::expr::location_of;
 use phantom_binder::bind::stored::generation::{self, CLAUSE};
 use phantom_binder::bind::stored::type_usage::storing;
 use phantom_binder::bind::stored::{defaults, formulas, row_scope};
+use phantom_catalog::{Column, Formula, Table};
+use phantom_ir::bound::{Expr, ExprKind, shown};
 use phantom_statement::schema::NewType;
+use phantom_types::postgres::CastContext;
+use phantom_types::{NO_TYPMOD, TypeId};
 
 pub(super) const INVALID_COLUMN_DEFINITION: SqlState = SqlState(*b"42611");
 
@@ -41,7 +41,7 @@ pub(super) fn generation(
             if bound.ty != TypeId::UNKNOWN {
                 return Ok(bound);
             }
-            binder.coerce(bound, column.ty, NO_TYPMOD, Context::Assignment, location_of(node))
+            binder.coerce(bound, column.ty, NO_TYPMOD, CastContext::Assignment, location_of(node))
         })?;
         Ok((bound.clone(), formulas::settled(binder, bound)?.0))
     })?;
@@ -60,8 +60,8 @@ pub(super) fn generation(
         let message = "generation expression is not immutable";
         return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
     }
-    if !can_coerce(bound.ty, column.ty, Context::Assignment) {
-        return Err(defaults::wrong_default_type(binder, column, bound.ty));
+    if !can_coerce(bound.ty, column.ty, CastContext::Assignment) {
+        return Err(defaults::wrong_default_type(binder.resolver(), column, bound.ty));
     }
 
     // Bind the stored text again, since later writes will evaluate that.

@@ -4,12 +4,13 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::resolver::Resolver;
+use phantom_binder::bind::{BindContext, inner, strings_of};
 use phantom_catalog::{Hint, Table};
+use phantom_statement::schema::{Action, CreateTable, HintTarget, Step};
 use phantom_types::{TypeId, quoted};
 
 use super::table_options::is_own;
-use phantom_binder::bind::{Binder, inner, strings_of};
-use phantom_statement::schema::{Action, CreateTable, HintTarget, Step};
 
 fn word_of(value: Option<&protobuf::Node>) -> Option<String> {
     Some(match inner(value)? {
@@ -57,7 +58,7 @@ pub(super) fn on(of: u32, parameters: Vec<(String, String)>) -> impl Iterator<It
 
 /// The storage parameters of a new table.
 pub(super) fn of_new_table(options: &[protobuf::Node]) -> Result<Vec<Hint>> {
-    Ok(on(Hint::TABLE, parameters(options.iter().filter(|it| !is_own(it)), true)?).collect())
+    Ok(on(Hint::TABLE, parameters(options.iter().filter(|node| !is_own(node)), true)?).collect())
 }
 
 /// Adds the hint of CREATE UNLOGGED TABLE, if the new table's name has that word.
@@ -69,7 +70,11 @@ pub(super) fn with_persistence(mut hints: Vec<Hint>, range: &protobuf::RangeVar)
 }
 
 /// Binds SET LOGGED or SET UNLOGGED, which change only sequences, and tables that store rows.
-pub(super) fn persistence(binder: &Binder<'_>, table: &Table, is_unlogged: bool) -> Vec<Action> {
+pub(super) fn persistence(
+    context: &BindContext<'_>,
+    table: &Table,
+    is_unlogged: bool,
+) -> Vec<Action> {
     if table.sequence.is_some() {
         let letter = if is_unlogged { "u" } else { "p" };
         return vec![Action::SetHint(
@@ -78,10 +83,10 @@ pub(super) fn persistence(binder: &Binder<'_>, table: &Table, is_unlogged: bool)
             Some(letter.to_owned()),
         )];
     }
-    let catalog = binder.context.catalog;
-    let stores_rows = catalog
-        .table(&table.schema, &table.name)
-        .is_some_and(|it| it.view.is_none() && it.sequence.is_none() && it.partitioning.is_none());
+    let catalog = context.catalog;
+    let stores_rows = catalog.table(&table.schema, &table.name).is_some_and(|table| {
+        table.view.is_none() && table.sequence.is_none() && table.partitioning.is_none()
+    });
     let hint = Action::SetHint(
         HintTarget::Table,
         Hint::UNLOGGED.to_owned(),
@@ -93,7 +98,7 @@ pub(super) fn persistence(binder: &Binder<'_>, table: &Table, is_unlogged: bool)
 /// The word of an identity column's option, if that is LOGGED or UNLOGGED.
 pub(super) fn persistence_word(option: &protobuf::Node) -> Option<&str> {
     let Node::DefElem(option) = option.node.as_ref()? else { return None };
-    Some(&*option.defname).filter(|it| matches!(*it, "logged" | "unlogged"))
+    Some(&*option.defname).filter(|name| matches!(*name, "logged" | "unlogged"))
 }
 
 /// The step for that option of ADD GENERATED .. AS IDENTITY, which has these actions.
@@ -110,7 +115,7 @@ pub(super) fn identity_step(
 
 /// The steps that repeat SET LOGGED or SET UNLOGGED of a table on those of its sequences that were altered themselves.
 pub(super) fn persistence_steps(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     table: &Table,
     actions: &[Action],
 ) -> Vec<Step> {
@@ -123,17 +128,21 @@ pub(super) fn persistence_steps(
         _ => None,
     });
     let Some(word) = word else { return Vec::new() };
-    let dependents = binder.context.catalog.dependent_tables([table.oid]).into_iter();
-    let altered = dependents.filter(|it| it.hint((Hint::TABLE, 0), Hint::PERSISTENCE).is_some());
+    let dependents = context.catalog.dependent_tables([table.oid]).into_iter();
+    let altered =
+        dependents.filter(|table| table.hint((Hint::TABLE, 0), Hint::PERSISTENCE).is_some());
     altered
-        .map(|it| Step::of(format!("ALTER SEQUENCE {} SET {word}", super::inherit::name_of(it))))
+        .map(|table| {
+            Step::of(format!("ALTER SEQUENCE {} SET {word}", super::inherit::name_of(table)))
+        })
         .collect()
 }
 
 /// SET STATISTICS of an expression in an index, which is given by its number or its name.
 pub(super) fn of_index_key(command: &AlterTableCmd, table: &Table, name: &str) -> Result<Action> {
     const TARGET_MAX: i32 = 10_000;
-    let target = word_of(command.def.as_deref()).and_then(|it| it.parse().ok()).unwrap_or(-1_i32);
+    let target =
+        word_of(command.def.as_deref()).and_then(|word| word.parse().ok()).unwrap_or(-1_i32);
     if target < -1 {
         return Err(Error::new(
             sqlstate::INVALID_PARAMETER_VALUE,
@@ -141,18 +150,18 @@ pub(super) fn of_index_key(command: &AlterTableCmd, table: &Table, name: &str) -
         ));
     }
 
-    let index = table.indexes.iter().find(|it| it.name == name);
-    let width = index.map_or(table.primary_key.len() + table.included_in_key().count(), |it| {
-        it.keys.len() + it.included.len()
+    let index = table.indexes.iter().find(|index| index.name == name);
+    let width = index.map_or(table.primary_key.len() + table.included_in_key().count(), |index| {
+        index.keys.len() + index.included.len()
     });
-    if usize::try_from(command.num).is_ok_and(|it| it > width) {
+    if usize::try_from(command.num).is_ok_and(|number| number > width) {
         let message =
             format!("column number {} of relation \"{name}\" does not exist", command.num);
         return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
     }
-    let mut keys = (1..).zip(index.into_iter().flat_map(|it| it.as_declared(it.parts())));
+    let mut keys = (1..).zip(index.into_iter().flat_map(|index| index.as_declared(index.parts())));
     let found = keys.find(|(number, (_, expression))| {
-        expression.is_some_and(|it| *number == command.num || it.name == command.name)
+        expression.is_some_and(|key| *number == command.num || key.name == command.name)
     });
     let (number, _) = found.ok_or_else(|| {
         Error::unsupported("SET STATISTICS of an index column that is no expression")
@@ -180,8 +189,9 @@ pub(super) fn actions<'a>(
 }
 
 /// SET STATISTICS, SET STORAGE or SET COMPRESSION of a column.
-pub(super) fn of_column(binder: &Binder<'_>, command: &AlterTableCmd, table: &Table) -> Action {
-    let ty = table.attnum(&command.name).and_then(|attnum| table.column(attnum)).map(|it| it.ty);
+pub(super) fn of_column(resolver: Resolver<'_>, command: &AlterTableCmd, table: &Table) -> Action {
+    let ty =
+        table.attnum(&command.name).and_then(|attnum| table.column(attnum)).map(|column| column.ty);
     Action::SetColumnHint {
         column: command.name.clone(),
         name: match command.subtype() {
@@ -190,13 +200,13 @@ pub(super) fn of_column(binder: &Binder<'_>, command: &AlterTableCmd, table: &Ta
             _ => Hint::STATISTICS,
         },
         word: word_of(command.def.as_deref()).unwrap_or_else(|| "default".to_owned()),
-        fixed_type: ty.filter(|ty| ty.length() != -1).map(|ty| binder.type_name(ty)),
+        fixed_type: ty.filter(|ty| ty.length() != -1).map(|ty| resolver.type_name(ty)),
     }
 }
 
 /// The hints from STORAGE and COMPRESSION in the definition of a column: their names and letters.
 pub(super) fn of_definition(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     definition: &protobuf::ColumnDef,
     ty: TypeId,
 ) -> Result<Vec<(&'static str, String)>> {
@@ -221,7 +231,7 @@ pub(super) fn of_definition(
             }
         };
         if ty.length() != -1 && word != "plain" {
-            let message = format!("column data type {} {limit}", binder.type_name(ty));
+            let message = format!("column data type {} {limit}", resolver.type_name(ty));
             return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         all.push((name, letter.to_owned()));
@@ -232,7 +242,7 @@ pub(super) fn of_definition(
 /// Gives the column at an index of a new table one of those hints. Its parents and its definition must agree.
 pub(super) fn merge(table: &mut CreateTable, at: usize, name: &str, value: String) -> Result<()> {
     let column = u16::try_from(at + 1).expect("a table has few columns");
-    match table.hints.iter().find(|it| it.column == column && it.name == name) {
+    match table.hints.iter().find(|hint| hint.column == column && hint.name == name) {
         None => table.hints.push(Hint { of: Hint::TABLE, column, name: name.to_owned(), value }),
         Some(known) if known.value == value => {}
         Some(_) => {

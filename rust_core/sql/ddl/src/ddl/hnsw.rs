@@ -5,15 +5,15 @@ use std::ops::RangeInclusive;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DefElem, SortByDir, SortByNulls};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::{Hnsw, Method};
-use phantom_ir::bound::{ExprKind, converted_vector};
-
-use super::alter;
-use super::index::{self, known};
 use phantom_binder::bind::stored::formulas::EXPRESSIONS;
 use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_catalog::{Hnsw, Method};
+use phantom_ir::bound::{ExprKind, converted_vector};
 use phantom_statement::Body;
 use phantom_statement::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange, TableName};
+
+use super::index::known;
+use super::{alter, index};
 
 fn invalid(message: impl Into<String>) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
@@ -127,7 +127,8 @@ fn converted_column(
         ExprKind::Column { attnum, .. } => table.column(attnum),
         _ => None,
     };
-    let column = column.filter(|it| converted.is_none_or(|(_, length)| length == it.typmod));
+    let column =
+        column.filter(|column| converted.is_none_or(|(_, length)| length == column.typmod));
     let column = column.ok_or_else(|| {
         let hint = "Index a column of type vector(n), its cast to halfvec(n), or \
                     binary_quantize(column)::bit(n).";
@@ -139,8 +140,10 @@ fn converted_column(
 
 /// The column's type is checked with the new descriptor (`Table::check_methods`).
 pub(super) fn create_hnsw(binder: &mut Binder<'_>, create: &protobuf::IndexStmt) -> Result<Body> {
-    let table =
-        alter::changed_name(binder, create.relation.as_ref().expect("CREATE INDEX names a table"))?;
+    let table = alter::changed_name(
+        binder.resolver(),
+        create.relation.as_ref().expect("CREATE INDEX names a table"),
+    )?;
     let key = key_of(create)?;
     let hnsw = options_of(class_of(key, &create.access_method)?, &create.options)?;
     let (column, is_converted) = match inner(key.expr.as_deref()) {
@@ -162,7 +165,7 @@ pub(super) fn create_hnsw(binder: &mut Binder<'_>, create: &protobuf::IndexStmt)
         over,
         if_not_exists: create.if_not_exists,
         is_concurrent: create.concurrent,
-        is_only: create.relation.as_ref().is_some_and(|it| !it.inh),
+        is_only: create.relation.as_ref().is_some_and(|range| !range.inh),
     };
     Ok(Body::Schema(SchemaChange::CreateIndex(create)))
 }

@@ -4,9 +4,8 @@ use pg_query::protobuf::node::Node;
 use pg_query::{DeparseOptions, protobuf};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::{ColumnDefault, Identity, Table};
-
 use phantom_binder::bind::{Binder, inner};
+use phantom_catalog::{ColumnDefault, Identity, Table};
 use phantom_statement::schema::{Action, Step, TableName};
 
 /// The sequence of an identity column.
@@ -60,7 +59,8 @@ pub(super) fn set_identity(
     // The latter become an ALTER SEQUENCE statement.
     let table = binder.context.catalog.table(schema, name);
     let sequence = table.and_then(|table| identity_sequence(binder, table, &command.name));
-    let sequence = added.map(|it| (schema, it)).or(sequence.map(|it| (&it.schema, &it.name)));
+    let sequence =
+        added.map(|name| (schema, name)).or(sequence.map(|table| (&table.schema, &table.name)));
     if let Some((schema, name)) = sequence.filter(|_| !options.is_empty()) {
         let range = protobuf::RangeVar {
             schemaname: schema.clone(),

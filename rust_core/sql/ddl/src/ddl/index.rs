@@ -8,17 +8,6 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SortByDir, SortByNulls};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::PATTERN_CLASSES;
-use phantom_catalog::{
-    Collation, DeferrableKey, Deferral, Formula, Inverted, InvertedKind, KeyExpression, Method,
-    Table,
-};
-use phantom_ir::bound::{Expr, ExprKind, IndexFormulas, is_call, shown};
-use phantom_types::{Datum, TypeId, kept_calls};
-
-use super::column::Key;
-use super::table::{check_order, check_width};
-use super::{alter, hnsw, inverted};
 use phantom_binder::bind::expr::collation::{self, is_collatable};
 use phantom_binder::bind::expr::location_of;
 use phantom_binder::bind::names::key_name;
@@ -26,11 +15,22 @@ use phantom_binder::bind::rewrite::bounds::KEY_CLAUSE;
 use phantom_binder::bind::stored::formulas::{self, EXPRESSIONS, PREDICATES};
 use phantom_binder::bind::stored::row_scope;
 use phantom_binder::bind::stored::type_usage::storing;
-use phantom_binder::bind::{Binder, inner, strings_of, words};
+use phantom_binder::bind::{BindContext, Binder, inner, strings_of};
+use phantom_catalog::{
+    Collation, DeferrableKey, Deferral, Formula, Inverted, InvertedKind, KeyExpression, Method,
+    PATTERN_CLASSES, Table,
+};
+use phantom_ir::bound::{Expr, ExprKind, IndexFormulas, is_call, shown};
+use phantom_parser::words;
 use phantom_statement::Body;
 use phantom_statement::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange, TableName};
+use phantom_types::{Datum, TypeId, kept_calls};
 
-impl Key {
+use super::column::KeyConstraint;
+use super::table::{check_order, check_width};
+use super::{alter, hnsw, inverted};
+
+impl KeyConstraint {
     /// The index of a UNIQUE constraint, or of a deferrable primary key.
     pub fn into_index(self) -> NewIndex {
         let key = |column| NewIndexKey { column, ..NewIndexKey::default() };
@@ -49,7 +49,7 @@ impl Key {
 }
 
 /// A bound index expression or predicate.
-pub(super) struct Over {
+pub(super) struct BoundFormula {
     /// The form that is evaluated.
     pub expr: Expr,
     pub collation: Collation,
@@ -58,7 +58,7 @@ pub(super) struct Over {
     pub formula: Formula,
 }
 
-impl Over {
+impl BoundFormula {
     /// Whether it calls a routine. `expr` may have inlined the present body, which can be replaced.
     fn may_change(&self) -> bool {
         !kept_calls(&self.formula.text).is_empty()
@@ -70,7 +70,7 @@ pub(crate) fn create_index(binder: &mut Binder<'_>, create: &protobuf::IndexStmt
         return hnsw::create_hnsw(binder, create);
     }
     let range = create.relation.as_ref().expect("CREATE INDEX names a table");
-    let name = alter::changed_name(binder, range)?;
+    let name = alter::changed_name(binder.resolver(), range)?;
     let table = binder.context.catalog.table(&name.0, &name.1).cloned();
     let (index, formulas) = new_index(binder, create, &name, table.as_ref())?;
 
@@ -81,7 +81,7 @@ pub(crate) fn create_index(binder: &mut Binder<'_>, create: &protobuf::IndexStmt
         over,
         if_not_exists: create.if_not_exists,
         is_concurrent: create.concurrent,
-        is_only: create.relation.as_ref().is_some_and(|it| !it.inh),
+        is_only: create.relation.as_ref().is_some_and(|range| !range.inh),
     };
     Ok(Body::Schema(SchemaChange::CreateIndex(create)))
 }
@@ -93,10 +93,10 @@ pub(super) fn new_index(
     name: &TableName,
     table: Option<&Arc<Table>>,
 ) -> Result<(NewIndex, IndexFormulas)> {
-    let kind =
-        InvertedKind::all_in(binder.context.catalog).find(|it| it.name() == create.access_method);
+    let kind = InvertedKind::all_in(binder.context.catalog)
+        .find(|kind| kind.name() == create.access_method);
     if kind.is_none() && !matches!(create.access_method.as_str(), "" | "btree") {
-        return Err(absent_method(binder, &create.access_method));
+        return Err(absent_method(&binder.context, &create.access_method));
     }
     if !matches!(create.table_space.as_str(), "" | "pg_default") {
         return Err(Error::unsupported("TABLESPACE"));
@@ -146,12 +146,12 @@ pub(super) fn add_predicate(
     Ok(formulas)
 }
 
-fn absent_method(binder: &Binder<'_>, name: &str) -> Error {
+fn absent_method(context: &BindContext<'_>, name: &str) -> Error {
     if name == "spgist" {
         return Error::unsupported(format!("an index USING {name}"));
     }
     let message = format!("access method \"{name}\" does not exist");
-    binder.error(sqlstate::UNDEFINED_OBJECT, -1, message)
+    context.error(sqlstate::UNDEFINED_OBJECT, -1, message)
 }
 
 /// Adds a column or an expression to the keys of an index.
@@ -193,7 +193,7 @@ fn add_key(
     }
     match (&mut index.method, of) {
         (Method::Inverted(Inverted { kind, classes }), Some((ty, _))) => {
-            classes.push(inverted::inverted_class(binder, *kind, element, ty)?);
+            classes.push(inverted::inverted_class(&binder.context, *kind, element, ty)?);
         }
         (_, Some((ty, _))) => check_order(ty)?,
         (_, None) => {}
@@ -206,7 +206,7 @@ fn add_key(
         let message = format!("collations are not supported by type {}", binder.type_name(ty));
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
     }
-    let collation = wanted.filter(|it| *it != own).map(Collation::stored);
+    let collation = wanted.filter(|collation| *collation != own).map(Collation::stored);
     let pattern_class = if index.method.is_ordered() && of.is_some() {
         pattern_class(element, ty, wanted.unwrap_or(own))?
     } else {
@@ -232,7 +232,7 @@ pub(super) fn index_formula(
     table: &Arc<Table>,
     node: &Node,
     clause: &'static str,
-) -> Result<Over> {
+) -> Result<BoundFormula> {
     let asked = std::mem::take(&mut binder.dependencies.asks_session);
     binder.routines.indirect.clear();
     let (bound, (settled, collation)) = row_scope::over_table(binder, table, |binder| {
@@ -265,7 +265,7 @@ pub(super) fn index_formula(
         let what = format!("storing this expression in an {one}");
         return Err(binder.unsupported(location_of(node), what));
     };
-    Ok(Over { expr, collation, is_call: is_call(&bound), formula })
+    Ok(BoundFormula { expr, collation, is_call: is_call(&bound), formula })
 }
 
 /// The name of a column of INCLUDE.
@@ -302,7 +302,7 @@ pub(super) fn known<'t>(
 pub(super) fn is_usual_class(name: &str, ty: TypeId) -> bool {
     let name = if name == "varchar_ops" { "text_ops" } else { name };
     TypeId::operator_classes()
-        .any(|(of, it)| it.name == name && (of == ty || of.is_text() && ty.is_text()))
+        .any(|(of, class)| class.name == name && (of == ty || of.is_text() && ty.is_text()))
 }
 
 /// Checks the operator class of a B-tree's key, and returns its position if it is a class for patterns.

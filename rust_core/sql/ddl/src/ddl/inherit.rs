@@ -7,17 +7,15 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType as At, ConstrType};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::cursor::text_of;
+use phantom_binder::bind::{Binder, inner, statement_of};
 use phantom_catalog::system::numbers::constraint_of;
 use phantom_catalog::{CatalogSnapshot, PartitionBound, Table, Trigger};
-use phantom_types::{CatalogView, Definition, quoted};
-
-use phantom_binder::bind::cursor::text_of;
-pub use phantom_binder::bind::statement_of;
-use phantom_binder::bind::{Binder, inner};
 use phantom_statement::Body;
 use phantom_statement::schema::{
     Action, Drop, Kind, SchemaChange, Step, TriggerAction, TriggerChange,
 };
+use phantom_types::{CatalogView, Definition, quoted};
 
 /// A table's qualified name, as SQL.
 pub(super) fn name_of(table: &Table) -> String {
@@ -39,9 +37,9 @@ fn range_of(table: &Table) -> protobuf::RangeVar {
 fn repeated(mut node: Node, table: &Table) -> Result<Step> {
     let relation = Some(range_of(table));
     match &mut node {
-        Node::IndexStmt(it) => (it.relation, it.idxname) = (relation, String::new()),
-        Node::CreateTrigStmt(it) => it.relation = relation,
-        Node::AlterTableStmt(it) => it.relation = relation,
+        Node::IndexStmt(index) => (index.relation, index.idxname) = (relation, String::new()),
+        Node::CreateTrigStmt(create) => create.relation = relation,
+        Node::AlterTableStmt(alter) => alter.relation = relation,
         _ => return Err(Error::internal("a statement of this kind is not repeated")),
     }
     text_of(&node).map(Step::of)
@@ -53,20 +51,24 @@ pub(super) fn commands_of(node: &Node) -> Vec<&AlterTableCmd> {
     alter
         .cmds
         .iter()
-        .filter_map(
-            |it| if let Some(Node::AlterTableCmd(it)) = &it.node { Some(&**it) } else { None },
-        )
+        .filter_map(|node| {
+            if let Some(Node::AlterTableCmd(command)) = &node.node {
+                Some(&**command)
+            } else {
+                None
+            }
+        })
         .collect()
 }
 
 /// ADD COLUMN without the constraints that have names.
 pub(super) fn without_keys(command: &AlterTableCmd) -> AlterTableCmd {
     let mut plain = command.clone();
-    if let Some(Node::ColumnDef(column)) = plain.def.as_mut().and_then(|it| it.node.as_mut()) {
+    if let Some(Node::ColumnDef(column)) = plain.def.as_mut().and_then(|node| node.node.as_mut()) {
         let kept =
             [ConstrType::ConstrNotnull, ConstrType::ConstrDefault, ConstrType::ConstrGenerated];
         column.constraints.retain(
-            |it| matches!(&it.node, Some(Node::Constraint(it)) if kept.contains(&it.contype())),
+            |node| matches!(&node.node, Some(Node::Constraint(constraint)) if kept.contains(&constraint.contype())),
         );
     }
     plain
@@ -75,7 +77,7 @@ pub(super) fn without_keys(command: &AlterTableCmd) -> AlterTableCmd {
 pub(super) fn altering(table: &Table, commands: Vec<AlterTableCmd>) -> Result<Step> {
     let cmds = commands
         .into_iter()
-        .map(|it| protobuf::Node { node: Some(Node::AlterTableCmd(Box::new(it))) })
+        .map(|command| protobuf::Node { node: Some(Node::AlterTableCmd(Box::new(command))) })
         .collect();
     let objtype = protobuf::ObjectType::ObjectTable.into();
     repeated(
@@ -89,7 +91,7 @@ fn distributing(table: &Table, parent: &Table) -> Option<Step> {
     if !table.is_plain() {
         return None;
     }
-    let [own, of] = [table, parent].map(|it| name_of(it).replace('\'', "''"));
+    let [own, of] = [table, parent].map(|table| name_of(table).replace('\'', "''"));
     let call = if parent.is_reference() {
         format!("create_reference_table('{own}')")
     } else {
@@ -100,7 +102,7 @@ fn distributing(table: &Table, parent: &Table) -> Option<Step> {
 }
 
 fn row_triggers(table: &Table) -> impl Iterator<Item = &Trigger> {
-    table.triggers.iter().filter(|it| it.is_for_each_row)
+    table.triggers.iter().filter(|trigger| trigger.is_for_each_row)
 }
 
 /// The steps for the partitions that a schema change concerns; `None` if it names no table of a partition tree.
@@ -131,21 +133,26 @@ pub(crate) fn steps(
             ..Default::default()
         };
         binder.dependencies.is_single_use = true;
-        return Ok(Some(vec![altering(&*binder.look_up(parent)?, vec![command])?]));
+        return Ok(Some(vec![altering(&*binder.resolver().look_up(parent)?, vec![command])?]));
     }
-    let has_new_parent = commands_of(node).iter().any(|it| it.subtype() == At::AtAddInherit);
+    let has_new_parent =
+        commands_of(node).iter().any(|command| command.subtype() == At::AtAddInherit);
     let mut found = has_new_parent.then(Vec::new);
     for (at, (schema, name)) in change.names().iter().enumerate() {
         let Some(table) = catalog
             .holder(schema, name)
-            .filter(|it| it.is_in_partition_tree() || it.has_inheritance())
+            .filter(|table| table.is_in_partition_tree() || table.has_inheritance())
         else {
             continue;
         };
         binder.dependencies.relations.extend(catalog.family(table).into_iter().cloned());
         binder.dependencies.is_single_use = true;
-        let family =
-            Family { catalog, names: &binder.context.eval.format.names, table, text: binder.text };
+        let family = Family {
+            catalog,
+            names: &binder.context.eval.format.names,
+            table,
+            text: binder.context.text,
+        };
         found.get_or_insert_default().extend(match (change, node) {
             (SchemaChange::Drop(drop @ Drop { kind: Kind::Index, .. }), _) => {
                 if drop.is_concurrent
@@ -159,7 +166,7 @@ pub(crate) fn steps(
             }
             _ if at > 0 || table.name != *name => Vec::new(),
             (SchemaChange::AlterTable(alter), _) if table.has_inheritance() => {
-                super::children::steps(binder, table, alter, node)?
+                super::children::steps(&binder.context, table, alter, node)?
             }
             (SchemaChange::AlterTable(alter), _) => family.alter(&alter.actions, node)?,
             (SchemaChange::Trigger(change), _) => family.trigger(change, node)?,
@@ -181,11 +188,11 @@ struct Family<'c> {
 impl Family<'_> {
     fn drop_index(&self, name: &str, drop: &Drop) -> Vec<Step> {
         let cascade = if drop.cascades { " CASCADE" } else { "" };
-        let steps = self.catalog.partitions(self.table).into_iter().filter_map(|it| {
+        let steps = self.catalog.partitions(self.table).into_iter().filter_map(|table| {
             Some(Step::of(format!(
                 "DROP INDEX {}.{}{cascade}",
-                quoted(&it.schema),
-                quoted(it.name_like(self.table, name)?)
+                quoted(&table.schema),
+                quoted(table.name_like(self.table, name)?)
             )))
         });
         let mut steps: Vec<Step> = steps.collect();
@@ -200,7 +207,7 @@ impl Family<'_> {
         match &change.action {
             TriggerAction::Create { trigger, .. } if trigger.is_for_each_row => {
                 let partitions = self.catalog.partitions(self.table);
-                partitions.into_iter().map(|it| repeated(node.clone(), it)).collect()
+                partitions.into_iter().map(|table| repeated(node.clone(), table)).collect()
             }
             _ => Ok(Vec::new()),
         }
@@ -215,21 +222,21 @@ impl Family<'_> {
             _ => return Ok(Vec::new()),
         };
         let commands = commands_of(node).into_iter();
-        if commands.clone().any(|it| it.subtype() == At::AtAddInherit) {
+        if commands.clone().any(|command| command.subtype() == At::AtAddInherit) {
             return self
                 .catalog
                 .parent_of(self.table)
-                .map_or(Ok(Vec::new()), |it| self.missing_parts(it));
+                .map_or(Ok(Vec::new()), |table| self.missing_parts(table));
         }
-        if alter.relation.as_ref().is_some_and(|it| !it.inh) {
+        if alter.relation.as_ref().is_some_and(|range| !range.inh) {
             return Ok(Vec::new());
         }
 
         let mut steps = Vec::new();
         for child in self.catalog.partitions(self.table) {
             let mut own: Vec<_> =
-                commands.clone().filter_map(|it| self.command_for(child, it)).collect();
-            for command in own.iter_mut().filter(|it| it.subtype() == At::AtAddColumn) {
+                commands.clone().filter_map(|command| self.command_for(child, command)).collect();
+            for command in own.iter_mut().filter(|command| command.subtype() == At::AtAddColumn) {
                 if let Some(Node::ColumnDef(column)) = inner(command.def.as_deref()) {
                     *command = super::children::added_column(
                         self.table,
@@ -249,7 +256,7 @@ impl Family<'_> {
     /// The command that a partition must repeat, if any.
     fn command_for(&self, child: &Table, command: &AlterTableCmd) -> Option<AlterTableCmd> {
         let mut own = command.clone();
-        match (command.subtype(), own.def.as_mut().and_then(|it| it.node.as_mut())) {
+        match (command.subtype(), own.def.as_mut().and_then(|node| node.node.as_mut())) {
             (At::AtAlterConstraint, Some(Node::AtalterConstraint(alter))) => {
                 alter.conname = child.name_like(self.table, &alter.conname)?.to_owned();
             }
@@ -272,7 +279,7 @@ impl Family<'_> {
             (other, _) => {
                 super::trigger::firing_of(other)?;
                 row_triggers(self.table)
-                    .find(|it| command.name.is_empty() || it.name == command.name)?;
+                    .find(|trigger| command.name.is_empty() || trigger.name == command.name)?;
             }
         }
         let switches = super::trigger::firing_of(command.subtype()).is_some();
@@ -282,13 +289,19 @@ impl Family<'_> {
     /// The steps that look for rows outside their bounds, in a new partition and in the default one.
     fn probes(&self, attached: u32) -> Vec<Step> {
         let mut default = self.catalog.partitions(self.table);
-        default.retain(|it| {
-            it.partition.as_ref().is_some_and(|it| it.bound == PartitionBound::Default)
+        default.retain(|table| {
+            table
+                .partition
+                .as_ref()
+                .is_some_and(|partition| partition.bound == PartitionBound::Default)
         });
         let mut steps = Vec::new();
         for top in self.catalog.table_by_oid(attached).into_iter().chain(default) {
-            for leaf in
-                self.catalog.partition_tree(top).into_iter().filter(|it| it.partitioning.is_none())
+            for leaf in self
+                .catalog
+                .partition_tree(top)
+                .into_iter()
+                .filter(|table| table.partitioning.is_none())
             {
                 let name = &leaf.name;
                 let message = if top.oid == attached {
@@ -315,7 +328,7 @@ impl Family<'_> {
     /// OID stands for its primary key.
     fn omits(&self, index: u32) -> bool {
         let list = self.text.strip_prefix("ALTER TABLE /* except").unwrap_or_default();
-        list.split_whitespace().map_while(|it| it.parse().ok()).any(|oid: u32| oid == index)
+        list.split_whitespace().map_while(|word| word.parse().ok()).any(|oid: u32| oid == index)
     }
 
     /// The steps that give a partition the distribution, keys, indexes, constraints and row triggers that it lacks.
@@ -324,7 +337,8 @@ impl Family<'_> {
 
         let constraint = |oid| self.defined(Definition::Constraint { oid, brief: false });
         let adding = |name: &str, oid| {
-            constraint(oid).map(|it| Step::of(format!("ALTER TABLE {own} ADD {name} {it}")))
+            constraint(oid)
+                .map(|definition| Step::of(format!("ALTER TABLE {own} ADD {name} {definition}")))
         };
         let mut steps = Vec::new();
         if !parent.primary_key.is_empty() && !table.has_key_like(parent) && !self.omits(parent.oid)
@@ -332,8 +346,8 @@ impl Family<'_> {
             steps.push(adding("", constraint_of(parent.oid))?);
         }
         steps.extend(distributing(table, parent));
-        let wanted = parent.indexes.iter().filter(|it| !self.omits(it.oid));
-        for index in wanted.filter(|it| table.index_like(parent, it).is_none()) {
+        let wanted = parent.indexes.iter().filter(|index| !self.omits(index.oid));
+        for index in wanted.filter(|index| table.index_like(parent, index).is_none()) {
             steps.push(if index.is_constraint {
                 adding("", constraint_of(index.oid))?
             } else {
@@ -361,11 +375,12 @@ impl Family<'_> {
             let existing = table
                 .checks
                 .iter()
-                .find(|it| it.name == check.name)
-                .map(|it| constraint(it.oid))
+                .find(|other| other.name == check.name)
+                .map(|check| constraint(check.oid))
                 .transpose()?;
             let wanted = constraint(check.oid)?;
-            if existing.is_none_or(|it| it != wanted && it != wanted.trim_end_matches(" NOT VALID"))
+            if existing
+                .is_none_or(|text| text != wanted && text != wanted.trim_end_matches(" NOT VALID"))
             {
                 steps.push(adding(&format!("CONSTRAINT {}", quoted(&check.name)), check.oid)?);
             }
@@ -381,13 +396,13 @@ impl Family<'_> {
     fn missing_triggers(&self, parent: &Table) -> Result<Vec<Step>> {
         let (table, own) = (self.table, name_of(self.table));
         let mut steps = Vec::new();
-        let is_copied = |it: &Trigger| {
+        let is_copied = |trigger: &Trigger| {
             row_triggers(table).any(|own| {
                 (&own.name, own.function, own.type_bits())
-                    == (&it.name, it.function, it.type_bits())
+                    == (&trigger.name, trigger.function, trigger.type_bits())
             })
         };
-        for trigger in row_triggers(parent).filter(|it| !is_copied(it)) {
+        for trigger in row_triggers(parent).filter(|trigger| !is_copied(trigger)) {
             steps.push(repeated(
                 statement_of(
                     &self.defined(Definition::Trigger { oid: trigger.oid, brief: false })?,

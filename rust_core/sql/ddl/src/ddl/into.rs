@@ -6,17 +6,19 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ObjectType};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::access::check_named_tables;
-use phantom_binder::bind::query::nested::Selected;
+use phantom_binder::bind::query::nested::BoundSelect;
 use phantom_binder::bind::scope::RangeColumn;
 use phantom_binder::bind::temporary::on_commit;
-use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_binder::bind::view::Definition;
+use phantom_binder::bind::{BindContext, Binder, inner, strings_of};
 use phantom_catalog::{Column, Hint, Inheritance};
 use phantom_statement::Body;
+use phantom_statement::dependencies::Dependencies;
 use phantom_statement::schema::{CreateTable, SchemaChange, Step};
 use phantom_types::{FIRST_USER_OID, TypeId, quoted};
 
-use super::table::{self, refuse_absent_options};
-use super::view;
+use super::table::refuse_absent_options;
+use super::{table, view};
 use crate::ddl::view::materialized;
 
 /// CREATE TABLE .. AS.
@@ -40,16 +42,21 @@ pub(crate) fn select_into(binder: &mut Binder<'_>, select: &protobuf::SelectStmt
 }
 
 /// The table's column for a column of the query.
-fn stored_column(binder: &mut Binder<'_>, name: &str, column: &RangeColumn) -> Result<Column> {
+fn stored_column(
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
+    name: &str,
+    column: &RangeColumn,
+) -> Result<Column> {
     let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
     if ty == TypeId::VOID {
         let message = format!("column \"{name}\" has pseudo-type void");
         return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
-    let (mut typmod, domain) = (column.typmod, column.known_domain());
-    if let Some(declared) = domain.and_then(|it| binder.context.catalog.domain_column(it)) {
+    let (mut typmod, domain) = (column.typmod, column.declared.domain());
+    if let Some(declared) = domain.and_then(|domain| context.catalog.domain_column(domain)) {
         typmod = declared.typmod;
-        binder.rest_on(declared.declared_type());
+        dependencies.add_type(context.catalog, declared.declared_type());
     }
     Ok(Column { typmod, collation: column.collation, domain, ..Column::new(name, ty) })
 }
@@ -70,13 +77,13 @@ fn table_of_query(
     refuse_absent_options(&like)?;
 
     // The query is bound here only for its columns.
-    let Selected { columns, .. } = binder.inner_select(query, true)?;
+    let BoundSelect { columns, .. } = binder.inner_select(query, true)?;
     check_named_tables(binder)?;
-    if !binder.parameters.is_empty() && !binder.routines.has_variables() {
+    if binder.has_parameters() && !binder.routines.has_variables() {
         return Err(Error::unsupported("a parameter in CREATE TABLE AS"));
     }
 
-    let name = (table::creation_schema(binder, range)?, range.relname.clone());
+    let name = (table::creation_schema(binder.resolver(), range)?, range.relname.clone());
     let on_commit = on_commit(into.on_commit(), &name.0)?;
     let is_there = binder.context.catalog.table(&name.0, &name.1).is_some();
     let is_passed_over = is_there && if_not_exists;
@@ -94,7 +101,7 @@ fn table_of_query(
             let message = format!("column \"{name}\" specified more than once");
             return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
-        made.push(stored_column(binder, name, column)?);
+        made.push(stored_column(&binder.context, &mut binder.dependencies, name, column)?);
     }
 
     // A later step fills the table with INSERT.
@@ -102,10 +109,10 @@ fn table_of_query(
     let mut hints =
         super::hints::with_persistence(super::hints::of_new_table(&like.options)?, range);
     if !into.skip_data && !is_passed_over {
-        let text = query_text(binder)?;
+        let text = query_text(&binder.context, &mut binder.definition)?;
         let table = format!("{}.{}", quoted(&name.0), quoted(&name.1));
         steps.push(Step::of(format!("INSERT INTO {table} {text}")));
-        if binder.relations.iter().any(|it| it.table < FIRST_USER_OID) {
+        if binder.range_table.tables.iter().any(|relation| relation.table < FIRST_USER_OID) {
             hints.extend(super::hints::on(
                 Hint::TABLE,
                 vec![(Hint::UNLISTED.to_owned(), String::new())],
@@ -141,8 +148,8 @@ fn table_of_query(
 
 /// The text of the bound query, with qualified table names. It runs after the new table exists,
 /// which could otherwise hide a table that the query reads.
-fn query_text(binder: &mut Binder<'_>) -> Result<String> {
-    let query = match view::with_schemas(binder)? {
+fn query_text(context: &BindContext<'_>, definition: &mut Definition) -> Result<String> {
+    let query = match view::with_schemas(context, definition)? {
         Node::CreateTableAsStmt(create) => create.query.and_then(|query| query.node),
         Node::SelectStmt(select) => {
             let query = protobuf::SelectStmt { into_clause: None, ..*select };

@@ -2,7 +2,7 @@
 
 use pg_query::protobuf::{self, SortByDir, SortByNulls};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_binder::bind::{Binder, strings_of};
+use phantom_binder::bind::{BindContext, strings_of};
 use phantom_catalog::{InvertedKind as Kind, NamedClass, class_refuses};
 use phantom_functions::builtins::extensions::PG_TRGM_MARKER;
 use phantom_types::TypeId;
@@ -30,19 +30,19 @@ pub(super) fn check_form(kind: Kind, create: &protobuf::IndexStmt) -> Result<()>
 
 /// The operator class that a key names; `None` is the default one of its type.
 pub(super) fn inverted_class(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     kind: Kind,
     key: &protobuf::IndexElem,
     ty: TypeId,
 ) -> Result<Option<NamedClass>> {
     let named = match strings_of(&key.opclass)[..] {
         [] => None,
-        [name] | ["public" | "pg_catalog", name] => class_named(binder, kind, name, ty)?,
+        [name] | ["public" | "pg_catalog", name] => class_named(context, kind, name, ty)?,
         ref words => return Err(no_class(kind, &words.join("."))),
     };
     kind.class(named, ty)?;
     let extension = kind.extension_for(ty).filter(|_| named.is_none());
-    if extension.is_some_and(|it| !binder.context.catalog.has_schema(it)) {
+    if extension.is_some_and(|schema| !context.catalog.has_schema(schema)) {
         return Err(kind.lacks_default_class(ty));
     }
     // `siglen` sizes the signatures of GiST, which do not exist here.
@@ -61,25 +61,26 @@ pub(super) fn inverted_class(
 }
 
 fn class_named(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     kind: Kind,
     name: &str,
     ty: TypeId,
 ) -> Result<Option<NamedClass>> {
-    if let Some(class) = NamedClass::ALL.into_iter().find(|it| it.name(kind) == Some(name)) {
-        let is_there =
-            class != NamedClass::Trigram || binder.context.catalog.has_schema(PG_TRGM_MARKER);
+    if let Some(class) = NamedClass::ALL.into_iter().find(|class| class.name(kind) == Some(name)) {
+        let is_there = class != NamedClass::Trigram || context.catalog.has_schema(PG_TRGM_MARKER);
         let absent = || no_class(kind, name).with_hint("CREATE EXTENSION pg_trgm adds it.");
         return if is_there { Ok(Some(class)) } else { Err(absent()) };
     }
-    let is_default_of = |ty| default_class_name(kind, ty).is_some_and(|it| it == name);
-    let is_of_bytes = phantom_catalog::PATTERN_CLASSES.iter().any(|(it, _)| *it == name)
+    let is_default_of = |ty| default_class_name(kind, ty).is_some_and(|default| default == name);
+    let is_of_bytes = phantom_catalog::PATTERN_CLASSES.iter().any(|(class, _)| *class == name)
         && kind == Kind::Hash
         || name == "varchar_ops";
     if is_default_of(ty) || is_of_bytes && (ty.is_text() || ty == TypeId::BPCHAR) {
         return Ok(None);
     }
-    if kind == Kind::Brin && ["_bloom_ops", "_multi_ops"].iter().any(|it| name.ends_with(it)) {
+    if kind == Kind::Brin
+        && ["_bloom_ops", "_multi_ops"].iter().any(|suffix| name.ends_with(suffix))
+    {
         let hint = "Use the default class: an index USING brin has an entry for each row.";
         return Err(Error::unsupported(format!("operator class {name}")).with_hint(hint));
     }

@@ -5,30 +5,32 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::stored::defaults;
+use phantom_binder::bind::{BindContext, Binder};
 use phantom_catalog::{Column, Identity, Index, NEXTVAL, Table};
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_statement::dependencies::Dependencies;
+use phantom_statement::schema::{Action, NewIndex, Step, TableName, object_name};
 use phantom_types::{Datum, TEMPORARY, is_temporary, quoted};
 
-use super::column::Key;
+use super::column::KeyConstraint;
 use super::rewrite::is_null;
 use super::{alter, sequence};
-use phantom_binder::bind::Binder;
-use phantom_binder::bind::stored::defaults;
-use phantom_statement::schema::{Action, NewIndex, Step, TableName, object_name};
 
 /// A name for the primary key or a sequence of a table, which no relation has once `draft` has replaced it.
 pub(super) fn free_name(
-    binder: &mut Binder<'_>,
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
     draft: &Table,
     column: &str,
     label: &str,
 ) -> String {
-    binder.dependencies.is_single_use = true;
-    let is_taken = |name: &String| match binder.context.catalog.holder(&draft.schema, name) {
+    dependencies.is_single_use = true;
+    let is_taken = |name: &String| match context.catalog.holder(&draft.schema, name) {
         Some(holder) if holder.oid == draft.oid => {
-            draft.primary_key_name == *name || draft.indexes.iter().any(|it| it.name == *name)
+            draft.primary_key_name == *name || draft.indexes.iter().any(|index| index.name == *name)
         }
-        holder => holder.is_some() || draft.indexes.iter().any(|it| it.name == *name),
+        holder => holder.is_some() || draft.indexes.iter().any(|index| index.name == *name),
     };
     let labels = [label.to_owned()].into_iter().chain((1..).map(|n| format!("{label}{n}")));
     let mut names = labels.map(|label| object_name(&draft.name, column, &label));
@@ -37,9 +39,10 @@ pub(super) fn free_name(
 
 /// The table that a foreign key refers to. A bare name may mean the table that is being created.
 pub(super) fn parent_name(binder: &Binder<'_>, range: &protobuf::RangeVar) -> Result<TableName> {
-    let found = alter::changed_name(binder, range)?;
+    let found = alter::changed_name(binder.resolver(), range)?;
     let is_meant = |(schema, name): &&TableName| {
-        let place = |schema: &str| binder.path().iter().position(|it| *it == schema);
+        let place =
+            |schema: &str| binder.resolver().path().iter().position(|known| *known == schema);
         let is_there = binder.context.catalog.has_name(&found);
         let comes_first = is_temporary(schema)
             || place(schema)
@@ -48,21 +51,22 @@ pub(super) fn parent_name(binder: &Binder<'_>, range: &protobuf::RangeVar) -> Re
             range.schemaname.is_empty() || range.schemaname == TEMPORARY && is_temporary(schema);
         *name == range.relname && may_be_it && comes_first
     };
-    Ok(binder.creating.as_ref().filter(is_meant).cloned().unwrap_or(found))
+    Ok(binder.definition.new_table.as_ref().filter(is_meant).cloned().unwrap_or(found))
 }
 
 /// ADD PRIMARY KEY or UNIQUE .. USING INDEX.
 pub(super) fn key_using_index(
-    binder: &mut Binder<'_>,
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
     constraint: &protobuf::Constraint,
     table: &Table,
 ) -> Result<Vec<Action>> {
     super::table::refuse_key_options(constraint)?;
     let (wanted, location) = (&constraint.indexname, constraint.location);
-    let refuse = |code, message: String| Err(binder.error(code, location, message));
+    let refuse = |code, message: String| Err(context.error(code, location, message));
     let found = table.indexes.iter().find(|index| index.name == *wanted);
     let Some(index) = found.filter(|index| !index.is_constraint) else {
-        let holder = binder.context.catalog.holder(&table.schema, wanted);
+        let holder = context.catalog.holder(&table.schema, wanted);
         let (code, why) = match holder {
             _ if found.is_some() || *wanted == table.primary_key_name => (
                 sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -99,7 +103,7 @@ pub(super) fn key_using_index(
     };
     if let Some(message) = flaw {
         let detail = "Cannot create a primary key or unique constraint using such an index.";
-        return Err(binder
+        return Err(context
             .error(sqlstate::WRONG_OBJECT_TYPE, location, message)
             .with_detail(detail));
     }
@@ -107,7 +111,7 @@ pub(super) fn key_using_index(
     let is_primary = constraint.contype() == protobuf::ConstrType::ConstrPrimary;
 
     if constraint.deferrable {
-        return rebuilt_as_deferrable(binder, constraint, table, index, name);
+        return rebuilt_as_deferrable(context, dependencies, constraint, table, index, name);
     }
     let name_of = |attnum| Some(table.column(attnum)?.name.clone());
     let key = is_primary.then(|| Action::AddKey {
@@ -121,38 +125,50 @@ pub(super) fn key_using_index(
 
 /// USING INDEX .. DEFERRABLE. The entries of a unique index cannot repeat, so another index replaces it.
 fn rebuilt_as_deferrable(
-    binder: &mut Binder<'_>,
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
     constraint: &protobuf::Constraint,
     table: &Table,
     index: &Index,
     name: &str,
 ) -> Result<Vec<Action>> {
     let name_of = |attnum| Some(table.column(attnum)?.name.clone());
-    let key = Key {
+    let key = KeyConstraint {
         name: name.to_owned(),
         nulls_are_equal: index.nulls_are_equal,
         included: index.included.iter().copied().filter_map(name_of).collect(),
         parameters: table
             .parameters(index.oid, 0)
-            .map(|it| (it.name.clone(), it.value.clone()))
+            .map(|hint| (hint.name.clone(), hint.value.clone()))
             .collect(),
-        ..Key::of(constraint, index.columns().filter_map(name_of).collect())?
+        ..KeyConstraint::of(constraint, index.columns().filter_map(name_of).collect())?
     };
     let mut actions = vec![
         Action::UseIndex { index: index.name.clone(), name: name.to_owned(), is_primary: false },
         Action::DropConstraint { name: name.to_owned(), if_exists: false, cascades: false },
     ];
-    actions.extend(deferrable_key(binder, key, table));
+    actions.extend(deferrable_key(context, dependencies, key, table));
     Ok(actions)
 }
 
 /// The actions that add a deferrable key. It is named here, for the error of `duplicate_probes`.
-pub(super) fn deferrable_key(binder: &mut Binder<'_>, mut key: Key, table: &Table) -> Vec<Action> {
+pub(super) fn deferrable_key(
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
+    mut key: KeyConstraint,
+    table: &Table,
+) -> Vec<Action> {
     if key.name.is_empty() {
         key.name = if key.is_primary {
-            free_name(binder, table, "", "pkey")
+            free_name(context, dependencies, table, "", "pkey")
         } else {
-            free_name(binder, table, &[&key.columns[..], &key.included].concat().join("_"), "key")
+            free_name(
+                context,
+                dependencies,
+                table,
+                &[&key.columns[..], &key.included].concat().join("_"),
+                "key",
+            )
         };
     }
     let required = key.columns.iter().filter(|_| key.is_primary);
@@ -170,8 +186,8 @@ pub(super) fn duplicate_probes(table: &Table, actions: &[Action]) -> Vec<Step> {
             return None;
         };
         let names: Vec<String> = index.keys.iter().map(|key| quoted(&key.column)).collect();
-        let shown = |it: &String| {
-            format!("CASE WHEN {} THEN 'null' ELSE pg_catalog.concat({it}) END", is_null(it))
+        let shown = |name: &String| {
+            format!("CASE WHEN {} THEN 'null' ELSE pg_catalog.concat({name}) END", is_null(name))
         };
         let values = names.iter().map(shown).collect::<Vec<_>>().join(" || ', ' || ");
         let columns = names.join(", ");
@@ -200,16 +216,18 @@ pub(super) fn added_identity(
     draft: &Table,
     column: String,
 ) -> Result<Action> {
-    let known = draft.attnum(&column).and_then(|it| draft.column(it));
+    let known = draft.attnum(&column).and_then(|attnum| draft.column(attnum));
     let identity = match constraint.generated_when.as_str() {
         "a" => Identity::Always,
         _ => Identity::ByDefault,
     };
     let ty = known.map(|known| known.ty);
     let mut options = constraint.options.clone();
-    options.retain(|it| super::hints::persistence_word(it).is_none());
+    options.retain(|node| super::hints::persistence_word(node).is_none());
     let (sequence, name) = sequence::identity_options(binder, &options, ty)?;
-    let name = name.unwrap_or_else(|| free_name(binder, draft, &column, "seq"));
+    let name = name.unwrap_or_else(|| {
+        free_name(&binder.context, &mut binder.dependencies, draft, &column, "seq")
+    });
     Ok(Action::AddIdentity { column, identity, name, sequence, fills_rows: false })
 }
 
@@ -222,15 +240,15 @@ pub(super) fn own_sequence(
 ) -> Result<Option<u32>> {
     let bound =
         defaults::default_value(binder, value, column).map_err(|error| error.with_position(0))?;
-    let mut drawn = &bound;
+    let mut uncast = &bound;
     // Its value may be cast to the column's type.
-    while let ExprKind::Call(oid, of) = &drawn.kind
+    while let ExprKind::Call(oid, of) = &uncast.kind
         && *oid != NEXTVAL
         && let [only] = of.as_slice()
     {
-        drawn = only;
+        uncast = only;
     }
-    let ExprKind::Call(NEXTVAL, of) = &drawn.kind else { return Ok(None) };
+    let ExprKind::Call(NEXTVAL, of) = &uncast.kind else { return Ok(None) };
     let Some(Expr { kind: ExprKind::Const(Datum::Registered(_, oid)), .. }) = of.first() else {
         return Ok(None);
     };

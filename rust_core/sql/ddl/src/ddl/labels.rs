@@ -3,14 +3,13 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ObjectType};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::{BindContext, Binder, inner, objects, strings_of};
 use phantom_catalog::Table;
 use phantom_ir::bound::Expr;
-use phantom_types::{Datum, TypeId, quoted};
-
-use phantom_binder::bind::{Binder, inner, objects, strings_of};
 use phantom_statement::Body;
 use phantom_statement::schema::labels::{HOME, Label, PROVIDER, colocations};
 use phantom_statement::schema::{DistributionChange, DistributionFunction, SchemaChange};
+use phantom_types::{Datum, TypeId, quoted};
 
 pub(crate) fn security_label(
     binder: &mut Binder<'_>,
@@ -26,7 +25,7 @@ pub(crate) fn security_label(
     let (true, Some(Node::List(names))) = (is_ours, inner(statement.object.as_deref())) else {
         return Err(Error::unsupported("SECURITY LABEL"));
     };
-    let table = objects::existing_relation(binder, &strings_of(&names.items))?;
+    let table = objects::existing_relation(binder.resolver(), &strings_of(&names.items))?;
     binder.dependencies.relations.push(table.clone());
     binder.dependencies.is_single_use = true;
     let invalid = || {
@@ -41,7 +40,7 @@ pub(crate) fn security_label(
         text => match Label::read(text).ok_or_else(invalid)? {
             Label::Reference => DistributionFunction::Reference,
             Label::Hash { count, colocation, column } => {
-                let peer = colocate_with(binder, &table, column, (count, colocation));
+                let peer = colocate_with(&binder.context, &table, column, (count, colocation));
                 // A table to be colocated with decides the count.
                 let count = if peer.contains('.') || column.is_empty() {
                     Datum::Null
@@ -82,7 +81,7 @@ fn schema_label(name: &str, label: &str) -> Result<Body> {
 /// The `colocate_with` argument that adds a table to the colocation group with this number, or
 /// starts that group.
 fn colocate_with(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     table: &Table,
     column: &str,
     (count, number): (u16, usize),
@@ -90,9 +89,9 @@ fn colocate_with(
     let own = table.attnum(column).and_then(|attnum| table.column(attnum));
     let fits = |other: &&Table| {
         let column = other.sharding().and_then(|sharding| other.column(sharding.column));
-        column.map(|it| it.ty) == own.map(|it| it.ty)
+        column.map(|column| column.ty) == own.map(|column| column.ty)
     };
-    let known = colocations(binder.context.catalog, count.into());
+    let known = colocations(context.catalog, count.into());
     match known.get(number - 1).copied().filter(fits) {
         Some(peer) => format!("{}.{}", quoted(&peer.schema), quoted(&peer.name)),
         None if known.iter().any(fits) => "none".to_owned(),

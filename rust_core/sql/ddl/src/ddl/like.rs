@@ -3,18 +3,19 @@
 use pg_query::protobuf;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_binder::bind::access::check_usage;
+use phantom_binder::bind::resolver::Resolver;
+use phantom_binder::bind::stored::type_usage::check_copy;
+use phantom_binder::bind::{BindContext, Binder};
 use phantom_catalog::system::numbers::{CLASSES, CONSTRAINTS, index_of};
 use phantom_catalog::{
     Column, ColumnDefault, Comment, Hint, Identity, Index, KeyExpression, REGCLASS_CAST, Sequence,
     StatisticsObject, Table,
 };
-
-use super::column::{Constraints, Key};
-use super::table::add_column;
-use phantom_binder::bind::Binder;
-use phantom_binder::bind::access::check_usage;
-use phantom_binder::bind::stored::type_usage::check_copy;
 use phantom_statement::schema::{CreateTable, NewIndex, NewIndexKey};
+
+use super::column::{Constraints, KeyConstraint};
+use super::table::add_column;
 
 /// The bits of PostgreSQL's `TableLikeOption` that have a meaning here.
 #[derive(Clone, Copy)]
@@ -43,40 +44,40 @@ pub(super) fn of_parent(parent: &protobuf::RangeVar) -> protobuf::Node {
 }
 
 /// Whether a name is that of a composite type. Without a schema, it is found along the search path.
-pub(super) fn is_composite_type(binder: &Binder<'_>, schema: &str, name: &str) -> bool {
+pub(super) fn is_composite_type(resolver: Resolver<'_>, schema: &str, name: &str) -> bool {
     let ty = match schema {
-        "" => binder.user_type_on_path(name),
-        schema => binder.user_type_in(schema, name),
+        "" => resolver.user_type_on_path(name),
+        schema => resolver.context.user_type_in(schema, name),
     };
     ty.is_some_and(phantom_types::TypeId::is_composite)
 }
 
 /// A LIKE clause.
-pub(crate) struct Like {
+pub(crate) struct LikeClause {
     source: Arc<Table>,
     options: u32,
     /// The number of each of its columns in the new table.
     numbers: Map<u16, u16>,
 }
 
-/// Copies the columns and the primary key. The rest follows the table's own constraints (`Like::add_rules`).
+/// Copies the columns and the primary key. The rest follows the table's own constraints (`LikeClause::add_rules`).
 pub(crate) fn like(
     binder: &mut Binder<'_>,
     clause: &protobuf::TableLikeClause,
     table: &mut CreateTable,
     found: &mut Constraints,
-) -> Result<Like> {
+) -> Result<LikeClause> {
     let range = clause.relation.as_ref().expect("LIKE names a table");
 
     // The source may be a view, but not a sequence.
-    let source = match binder.relation(&range.schemaname, &range.relname) {
+    let source = match binder.resolver().relation(&range.schemaname, &range.relname) {
         Some(other) if other.kind() != "table" => other,
-        None if is_composite_type(binder, &range.schemaname, &range.relname) => {
+        None if is_composite_type(binder.resolver(), &range.schemaname, &range.relname) => {
             return Err(binder.unsupported(range.location, "LIKE of a composite type"));
         }
-        _ => binder.look_up(range)?,
+        _ => binder.resolver().look_up(range)?,
     };
-    binder.at(range.location, check_usage(binder, &source.schema))?;
+    binder.at(range.location, check_usage(binder.resolver(), &source.schema))?;
     if source.sequence.is_some() {
         let message = format!("relation \"{}\" is invalid in LIKE clause", source.name);
         return Err(binder
@@ -87,17 +88,24 @@ pub(crate) fn like(
     // Append its columns, with the properties that INCLUDING selects.
     binder.dependencies.relations.push(Arc::clone(&source));
     table.like.push((source.schema.clone(), source.name.clone()));
-    let like =
-        Like { numbers: new_numbers(&source, &table.described()), source, options: clause.options };
-    for (attnum, column) in (1..).zip(&like.source.columns).filter(|(_, it)| !it.is_dropped) {
-        let identity = identity_of(binder, column).filter(|_| like.has(Including::Identity));
+    let like = LikeClause {
+        numbers: new_numbers(&source, &table.described()),
+        source,
+        options: clause.options,
+    };
+    for (attnum, column) in (1..).zip(&like.source.columns).filter(|(_, column)| !column.is_dropped)
+    {
+        let identity =
+            identity_of(&binder.context, column).filter(|_| like.has(Including::Identity));
         add_column(table, like.column(column), identity)?;
         table.comments.extend(like.comment((CLASSES, like.source.oid, attnum), 0));
     }
     table.hints.extend(like.column_hints());
     for original in like.source.statistics.iter().filter(|_| like.has(Including::Statistics)) {
         binder.dependencies.is_single_use = true;
-        let copy = super::statistics::copied(binder, original, table, &|it| like.numbers[&it]);
+        let copy = super::statistics::copied(&binder.context, original, table, &|attnum| {
+            like.numbers[&attnum]
+        });
         table.statistics.push(copy);
         table.comments.extend(
             like.comment((StatisticsObject::CLASS, original.oid, 0), table.statistics.len()),
@@ -109,13 +117,13 @@ pub(crate) fn like(
         let parameters = like.parameters(Hint::PRIMARY_KEY);
         // Position 0 stands for the primary key.
         table.comments.extend(like.comment((CLASSES, index_of(like.source.oid), 0), 0));
-        found.keys.push(Key {
+        found.keys.push(KeyConstraint {
             included: like.source.included_in_key().map(|at| like.name(at)).collect(),
             columns,
             parameters,
             location: -1,
             is_primary: true,
-            ..Key::default()
+            ..KeyConstraint::default()
         });
     }
     Ok(like)
@@ -124,9 +132,11 @@ pub(crate) fn like(
 /// The numbers that the columns of `source` get in `table`. They follow its columns, unless they merge with inherited ones.
 fn new_numbers(source: &Table, table: &Table) -> Map<u16, u16> {
     let mut free = (1..).skip(table.columns.len());
-    let columns = (1..).zip(&source.columns).filter(|(_, it)| !it.is_dropped);
+    let columns = (1..).zip(&source.columns).filter(|(_, column)| !column.is_dropped);
     columns
-        .filter_map(|(attnum, it)| Some((attnum, table.attnum(&it.name).or_else(|| free.next())?)))
+        .filter_map(|(attnum, column)| {
+            Some((attnum, table.attnum(&column.name).or_else(|| free.next())?))
+        })
         .collect()
 }
 
@@ -142,14 +152,14 @@ pub(super) fn copied_default(column: &Column) -> Option<ColumnDefault> {
 }
 
 /// A new sequence with the options of an identity column's.
-fn identity_of(binder: &Binder<'_>, column: &Column) -> Option<(Identity, Sequence)> {
+fn identity_of(context: &BindContext<'_>, column: &Column) -> Option<(Identity, Sequence)> {
     let Some(ColumnDefault::Sequence(oid, identity)) = column.default else { return None };
-    let sequence = binder.context.catalog.table_by_oid(oid)?.sequence?;
+    let sequence = context.catalog.table_by_oid(oid)?.sequence?;
     (identity != Identity::Serial)
         .then_some((identity, Sequence { restart: None, owner: None, ..sequence }))
 }
 
-impl Like {
+impl LikeClause {
     fn has(&self, option: Including) -> bool {
         self.options & option as u32 != 0
     }
@@ -184,7 +194,10 @@ impl Like {
 
     /// The storage parameters of an index of the source.
     fn parameters(&self, index: u32) -> Vec<(String, String)> {
-        self.source.parameters(index, 0).map(|it| (it.name.clone(), it.value.clone())).collect()
+        self.source
+            .parameters(index, 0)
+            .map(|hint| (hint.name.clone(), hint.value.clone()))
+            .collect()
     }
 
     fn index(&self, index: &Index) -> NewIndex {
@@ -219,7 +232,8 @@ impl Like {
     /// The copy of a comment on a part of the source, for the new part at `position`.
     fn comment(&self, of: (u32, u32, u16), position: usize) -> Option<Comment> {
         let mut comments = self.source.comments.iter().filter(|_| self.has(Including::Comments));
-        let comment = comments.find(|it| (it.class, it.oid, it.column) == of)?;
+        let comment =
+            comments.find(|comment| (comment.class, comment.oid, comment.column) == of)?;
         let column = if comment.column == 0 { 0 } else { self.number(comment.column) };
         Some(Comment { oid: u32::try_from(position).ok()?, column, ..comment.clone() })
     }

@@ -44,12 +44,13 @@ mod view;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{DiscardMode, ObjectType};
 use phantom_base::Result;
-
-pub use exclusion::conflict_query_of;
 use phantom_binder::bind::{Binder, Bound, BoundStatement};
 use phantom_statement::Body;
 use phantom_statement::schema::{NamespaceChange, SchemaChange, UserTypeAction};
+
+pub use exclusion::conflict_query_of;
 use view::materialized;
+pub use view::print::view_definition;
 
 /// Binds a statement, or returns `None` if it is not DDL.
 pub fn bind_ddl(binder: &mut Binder<'_>, node: &Node) -> Result<Option<BoundStatement>> {
@@ -63,7 +64,7 @@ pub fn bind_ddl(binder: &mut Binder<'_>, node: &Node) -> Result<Option<BoundStat
 }
 
 fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
-    newer_clauses::refuse_absent(binder, node)?;
+    newer_clauses::refuse_absent(&binder.context, node)?;
     if let Node::SecLabelStmt(label) = node {
         return labels::security_label(binder, label).map(Some);
     }
@@ -78,7 +79,7 @@ fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
         return Ok(Some(body));
     }
     let Some(body) = schema_statement(binder, node)? else { return Ok(None) };
-    binder.partition_steps = inherit::steps(binder, node, &body)?;
+    binder.extras.partition_steps = inherit::steps(binder, node, &body)?;
     Ok(Some(body))
 }
 
@@ -113,24 +114,28 @@ fn schema_statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>
             composite::alter_composite(binder, alter)
         }
         Node::AlterTableStmt(alter) => passes::alter_table(binder, alter),
-        Node::AlterObjectSchemaStmt(alter) => namespace::set_schema(binder, alter),
+        Node::AlterObjectSchemaStmt(alter) => namespace::set_schema(binder.resolver(), alter),
         Node::AlterOwnerStmt(alter) => namespace::set_owner(binder, alter),
         Node::CommentStmt(comment) if comment.objtype() == ObjectType::ObjectType => {
             let text = Some(comment.comment.clone()).filter(|text| !text.is_empty());
-            user_type::change_type(binder, comment.object.as_deref(), UserTypeAction::Comment(text))
+            user_type::change_type(
+                binder.resolver(),
+                comment.object.as_deref(),
+                UserTypeAction::Comment(text),
+            )
         }
         Node::RenameStmt(rename) if rename.rename_type() == ObjectType::ObjectAttribute => {
             composite::rename_attribute(binder, rename)
         }
-        Node::RenameStmt(rename) => alter::rename(binder, rename),
-        Node::TruncateStmt(truncate) => alter::truncate(binder, truncate),
+        Node::RenameStmt(rename) => alter::rename(binder.resolver(), rename),
+        Node::TruncateStmt(truncate) => alter::truncate(binder.resolver(), truncate),
         Node::DropStmt(drop) if drop.remove_type() == ObjectType::ObjectSchema => {
             namespace::drop_schemas(drop)
         }
         Node::DropStmt(drop) if drop.remove_type() == ObjectType::ObjectType => {
-            user_type::drop_types(binder, drop)
+            user_type::drop_types(binder.resolver(), drop)
         }
-        Node::DropStmt(drop) => table::drop_table(binder, drop),
+        Node::DropStmt(drop) => table::drop_table(binder.resolver(), drop),
         Node::DiscardStmt(discard)
             if discard.target() == DiscardMode::DiscardTemp
                 && binder.context.settings.uses_temporary() =>

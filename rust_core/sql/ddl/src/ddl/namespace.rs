@@ -4,18 +4,20 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DropBehavior, ObjectType};
 use phantom_base::{Error, Result, SqlState, sqlstate};
-use phantom_catalog::PLACE_MARK;
-use phantom_types::is_temporary;
-
-use super::alter::{self, altered_kind};
-use super::user_type;
 use phantom_binder::bind::cursor::text_of;
+use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::temporary::refuse_moves;
-use phantom_binder::bind::{Binder, inner, objects, string_of, words};
+use phantom_binder::bind::{Binder, inner, objects, string_of};
+use phantom_catalog::PLACE_MARK;
+use phantom_parser::words;
 use phantom_statement::Body;
 use phantom_statement::schema::{
     Action, AlterTable, NamespaceChange, NewSchema, SchemaChange, Step, UserTypeAction,
 };
+use phantom_types::is_temporary;
+
+use super::alter::altered_kind;
+use super::{alter, user_type};
 
 /// The system schemas.
 const NEEDED: [&str; 3] = ["pg_catalog", "information_schema", "pg_toast"];
@@ -27,11 +29,11 @@ pub(super) fn create_schema(
     let owner = create
         .authrole
         .as_ref()
-        .map(|role| objects::existing_role(binder, role).map(|it| it.name.clone()))
+        .map(|role| objects::existing_role(binder, role).map(|role| role.name.clone()))
         .transpose()?;
     let name = owner.as_ref().filter(|_| create.schemaname.is_empty());
     let name = name.unwrap_or(&create.schemaname).clone();
-    if !phantom_binder::bind::large_objects::may_create_schema(binder, &name) {
+    if !phantom_binder::bind::large_objects::may_create_schema(&binder.context, &name) {
         check_name(&name)?;
     }
     let if_not_exists = create.if_not_exists;
@@ -43,17 +45,17 @@ pub(super) fn create_schema(
 /// The elements of CREATE SCHEMA, ordered by kind, so that a view may be written before its table.
 fn element_steps(elements: &[protobuf::Node], schema: &NewSchema) -> Result<Vec<Step>> {
     let mut ranked = Vec::new();
-    for mut element in elements.iter().filter_map(|it| it.node.clone()) {
+    for mut element in elements.iter().filter_map(|node| node.node.clone()) {
         let (rank, range) = match &mut element {
-            Node::CreateSeqStmt(it) => (0, it.sequence.as_mut()),
-            Node::CreateStmt(it) => (1, it.relation.as_mut()),
-            Node::ViewStmt(it) => (2, it.view.as_mut()),
-            Node::IndexStmt(it) if it.concurrent => {
+            Node::CreateSeqStmt(create) => (0, create.sequence.as_mut()),
+            Node::CreateStmt(create) => (1, create.relation.as_mut()),
+            Node::ViewStmt(view) => (2, view.view.as_mut()),
+            Node::IndexStmt(index) if index.concurrent => {
                 let message = "CREATE INDEX CONCURRENTLY cannot be executed from a function";
                 return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
             }
-            Node::IndexStmt(it) => (3, it.relation.as_mut()),
-            Node::CreateTrigStmt(it) => (4, it.relation.as_mut()),
+            Node::IndexStmt(index) => (3, index.relation.as_mut()),
+            Node::CreateTrigStmt(create) => (4, create.relation.as_mut()),
             _ => (5, None),
         };
         if let Some(range) = range {
@@ -94,7 +96,7 @@ pub(super) fn set_owner(binder: &Binder<'_>, alter: &protobuf::AlterOwnerStmt) -
     let kind = alter.object_type();
     if let (ObjectType::ObjectType, Some(owner)) = (kind, &alter.newowner) {
         let action = UserTypeAction::SetOwner(objects::existing_role(binder, owner)?.name.clone());
-        return user_type::change_type(binder, alter.object.as_deref(), action);
+        return user_type::change_type(binder.resolver(), alter.object.as_deref(), action);
     }
     let (Some(Node::String(name)), Some(owner), ObjectType::ObjectSchema) =
         (inner(alter.object.as_deref()), alter.newowner.as_ref(), kind)
@@ -109,28 +111,28 @@ pub(super) fn set_owner(binder: &Binder<'_>, alter: &protobuf::AlterOwnerStmt) -
 
 /// ALTER TABLE and ALTER TYPE .. SET SCHEMA.
 pub(super) fn set_schema(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     alter: &protobuf::AlterObjectSchemaStmt,
 ) -> Result<Body> {
     let kind = alter.object_type();
     if kind == ObjectType::ObjectType {
         let action = UserTypeAction::SetSchema(alter.newschema.clone());
-        return user_type::change_type(binder, alter.object.as_deref(), action);
+        return user_type::change_type(resolver, alter.object.as_deref(), action);
     }
     let (Some(range), Some(specified)) = (&alter.relation, altered_kind(kind)) else {
         return Err(Error::unsupported(format!("ALTER {} .. SET SCHEMA", words::object(kind))));
     };
-    let name = alter::changed_name(binder, range)?;
-    alter::check_kind(binder, &name, specified)?;
+    let name = alter::changed_name(resolver, range)?;
+    alter::check_kind(resolver.context, &name, specified)?;
     let schema = alter.newschema.clone();
     refuse_moves(&name.0)?;
     refuse_moves(&schema)?;
-    binder.check_schema(&schema)?;
+    resolver.context.check_schema(&schema)?;
     if NEEDED.contains(&schema.as_str()) {
         let message = "cannot move objects into or out of system schemas";
         return Err(Error::unsupported(message));
     }
-    let bound = binder.context.catalog.table(&name.0, &name.1).cloned();
+    let bound = resolver.context.catalog.table(&name.0, &name.1).cloned();
     let moved = (schema.clone(), name.1.clone());
     let names = if moved == name { vec![name] } else { vec![name, moved] };
     let (action, if_exists) = (Action::SetSchema(schema), alter.missing_ok);

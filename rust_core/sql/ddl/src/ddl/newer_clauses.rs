@@ -3,12 +3,11 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType, Constraint};
 use phantom_base::{Error, Result, sqlstate};
-
-use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_binder::bind::{BindContext, inner, strings_of};
 use phantom_statement::schema::CreateTable;
 
 /// Refuses those that are absent, in CREATE TABLE and ALTER TABLE.
-pub(super) fn refuse_absent(binder: &Binder<'_>, node: &Node) -> Result<()> {
+pub(super) fn refuse_absent(context: &BindContext<'_>, node: &Node) -> Result<()> {
     let parts = match node {
         Node::CreateStmt(create) => &create.table_elts[..],
         Node::AlterTableStmt(alter) => &alter.cmds,
@@ -18,13 +17,16 @@ pub(super) fn refuse_absent(binder: &Binder<'_>, node: &Node) -> Result<()> {
         Node::AtalterConstraint(alter) if alter.alter_enforceability && !alter.is_enforced => {
             return Err(Error::unsupported("NOT ENFORCED"));
         }
-        Node::Constraint(it) => {
-            return absent_clause(it)
-                .map_or(Ok(()), |what| Err(binder.unsupported(it.location, what)));
+        Node::Constraint(constraint) => {
+            return absent_clause(constraint)
+                .map_or(Ok(()), |what| Err(context.unsupported(constraint.location, what)));
         }
         _ => return Ok(()),
     };
-    parts.iter().filter_map(|it| inner(Some(it))).try_for_each(|it| refuse_absent(binder, it))
+    parts
+        .iter()
+        .filter_map(|node| inner(Some(node)))
+        .try_for_each(|node| refuse_absent(context, node))
 }
 
 fn absent_clause(constraint: &Constraint) -> Option<&'static str> {
@@ -43,13 +45,13 @@ fn absent_clause(constraint: &Constraint) -> Option<&'static str> {
 /// Applies each `NOT NULL column` among the elements of a new table. `pg_dump` writes it for inherited columns.
 pub(super) fn set_not_null(table: &mut CreateTable, elements: &[protobuf::Node]) -> Result<()> {
     let names = elements.iter().flat_map(|element| match inner(Some(element)) {
-        Some(Node::Constraint(it)) if it.contype() == ConstrType::ConstrNotnull => {
-            strings_of(&it.keys)
+        Some(Node::Constraint(constraint)) if constraint.contype() == ConstrType::ConstrNotnull => {
+            strings_of(&constraint.keys)
         }
         _ => Vec::new(),
     });
     for name in names {
-        let Some(column) = table.columns.iter_mut().find(|it| it.name == name) else {
+        let Some(column) = table.columns.iter_mut().find(|column| column.name == name) else {
             let message =
                 format!("column \"{name}\" of relation \"{}\" does not exist", table.name.1);
             return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));

@@ -5,14 +5,15 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, RangeVar};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::access::{check_owner, check_usage};
+use phantom_binder::bind::resolver::Resolver;
+use phantom_binder::bind::{Binder, inner};
 use phantom_catalog::{Column, Hint, Table};
+use phantom_statement::schema::{Action, CreateTable};
 use phantom_types::{FIRST_USER_OID, is_temporary};
 
 use super::generated::INVALID_COLUMN_DEFINITION;
 use super::{like, partition, trigger};
-use phantom_binder::bind::access::{check_owner, check_usage};
-use phantom_binder::bind::{Binder, inner};
-use phantom_statement::schema::{Action, CreateTable};
 
 /// The parents of a new table.
 pub(super) struct Parents(Vec<Arc<Table>>);
@@ -28,8 +29,10 @@ impl Parents {
         for range in ranges {
             let Some(Node::RangeVar(range)) = inner(Some(range)) else { continue };
             let parent = new_parent(binder, range, &table.name.0, &table.inheritance.parents)?;
-            for column in parent.columns.iter().filter(|it| !it.is_dropped) {
-                if let Some(known) = table.columns.iter_mut().find(|it| it.name == column.name) {
+            for column in parent.columns.iter().filter(|column| !column.is_dropped) {
+                if let Some(known) =
+                    table.columns.iter_mut().find(|other| other.name == column.name)
+                {
                     check_same_type("inherited column", known, column)?;
                     known.not_null |= column.not_null;
                 } else {
@@ -52,7 +55,9 @@ impl Parents {
         let own_checks = table.checks.len();
         for parent in &self.0 {
             let number = |attnum| own.column_like(parent, attnum).expect("the column is inherited");
-            for (attnum, column) in (1..).zip(&parent.columns).filter(|(_, it)| !it.is_dropped) {
+            for (attnum, column) in
+                (1..).zip(&parent.columns).filter(|(_, column)| !column.is_dropped)
+            {
                 let at = usize::from(number(attnum)) - 1;
                 for name in [Hint::STORAGE, Hint::COMPRESSION] {
                     if let Some(letter) = parent.hint((Hint::TABLE, attnum), name) {
@@ -60,7 +65,7 @@ impl Parents {
                     }
                 }
                 if column.generated.is_some()
-                    && table.sequences.iter().any(|it| it.column == number(attnum))
+                    && table.sequences.iter().any(|sequence| sequence.column == number(attnum))
                 {
                     let message = format!(
                         "column \"{}\" inherits from generated column but specifies identity",
@@ -68,26 +73,33 @@ impl Parents {
                     );
                     return Err(Error::new(INVALID_COLUMN_DEFINITION, message));
                 }
-                let generated = column.generated.as_ref().map(|it| it.renumbered(&number));
+                let generated =
+                    column.generated.as_ref().map(|formula| formula.renumbered(&number));
                 let default = like::copied_default(column)
                     .filter(|_| !specifies_default(elements, &column.name));
                 let inherited = Column { default, generated, ..column.clone() };
                 merge_expressions(&mut table.columns[at], &own.columns[at], inherited)?;
             }
 
-            for check in parent.inheritable_checks().map(|it| it.renumbered(&number)) {
+            for check in parent.inheritable_checks().map(|check| check.renumbered(&number)) {
                 let (name, of) = (&check.name, &own.name);
-                let message = match table.checks.iter().enumerate().find(|(_, it)| it.name == *name)
+                let message = match table
+                    .checks
+                    .iter()
+                    .enumerate()
+                    .find(|(_, check)| check.name == *name)
                 {
                     None => {
                         table.inheritance.checks.push(name.clone());
                         table.checks.push(check);
                         continue;
                     }
-                    Some((_, it)) if it.condition == check.condition && !it.is_no_inherit => {
+                    Some((_, known))
+                        if known.condition == check.condition && !known.is_no_inherit =>
+                    {
                         continue;
                     }
-                    Some((_, it)) if it.condition == check.condition => {
+                    Some((_, known)) if known.condition == check.condition => {
                         let message = format!(
                             "constraint \"{name}\" conflicts with inherited constraint on relation \"{of}\""
                         );
@@ -109,8 +121,8 @@ impl Parents {
 
 /// Whether a column's definition has a DEFAULT clause. DEFAULT NULL is stored as none, but overrides a parent's.
 fn specifies_default(elements: &[protobuf::Node], name: &str) -> bool {
-    let is_default = |it: &protobuf::Node| matches!(&it.node, Some(Node::Constraint(it)) if it.contype() == protobuf::ConstrType::ConstrDefault);
-    elements.iter().any(|it| match &it.node {
+    let is_default = |node: &protobuf::Node| matches!(&node.node, Some(Node::Constraint(constraint)) if constraint.contype() == protobuf::ConstrType::ConstrDefault);
+    elements.iter().any(|node| match &node.node {
         Some(Node::ColumnDef(column)) => {
             column.colname == name && column.constraints.iter().any(is_default)
         }
@@ -152,14 +164,15 @@ fn merge_expressions(column: &mut Column, own: &Column, inherited: Column) -> Re
 
 /// Merges a table's own definition of a column with the inherited one, if there is one. Returns its index.
 pub(super) fn merge_column(table: &mut CreateTable, column: &Column) -> Result<Option<usize>> {
-    let Some(listed) = table.inheritance.columns.iter().position(|it| *it == column.name) else {
+    let Some(listed) = table.inheritance.columns.iter().position(|name| *name == column.name)
+    else {
         return Ok(None);
     };
     table.inheritance.columns.remove(listed);
     let at = table
         .columns
         .iter()
-        .position(|it| it.name == column.name)
+        .position(|other| other.name == column.name)
         .expect("the column is inherited");
     check_same_type("column", &table.columns[at], column)?;
     table.columns[at] =
@@ -193,10 +206,10 @@ fn new_parent(
     schema: &str,
     others: &[u32],
 ) -> Result<Arc<Table>> {
-    let parent = trigger::triggered(binder, Some(range))?;
+    let parent = trigger::triggered(binder.resolver(), Some(range))?;
     let name = &parent.name;
-    check_usage(binder, &parent.schema)?;
-    check_owner(binder, parent.access.owner, "table", name)?;
+    check_usage(binder.resolver(), &parent.schema)?;
+    check_owner(&binder.context, parent.access.owner, "table", name)?;
     binder.dependencies.relations.push(Arc::clone(&parent));
     if others.contains(&parent.oid) {
         return Err(Error::new(
@@ -228,7 +241,7 @@ fn new_parent(
 pub(super) fn inherit(binder: &mut Binder<'_>, table: &Table, range: &RangeVar) -> Result<Action> {
     let parent = new_parent(binder, range, &table.schema, &table.inheritance.parents)?;
     if parent.oid == table.oid
-        || binder.context.catalog.descendants(table).iter().any(|it| it.oid == parent.oid)
+        || binder.context.catalog.descendants(table).iter().any(|table| table.oid == parent.oid)
     {
         return Err(Error::new(sqlstate::DUPLICATE_TABLE, "circular inheritance not allowed")
             .with_detail(format!(
@@ -241,8 +254,12 @@ pub(super) fn inherit(binder: &mut Binder<'_>, table: &Table, range: &RangeVar) 
 }
 
 /// ALTER TABLE .. NO INHERIT.
-pub(super) fn disinherit(binder: &Binder<'_>, table: &Table, range: &RangeVar) -> Result<Action> {
-    let parent = trigger::triggered(binder, Some(range))?;
+pub(super) fn disinherit(
+    resolver: Resolver<'_>,
+    table: &Table,
+    range: &RangeVar,
+) -> Result<Action> {
+    let parent = trigger::triggered(resolver, Some(range))?;
     if !table.inheritance.parents.contains(&parent.oid) {
         let message =
             format!("relation \"{}\" is not a parent of relation \"{}\"", parent.name, table.name);

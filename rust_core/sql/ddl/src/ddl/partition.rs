@@ -5,6 +5,13 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, PartitionBoundSpec, PartitionStrategy};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_binder::bind::expr::coerce::can_coerce;
+use phantom_binder::bind::expr::{collation, location_of};
+use phantom_binder::bind::names::SYSTEM_COLUMNS;
+use phantom_binder::bind::resolver::Resolver;
+use phantom_binder::bind::rewrite::bounds::KEY_CLAUSE;
+use phantom_binder::bind::stored::{formulas, parsed};
+use phantom_binder::bind::{Binder, inner, objects, strings_of};
 use phantom_catalog::{
     BoundValue, Collation, Hint, KeyExpression, Partition, PartitionBound, Partitioning, Strategy,
     Table,
@@ -12,18 +19,12 @@ use phantom_catalog::{
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_ir::partition_map::PartitionMap;
 use phantom_ir::scalar::{NoColumns, Scope};
+use phantom_statement::schema::{Action, HintTarget};
+use phantom_types::postgres::CastContext;
 use phantom_types::{NO_TYPMOD, TypeId, format, is_temporary, quoted};
 
 use super::table::{check_order, check_width};
 use super::{alter, index, trigger};
-use phantom_binder::bind::expr::coerce::{Context, can_coerce};
-use phantom_binder::bind::expr::collation;
-use phantom_binder::bind::expr::location_of;
-use phantom_binder::bind::names::SYSTEM_COLUMNS;
-use phantom_binder::bind::rewrite::bounds::KEY_CLAUSE;
-use phantom_binder::bind::stored::{formulas, parsed};
-use phantom_binder::bind::{Binder, inner, objects, strings_of};
-use phantom_statement::schema::{Action, HintTarget};
 
 /// The greatest modulus of a hash partition. A statement lists the partition of every remainder.
 const MODULUS_MAX: u32 = 16_384;
@@ -61,7 +62,7 @@ pub(super) fn partitioning(
         let at = element.location;
         let node = binder.at(at, key_node(element, &table))?;
         let over = index::index_formula(binder, &table, &node, KEY_CLAUSE)
-            .map_err(|it| it.with_position(0))?;
+            .map_err(|error| error.with_position(0))?;
         let (ty, read) = (over.expr.ty, over.formula.columns());
         if ty == TypeId::RECORD {
             return Err(invalid_bound(format!(
@@ -72,11 +73,13 @@ pub(super) fn partitioning(
         if read.is_empty() {
             return Err(invalid("cannot use constant expression as partition key"));
         }
-        if let Some(column) =
-            read.iter().filter_map(|it| table.column(*it)).find(|it| it.generated.is_some())
+        if let Some(column) = read
+            .iter()
+            .filter_map(|attnum| table.column(*attnum))
+            .find(|column| column.generated.is_some())
         {
             let detail = format!("Column \"{}\" is a generated column.", column.name);
-            return Err(binder.located(
+            return Err(binder.context.located(
                 at,
                 invalid("cannot use generated column in partition key").with_detail(detail),
             ));
@@ -127,7 +130,7 @@ fn key_collation(
     own: Collation,
 ) -> Result<Collation> {
     if let Some(name) =
-        strings_of(&element.opclass).pop().filter(|it| !index::is_usual_class(it, ty))
+        strings_of(&element.opclass).pop().filter(|class| !index::is_usual_class(class, ty))
     {
         return Err(binder
             .unsupported(element.location, format!("operator class {name} in a partition key")));
@@ -140,7 +143,7 @@ fn key_collation(
         let message = format!("collations are not supported by type {}", binder.type_name(ty));
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
     }
-    match collation::resolved(binder, named) {
+    match collation::resolved(&binder.context, named) {
         same if same == own => Ok(own),
         Collation::C | Collation::Posix => Ok(named),
         _ => Err(Error::unsupported(format!("COLLATE \"{}\" in a partition key", named.name()))),
@@ -159,7 +162,7 @@ pub(super) fn new_bound(
     else {
         return Err(invalid(format!("\"{}\" is not partitioned", parent.name)));
     };
-    let name_of = |oid| catalog.table_by_oid(oid).map_or("", |it| &it.name);
+    let name_of = |oid| catalog.table_by_oid(oid).map_or("", |table| &table.name);
     let bound = match by.strategy {
         Strategy::Hash if spec.is_default => {
             return Err(invalid_bound("a hash-partitioned table may not have a default partition"));
@@ -170,18 +173,18 @@ pub(super) fn new_bound(
                 "partition \"{name}\" conflicts with existing default partition \"{}\"",
                 name_of(map.rest)
             );
-            return Err(binder.located(spec.location, invalid(message)));
+            return Err(binder.context.located(spec.location, invalid(message)));
         }
         other if !other.name().starts_with(&spec.strategy) => {
             let message = format!("invalid bound specification for a {} partition", other.name());
-            return Err(binder.located(spec.location, invalid_bound(message)));
+            return Err(binder.context.located(spec.location, invalid_bound(message)));
         }
         Strategy::Hash => hash_bound(spec, &catalog.partitions(parent))?,
         Strategy::List => {
             let values =
-                spec.listdatums.iter().map(|it| bound_value(binder, it, &by.keys[0], parent));
+                spec.listdatums.iter().map(|node| bound_value(binder, node, &by.keys[0], parent));
             let (mut values, mut seen) = (values.collect::<Result<Vec<_>>>()?, Set::new());
-            values.retain(|it| seen.insert(it.clone()));
+            values.retain(|value| seen.insert(value.clone()));
             PartitionBound::List(values)
         }
         Strategy::Range => PartitionBound::Range(
@@ -193,13 +196,13 @@ pub(super) fn new_bound(
         let location = inner(spec.listdatums.get(at).or(spec.lowerdatums.first()))
             .map_or(spec.location, location_of);
         if span.0 >= span.1 {
-            return Err(binder.located(
+            return Err(binder.context.located(
                 location,
                 invalid(format!("empty range bound specified for partition \"{name}\"")),
             ));
         }
         if let Some(other) = map.overlapping(span).map(name_of) {
-            return Err(binder.located(
+            return Err(binder.context.located(
                 location,
                 invalid(format!("partition \"{name}\" would overlap partition \"{other}\"")),
             ));
@@ -222,8 +225,12 @@ fn range_end(
     let mut values: Vec<BoundValue> = Vec::new();
     for (node, key) in nodes.iter().zip(keys) {
         let value = match &node.node {
-            Some(Node::ColumnRef(it)) if strings_of(&it.fields) == ["minvalue"] => BoundValue::Min,
-            Some(Node::ColumnRef(it)) if strings_of(&it.fields) == ["maxvalue"] => BoundValue::Max,
+            Some(Node::ColumnRef(column)) if strings_of(&column.fields) == ["minvalue"] => {
+                BoundValue::Min
+            }
+            Some(Node::ColumnRef(column)) if strings_of(&column.fields) == ["maxvalue"] => {
+                BoundValue::Max
+            }
             _ => bound_value(binder, node, key, table)?,
         };
         if value == BoundValue::Null {
@@ -253,28 +260,31 @@ fn bound_value(
 ) -> Result<BoundValue> {
     let node = inner(Some(node)).expect("the grammar gives a value");
     if let Some((NodeRef::ColumnRef(column), ..)) =
-        node.nodes().into_iter().find(|it| matches!(it.0, NodeRef::ColumnRef(_)))
+        node.nodes().into_iter().find(|found| matches!(found.0, NodeRef::ColumnRef(_)))
     {
         let message = "cannot use column reference in partition bound expression";
         return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, column.location, message));
     }
     let (value, at) = (formulas::over_row(binder, node, "partition bound")?, location_of(node));
-    let mut is_open = |it: &Expr| {
-        matches!(it.kind, ExprKind::Subquery(_) | ExprKind::Param(_))
-            || phantom_statement::is_asked(it)
+    let mut is_open = |expr: &Expr| {
+        matches!(expr.kind, ExprKind::Subquery(_) | ExprKind::Param(_))
+            || phantom_statement::is_asked(expr)
     };
     if value.any(&mut is_open) || value.may_be_volatile() {
         return Err(binder
             .unsupported(at, "a subquery, a parameter or a volatile call in a partition bound"));
     }
-    if !can_coerce(value.ty, key.ty, Context::Assignment) {
+    if !can_coerce(value.ty, key.ty, CastContext::Assignment) {
         let (ty, column) = (binder.type_name(key.ty), key.formula.text(table, false));
         let message =
             format!("specified value cannot be cast to type {ty} for column \"{column}\"");
         return Err(binder.error(sqlstate::DATATYPE_MISMATCH, at, message));
     }
-    let typmod = key.column().and_then(|it| table.column(it)).map_or(NO_TYPMOD, |it| it.typmod);
-    let value = binder.coerce(value, key.ty, typmod, Context::Assignment, at)?;
+    let typmod = key
+        .column()
+        .and_then(|attnum| table.column(attnum))
+        .map_or(NO_TYPMOD, |column| column.typmod);
+    let value = binder.coerce(value, key.ty, typmod, CastContext::Assignment, at)?;
     let value = Scope::new(&[], &binder.context.eval_now())
         .value(&formulas::settled(binder, value)?.0, &NoColumns)?;
     if value.is_null() {
@@ -298,17 +308,19 @@ pub(super) fn set_partition(
     if parent.partitioning.is_none() {
         return Err(invalid(format!("table \"{of}\" is not partitioned")));
     }
-    let child = trigger::triggered(binder, command.name.as_ref())?;
+    let child = trigger::triggered(binder.resolver(), command.name.as_ref())?;
     binder.dependencies.relations.extend(catalog.partition_tree(&child).into_iter().cloned());
     let name = &child.name;
     let Some(spec) = &command.bound else {
         let mut siblings =
-            catalog.partitions(parent).into_iter().filter_map(|it| it.partition.as_ref());
-        if command.concurrent && siblings.any(|it| it.bound == PartitionBound::Default) {
+            catalog.partitions(parent).into_iter().filter_map(|table| table.partition.as_ref());
+        if command.concurrent
+            && siblings.any(|partition| partition.bound == PartitionBound::Default)
+        {
             let message = "cannot detach partitions concurrently when a default partition exists";
             return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
-        if child.partition.as_ref().is_some_and(|it| it.parent == parent.oid) {
+        if child.partition.as_ref().is_some_and(|partition| partition.parent == parent.oid) {
             let is_concurrent = command.concurrent;
             return Ok(Action::SetPartition { child: child.oid, bound: None, is_concurrent });
         }
@@ -326,14 +338,13 @@ pub(super) fn set_partition(
     }
     check_indexes_complete(catalog, &child, parent)?;
     let below = catalog.partition_tree(&child);
-    if below.iter().any(|it| it.oid == parent.oid) {
+    if below.iter().any(|table| table.oid == parent.oid) {
         return Err(Error::new(sqlstate::DUPLICATE_TABLE, "circular inheritance not allowed")
             .with_detail(format!("\"{of}\" is already a child of \"{name}\".")));
     }
-    if below
-        .iter()
-        .any(|it| catalog.ancestors(it).chain(catalog.ancestors(parent)).count() >= LEVELS_MAX)
-    {
+    if below.iter().any(|table| {
+        catalog.ancestors(table).chain(catalog.ancestors(parent)).count() >= LEVELS_MAX
+    }) {
         return Err(Error::new(
             sqlstate::PROGRAM_LIMIT_EXCEEDED,
             format!("partitions can have at most {LEVELS_MAX} levels"),
@@ -351,21 +362,23 @@ fn check_indexes_complete(
     child: &Table,
     parent: &Table,
 ) -> Result<()> {
-    let key = Some(&parent.primary_key_name).filter(|it| !it.is_empty());
+    let key = Some(&parent.primary_key_name).filter(|name| !name.is_empty());
     let mut own = parent
         .indexes
         .iter()
-        .map(|it| &it.name)
+        .map(|index| &index.name)
         .chain(key)
-        .filter_map(|it| child.name_like(parent, it));
-    let Some(name) = own.find(|it| !catalog.is_index_complete(child, it)) else { return Ok(()) };
+        .filter_map(|name| child.name_like(parent, name));
+    let Some(name) = own.find(|name| !catalog.is_index_complete(child, name)) else {
+        return Ok(());
+    };
     Err(Error::unsupported(format!("attaching a table with the invalid index \"{name}\""))
         .with_hint("Drop the index, or attach those of its partitions to it."))
 }
 
 /// The action of ALTER INDEX .. ATTACH PARTITION.
 pub(super) fn attach_index(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     command: &protobuf::PartitionCmd,
     parent: &Table,
     index: &str,
@@ -374,13 +387,13 @@ pub(super) fn attach_index(
         return Err(invalid(format!("\"{index}\" is not a partitioned table")));
     }
     let (schema, name) =
-        alter::changed_name(binder, command.name.as_ref().expect("the grammar names an index"))?;
-    if binder.context.catalog.table(&schema, &name).is_some() {
+        alter::changed_name(resolver, command.name.as_ref().expect("the grammar names an index"))?;
+    if resolver.context.catalog.table(&schema, &name).is_some() {
         return Err(invalid(format!("\"{name}\" is not an index")));
     }
-    let child = objects::indexed_table(binder, &[&schema, &name])?;
+    let child = objects::indexed_table(resolver, &[&schema, &name])?;
     let message = format!("cannot attach index \"{name}\" as a partition of index \"{index}\"");
-    if child.partition.as_ref().is_none_or(|it| it.parent != parent.oid) {
+    if child.partition.as_ref().is_none_or(|partition| partition.parent != parent.oid) {
         let detail = format!(
             "Index \"{name}\" is not an index on any partition of table \"{}\".",
             parent.name
@@ -391,9 +404,9 @@ pub(super) fn attach_index(
     }
     // Of several equal indexes, any may be named.
     let mut alone = Table::clone(&child);
-    alone.indexes.retain(|it| it.name == name);
+    alone.indexes.retain(|index| index.name == name);
     let mut wanted = parent.clone();
-    wanted.indexes.retain(|it| it.name == index);
+    wanted.indexes.retain(|other| other.name == index);
     wanted.hints.clear();
     if alone.name_like(&wanted, index) == Some(&name) {
         Ok(Action::SetHint(HintTarget::Index(index.to_owned()), Hint::unattached(child.oid), None))
@@ -434,11 +447,14 @@ fn hash_bound(spec: &PartitionBoundSpec, siblings: &[&Arc<Table>]) -> Result<Par
 /// Checks that a relation is of a kind that can become a partition of `parent`.
 fn check_attachable(child: &Table, parent: &Table) -> Result<()> {
     let (name, of) = (&child.name, &parent.name);
-    let lifetime = |it: &Table| if is_temporary(&it.schema) { "temporary" } else { "permanent" };
-    let shards = |it: &Table| {
+    let lifetime =
+        |table: &Table| if is_temporary(&table.schema) { "temporary" } else { "permanent" };
+    let shards = |table: &Table| {
         (
-            it.is_reference(),
-            it.hashing().map(|of| (of.map.clone(), it.column(of.column).map(|it| it.name.clone()))),
+            table.is_reference(),
+            table.hashing().map(|of| {
+                (of.map.clone(), table.column(of.column).map(|column| column.name.clone()))
+            }),
         )
     };
     let message = match () {
@@ -472,8 +488,10 @@ fn check_attachable(child: &Table, parent: &Table) -> Result<()> {
 pub(super) fn check_definition(child: &Table, parent: &Table) -> Result<()> {
     let (table, mismatch) =
         (&child.name, |message| Error::new(sqlstate::DATATYPE_MISMATCH, message));
-    if let Some(extra) =
-        child.columns.iter().find(|it| !it.is_dropped && parent.attnum(&it.name).is_none())
+    if let Some(extra) = child
+        .columns
+        .iter()
+        .find(|column| !column.is_dropped && parent.attnum(&column.name).is_none())
         && parent.partitioning.is_some()
     {
         return Err(mismatch(format!(
@@ -482,29 +500,33 @@ pub(super) fn check_definition(child: &Table, parent: &Table) -> Result<()> {
         ))
         .with_detail("The new partition may contain only the columns present in parent."));
     }
-    for wanted in parent.columns.iter().filter(|it| !it.is_dropped) {
+    for wanted in parent.columns.iter().filter(|column| !column.is_dropped) {
         let (name, generation) =
-            (&wanted.name, wanted.generated.as_ref().map(|it| it.text(parent, false)));
-        return Err(mismatch(match child.attnum(name).and_then(|it| child.column(it)) {
+            (&wanted.name, wanted.generated.as_ref().map(|formula| formula.text(parent, false)));
+        return Err(mismatch(match child.attnum(name).and_then(|attnum| child.column(attnum)) {
             None => format!("child table is missing column \"{name}\""),
-            Some(it)
-                if (it.ty, it.typmod, it.domain) != (wanted.ty, wanted.typmod, wanted.domain) =>
+            Some(own)
+                if (own.ty, own.typmod, own.domain)
+                    != (wanted.ty, wanted.typmod, wanted.domain) =>
             {
                 format!("child table \"{table}\" has different type for column \"{name}\"")
             }
-            Some(it) if it.collation != wanted.collation => {
+            Some(own) if own.collation != wanted.collation => {
                 let message = format!(
                     "child table \"{table}\" has different collation for column \"{name}\""
                 );
                 return Err(Error::new(sqlstate::COLLATION_MISMATCH, message));
             }
-            Some(it) if wanted.not_null && !it.not_null => {
+            Some(own) if wanted.not_null && !own.not_null => {
                 format!("column \"{name}\" in child table must be marked NOT NULL")
             }
-            Some(it) if generation.is_some() && it.generated.is_none() => {
+            Some(own) if generation.is_some() && own.generated.is_none() => {
                 format!("column \"{name}\" in child table must be a generated column")
             }
-            Some(it) if it.generated.as_ref().map(|it| it.text(child, false)) != generation => {
+            Some(own)
+                if own.generated.as_ref().map(|formula| formula.text(child, false))
+                    != generation =>
+            {
                 format!("column \"{name}\" in child table has a conflicting generation expression")
             }
             Some(_) => continue,
@@ -512,12 +534,12 @@ pub(super) fn check_definition(child: &Table, parent: &Table) -> Result<()> {
     }
     for wanted in parent.inheritable_checks() {
         let name = &wanted.name;
-        return Err(match child.inheritable_checks().find(|it| it.name == *name) {
+        return Err(match child.inheritable_checks().find(|check| check.name == *name) {
             None => mismatch(format!("child table is missing constraint \"{name}\"")),
-            Some(it) if it.text(child, false) != wanted.text(parent, false) => mismatch(format!(
+            Some(own) if own.text(child, false) != wanted.text(parent, false) => mismatch(format!(
                 "child table \"{table}\" has different definition for check constraint \"{name}\""
             )),
-            Some(it) if it.is_not_valid && !wanted.is_not_valid => invalid(format!(
+            Some(own) if own.is_not_valid && !wanted.is_not_valid => invalid(format!(
                 "constraint \"{name}\" conflicts with NOT VALID constraint on child table \"{table}\""
             )),
             Some(_) => continue,

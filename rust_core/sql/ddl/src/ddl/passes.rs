@@ -7,19 +7,19 @@ use std::sync::Arc;
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType as At, ConstrType, ObjectType};
-use phantom_base::Map;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_binder::bind::{Binder, inner};
 use phantom_catalog::Table;
 use phantom_ir::bound::IndexFormulas;
-
-use super::alter::{self, altered_kind};
-use super::retype::filling;
-use super::{check, hints, identity, partition, retype, rewrite};
-use phantom_binder::bind::{Binder, inner, words};
+use phantom_parser::words;
 use phantom_statement::Body;
 use phantom_statement::schema::{
     Action, AlterTable, HintTarget, Kind, SchemaChange, Step, TableName,
 };
+
+use super::alter::altered_kind;
+use super::retype::filling;
+use super::{alter, check, hints, identity, partition, retype, rewrite};
 
 /// The fields of an `AlterTable` that follow from its commands.
 #[derive(Default)]
@@ -102,7 +102,7 @@ pub(crate) fn alter_table(
         let kind = words::object(alter.objtype());
         return Err(Error::unsupported(format!("ALTER {kind}")));
     };
-    let name = alter::changed_name(binder, range)?;
+    let name = alter::changed_name(binder.resolver(), range)?;
     let mut commands = Vec::with_capacity(alter.cmds.len());
     for command in &alter.cmds {
         match inner(Some(command)) {
@@ -123,7 +123,7 @@ pub(crate) fn alter_table(
             Work { actions: index_actions(binder, &commands, table, &name.1)?, ..Work::default() }
         }
         _ => {
-            alter::check_kind(binder, &name, specified)?;
+            alter::check_kind(&binder.context, &name, specified)?;
             in_passes(binder, &commands, &name, bound.as_deref())?
         }
     };
@@ -134,9 +134,9 @@ pub(crate) fn alter_table(
     });
     let new = new.map(|new| (name.0.clone(), new.clone()));
     let (names, if_exists) = ([name.clone()].into_iter().chain(new).collect(), alter.missing_ok);
-    let is_only = alter.relation.as_ref().is_some_and(|it| !it.inh);
+    let is_only = alter.relation.as_ref().is_some_and(|range| !range.inh);
     let is_concurrent = commands.iter().any(
-        |it| matches!(inner(it.def.as_deref()), Some(Node::PartitionCmd(it)) if it.concurrent),
+        |command| matches!(inner(command.def.as_deref()), Some(Node::PartitionCmd(command)) if command.concurrent),
     );
     let alter = AlterTable {
         specified,
@@ -168,7 +168,7 @@ fn in_passes(
         let pass = Pass::of(command);
         let actions = match command.subtype() {
             // PostgreSQL ignores the sequence options of an identity column from ADD COLUMN in the same statement.
-            At::AtSetIdentity if all.iter().any(|(_, it)| matches!(it, Action::AddIdentity { column, fills_rows: true, .. } if *column == command.name)) => {
+            At::AtSetIdentity if all.iter().any(|(_, action)| matches!(action, Action::AddIdentity { column, fills_rows: true, .. } if *column == command.name)) => {
                 vec![identity::set_identity(binder, command, name, None, &mut Vec::new())?]
             }
             At::AtSetIdentity => {
@@ -190,7 +190,9 @@ fn in_passes(
         }
     }
     // PostgreSQL reports these errors without a position.
-    for check in check::new_checks(binder, &draft, &checks).map_err(|it| it.with_position(0))? {
+    for check in
+        check::new_checks(binder, &draft, &checks).map_err(|error| error.with_position(0))?
+    {
         draft.checks.push(check.clone());
         all.push((Pass::Constraints, Action::AddCheck(check)));
     }
@@ -203,10 +205,12 @@ fn in_passes(
     steps.extend(super::key::duplicate_probes(table, &actions));
     steps.extend(super::exclusion::probes(&draft, &actions));
     steps.extend(filling(&kept, &actions));
-    steps.extend(hints::persistence_steps(binder, table, &actions));
+    steps.extend(hints::persistence_steps(&binder.context, table, &actions));
     steps.extend(super::domain::checking(table, &actions));
     steps.extend(check::validating(binder, (&kept, &draft), &actions)?);
-    for (action, step) in retype::retyped_keys(binder, (&kept, &draft), &actions)? {
+    for (action, step) in
+        retype::retyped_keys(&binder.context, &mut binder.dependencies, (&kept, &draft), &actions)?
+    {
         actions.push(action);
         steps.push(step);
     }
@@ -221,7 +225,7 @@ fn index_actions(
     name: &str,
 ) -> Result<Vec<Action>> {
     binder.dependencies.is_single_use = true;
-    let method = table.indexes.iter().find(|index| index.name == name).map(|it| &it.method);
+    let method = table.indexes.iter().find(|index| index.name == name).map(|index| &index.method);
     let is_hnsw = method.is_some_and(|method| method.hnsw().is_some());
     let mut actions = Vec::new();
     for command in commands {
@@ -241,7 +245,7 @@ fn index_actions(
                 alter::actions(binder, command, table, &mut Vec::new())?
             }
             (At::AtAttachPartition, Some(Node::PartitionCmd(attach))) => {
-                vec![partition::attach_index(binder, attach, table, name)?]
+                vec![partition::attach_index(binder.resolver(), attach, table, name)?]
             }
             (At::AtSetStatistics, _) => vec![hints::of_index_key(command, table, name)?],
             _ => {

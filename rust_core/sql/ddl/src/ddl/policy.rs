@@ -4,24 +4,25 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ObjectType, RoleSpecType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::stored::constants::{keyword, with_keywords};
+use phantom_binder::bind::stored::defaults::text_of;
+use phantom_binder::bind::{Binder, inner, objects, statement_of, stored};
 use phantom_catalog::system::numbers::POLICIES;
 use phantom_catalog::{Comment, Formula, PUBLIC_ROLE, Policy, PolicyCondition, Table};
 use phantom_ir::bound::{Expr, ExprKind, shown};
-
-use super::inherit::{name_of, statement_of};
-use super::trigger::{self, trigger_name};
-use phantom_binder::bind::stored::constants::{keyword, with_keywords};
-use phantom_binder::bind::stored::defaults::text_of;
-use phantom_binder::bind::{Binder, inner, objects, stored};
 use phantom_statement::Body;
 use phantom_statement::schema::{Action, AlterTable, PolicyAction, SchemaChange};
+
+use super::inherit::name_of;
+use super::trigger;
+use super::trigger::trigger_name;
 
 /// The clauses that CREATE and ALTER share: the table, TO, USING and WITH CHECK.
 type Clauses<'n> =
     (Option<&'n protobuf::RangeVar>, &'n [protobuf::Node], [Option<&'n protobuf::Node>; 2]);
 
 fn existing(table: &Table, name: &str) -> Result<Policy> {
-    table.security.policies.iter().find(|it| it.name == name).cloned().ok_or_else(|| {
+    table.security.policies.iter().find(|policy| policy.name == name).cloned().ok_or_else(|| {
         Error::new(
             sqlstate::UNDEFINED_OBJECT,
             format!("policy \"{name}\" for table \"{}\" does not exist", table.name),
@@ -32,62 +33,64 @@ fn existing(table: &Table, name: &str) -> Result<Policy> {
 /// Binds a statement if it is about a policy.
 pub(crate) fn policy_statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
     let (table, action) = match node {
-        Node::CreatePolicyStmt(it) => {
-            let table = trigger::triggered(binder, it.table.as_ref())?;
-            let command =
-                Policy::COMMANDS.iter().find(|(_, word)| word.eq_ignore_ascii_case(&it.cmd_name));
+        Node::CreatePolicyStmt(create) => {
+            let table = trigger::triggered(binder.resolver(), create.table.as_ref())?;
+            let command = Policy::COMMANDS
+                .iter()
+                .find(|(_, word)| word.eq_ignore_ascii_case(&create.cmd_name));
             let (name, command) = (
-                it.policy_name.clone(),
+                create.policy_name.clone(),
                 command.expect("a policy's command is known").0.to_owned(),
             );
             let policy =
-                Policy { name, command, is_permissive: it.permissive, ..Policy::default() };
-            let clauses =
-                (it.table.as_ref(), &*it.roles, [it.qual.as_deref(), it.with_check.as_deref()]);
+                Policy { name, command, is_permissive: create.permissive, ..Policy::default() };
+            let clauses = (
+                create.table.as_ref(),
+                &*create.roles,
+                [create.qual.as_deref(), create.with_check.as_deref()],
+            );
             let policy = bound_policy(binder, policy, &table, clauses)?;
             (table, Action::Policy(PolicyAction::Create(policy)))
         }
-        Node::AlterPolicyStmt(it) => {
-            let table = trigger::triggered(binder, it.table.as_ref())?;
-            let clauses =
-                (it.table.as_ref(), &*it.roles, [it.qual.as_deref(), it.with_check.as_deref()]);
-            let policy = bound_policy(binder, existing(&table, &it.policy_name)?, &table, clauses)?;
+        Node::AlterPolicyStmt(alter) => {
+            let table = trigger::triggered(binder.resolver(), alter.table.as_ref())?;
+            let clauses = (
+                alter.table.as_ref(),
+                &*alter.roles,
+                [alter.qual.as_deref(), alter.with_check.as_deref()],
+            );
+            let policy =
+                bound_policy(binder, existing(&table, &alter.policy_name)?, &table, clauses)?;
             (table, Action::Policy(PolicyAction::Alter(policy)))
         }
-        Node::RenameStmt(it) if it.rename_type() == ObjectType::ObjectPolicy => {
-            let table = trigger::triggered(binder, it.relation.as_ref())?;
-            let policy = Policy { name: it.newname.clone(), ..existing(&table, &it.subname)? };
-            if it.newname == it.subname {
+        Node::RenameStmt(rename) if rename.rename_type() == ObjectType::ObjectPolicy => {
+            let table = trigger::triggered(binder.resolver(), rename.relation.as_ref())?;
+            let policy =
+                Policy { name: rename.newname.clone(), ..existing(&table, &rename.subname)? };
+            if rename.newname == rename.subname {
                 let message = format!(
                     "policy \"{}\" for table \"{}\" already exists",
-                    it.newname, table.name
+                    rename.newname, table.name
                 );
                 return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
             }
             (table, Action::Policy(PolicyAction::Alter(Box::new(policy))))
         }
-        Node::CommentStmt(it) if it.objtype() == ObjectType::ObjectPolicy => {
-            let (words, name) = trigger_name(it.object.as_deref());
-            let table = objects::existing_relation(binder, &words)?;
+        Node::CommentStmt(comment) if comment.objtype() == ObjectType::ObjectPolicy => {
+            let (words, name) = trigger_name(comment.object.as_deref());
+            let table = objects::existing_relation(binder.resolver(), &words)?;
             let oid = existing(&table, name)?.oid;
-            (
-                table,
-                Action::Comment(Comment {
-                    class: POLICIES,
-                    oid,
-                    column: 0,
-                    text: it.comment.clone(),
-                }),
-            )
+            let text = comment.comment.clone();
+            (table, Action::Comment(Comment { class: POLICIES, oid, column: 0, text }))
         }
-        Node::DropStmt(it) if it.remove_type() == ObjectType::ObjectPolicy => {
-            let (mut words, name) = trigger_name(it.objects.first());
+        Node::DropStmt(removal) if removal.remove_type() == ObjectType::ObjectPolicy => {
+            let (mut words, name) = trigger_name(removal.objects.first());
             let table = words.pop().unwrap_or_default();
-            let table = binder.whole_name(words.pop().unwrap_or_default(), table);
+            let table = binder.resolver().whole_name(words.pop().unwrap_or_default(), table);
             let bound = binder.context.catalog.table(&table.0, &table.1).cloned();
-            let action = Action::Policy(PolicyAction::Drop(name.to_owned(), it.missing_ok));
+            let action = Action::Policy(PolicyAction::Drop(name.to_owned(), removal.missing_ok));
             let alter = AlterTable {
-                if_exists: it.missing_ok,
+                if_exists: removal.missing_ok,
                 ..AlterTable::only(vec![table], bound, action)
             };
             return Ok(Some(Body::Schema(SchemaChange::AlterTable(alter))));
@@ -138,8 +141,9 @@ fn bound_policy(
     binder.level.scope = binder.table_scope(table, range.expect("the grammar gives a table"))?.1;
     for (stored, node) in [(&mut policy.using, using), (&mut policy.check, check)] {
         if let Some(node) = inner(node) {
-            *stored =
-                Some(policy_condition(binder, table, node).map_err(|it| it.with_position(0))?);
+            *stored = Some(
+                policy_condition(binder, table, node).map_err(|error| error.with_position(0))?,
+            );
         }
     }
     Ok(Box::new(policy))
@@ -152,7 +156,7 @@ fn policy_condition(
 ) -> Result<PolicyCondition> {
     let bound =
         with_keywords(binder, |binder| binder.condition(node, "POLICY", "policy expressions"))?;
-    if !binder.parameters.is_empty() {
+    if binder.has_parameters() {
         return Err(Error::unsupported("a parameter in a policy"));
     }
     let names = |expr: &Expr| match expr.kind {
@@ -161,13 +165,13 @@ fn policy_condition(
     };
     let formula =
         Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) };
-    let reread = stored::parsed(&formula.text(table, false)).and_then(|it| {
-        with_keywords(binder, |binder| binder.condition(&it, "POLICY", "policy expressions"))
+    let reread = stored::parsed(&formula.text(table, false)).and_then(|node| {
+        with_keywords(binder, |binder| binder.condition(&node, "POLICY", "policy expressions"))
     });
     let is_exact = reread.is_ok() && !bound.has_subquery() && !binder.dependencies.asks_session;
     let text = format!("SELECT FROM {} WHERE {}", name_of(table), text_of(node)?);
     let (query, _) = super::view::stored_query(
-        &mut Binder::new(&text, &[], binder.context)?,
+        &mut Binder::new(&text, &[], *binder.context)?,
         &statement_of(&text)?,
     )?;
     Ok(PolicyCondition { query, shown: is_exact.then_some(formula) })

@@ -4,29 +4,32 @@
 
 use std::sync::Arc;
 
+use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ReindexObjectType as Kind};
 use phantom_base::{Error, Map, Result, sqlstate};
-use phantom_catalog::{CatalogSnapshot, Index, Table, Term};
-use phantom_types::{Datum, FIRST_USER_OID, NO_TYPMOD, TypeId, format, is_temporary, quoted};
-
 use phantom_binder::bind::access::{check_maintainer, check_owner, check_usage};
+use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::stored::formulas::formulas_of;
-use phantom_binder::bind::{Binder, Node, inner, objects};
+use phantom_binder::bind::{BindContext, Binder, inner, objects};
+use phantom_catalog::{CatalogSnapshot, Index, Table, Term};
 use phantom_statement::schema::{Reindex, Step};
 use phantom_statement::{Body, Utility};
+use phantom_types::{Datum, FIRST_USER_OID, NO_TYPMOD, TypeId, format, is_temporary, quoted};
 
 pub(super) fn bind(binder: &mut Binder<'_>, statement: &protobuf::ReindexStmt) -> Result<Reindex> {
     // Its privileges are checked only here.
     binder.dependencies.is_single_use = true;
     let catalog = binder.context.catalog;
-    let mut bound =
-        Reindex { is_concurrent: is_concurrent(binder, &statement.params)?, ..Reindex::default() };
+    let mut bound = Reindex {
+        is_concurrent: is_concurrent(&binder.context, &statement.params)?,
+        ..Reindex::default()
+    };
     let only_index =
         statement.relation.as_ref().filter(|_| statement.kind() == Kind::ReindexObjectIndex);
 
-    let tables = tables_of(binder, statement)?;
+    let tables = tables_of(binder.resolver(), statement)?;
     let is_of_system = statement.kind() == Kind::ReindexObjectSystem
-        || statement.relation.is_some() && tables.iter().any(|it| it.oid < FIRST_USER_OID);
+        || statement.relation.is_some() && tables.iter().any(|table| table.oid < FIRST_USER_OID);
     if bound.is_concurrent && is_of_system {
         return Err(Error::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
@@ -34,13 +37,16 @@ pub(super) fn bind(binder: &mut Binder<'_>, statement: &protobuf::ReindexStmt) -
         ));
     }
     let command = if only_index.is_some() { "REINDEX INDEX" } else { "REINDEX TABLE" };
-    bound.of_partitioned = tables.first().filter(|it| it.partitioning.is_some()).map(|_| command);
+    bound.of_partitioned =
+        tables.first().filter(|table| table.partitioning.is_some()).map(|_| command);
     let mut names: Map<u32, &str> = Map::new();
     for table in &tables {
         // A partition's index corresponds to that of its parent, which comes before it.
         let name = match only_index {
             Some(range) if table.oid == tables[0].oid => Some(range.relname.as_str()),
-            _ => catalog.parent_of(table).and_then(|it| table.name_like(it, names.get(&it.oid)?)),
+            _ => catalog
+                .parent_of(table)
+                .and_then(|other| table.name_like(other, names.get(&other.oid)?)),
         };
         names.extend(name.map(|name| (table.oid, name)));
         let is_chosen = |index: &&Index| only_index.is_none() || name == Some(&index.name);
@@ -50,8 +56,8 @@ pub(super) fn bind(binder: &mut Binder<'_>, statement: &protobuf::ReindexStmt) -
         }
 
         bound.tables.push(Arc::clone(table));
-        bound.indexes.extend(indexes.iter().map(|it| it.oid));
-        for index in indexes.into_iter().filter(|it| !it.is_plain()) {
+        bound.indexes.extend(indexes.iter().map(|index| index.oid));
+        for index in indexes.into_iter().filter(|index| !index.is_plain()) {
             let formulas = formulas_of(binder, table, index)?;
             bound.formulas.insert((table.oid, index.name.clone()), formulas);
         }
@@ -79,7 +85,7 @@ pub(super) fn table_by_table(
     }))
 }
 
-fn is_concurrent(binder: &Binder<'_>, options: &[protobuf::Node]) -> Result<bool> {
+fn is_concurrent(context: &BindContext<'_>, options: &[protobuf::Node]) -> Result<bool> {
     let mut is_concurrent = false;
     for option in options {
         let Some(Node::DefElem(option)) = &option.node else { continue };
@@ -90,8 +96,7 @@ fn is_concurrent(binder: &Binder<'_>, options: &[protobuf::Node]) -> Result<bool
         };
         match option.defname.as_str() {
             "concurrently" => {
-                let value =
-                    format::read_text(TypeId::BOOL, NO_TYPMOD, &value, binder.context.eval)?;
+                let value = format::read_text(TypeId::BOOL, NO_TYPMOD, &value, context.eval)?;
                 is_concurrent = value == Datum::Bool(true);
             }
             "tablespace" if value != "pg_default" => return Err(Error::unsupported("TABLESPACE")),
@@ -99,7 +104,7 @@ fn is_concurrent(binder: &Binder<'_>, options: &[protobuf::Node]) -> Result<bool
             name => {
                 let message = format!("unrecognized REINDEX option \"{name}\"");
                 let error = Error::new(sqlstate::SYNTAX_ERROR, message);
-                return Err(binder.located(option.location, error));
+                return Err(context.located(option.location, error));
             }
         }
     }
@@ -107,29 +112,29 @@ fn is_concurrent(binder: &Binder<'_>, options: &[protobuf::Node]) -> Result<bool
 }
 
 /// Checks that the role owns the statement's target, and returns the tables within it.
-fn tables_of(binder: &Binder<'_>, statement: &protobuf::ReindexStmt) -> Result<Vec<Arc<Table>>> {
-    let catalog = binder.context.catalog;
+fn tables_of(resolver: Resolver<'_>, statement: &protobuf::ReindexStmt) -> Result<Vec<Arc<Table>>> {
+    let catalog = resolver.context.catalog;
     let name = &statement.name;
     let mut tables: Vec<_> = match (statement.kind(), &statement.relation) {
         (Kind::ReindexObjectIndex, Some(range)) => {
-            if binder.look_up(range).is_ok() {
+            if resolver.look_up(range).is_ok() {
                 let message = format!("\"{}\" is not an index", range.relname);
                 return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
             }
             let mut names = vec![range.schemaname.as_str(), range.relname.as_str()];
-            names.retain(|it| !it.is_empty());
-            let table = objects::indexed_table(binder, &names)?;
-            check_usage(binder, &table.schema)?;
-            check_maintainer(binder, &table, "index", &range.relname)?;
+            names.retain(|name| !name.is_empty());
+            let table = objects::indexed_table(resolver, &names)?;
+            check_usage(resolver, &table.schema)?;
+            check_maintainer(resolver.context, &table, "index", &range.relname)?;
             with_partitions(catalog, &table)
         }
         // The whole statement has checked the privileges. The table may have been dropped since.
-        (_, Some(range)) if binder.step_kind().is_some() => {
+        (_, Some(range)) if resolver.context.step_kind().is_some() => {
             catalog.table(&range.schemaname, &range.relname).into_iter().cloned().collect()
         }
         (_, Some(range)) => {
-            let table = binder.look_up(range).map_err(|error| error.with_position(0))?;
-            check_maintainer(binder, &table, table.kind(), &table.name)?;
+            let table = resolver.look_up(range).map_err(|error| error.with_position(0))?;
+            check_maintainer(resolver.context, &table, table.kind(), &table.name)?;
             with_partitions(catalog, &table)
         }
         (Kind::ReindexObjectSchema, None) => {
@@ -137,11 +142,16 @@ fn tables_of(binder: &Binder<'_>, statement: &protobuf::ReindexStmt) -> Result<V
                 let message = format!("schema \"{name}\" does not exist");
                 return Err(Error::new(sqlstate::INVALID_SCHEMA_NAME, message));
             }
-            check_owner(binder, catalog.access_of_schema(name).owner, "schema", name)?;
+            check_owner(resolver.context, catalog.access_of_schema(name).owner, "schema", name)?;
             catalog.tables_with(Term::Schema(name.clone())).cloned().collect()
         }
-        (kind, None) if name.is_empty() || name == binder.database() => {
-            check_owner(binder, catalog.database().access.owner, "database", binder.database())?;
+        (kind, None) if name.is_empty() || name == resolver.context.database() => {
+            check_owner(
+                resolver.context,
+                catalog.database().access.owner,
+                "database",
+                resolver.context.database(),
+            )?;
             catalog.tables().filter(|_| kind != Kind::ReindexObjectSystem).cloned().collect()
         }
         _ => {
@@ -149,8 +159,8 @@ fn tables_of(binder: &Binder<'_>, statement: &protobuf::ReindexStmt) -> Result<V
             return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
     };
-    let own = binder.context.settings.temporary_schema().to_string();
-    tables.retain(|it| !is_temporary(&it.schema) || it.schema == own);
+    let own = resolver.context.settings.temporary_schema().to_string();
+    tables.retain(|table| !is_temporary(&table.schema) || table.schema == own);
     Ok(tables)
 }
 

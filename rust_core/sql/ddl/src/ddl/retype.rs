@@ -7,19 +7,21 @@ use std::sync::Arc;
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_catalog::{Column, ColumnDefault, Table};
-use phantom_types::{NO_TYPMOD, TypeId, quoted};
-
-use super::rewrite::{is_null, null_values};
-use super::{domain, generated, identity};
-use phantom_binder::bind::expr::coerce::{Context, can_coerce};
+use phantom_binder::bind::expr::coerce::can_coerce;
 use phantom_binder::bind::expr::collation::is_collatable;
 use phantom_binder::bind::expr::location_of;
 use phantom_binder::bind::stored::defaults::{self, text_of};
 use phantom_binder::bind::stored::row_scope;
-use phantom_binder::bind::{Binder, inner};
+use phantom_binder::bind::{BindContext, Binder, inner};
+use phantom_catalog::{Column, ColumnDefault, Table};
+use phantom_statement::dependencies::Dependencies;
 use phantom_statement::schema::foreign_keys::check_types;
 use phantom_statement::schema::{Action, NewType, Step, TableName};
+use phantom_types::postgres::CastContext;
+use phantom_types::{NO_TYPMOD, TypeId, quoted};
+
+use super::rewrite::{is_null, null_values};
+use super::{domain, generated, identity};
 
 /// SET DATA TYPE.
 ///
@@ -60,10 +62,10 @@ pub(super) fn new_type(
     let known = known.and_then(|table| table.column(table.attnum(&new.column)?));
     let Some(known) = known else { return Ok(new) };
     let name = &new.column;
-    if new.using.is_none() && !can_coerce(known.ty, ty, Context::Assignment) {
+    if new.using.is_none() && !can_coerce(known.ty, ty, CastContext::Assignment) {
         let to = binder.type_name(ty);
         let message = format!("column \"{name}\" cannot be cast automatically to type {to}");
-        let to = binder.called_with(ty, typmod);
+        let to = binder.resolver().type_name_with_modifier(ty, typmod);
         let hint = format!("You might need to specify \"USING {}::{to}\".", quoted(name));
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_hint(hint));
     }
@@ -87,7 +89,7 @@ fn keeps_text(column: &Column, ty: TypeId, typmod: i32) -> bool {
 fn is_own_value(binder: &mut Binder<'_>, using: &Node, column: &Column) -> bool {
     match using {
         Node::ColumnRef(reference) => {
-            matches!(inner(reference.fields.last()), Some(Node::String(it)) if it.sval == column.name)
+            matches!(inner(reference.fields.last()), Some(Node::String(word)) if word.sval == column.name)
         }
         Node::TypeCast(cast) => {
             let (Some(value), Some(name)) = (inner(cast.arg.as_deref()), &cast.type_name) else {
@@ -95,7 +97,7 @@ fn is_own_value(binder: &mut Binder<'_>, using: &Node, column: &Column) -> bool 
             };
             is_own_value(binder, value, column)
                 && domain::column_of_type(binder, name)
-                    .is_ok_and(|it| keeps_text(column, it.ty, it.typmod))
+                    .is_ok_and(|other| keeps_text(column, other.ty, other.typmod))
         }
         _ => false,
     }
@@ -122,7 +124,7 @@ fn check_using(
         let message = "cannot use subquery in transform expression";
         return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, location_of(using), message));
     }
-    if can_coerce(bound.ty, new.ty, Context::Assignment) {
+    if can_coerce(bound.ty, new.ty, CastContext::Assignment) {
         return Ok(());
     }
     let (name, to) = (&new.column, binder.type_name(new.ty));
@@ -145,7 +147,7 @@ pub(super) fn retyping(
     let (mut steps, mut changed) = (Vec::new(), Vec::new());
     for action in actions {
         let Action::SetType(new) = action else { continue };
-        let Some(old) = table.attnum(&new.column).and_then(|it| table.column(it)) else {
+        let Some(old) = table.attnum(&new.column).and_then(|attnum| table.column(attnum)) else {
             continue;
         };
         if changed.contains(&&new.column) {
@@ -169,7 +171,7 @@ pub(super) fn retyping(
 /// Checks that a column's DEFAULT, which has the old type, can be cast to the new one.
 fn check_default(binder: &mut Binder<'_>, column: &Column, new: &NewType) -> Result<()> {
     let Some(ColumnDefault::Expression(text)) = &column.default else { return Ok(()) };
-    if !can_coerce(column.ty, new.ty, Context::Assignment) {
+    if !can_coerce(column.ty, new.ty, CastContext::Assignment) {
         let (name, to) = (&new.column, binder.type_name(new.ty));
         let message =
             format!("default for column \"{name}\" cannot be cast automatically to type {to}");
@@ -185,7 +187,8 @@ fn check_default(binder: &mut Binder<'_>, column: &Column, new: &NewType) -> Res
 /// # Errors
 /// `42804` for types that a foreign key cannot compare.
 pub(super) fn retyped_keys(
-    binder: &mut Binder<'_>,
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
     (kept, after): (&Table, &Table),
     actions: &[Action],
 ) -> Result<Vec<(Action, Step)>> {
@@ -195,15 +198,15 @@ pub(super) fn retyped_keys(
         let Action::SetType(new) = action else { continue };
         let Some(attnum) = kept.attnum(&new.column) else { continue };
         let is_integer =
-            new.ty.is_integer() && kept.column(attnum).is_some_and(|it| it.ty.is_integer());
+            new.ty.is_integer() && kept.column(attnum).is_some_and(|column| column.ty.is_integer());
         retyped.push(attnum);
         changed.extend((!new.keeps_rows && (!is_integer || new.using.is_some())).then_some(attnum));
     }
 
     // Check the table's own foreign keys, and those that reference it.
-    let catalog = binder.context.catalog;
+    let catalog = context.catalog;
     let table = |oid| {
-        if oid == kept.oid { Some(after) } else { catalog.table_by_oid(oid).map(|it| &**it) }
+        if oid == kept.oid { Some(after) } else { catalog.table_by_oid(oid).map(|table| &**table) }
     };
     let children =
         kept.referenced_by.iter().filter(|oid| **oid != kept.oid).filter_map(|oid| table(*oid));
@@ -214,9 +217,10 @@ pub(super) fn retyped_keys(
             let referenced = key.parent_columns.iter().filter(|_| key.parent == kept.oid);
             let used: Vec<u16> = own.chain(referenced).copied().collect();
             let is_dropped = key.parent == kept.oid && !is_unique(kept, &key.parent_columns);
-            let parent = table(key.parent).filter(|_| used.iter().any(|it| retyped.contains(it)));
+            let parent =
+                table(key.parent).filter(|_| used.iter().any(|attnum| retyped.contains(attnum)));
             let Some(parent) = parent.filter(|_| !is_dropped) else { continue };
-            binder.dependencies.is_single_use = true;
+            dependencies.is_single_use = true;
             for (column, referenced) in key.columns.iter().zip(&key.parent_columns) {
                 if let Some((column, referenced)) =
                     child.column(*column).zip(parent.column(*referenced))
@@ -226,7 +230,7 @@ pub(super) fn retyped_keys(
             }
 
             // A valid key must be validated again if its values may change.
-            if !key.is_not_valid && used.iter().any(|it| changed.contains(it)) {
+            if !key.is_not_valid && used.iter().any(|attnum| changed.contains(attnum)) {
                 let (schema, name, constraint) = (
                     quoted(&child.schema),
                     quoted(&child.name),
@@ -253,7 +257,9 @@ pub(super) fn filling(table: &Table, actions: &[Action]) -> Vec<Step> {
     let step = |action: &Action| {
         let known = |column| table.attnum(column).and_then(|attnum| table.column(attnum));
         let column = match action {
-            Action::SetNotNull(column) if !known(column).is_some_and(|it| it.not_null) => column,
+            Action::SetNotNull(column) if !known(column).is_some_and(|column| column.not_null) => {
+                column
+            }
             Action::AddColumn { column, missing: None, .. } if column.not_null => &column.name,
             _ => return None,
         };

@@ -5,13 +5,12 @@
 //! serves all commands of a statement.
 
 use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_binder::bind::stored::{defaults, domain_rules};
+use phantom_binder::bind::{BindContext, Binder, grouping_keys};
 use phantom_catalog::system::numbers::{CLASSES, CONSTRAINTS, constraint_of, index_of};
 use phantom_catalog::{Column, ColumnDefault, Comment, Table, Term};
-use phantom_types::quoted;
-
-use phantom_binder::bind::stored::{defaults, domain_rules};
-use phantom_binder::bind::{Binder, grouping_keys};
 use phantom_statement::schema::{Action, Step, object_name};
+use phantom_types::quoted;
 
 /// The name of the hidden table that holds the old rows. It is unlikely to collide with a user's.
 pub(super) fn name_of_rows(table: &str) -> String {
@@ -24,19 +23,24 @@ pub(super) fn rewriting(
     (table, after): (&Table, &Table),
     actions: &mut Vec<Action>,
 ) -> Result<Vec<Step>> {
-    let drops_key = note_dropped_key(binder, table, actions);
+    let drops_key = note_dropped_key(&binder.context, table, actions);
     let moves = |action: &Action| match action {
         Action::AddKey { .. } => true,
         Action::SetType(new) => !new.keeps_rows,
         _ => false,
     };
-    if !drops_key && !actions.iter().any(moves) && !draws_for_rows(binder, actions)? {
+    if !drops_key && !actions.iter().any(moves) && !adds_computed_column(binder, actions)? {
         return Ok(Vec::new());
     }
     let old = name_of_rows(&table.name);
     let rows = format!("{}.{}", quoted(&table.schema), quoted(&old));
-    let columns =
-        after.columns.iter().map(|it| domain_rules::with_domain_default(binder, it)).collect();
+    let columns = after
+        .columns
+        .iter()
+        .map(|column| {
+            domain_rules::with_domain_default(&binder.context, &mut binder.dependencies, column)
+        })
+        .collect();
     let after = Table { columns, ..after.clone() };
     let values = new_values(table, &after, actions);
     let mut steps = null_probes(table, &rows, &values, actions);
@@ -51,18 +55,20 @@ pub(super) fn rewriting(
 
 /// Whether the actions drop the primary key. If so, adds actions that drop its comments and
 /// list the views that rely on it.
-fn note_dropped_key(binder: &Binder<'_>, table: &Table, actions: &mut Vec<Action>) -> bool {
+fn note_dropped_key(context: &BindContext<'_>, table: &Table, actions: &mut Vec<Action>) -> bool {
     let drops = |action: &Action| match action {
         Action::DropConstraint { name, .. } => *name == table.primary_key_name,
-        Action::DropColumn { name, .. } => table.attnum(name).is_some_and(|it| table.is_in_key(it)),
+        Action::DropColumn { name, .. } => {
+            table.attnum(name).is_some_and(|attnum| table.is_in_key(attnum))
+        }
         _ => false,
     };
     if table.primary_key.is_empty() || !actions.iter().any(drops) {
         return false;
     }
-    let catalog = binder.context.catalog;
-    let readers = catalog.tables_with(Term::DependsOn(table.oid)).filter(|it| {
-        it.view.iter().flat_map(|view| &view.tables).any(|read| read.oid == table.oid)
+    let catalog = context.catalog;
+    let readers = catalog.tables_with(Term::DependsOn(table.oid)).filter(|other| {
+        other.view.iter().flat_map(|view| &view.tables).any(|read| read.oid == table.oid)
     });
     let views = readers.filter(|view| grouping_keys(catalog, view).contains(&table.oid));
     actions.insert(0, Action::KeyIsUsedBy(views.map(|view| view.oid).collect()));
@@ -73,13 +79,17 @@ fn note_dropped_key(binder: &Binder<'_>, table: &Table, actions: &mut Vec<Action
 }
 
 /// Whether the actions add a column whose value must be computed for each row.
-fn draws_for_rows(binder: &mut Binder<'_>, actions: &[Action]) -> Result<bool> {
+fn adds_computed_column(binder: &mut Binder<'_>, actions: &[Action]) -> Result<bool> {
     for action in actions {
         match action {
             Action::AddIdentity { fills_rows: true, .. } => return Ok(true),
             Action::AddColumn { column, .. } if column.generated.is_some() => return Ok(true),
             Action::AddColumn { column, missing: None, .. } => {
-                let column = &domain_rules::with_domain_default(binder, column);
+                let column = &domain_rules::with_domain_default(
+                    &binder.context,
+                    &mut binder.dependencies,
+                    column,
+                );
                 if let Some(ColumnDefault::Expression(text)) = &column.default
                     && defaults::default_of_text(binder, text, column)?.may_be_volatile()
                 {
@@ -98,11 +108,13 @@ fn new_values<'t>(
     after: &'t Table,
     actions: &[Action],
 ) -> Vec<(&'t Column, String)> {
-    let (mut usings, mut drawn) = (Map::new(), Set::new());
+    let (mut usings, mut new_identities) = (Map::new(), Set::new());
     for action in actions {
         match action {
             Action::SetType(new) => drop(usings.insert(&new.column, new.using.as_ref())),
-            Action::AddIdentity { column, fills_rows: true, .. } => drop(drawn.insert(column)),
+            Action::AddIdentity { column, fills_rows: true, .. } => {
+                new_identities.insert(column);
+            }
             _ => {}
         }
     }
@@ -112,14 +124,20 @@ fn new_values<'t>(
                 Some(Some(using)) => format!("({using})"),
                 _ => quoted(&column.name),
             },
-            _ if drawn.contains(&column.name) => return None,
+            _ if new_identities.contains(&column.name) => return None,
             // The draft has the default of ADD COLUMN, not one that a later action sets.
             (false, Some(ColumnDefault::Expression(text))) => format!("({text})"),
             (false, _) => "NULL".to_owned(),
         };
         Some((column, value))
     };
-    after.columns.iter().enumerate().filter(|(_, it)| it.is_writable()).filter_map(value).collect()
+    after
+        .columns
+        .iter()
+        .enumerate()
+        .filter(|(_, column)| column.is_writable())
+        .filter_map(value)
+        .collect()
 }
 
 /// The condition that a value violates NOT NULL. `IS NULL` would also hold for a row of NULLs.
@@ -147,7 +165,11 @@ fn null_probes(
         Step { refusal: Some(null_values(table, &column.name)), ..Step::of(text) }
     };
     let is_old = |column: &Column| table.attnum(&column.name).is_some();
-    values.iter().filter(|(it, _)| !it.not_null && requires(it) && is_old(it)).map(probe).collect()
+    values
+        .iter()
+        .filter(|(column, _)| !column.not_null && requires(column) && is_old(column))
+        .map(probe)
+        .collect()
 }
 
 /// The error for NULL in a column that is to be NOT NULL.
@@ -174,7 +196,9 @@ fn copy(table: &Table, rows: &str, values: &[(&Column, String)], actions: &[Acti
 /// change.
 fn untouched_keys(table: &Table, actions: &[Action]) -> Vec<u32> {
     let is_validated = |key: &str| {
-        actions.iter().any(|it| matches!(it, Action::ValidateConstraint(name) if name == key))
+        actions
+            .iter()
+            .any(|action| matches!(action, Action::ValidateConstraint(name) if name == key))
     };
     table.declared_keys().filter(|key| !is_validated(&key.name)).map(|key| key.oid).collect()
 }

@@ -3,13 +3,14 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::resolver::Resolver;
+use phantom_binder::bind::{BindContext, Binder, inner, strings_of};
 use phantom_catalog::{ColumnDefault, Identity, Sequence};
+use phantom_statement::Body;
+use phantom_statement::schema::{AlterSequence, CreateSequence, SchemaChange};
 use phantom_types::TypeId;
 
 use super::{alter, table};
-use phantom_binder::bind::{Binder, inner, strings_of};
-use phantom_statement::Body;
-use phantom_statement::schema::{AlterSequence, CreateSequence, SchemaChange};
 
 fn invalid(message: String) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
@@ -132,12 +133,12 @@ pub(crate) fn create_sequence(
     create: &protobuf::CreateSeqStmt,
 ) -> Result<Body> {
     let range = create.sequence.as_ref().expect("CREATE SEQUENCE has a name");
-    let name = (table::creation_schema(binder, range)?, range.relname.clone());
+    let name = (table::creation_schema(binder.resolver(), range)?, range.relname.clone());
     let sequence = sequence_options(binder, &create.options, None)?;
-    check_owner_schema(binder, &sequence, &name.0)?;
+    check_owner_schema(&binder.context, &sequence, &name.0)?;
     let is_unlogged = range.relpersistence == "u";
     let owner = sequence.owner.and_then(|(table, _)| binder.context.catalog.table_by_oid(table));
-    let differs = is_unlogged || owner.is_some_and(|it| it.is_unlogged());
+    let differs = is_unlogged || owner.is_some_and(|table| table.is_unlogged());
     let persistence = differs.then_some(if is_unlogged { "u" } else { "p" });
     let create =
         CreateSequence { name, sequence, persistence, if_not_exists: create.if_not_exists };
@@ -150,7 +151,7 @@ pub(crate) fn alter_sequence(
     alter: &protobuf::AlterSeqStmt,
 ) -> Result<Body> {
     let range = alter.sequence.as_ref().expect("ALTER SEQUENCE has a name");
-    let name = alter::changed_name(binder, range)?;
+    let name = alter::changed_name(binder.resolver(), range)?;
     let specified = given_options(binder, &alter.options, None)?;
     let found = binder.context.catalog.table(&name.0, &name.1).cloned();
     let old = match &found {
@@ -177,7 +178,7 @@ pub(crate) fn alter_sequence(
     }
     let sequence = specified.sequence(Some(&old))?;
     if found.is_some() && sequence.owner != old.owner {
-        check_owner_schema(binder, &sequence, &name.0)?;
+        check_owner_schema(&binder.context, &sequence, &name.0)?;
     }
     let (restarts, if_exists) = (specified.restart.is_some(), alter.missing_ok);
     let names = vec![name];
@@ -225,9 +226,9 @@ fn given_options(
 }
 
 /// Refuses OWNED BY a table of another schema, since a sequence moves with its table.
-fn check_owner_schema(binder: &Binder<'_>, sequence: &Sequence, schema: &str) -> Result<()> {
-    let table = sequence.owner.and_then(|(oid, _)| binder.context.catalog.table_by_oid(oid));
-    if table.is_some_and(|it| it.schema != schema) {
+fn check_owner_schema(context: &BindContext<'_>, sequence: &Sequence, schema: &str) -> Result<()> {
+    let table = sequence.owner.and_then(|(oid, _)| context.catalog.table_by_oid(oid));
+    if table.is_some_and(|table| table.schema != schema) {
         let message = "sequence must be in same schema as table it is linked to";
         return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
@@ -235,7 +236,7 @@ fn check_owner_schema(binder: &Binder<'_>, sequence: &Sequence, schema: &str) ->
 }
 
 /// The column that OWNED BY names.
-fn sequence_owner(binder: &Binder<'_>, words: &[&str]) -> Result<SequenceOwner> {
+fn sequence_owner(resolver: Resolver<'_>, words: &[&str]) -> Result<SequenceOwner> {
     let (schema, table, column) = match *words {
         ["none"] => return Ok(None),
         [table, column] => ("", table, column),
@@ -245,7 +246,7 @@ fn sequence_owner(binder: &Binder<'_>, words: &[&str]) -> Result<SequenceOwner> 
             return Err(error.with_hint("Specify OWNED BY table.column or OWNED BY NONE."));
         }
     };
-    let found = binder.relation(schema, table).ok_or_else(|| {
+    let found = resolver.relation(schema, table).ok_or_else(|| {
         let message = format!("relation \"{table}\" does not exist");
         Error::new(sqlstate::UNDEFINED_TABLE, message)
     })?;
@@ -284,7 +285,7 @@ fn sequence_option(
         }
         "owned_by" => match value {
             Some(Node::List(list)) => {
-                let owner = sequence_owner(binder, &strings_of(&list.items))?;
+                let owner = sequence_owner(binder.resolver(), &strings_of(&list.items))?;
                 specified.owner.replace(owner).is_none()
             }
             _ => false,

@@ -5,18 +5,19 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, CreateStatsStmt};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::access::{check_owner, check_usage};
+use phantom_binder::bind::resolver::Resolver;
+use phantom_binder::bind::stored::type_usage::storing;
+use phantom_binder::bind::stored::{formulas, row_scope};
+use phantom_binder::bind::{BindContext, Binder, inner, strings_of};
 use phantom_catalog::{Collation, Formula, KeyExpression, StatisticsObject, Table};
 use phantom_ir::bound::{Expr, ExprKind, is_call, shown};
+use phantom_statement::schema::{CreateTable, Delegated, object_name};
 use phantom_types::TypeId;
 
 use super::collation::words;
 use super::delegated::relation_of;
 use super::table::creation_schema;
-use phantom_binder::bind::access::{check_owner, check_usage};
-use phantom_binder::bind::stored::type_usage::storing;
-use phantom_binder::bind::stored::{formulas, row_scope};
-use phantom_binder::bind::{Binder, inner, strings_of};
-use phantom_statement::schema::{CreateTable, Delegated, object_name};
 
 /// PostgreSQL's limit on the columns and expressions of a statistics object.
 const KEYS_MAX: usize = 8;
@@ -27,16 +28,25 @@ fn describe(node: &Node) -> Option<(&'static str, Vec<Vec<&str>>)> {
     const ALTER: &str = "ALTER STATISTICS";
     let (tag, object) = match node {
         Node::CreateStatsStmt(_) => return Some(("CREATE STATISTICS", Vec::new())),
-        Node::AlterStatsStmt(it) => return Some((ALTER, vec![strings_of(&it.defnames)])),
-        Node::DropStmt(it) if it.remove_type() == ObjectStatisticExt => {
-            return Some(("DROP STATISTICS", it.objects.iter().map(Some).map(words).collect()));
+        Node::AlterStatsStmt(alter) => return Some((ALTER, vec![strings_of(&alter.defnames)])),
+        Node::DropStmt(removal) if removal.remove_type() == ObjectStatisticExt => {
+            return Some((
+                "DROP STATISTICS",
+                removal.objects.iter().map(Some).map(words).collect(),
+            ));
         }
-        Node::RenameStmt(it) if it.rename_type() == ObjectStatisticExt => (ALTER, &it.object),
-        Node::AlterOwnerStmt(it) if it.object_type() == ObjectStatisticExt => (ALTER, &it.object),
-        Node::AlterObjectSchemaStmt(it) if it.object_type() == ObjectStatisticExt => {
-            (ALTER, &it.object)
+        Node::RenameStmt(rename) if rename.rename_type() == ObjectStatisticExt => {
+            (ALTER, &rename.object)
         }
-        Node::CommentStmt(it) if it.objtype() == ObjectStatisticExt => ("COMMENT", &it.object),
+        Node::AlterOwnerStmt(alter) if alter.object_type() == ObjectStatisticExt => {
+            (ALTER, &alter.object)
+        }
+        Node::AlterObjectSchemaStmt(alter) if alter.object_type() == ObjectStatisticExt => {
+            (ALTER, &alter.object)
+        }
+        Node::CommentStmt(comment) if comment.objtype() == ObjectStatisticExt => {
+            ("COMMENT", &comment.object)
+        }
         _ => return None,
     };
     Some((tag, vec![words(object.as_deref())]))
@@ -52,11 +62,12 @@ pub(super) fn resolve(binder: &mut Binder<'_>, node: &Node, bound: &mut Delegate
     binder.dependencies.is_single_use = true;
     for name in names {
         if let [.., schema, _] = name[..] {
-            check_usage(binder, schema)?;
+            check_usage(binder.resolver(), schema)?;
         }
     }
     let path = binder.context.settings.path().iter();
-    bound.search_path = path.filter(|it| check_usage(binder, it).is_ok()).cloned().collect();
+    bound.search_path =
+        path.filter(|path| check_usage(binder.resolver(), path).is_ok()).cloned().collect();
     if let Node::CreateStatsStmt(create) = node {
         bind_creation(binder, create, bound)?;
     }
@@ -77,13 +88,13 @@ fn bind_creation(
     else {
         return Err(refusal("only a single relation is allowed in CREATE STATISTICS"));
     };
-    let table = relation_of(binder, range)?;
+    let table = relation_of(binder.resolver(), range)?;
     if table.is_view() || table.sequence.is_some() {
         let message = format!("cannot define statistics for relation \"{}\"", table.name);
         return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message)
             .with_detail(format!("This operation is not supported for {}s.", table.kind())));
     }
-    check_owner(binder, table.access.owner, table.kind(), &table.name)?;
+    check_owner(&binder.context, table.access.owner, table.kind(), &table.name)?;
 
     // An object without a name goes into its table's schema.
     let mut parts = strings_of(&create.defnames);
@@ -95,7 +106,7 @@ fn bind_creation(
             location: -1,
             ..protobuf::RangeVar::default()
         };
-        bound.new_schema = Some(creation_schema(binder, &range)?);
+        bound.new_schema = Some(creation_schema(binder.resolver(), &range)?);
     }
 
     if create.exprs.len() > KEYS_MAX {
@@ -108,7 +119,7 @@ fn bind_creation(
             Some(node) => expression_key(binder, &table, node)?,
             None => column_key(&table, &element.name)?,
         };
-        check_order(binder, &key, create.exprs.len())?;
+        check_order(binder.resolver(), &key, create.exprs.len())?;
         bound.keys.push(key);
     }
     bound.names.push((table.schema.clone(), table.name.clone()));
@@ -118,7 +129,8 @@ fn bind_creation(
 
 /// A key that is a column. Only such a key has a name.
 fn column_key(table: &Table, name: &str) -> Result<KeyExpression> {
-    let Some((attnum, column)) = table.attnum(name).and_then(|it| Some((it, table.column(it)?)))
+    let Some((attnum, column)) =
+        table.attnum(name).and_then(|attnum| Some((attnum, table.column(attnum)?)))
     else {
         return Err(if SYSTEM_COLUMNS.contains(&name) {
             refusal("statistics creation on system columns is not supported")
@@ -147,9 +159,7 @@ fn expression_key(
             binder.for_printing(|binder| formulas::over_row(binder, node, formulas::STATISTICS))
         })
     })?;
-    if std::mem::replace(&mut binder.dependencies.asks_session, asked)
-        || !binder.parameters.is_empty()
-    {
+    if std::mem::replace(&mut binder.dependencies.asks_session, asked) || binder.has_parameters() {
         return Err(Error::unsupported(
             "a parameter or a value of the session in a statistics expression",
         ));
@@ -178,7 +188,7 @@ fn expression_key(
 }
 
 /// Refuses a key without an order, unless it is an expression and the only one of `count`.
-fn check_order(binder: &Binder<'_>, key: &KeyExpression, count: usize) -> Result<()> {
+fn check_order(resolver: Resolver<'_>, key: &KeyExpression, count: usize) -> Result<()> {
     if key.ty.has_order() || key.name.is_empty() && count == 1 {
         return Ok(());
     }
@@ -186,21 +196,21 @@ fn check_order(binder: &Binder<'_>, key: &KeyExpression, count: usize) -> Result
         "" => "expression cannot be used in multivariate statistics".to_owned(),
         name => format!("column \"{name}\" cannot be used in statistics"),
     };
-    let ty = binder.type_name(key.ty);
+    let ty = resolver.type_name(key.ty);
     Err(refusal(format!("{subject} because its type {ty} has no default btree operator class")))
 }
 
 /// The copy that LIKE makes of an object, for a table in which the columns have other numbers.
 pub(super) fn copied(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     original: &StatisticsObject,
     table: &CreateTable,
     number: &impl Fn(u16) -> u16,
 ) -> StatisticsObject {
-    let catalog = binder.context.catalog;
+    let catalog = context.catalog;
     let mut copy =
         StatisticsObject { oid: 0, target: -1, schema: table.name.0.clone(), ..original.clone() };
-    copy.owner = catalog.role(binder.context.role).map_or(original.owner, |it| it.oid);
+    copy.owner = catalog.role(context.role).map_or(original.owner, |role| role.oid);
     copy.columns = original.columns.iter().copied().map(number).collect();
     copy.columns.sort_unstable();
     for expression in &mut copy.expressions {
@@ -209,14 +219,17 @@ pub(super) fn copied(
 
     // It is named after its table and its keys.
     let described = table.described();
-    let columns =
-        copy.columns.iter().filter_map(|it| described.column(*it)).map(|it| it.name.as_str());
+    let columns = copy
+        .columns
+        .iter()
+        .filter_map(|column| described.column(*column))
+        .map(|column| column.name.as_str());
     let keys = columns.chain(copy.expressions.iter().map(|_| "expr")).collect::<Vec<_>>().join("_");
     let place = StatisticsObject::names_of(&copy.schema);
     copy.name = object_name(&table.name.1, &keys, "stat");
     let mut suffix = 0;
     while catalog.holder(&place, &copy.name).is_some()
-        || table.statistics.iter().any(|it| it.name == copy.name)
+        || table.statistics.iter().any(|object| object.name == copy.name)
     {
         suffix += 1;
         copy.name = object_name(&table.name.1, &keys, &format!("stat{suffix}"));

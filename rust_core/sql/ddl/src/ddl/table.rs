@@ -4,19 +4,22 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType, DropBehavior, ObjectType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_catalog::{Column, Deferral, Hint, Identity, Inheritance, Referential, Sequence};
-use phantom_types::TypeId;
-
-use super::column::{self, Constraints, Key};
-use super::parents::{Parents, merge_column};
-use super::{check, generated, hints, key, like, partition, table_options, trigger};
+use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::temporary::on_commit;
-use phantom_binder::bind::{Binder, inner, string_of, strings_of, words};
+use phantom_binder::bind::{BindContext, Binder, inner, string_of, strings_of};
+use phantom_catalog::{Column, Deferral, Hint, Identity, Inheritance, Referential, Sequence};
+use phantom_parser::words;
 use phantom_statement::Body;
+use phantom_statement::dependencies::Dependencies;
 use phantom_statement::schema::foreign_keys::NewForeignKey;
 use phantom_statement::schema::{
     CreateTable, Drop, Kind, NewIndex, OwnSequence, SchemaChange, TableName, object_name,
 };
+use phantom_types::TypeId;
+
+use super::column::{Constraints, KeyConstraint};
+use super::parents::{Parents, merge_column};
+use super::{check, column, generated, hints, key, like, partition, table_options, trigger};
 
 /// PostgreSQL's limit on the columns of a table.
 const COLUMNS_MAX: usize = 1_600;
@@ -26,8 +29,8 @@ const KEY_COLUMNS_MAX: usize = 32;
 pub(crate) fn create_table(binder: &mut Binder<'_>, create: &protobuf::CreateStmt) -> Result<Body> {
     let range = create.relation.as_ref().expect("CREATE TABLE names a table");
     refuse_absent_options(create)?;
-    let schema = creation_schema(binder, range)?;
-    binder.creating = Some((schema.clone(), range.relname.clone()));
+    let schema = creation_schema(binder.resolver(), range)?;
+    binder.definition.new_table = Some((schema.clone(), range.relname.clone()));
     let on_commit = on_commit(create.oncommit(), &schema)?;
     let (prefixes, search_mapping) = table_options::of_new_table(&create.options)?;
     let mut table = CreateTable {
@@ -51,13 +54,14 @@ pub(crate) fn create_table(binder: &mut Binder<'_>, create: &protobuf::CreateStm
         statistics: Vec::new(),
         like: Vec::new(),
         comments: Vec::new(),
-        position: phantom_parser::position_of(binder.text, range.location),
+        position: phantom_parser::position_of(binder.context.text, range.location),
     };
     let empty = table.if_not_exists.then(|| table.clone());
     if let Err(error) = table_definition(binder, &mut table, create) {
         // PostgreSQL skips an existing relation before it reads the definition.
-        let empty =
-            empty.filter(|it| binder.context.catalog.holder(&it.name.0, &it.name.1).is_some());
+        let empty = empty.filter(|create| {
+            binder.context.catalog.holder(&create.name.0, &create.name.1).is_some()
+        });
         table = CreateTable { is_invalid: true, ..empty.ok_or(error)? };
         binder.dependencies.is_single_use = true;
     }
@@ -77,10 +81,10 @@ fn table_definition(
     if let (Some(bound), Some(Node::RangeVar(range))) =
         (&create.partbound, inner(create.inh_relations.first()))
     {
-        let parent = trigger::triggered(binder, Some(range))?;
+        let parent = trigger::triggered(binder.resolver(), Some(range))?;
         if binder.context.catalog.holder(&table.name.0, &table.name.1).is_none() {
             phantom_binder::bind::access::check_owner(
-                binder,
+                &binder.context,
                 parent.access.owner,
                 "table",
                 &parent.name,
@@ -101,7 +105,7 @@ fn table_definition(
     table.partitioning = create
         .partspec
         .as_ref()
-        .map(|it| partition::partitioning(binder, it, table.described()))
+        .map(|spec| partition::partitioning(binder, spec, table.described()))
         .transpose()?;
     Ok(())
 }
@@ -127,7 +131,7 @@ fn table_elements(
                 if !constrained.insert(name) {
                     return Err(repeated_column(name));
                 }
-                let column = table.columns.iter_mut().find(|it| it.name == *name);
+                let column = table.columns.iter_mut().find(|column| column.name == *name);
                 let column = column.ok_or_else(|| undefined_column(name))?;
                 *column = column::inherited_column(
                     binder,
@@ -142,7 +146,7 @@ fn table_elements(
                     column::column_definition(binder, definition, &table.name.1, &mut found)?;
                 let at = add_column(table, defined.column, defined.sequence)?;
                 for (name, letter) in
-                    hints::of_definition(binder, definition, table.columns[at].ty)?
+                    hints::of_definition(binder.resolver(), definition, table.columns[at].ty)?
                 {
                     hints::merge(table, at, name, letter)?;
                 }
@@ -159,7 +163,8 @@ fn table_elements(
                     protobuf::Constraint { skip_validation: false, ..(**constraint).clone() };
                 found.checks.push(proven);
             }
-            Some(Node::Constraint(it)) if it.contype() == ConstrType::ConstrNotnull => {}
+            Some(Node::Constraint(constraint))
+                if constraint.contype() == ConstrType::ConstrNotnull => {}
             Some(Node::Constraint(constraint)) => {
                 table_constraint(binder, constraint, &mut found)?;
             }
@@ -174,8 +179,8 @@ fn table_elements(
     let (primary, unique) = found.keys.into_iter().partition(|key| key.is_primary);
     table.foreign_keys = found.foreign_keys;
     table.foreign_keys.iter_mut().for_each(|key| key.is_not_valid = false);
-    primary_key(binder, table, primary)?;
-    unique_keys(binder, table, unique)?;
+    primary_key(&binder.context, &mut binder.dependencies, table, primary)?;
+    unique_keys(&binder.context, table, unique)?;
     for constraint in &found.exclusions {
         table.indexes.push(super::exclusion::index_of(binder, constraint, &described)?);
     }
@@ -190,16 +195,19 @@ fn table_elements(
     refuse_check_named_like_key(table)
 }
 
-pub(super) fn creation_schema(binder: &Binder<'_>, range: &protobuf::RangeVar) -> Result<String> {
-    if !range.catalogname.is_empty() && range.catalogname != binder.database() {
+pub(super) fn creation_schema(
+    resolver: Resolver<'_>,
+    range: &protobuf::RangeVar,
+) -> Result<String> {
+    if !range.catalogname.is_empty() && range.catalogname != resolver.context.database() {
         let names = [&*range.catalogname, &range.schemaname, &range.relname];
-        return Err(binder.located(range.location, other_database(&names)));
+        return Err(resolver.context.located(range.location, other_database(&names)));
     }
-    if let Some(own) = binder.temporary_schema(range)? {
+    if let Some(own) = resolver.context.temporary_schema(range)? {
         return Ok(own);
     }
     let schema = match range.schemaname.as_str() {
-        "" => binder.at(range.location, binder.first_schema())?,
+        "" => resolver.context.at(range.location, resolver.first_schema())?,
         named => named.to_owned(),
     };
     match schema.as_str() {
@@ -208,8 +216,11 @@ pub(super) fn creation_schema(binder: &Binder<'_>, range: &protobuf::RangeVar) -
             Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
                 .with_detail("System catalog modifications are currently disallowed."))
         }
-        own if own == &**binder.context.settings.temporary_schema() => Ok(schema),
-        _ => binder.at(range.location, binder.check_schema(&schema)).map(|()| schema),
+        own if own == &**resolver.context.settings.temporary_schema() => Ok(schema),
+        _ => resolver
+            .context
+            .at(range.location, resolver.context.check_schema(&schema))
+            .map(|()| schema),
     }
 }
 
@@ -232,7 +243,7 @@ pub(super) fn table_constraint(
                 let code = sqlstate::FEATURE_NOT_SUPPORTED;
                 return Err(binder.error(code, constraint.location, message));
             }
-            found.keys.push(Key::of(constraint, names(&constraint.keys))?);
+            found.keys.push(KeyConstraint::of(constraint, names(&constraint.keys))?);
         }
         ConstrType::ConstrExclusion => found.exclusions.push(constraint.clone()),
         other => return Err(binder.unsupported(constraint.location, words::constraint(other))),
@@ -275,9 +286,9 @@ pub(super) fn foreign_key(
 /// `42703` for a missing column, `42701` for a duplicate, `54011` for too many, `42704` for a
 /// type without an ordering.
 pub(super) fn key_columns(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     columns: &[Column],
-    key: &Key,
+    key: &KeyConstraint,
 ) -> Result<Vec<usize>> {
     check_width(key.columns.len() + key.included.len())?;
     let mut places: Vec<usize> = Vec::with_capacity(key.columns.len());
@@ -285,12 +296,12 @@ pub(super) fn key_columns(
         let is_it = |column: &Column| column.name == *name && !column.is_dropped;
         let at = columns.iter().position(is_it).ok_or_else(|| {
             let message = format!("column \"{name}\" named in key does not exist");
-            binder.error(sqlstate::UNDEFINED_COLUMN, key.location, message)
+            context.error(sqlstate::UNDEFINED_COLUMN, key.location, message)
         })?;
         if places.contains(&at) {
             let kind = if key.is_primary { "primary key" } else { "unique" };
             let message = format!("column \"{name}\" appears twice in {kind} constraint");
-            return Err(binder.error(sqlstate::DUPLICATE_COLUMN, key.location, message));
+            return Err(context.error(sqlstate::DUPLICATE_COLUMN, key.location, message));
         }
         check_order(columns.get(at).expect("found above").ty)?;
         places.push(at);
@@ -299,9 +310,13 @@ pub(super) fn key_columns(
 }
 
 /// Adds the UNIQUE constraints, except those that duplicate another key.
-fn unique_keys(binder: &Binder<'_>, table: &mut CreateTable, keys: Vec<Key>) -> Result<()> {
+fn unique_keys(
+    context: &BindContext<'_>,
+    table: &mut CreateTable,
+    keys: Vec<KeyConstraint>,
+) -> Result<()> {
     for key in keys {
-        let places = key_columns(binder, &table.columns, &key)?;
+        let places = key_columns(context, &table.columns, &key)?;
         let is_primary = places
             .iter()
             .map(|at| at + 1)
@@ -311,10 +326,11 @@ fn unique_keys(binder: &Binder<'_>, table: &mut CreateTable, keys: Vec<Key>) -> 
             other.keys == index.keys
                 && other.included == index.included
                 && other.nulls_are_equal == index.nulls_are_equal
-                && other.deferrable.map(|it| it.deferral) == index.deferrable.map(|it| it.deferral)
+                && other.deferrable.map(|key| key.deferral)
+                    == index.deferrable.map(|key| key.deferral)
         };
-        let included = table.hints.iter().filter(|it| it.name == Hint::INCLUDE);
-        let included = included.map(|it| &table.columns[usize::from(it.column) - 1].name);
+        let included = table.hints.iter().filter(|hint| hint.name == Hint::INCLUDE);
+        let included = included.map(|hint| &table.columns[usize::from(hint.column) - 1].name);
         if is_primary && index.is_unique && !index.nulls_are_equal && included.eq(&index.included) {
             let own = object_name(&table.name.1, "", "pkey");
             if !index.name.is_empty() && table.primary_key_name == own {
@@ -331,15 +347,20 @@ fn unique_keys(binder: &Binder<'_>, table: &mut CreateTable, keys: Vec<Key>) -> 
     Ok(())
 }
 
-fn primary_key(binder: &mut Binder<'_>, table: &mut CreateTable, keys: Vec<Key>) -> Result<()> {
+fn primary_key(
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
+    table: &mut CreateTable,
+    keys: Vec<KeyConstraint>,
+) -> Result<()> {
     let mut keys = keys.into_iter();
     let Some(key) = keys.next() else { return Ok(()) };
-    if let Some(Key { location, .. }) = keys.next() {
+    if let Some(KeyConstraint { location, .. }) = keys.next() {
         let message =
             format!("multiple primary keys for table \"{}\" are not allowed", table.name.1);
-        return Err(binder.error(sqlstate::INVALID_TABLE_DEFINITION, location, message));
+        return Err(context.error(sqlstate::INVALID_TABLE_DEFINITION, location, message));
     }
-    for at in key_columns(binder, &table.columns, &key)? {
+    for at in key_columns(context, &table.columns, &key)? {
         table.primary_key.push(u16::try_from(at + 1).expect("COLUMNS_MAX fits"));
         table.columns.get_mut(at).expect("found above").not_null = true;
     }
@@ -351,7 +372,7 @@ fn primary_key(binder: &mut Binder<'_>, table: &mut CreateTable, keys: Vec<Key>)
     }
     for name in &key.included {
         let column = table.described().attnum(name).ok_or_else(|| {
-            binder.error(
+            context.error(
                 sqlstate::UNDEFINED_COLUMN,
                 key.location,
                 format!("column \"{name}\" named in key does not exist"),
@@ -366,14 +387,14 @@ fn primary_key(binder: &mut Binder<'_>, table: &mut CreateTable, keys: Vec<Key>)
     }
     table.hints.extend(hints::on(Hint::PRIMARY_KEY, key.parameters));
     table.primary_key_name = if key.name.is_empty() {
-        key::free_name(binder, &table.described(), "", "pkey")
+        key::free_name(context, dependencies, &table.described(), "", "pkey")
     } else {
         key.name
     };
     Ok(())
 }
 
-pub(crate) fn drop_table(binder: &Binder<'_>, drop: &protobuf::DropStmt) -> Result<Body> {
+pub(crate) fn drop_table(resolver: Resolver<'_>, drop: &protobuf::DropStmt) -> Result<Body> {
     let kind = match drop.remove_type() {
         ObjectType::ObjectTable => Kind::Table,
         ObjectType::ObjectSequence => Kind::Sequence,
@@ -387,10 +408,12 @@ pub(crate) fn drop_table(binder: &Binder<'_>, drop: &protobuf::DropStmt) -> Resu
     for object in &drop.objects {
         let Some(Node::List(list)) = inner(Some(object)) else { continue };
         names.push(match strings_of(&list.items).as_slice() {
-            [name] => binder.whole_name("", name),
-            [schema, name] => (binder.schema_meant(schema).to_owned(), (*name).to_owned()),
-            [of, schema, name] if *of == binder.database() => {
-                (binder.schema_meant(schema).to_owned(), (*name).to_owned())
+            [name] => resolver.whole_name("", name),
+            [schema, name] => {
+                (resolver.context.schema_meant(schema).to_owned(), (*name).to_owned())
+            }
+            [of, schema, name] if *of == resolver.context.database() => {
+                (resolver.context.schema_meant(schema).to_owned(), (*name).to_owned())
             }
             other if other.len() == 3 => return Err(other_database(other)),
             other => {
@@ -493,7 +516,7 @@ pub(super) fn refuse_key_options(constraint: &protobuf::Constraint) -> Result<()
 
 fn refuse_check_named_like_key(table: &CreateTable) -> Result<()> {
     let is_key = |name: &String| {
-        *name == table.primary_key_name || table.indexes.iter().any(|it| it.name == *name)
+        *name == table.primary_key_name || table.indexes.iter().any(|index| index.name == *name)
     };
     if let Some(check) = table.checks.iter().find(|check| is_key(&check.name)) {
         let message = format!(

@@ -6,22 +6,26 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableType as At, CreateTrigStmt, ObjectType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::expr::location_of;
+use phantom_binder::bind::names::qualified;
+use phantom_binder::bind::range_table::RangeTable;
+use phantom_binder::bind::resolver::Resolver;
+use phantom_binder::bind::scope::{RangeEntry, Scope};
+use phantom_binder::bind::stored::constants::{keyword, with_keywords, written_text};
+use phantom_binder::bind::stored::parsed;
+use phantom_binder::bind::{BindContext, Binder, inner, objects, strings_of};
 use phantom_catalog::{
     Declared, Deferral, FIRST_DATABASE, Firing, Formula, Table, Timing, Trigger, TriggerConstraint,
     built_in_routines,
 };
 use phantom_ir::bound::{Expr, ExprKind, shown};
+use phantom_parser::unsupported;
+use phantom_statement::Body;
+use phantom_statement::dependencies::Dependencies;
+use phantom_statement::schema::{Action, SchemaChange, TriggerAction, TriggerChange};
 use phantom_types::quoted;
 
 use super::routine::{Consulted, lookup, options};
-use phantom_binder::bind::expr::location_of;
-use phantom_binder::bind::names::qualified;
-use phantom_binder::bind::scope::{Range, Scope};
-use phantom_binder::bind::stored::constants::{keyword, with_keywords, written_text};
-use phantom_binder::bind::stored::parsed;
-use phantom_binder::bind::{Binder, inner, objects, strings_of, unsupported};
-use phantom_statement::Body;
-use phantom_statement::schema::{Action, SchemaChange, TriggerAction, TriggerChange};
 
 /// The names of the rows in WHEN, by their relation numbers.
 const ROWS: [&str; 2] = ["old", "new"];
@@ -75,14 +79,16 @@ fn check_relation(table: &Table, create: &CreateTrigStmt, trigger: &Trigger) -> 
 /// Sets the names of a trigger's transition tables.
 fn name_transitions(create: &CreateTrigStmt, trigger: &mut Trigger) -> Result<()> {
     for transition in &create.transition_rels {
-        let Some(Node::TriggerTransition(it)) = inner(Some(transition)) else { continue };
+        let Some(Node::TriggerTransition(trigger_transition)) = inner(Some(transition)) else {
+            continue;
+        };
         let events = [trigger.on_insert, trigger.on_update, trigger.on_delete];
-        let (word, event, is_defined, name) = if it.is_new {
+        let (word, event, is_defined, name) = if trigger_transition.is_new {
             ("NEW", "an INSERT", trigger.on_insert, &mut trigger.new_table)
         } else {
             ("OLD", "a DELETE", trigger.on_delete, &mut trigger.old_table)
         };
-        if !it.is_table {
+        if !trigger_transition.is_table {
             return Err(refused("ROW variable naming in the REFERENCING clause is not supported"));
         } else if trigger.timing != Timing::After {
             return Err(invalid(
@@ -103,7 +109,7 @@ fn name_transitions(create: &CreateTrigStmt, trigger: &mut Trigger) -> Result<()
             return Err(invalid(format!(
                 "{word} TABLE can only be specified for {events} trigger"
             )));
-        } else if name.replace(it.name.clone()).is_some() {
+        } else if name.replace(trigger_transition.name.clone()).is_some() {
             return Err(invalid(format!("{word} TABLE cannot be specified multiple times")));
         }
     }
@@ -138,15 +144,17 @@ fn with_whole_rows(text: &str, table: &Table) -> Result<Option<Formula>> {
     let tokens =
         tokens.map_err(|error| Error::internal(format!("cannot deparse a condition: {error}")))?;
     let offset = |at: i32| usize::try_from(at).unwrap_or(0);
-    let spans: Vec<_> = tokens.iter().map(|it| offset(it.start)..offset(it.end)).collect();
-    let word = |at: usize| spans.get(at).and_then(|it| text.get(it.clone())).unwrap_or_default();
+    let spans: Vec<_> = tokens.iter().map(|token| offset(token.start)..offset(token.end)).collect();
+    let word =
+        |at: usize| spans.get(at).and_then(|span| text.get(span.clone())).unwrap_or_default();
     let is_row = |at: usize| ROWS.contains(&word(at)) && word(at.wrapping_sub(1)) != ".";
     let (mut kept, mut copied, mut has_whole_row) = (String::new(), 0, false);
     for (at, span) in spans.iter().enumerate() {
         kept += text.get(copied..span.start).unwrap_or_default();
         copied = span.end;
         let is_field = word(at.wrapping_sub(1)) == "." && is_row(at.wrapping_sub(2));
-        let number = table.columns.iter().position(|it| is_field && quoted(&it.name) == word(at));
+        let number =
+            table.columns.iter().position(|column| is_field && quoted(&column.name) == word(at));
         match number {
             Some(number) => drop(write!(kept, "${}", number + 1)),
             None => kept += word(at),
@@ -174,21 +182,21 @@ pub(super) fn firing_of(command: At) -> Option<Firing> {
 pub(crate) fn trigger_statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
     let change = match node {
         Node::CreateTrigStmt(create) => create_trigger(binder, create)?,
-        Node::RenameStmt(it) if it.rename_type() == ObjectType::ObjectTrigger => {
-            let table = triggered(binder, it.relation.as_ref())?;
-            of_table(table, &it.subname, TriggerAction::Rename(it.newname.clone()))
+        Node::RenameStmt(rename) if rename.rename_type() == ObjectType::ObjectTrigger => {
+            let table = triggered(binder.resolver(), rename.relation.as_ref())?;
+            of_table(table, &rename.subname, TriggerAction::Rename(rename.newname.clone()))
         }
-        Node::CommentStmt(it) if it.objtype() == ObjectType::ObjectTrigger => {
-            let (table, name) = trigger_name(it.object.as_deref());
-            let text = Some(it.comment.clone()).filter(|text| !text.is_empty());
+        Node::CommentStmt(comment) if comment.objtype() == ObjectType::ObjectTrigger => {
+            let (table, name) = trigger_name(comment.object.as_deref());
+            let text = Some(comment.comment.clone()).filter(|text| !text.is_empty());
             of_table(
-                objects::existing_relation(binder, &table)?,
+                objects::existing_relation(binder.resolver(), &table)?,
                 name,
                 TriggerAction::Comment(text),
             )
         }
-        Node::DropStmt(it) if it.remove_type() == ObjectType::ObjectTrigger => {
-            drop_trigger(binder, it)?
+        Node::DropStmt(removal) if removal.remove_type() == ObjectType::ObjectTrigger => {
+            drop_trigger(binder.resolver(), removal)?
         }
         _ => return Ok(None),
     };
@@ -196,26 +204,28 @@ pub(crate) fn trigger_statement(binder: &mut Binder<'_>, node: &Node) -> Result<
 }
 
 pub(super) fn triggered(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     range: Option<&protobuf::RangeVar>,
 ) -> Result<Arc<Table>> {
     let range = range.expect("the grammar gives a table");
-    let found = binder.relation(&range.schemaname, &range.relname);
-    found.map_or_else(|| binder.look_up(range), Ok).map_err(|error| error.with_position(0))
+    let found = resolver.relation(&range.schemaname, &range.relname);
+    found.map_or_else(|| resolver.look_up(range), Ok).map_err(|error| error.with_position(0))
 }
 
-fn drop_trigger(binder: &Binder<'_>, drop: &protobuf::DropStmt) -> Result<TriggerChange> {
+fn drop_trigger(resolver: Resolver<'_>, drop: &protobuf::DropStmt) -> Result<TriggerChange> {
     let (words, name) = trigger_name(drop.objects.first());
-    let (schema, table) = qualified(&words, binder.database())?;
-    let of_schema = schema.map_or(Ok(()), |it| binder.check_schema(binder.schema_meant(it)));
-    match of_schema.and_then(|()| objects::existing_relation(binder, &words)) {
+    let (schema, table) = qualified(&words, resolver.context.database())?;
+    let of_schema = schema.map_or(Ok(()), |schema| {
+        resolver.context.check_schema(resolver.context.schema_meant(schema))
+    });
+    match of_schema.and_then(|()| objects::existing_relation(resolver, &words)) {
         Ok(table) => {
             let of = words.join(".");
             let notice = format!("trigger \"{name}\" for relation \"{of}\" does not exist");
             Ok(of_table(table, name, TriggerAction::Drop(drop.missing_ok.then_some(notice))))
         }
         Err(error) if drop.missing_ok && error.sqlstate != sqlstate::FEATURE_NOT_SUPPORTED => {
-            let table = binder.whole_name(schema.unwrap_or_default(), table);
+            let table = resolver.whole_name(schema.unwrap_or_default(), table);
             let action = TriggerAction::Drop(Some(error.message.clone()));
             Ok(TriggerChange { table, bound: None, name: name.to_owned(), action })
         }
@@ -224,7 +234,7 @@ fn drop_trigger(binder: &Binder<'_>, drop: &protobuf::DropStmt) -> Result<Trigge
 }
 
 fn create_trigger(binder: &mut Binder<'_>, create: &CreateTrigStmt) -> Result<TriggerChange> {
-    let table = triggered(binder, create.relation.as_ref())?;
+    let table = triggered(binder.resolver(), create.relation.as_ref())?;
     let bits = create.events | create.timing | i32::from(create.row);
     let mut trigger = Trigger::of_type_bits(u8::try_from(bits).expect("tgtype has seven bits"));
     check_relation(&table, create, &trigger)?;
@@ -237,12 +247,15 @@ fn create_trigger(binder: &mut Binder<'_>, create: &CreateTrigStmt) -> Result<Tr
             .with_hint("Bind keys to a table of your own with phantom.key_prefix."));
     }
     if create.isconstraint {
-        let referenced =
-            create.constrrel.as_ref().map(|it| triggered(binder, Some(it))).transpose()?;
+        let referenced = create
+            .constrrel
+            .as_ref()
+            .map(|range| triggered(binder.resolver(), Some(range)))
+            .transpose()?;
         trigger.constraint = Some(TriggerConstraint {
             name: create.trigname.clone(),
             deferral: Deferral::of(create.deferrable, create.initdeferred),
-            referenced: referenced.as_ref().map_or(0, |it| it.oid),
+            referenced: referenced.as_ref().map_or(0, |table| table.oid),
         });
         binder.dependencies.relations.extend(referenced);
     }
@@ -264,19 +277,22 @@ fn create_trigger(binder: &mut Binder<'_>, create: &CreateTrigStmt) -> Result<Tr
 
 /// The OID of the function that a trigger calls.
 fn trigger_function(binder: &mut Binder<'_>, words: &[&str]) -> Result<u32> {
-    let overloads = lookup::overloads_named(binder, words, &mut Consulted::new())?;
+    let overloads = lookup::overloads_named(binder.resolver(), words, &mut Consulted::new())?;
     if let [name] | ["pg_catalog", name] = words
         && let [function] = &built_in_routines::named(name)[..]
         && function.result == Declared::Trigger
     {
-        phantom_binder::bind::routines::built_in::note_call(binder, function);
+        phantom_binder::bind::routines::built_in::note_call(&mut binder.routines, function);
         return Ok(function.oid);
     }
     let name = words.join(".");
-    match overloads.iter().find(|it| !it.is_procedure && it.inputs().next().is_none()) {
+    match overloads
+        .iter()
+        .find(|routine| !routine.is_procedure && routine.inputs().next().is_none())
+    {
         Some(function) if function.result == Declared::Trigger => Ok(function.oid),
         Some(_) => Err(invalid(format!("function {name} must return type trigger"))),
-        None if words.last().is_some_and(|it| unsupported::is_foreign_function(it)) => {
+        None if words.last().is_some_and(|word| unsupported::is_foreign_function(word)) => {
             Err(Error::unsupported(format!("the built-in function {name} in a trigger")))
         }
         None => {
@@ -288,11 +304,11 @@ fn trigger_function(binder: &mut Binder<'_>, words: &[&str]) -> Result<u32> {
 
 /// Binds WHEN with the old row as relation 0 and the new row as relation 1.
 fn over_old_and_new(binder: &mut Binder<'_>, node: &Node, table: &Arc<Table>) -> Result<Expr> {
-    let [old, new] = ROWS.map(|name| Range::of_table(name, Arc::clone(table)));
+    let [old, new] = ROWS.map(|name| RangeEntry::of_table(name, Arc::clone(table)));
     binder.level.scope = Scope::of(0, &old, true).beside(Scope::of(1, &new, true))?;
-    binder.ranges.extend([(0, old), (1, new)]);
+    binder.range_table.entries.extend([(0, old), (1, new)]);
     let bound = binder.condition(node, "WHEN", "trigger WHEN conditions")?;
-    binder.assign_each([&mut bound.clone()])?;
+    binder.collations().assign_each([&mut bound.clone()])?;
     Ok(bound)
 }
 
@@ -306,24 +322,25 @@ fn trigger_condition(
     let (bound, location) =
         (binder.for_printing(|binder| over_old_and_new(binder, node, table))?, location_of(node));
     if bound.has_subquery() {
-        return Err(
-            binder.located(location, refused("cannot use subquery in trigger WHEN condition"))
-        );
+        return Err(binder
+            .context
+            .located(location, refused("cannot use subquery in trigger WHEN condition")));
     }
-    check_condition_rows(binder, table, trigger)?;
+    check_condition_rows(&binder.context, &binder.range_table, table, trigger)?;
     let names = |expr: &Expr| match expr.kind {
         ExprKind::Column { relation: 0, attnum } => format!("old.${attnum}"),
         ExprKind::Column { attnum, .. } => format!("new.${attnum}"),
         _ => keyword(expr),
     };
-    if !binder.parameters.is_empty() {
+    if binder.has_parameters() {
         return Err(binder.unsupported(location, "a parameter in a trigger's WHEN"));
     }
     let written = written_text(binder, node, |binder, node| over_old_and_new(binder, node, table))?;
     let mut outside_strings = written.split('\'').step_by(2);
-    if trigger.timing == Timing::Before && outside_strings.any(|it| it.contains("new.tableoid")) {
+    if trigger.timing == Timing::Before && outside_strings.any(|part| part.contains("new.tableoid"))
+    {
         let error = refused("BEFORE trigger's WHEN condition cannot reference NEW system columns");
-        return Err(binder.located(location, error));
+        return Err(binder.context.located(location, error));
     }
     let formula = match with_whole_rows(&written, table)? {
         Some(_) if !binder.routines.called.is_empty() => {
@@ -341,7 +358,7 @@ fn trigger_condition(
         }
     };
     if parsed(&formula.text(table, false))
-        .and_then(|it| over_old_and_new(binder, &it, table))
+        .and_then(|node| over_old_and_new(binder, &node, table))
         .is_err()
     {
         let what = "storing this condition in a trigger's WHEN";
@@ -351,11 +368,16 @@ fn trigger_condition(
 }
 
 /// Checks that the condition that was just bound reads only values that the trigger has.
-fn check_condition_rows(binder: &Binder<'_>, table: &Table, trigger: &Trigger) -> Result<()> {
-    let mut uses: Vec<_> = binder.first_use.iter().collect();
+fn check_condition_rows(
+    context: &BindContext<'_>,
+    range_table: &RangeTable,
+    table: &Table,
+    trigger: &Trigger,
+) -> Result<()> {
+    let mut uses: Vec<_> = range_table.first_use.iter().collect();
     uses.sort_by_key(|(_, location)| **location);
     for (&(_, relation, attnum), location) in uses {
-        let column = table.column(attnum).filter(|it| it.generated.is_some());
+        let column = table.column(attnum).filter(|column| column.generated.is_some());
         let error = match (relation, column) {
             _ if !trigger.is_for_each_row => {
                 invalid("statement trigger's WHEN condition cannot reference column values")
@@ -372,22 +394,23 @@ fn check_condition_rows(binder: &Binder<'_>, table: &Table, trigger: &Trigger) -
             }
             _ => continue,
         };
-        return Err(binder.located(*location, error));
+        return Err(context.located(*location, error));
     }
     Ok(())
 }
 
 /// ENABLE or DISABLE TRIGGER. ALL includes the foreign keys, which only superusers may switch.
 pub(super) fn set_firing(
-    binder: &mut Binder<'_>,
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
     command: &protobuf::AlterTableCmd,
     firing: Firing,
     table: &Table,
 ) -> Result<Action> {
     let is_all = matches!(command.subtype(), At::AtEnableTrigAll | At::AtDisableTrigAll);
     let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
-    binder.dependencies.is_single_use |= is_all;
-    let is_superuser = options::is_bound_by_superuser(binder);
+    dependencies.is_single_use |= is_all;
+    let is_superuser = options::is_bound_by_superuser(context);
     if is_all && has_keys && !is_superuser {
         let message = "permission denied: only superusers can switch the triggers of foreign keys";
         return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));

@@ -6,18 +6,18 @@
 use pg_query::protobuf::{DropBehavior, TypeName};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::{Column, Hint, Table, UserType};
-
-use super::{hints, user_type};
 use phantom_binder::bind::access::check_usage;
-use phantom_binder::bind::{Binder, strings_of};
+use phantom_binder::bind::{BindContext, Binder, strings_of};
+use phantom_catalog::{Column, Hint, Table, UserType};
 use phantom_statement::schema::{Action, CreateTable, HintTarget};
 
+use super::{hints, user_type};
+
 fn composite_named(binder: &mut Binder<'_>, name: &TypeName) -> Result<Arc<UserType>> {
-    let wrong_kind = |it: &str| format!("type {it} is not a composite type");
+    let wrong_kind = |name: &str| format!("type {name} is not a composite type");
     let ((schema, name), written) =
-        user_type::changed_type(binder, &strings_of(&name.names), wrong_kind)?;
-    check_usage(binder, &schema)?;
+        user_type::changed_type(binder.resolver(), &strings_of(&name.names), wrong_kind)?;
+    check_usage(binder.resolver(), &schema)?;
     let Some(found) = binder.context.catalog.user_type(&schema, &name) else {
         return Err(Error::new(
             sqlstate::UNDEFINED_OBJECT,
@@ -27,7 +27,7 @@ fn composite_named(binder: &mut Binder<'_>, name: &TypeName) -> Result<Arc<UserT
     if !found.ty().is_composite() {
         return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, wrong_kind(&written)));
     }
-    binder.rest_on(found.ty());
+    binder.dependencies.add_type(binder.context.catalog, found.ty());
     Ok(Arc::clone(found))
 }
 
@@ -72,32 +72,34 @@ pub(super) fn tie(binder: &mut Binder<'_>, table: &Table, name: &TypeName) -> Re
 
 /// Describes the first difference between a table's columns and a type's attributes.
 fn mismatch(table: &Table, of: &UserType) -> Option<String> {
-    let type_of = |it: &Column| (it.declared_type(), it.typmod, it.collation);
-    let mut columns = table.columns.iter().filter(|it| !it.is_dropped);
+    let type_of = |column: &Column| (column.declared_type(), column.typmod, column.collation);
+    let mut columns = table.columns.iter().filter(|column| !column.is_dropped);
     for wanted in &of.columns {
         let name = &wanted.name;
         return Some(match columns.next() {
             None => format!("table is missing column \"{name}\""),
-            Some(it) if it.name != *name => {
-                format!("table has column \"{}\" where type requires \"{name}\"", it.name)
+            Some(own) if own.name != *name => {
+                format!("table has column \"{}\" where type requires \"{name}\"", own.name)
             }
-            Some(it) if type_of(it) != type_of(wanted) => {
+            Some(own) if type_of(own) != type_of(wanted) => {
                 format!("table \"{}\" has different type for column \"{name}\"", table.name)
             }
             Some(_) => continue,
         });
     }
-    columns.next().map(|it| format!("table has extra column \"{}\"", it.name))
+    columns.next().map(|column| format!("table has extra column \"{}\"", column.name))
 }
 
 /// Refuses to change the attributes of a type that has typed tables.
 pub(super) fn check_unused(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     of: &UserType,
     behavior: DropBehavior,
 ) -> Result<()> {
-    let tables = binder.context.catalog.dependent_tables([of.oid]);
-    let Some(table) = tables.iter().find(|it| it.of_type() == Some(of.oid)) else { return Ok(()) };
+    let tables = context.catalog.dependent_tables([of.oid]);
+    let Some(table) = tables.iter().find(|table| table.of_type() == Some(of.oid)) else {
+        return Ok(());
+    };
     let error = if behavior == DropBehavior::DropCascade {
         Error::unsupported("ALTER TYPE .. CASCADE with a typed table")
     } else {

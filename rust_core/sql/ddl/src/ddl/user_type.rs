@@ -8,70 +8,71 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DropBehavior};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::names::qualified;
+use phantom_binder::bind::resolver::Resolver;
+use phantom_binder::bind::temporary::refuse_moves;
+use phantom_binder::bind::{Binder, inner, strings_of};
 use phantom_catalog::{UserType, ViewType};
+use phantom_statement::Body;
+use phantom_statement::schema::{SchemaChange, TableName, UserTypeAction, UserTypeChange};
 use phantom_types::{TypeId, is_temporary};
 
 use super::{composite, table};
-use phantom_binder::bind::names::qualified;
-use phantom_binder::bind::temporary::refuse_moves;
-use phantom_binder::bind::{Binder, inner, strings_of};
-use phantom_statement::Body;
-use phantom_statement::schema::{SchemaChange, TableName, UserTypeAction, UserTypeChange};
 
 /// PostgreSQL's limit on the length of a label, in bytes.
 const LABEL_BYTES_MAX: usize = 63;
 
 /// The current state of the enum types that a new view uses.
-pub(super) fn seen_types(binder: &Binder<'_>) -> Vec<ViewType> {
+pub(super) fn seen_types(resolver: Resolver<'_>) -> Vec<ViewType> {
     let seen = |of: &Arc<UserType>| ViewType {
         schema: of.schema.clone(),
         name: of.name.clone(),
         oid: of.oid,
-        labels: of.labels.iter().map(|it| (it.position, it.text.clone())).collect(),
+        labels: of.labels.iter().map(|label| (label.position, label.text.clone())).collect(),
     };
-    binder.dependencies.types.iter().map(seen).collect()
+    resolver.dependencies.types.iter().map(seen).collect()
 }
 
 /// Binds a statement if it is about enumerated types.
 pub(crate) fn type_statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
     match node {
-        Node::CreateEnumStmt(create) => create_type(binder, create).map(Some),
+        Node::CreateEnumStmt(create) => create_type(binder.resolver(), create).map(Some),
         Node::CompositeTypeStmt(create) => composite::create_composite(binder, create).map(Some),
-        Node::AlterEnumStmt(alter) => alter_labels(binder, alter).map(Some),
+        Node::AlterEnumStmt(alter) => alter_labels(binder.resolver(), alter).map(Some),
         _ => Ok(None),
     }
 }
 
-fn create_type(binder: &Binder<'_>, create: &protobuf::CreateEnumStmt) -> Result<Body> {
+fn create_type(resolver: Resolver<'_>, create: &protobuf::CreateEnumStmt) -> Result<Body> {
     let words = strings_of(&create.type_name);
-    let name = new_type_name(binder, &words)?;
+    let name = new_type_name(resolver, &words)?;
     let labels: Vec<String> = strings_of(&create.vals).into_iter().map(str::to_owned).collect();
     labels.iter().try_for_each(|label| check_label(label))?;
     Ok(change(vec![(name, words.join("."))], UserTypeAction::Create(labels)))
 }
 
 /// The schema and name of a new type.
-pub(super) fn new_type_name(binder: &Binder<'_>, words: &[&str]) -> Result<TableName> {
-    let (schema, name) = qualified(words, binder.database())?;
+pub(super) fn new_type_name(resolver: Resolver<'_>, words: &[&str]) -> Result<TableName> {
+    let (schema, name) = qualified(words, resolver.context.database())?;
     let range = protobuf::RangeVar {
         schemaname: schema.unwrap_or_default().to_owned(),
         relname: name.to_owned(),
         location: -1,
         ..protobuf::RangeVar::default()
     };
-    let name = (table::creation_schema(binder, &range)?, name.to_owned());
+    let name = (table::creation_schema(resolver, &range)?, name.to_owned());
     if is_temporary(&name.0) {
         return Err(Error::unsupported("a temporary type"));
     }
     Ok(name)
 }
 
-fn alter_labels(binder: &Binder<'_>, alter: &protobuf::AlterEnumStmt) -> Result<Body> {
+fn alter_labels(resolver: Resolver<'_>, alter: &protobuf::AlterEnumStmt) -> Result<Body> {
     let words = strings_of(&alter.type_name);
-    let name = changed_type(binder, &words, |it| format!("{it} is not an enum"))?;
-    let found = binder.context.catalog.user_type(&name.0.0, &name.0.1);
-    if let Some(other) = found.filter(|it| !it.ty().is_enum()) {
-        let message = format!("{} is not an enum", binder.type_name(other.ty()));
+    let name = changed_type(resolver, &words, |name| format!("{name} is not an enum"))?;
+    let found = resolver.context.catalog.user_type(&name.0.0, &name.0.1);
+    if let Some(other) = found.filter(|user_type| !user_type.ty().is_enum()) {
+        let message = format!("{} is not an enum", resolver.type_name(other.ty()));
         return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
     }
     check_label(&alter.new_val)?;
@@ -90,7 +91,7 @@ fn alter_labels(binder: &Binder<'_>, alter: &protobuf::AlterEnumStmt) -> Result<
 /// Binds ALTER TYPE and COMMENT ON TYPE. The grammar gives the name as a list or as a type
 /// name.
 pub(super) fn change_type(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     object: Option<&protobuf::Node>,
     action: UserTypeAction,
 ) -> Result<Body> {
@@ -101,13 +102,13 @@ pub(super) fn change_type(
     };
     if let UserTypeAction::SetSchema(schema) = &action {
         refuse_moves(schema)?;
-        binder.check_schema(schema)?;
+        resolver.context.check_schema(schema)?;
     }
-    let name = changed_type(binder, &words, |it| format!("{it} is a table's row type"))?;
+    let name = changed_type(resolver, &words, |name| format!("{name} is a table's row type"))?;
     Ok(change(vec![name], action))
 }
 
-pub(crate) fn drop_types(binder: &Binder<'_>, drop: &protobuf::DropStmt) -> Result<Body> {
+pub(crate) fn drop_types(resolver: Resolver<'_>, drop: &protobuf::DropStmt) -> Result<Body> {
     let mut names = Vec::with_capacity(drop.objects.len());
     for object in &drop.objects {
         let Some(Node::TypeName(name)) = inner(Some(object)) else { continue };
@@ -118,7 +119,7 @@ pub(crate) fn drop_types(binder: &Binder<'_>, drop: &protobuf::DropStmt) -> Resu
         };
 
         // IF EXISTS also covers a missing schema.
-        let found = match (changed(binder, &words), words.as_slice()) {
+        let found = match (changed(resolver, &words), words.as_slice()) {
             (Err(error), [.., schema, name])
                 if drop.missing_ok && error.sqlstate == sqlstate::INVALID_SCHEMA_NAME =>
             {
@@ -159,12 +160,12 @@ pub(crate) fn drop_types(binder: &Binder<'_>, drop: &protobuf::DropStmt) -> Resu
 /// `42809` for a type that is not an enum. `of_table` builds the message for a built-in type or
 /// a table's row type.
 pub(super) fn changed_type(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     words: &[&str],
     of_table: impl Fn(&str) -> String,
 ) -> Result<(TableName, String)> {
     let wrong = |message: String| Error::new(sqlstate::WRONG_OBJECT_TYPE, message);
-    match changed(binder, words)? {
+    match changed(resolver, words)? {
         Found::Named(name) => Ok(name),
         Found::Systems(ty) => Err(wrong(of_table(ty.sql_name()))),
         Found::Table(table) => {
@@ -182,11 +183,11 @@ pub(super) fn changed_type(
 }
 
 /// The name under which the type of a GRANT or REVOKE is stored.
-pub(super) fn granted_type(binder: &Binder<'_>, words: &[&str]) -> Result<TableName> {
-    match changed(binder, words)? {
+pub(super) fn granted_type(resolver: Resolver<'_>, words: &[&str]) -> Result<TableName> {
+    match changed(resolver, words)? {
         Found::Named(((schema, name), shown)) => {
-            phantom_binder::bind::access::check_usage(binder, &schema)?;
-            if binder.context.catalog.user_type(&schema, &name).is_none() {
+            phantom_binder::bind::access::check_usage(resolver, &schema)?;
+            if resolver.context.catalog.user_type(&schema, &name).is_none() {
                 return Err(Error::new(
                     sqlstate::UNDEFINED_OBJECT,
                     format!("type \"{shown}\" does not exist"),
@@ -205,32 +206,33 @@ pub(super) fn granted_type(binder: &Binder<'_>, words: &[&str]) -> Result<TableN
     }
 }
 
-fn changed(binder: &Binder<'_>, words: &[&str]) -> Result<Found> {
-    let (schema, name) = qualified(words, binder.database())?;
-    let of_system = TypeId::from_name(name).filter(|_| schema.is_none_or(|it| it == "pg_catalog"));
+fn changed(resolver: Resolver<'_>, words: &[&str]) -> Result<Found> {
+    let (schema, name) = qualified(words, resolver.context.database())?;
+    let of_system =
+        TypeId::from_name(name).filter(|_| schema.is_none_or(|schema| schema == "pg_catalog"));
     if let Some(ty) = of_system {
         return Ok(Found::Systems(ty));
     }
     if let Some(schema) = schema {
-        binder.check_schema(schema)?;
+        resolver.context.check_schema(schema)?;
     }
-    let catalog = binder.context.catalog;
+    let catalog = resolver.context.catalog;
     let found = match schema {
-        Some(schema) => binder.user_type_in(schema, name),
-        None => binder.user_type_on_path(name),
+        Some(schema) => resolver.context.user_type_in(schema, name),
+        None => resolver.user_type_on_path(name),
     };
     let of = found.and_then(|ty| catalog.user_type_by_oid(ty.user_type()?.0));
     if let (Some(of), Some(ty)) = (of, found) {
         if ty.is_array() {
-            return Ok(Found::Array(binder.type_name(of.ty())));
+            return Ok(Found::Array(resolver.type_name(of.ty())));
         }
         return Ok(Found::Named(((of.schema.clone(), of.name.clone()), words.join("."))));
     }
-    let table = binder.relation(schema.unwrap_or_default(), name);
+    let table = resolver.relation(schema.unwrap_or_default(), name);
     if let Some(table) = table.filter(|table| table.sequence.is_none()) {
         return Ok(Found::Table(table.name.clone()));
     }
-    let first = || binder.path().first().map_or("public", |first| first).to_owned();
+    let first = || resolver.path().first().map_or("public", |first| first).to_owned();
     let schema = schema.map_or_else(first, str::to_owned);
     Ok(Found::Named(((schema, name.to_owned()), words.join("."))))
 }

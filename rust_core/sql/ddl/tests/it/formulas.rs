@@ -1,7 +1,7 @@
 //! Expression and partial indexes: entries follow the rows, and scans through them miss no row.
 
 use phantom_base::{Error, Random, Result, SeededRandom, sqlstate};
-use phantom_binder::bind::Context;
+use phantom_binder::bind::SessionContext;
 use phantom_catalog::{Index, IndexKey, Table};
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_ir::scalar::Scope;
@@ -17,7 +17,7 @@ impl Database {
     /// Runs CREATE INDEX, and builds the entries of the existing rows.
     pub(super) fn create_index(&mut self, text: &str) -> Result<()> {
         let (settings, eval) = (Settings::new("ada"), crate::eval());
-        let context = Context {
+        let context = SessionContext {
             catalog: &self.catalog,
             settings: &settings,
             role: "ada",

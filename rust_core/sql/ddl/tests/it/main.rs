@@ -17,7 +17,7 @@ mod writes;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Error, Map, Nanos, Result, Timestamp};
-use phantom_binder::bind::Context;
+use phantom_binder::bind::SessionContext;
 use phantom_catalog::{CatalogSnapshot, Column, Table, layout_of};
 use phantom_executor::{
     Fetch, Finished, Fragment, FragmentInput, RowSource, RowWrite, ScannedRow, Step, StepBudget,
@@ -124,7 +124,7 @@ impl Database {
 
     fn bind(&self, text: &str) -> Result<Arc<Planned>> {
         let (settings, eval) = (Settings::new("ada"), eval());
-        let context = Context {
+        let context = SessionContext {
             catalog: &self.catalog,
             settings: &settings,
             role: "ada",

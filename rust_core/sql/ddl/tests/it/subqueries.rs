@@ -1,7 +1,6 @@
 //! IN subqueries that run once, as a set.
 
-use phantom_ir::bound::ExprKind;
-use phantom_ir::bound::membership;
+use phantom_ir::bound::{ExprKind, membership};
 
 use crate::shop;
 

@@ -85,7 +85,8 @@ fn restrictions(arms: &[Vec<Expr>]) -> Vec<Expr> {
         return Vec::new();
     }
     let restriction = |relation: u16| {
-        let is_own = |it: &&Expr| relations_of([*it]) == Set::from([relation]) && is_movable(it);
+        let is_own =
+            |expr: &&Expr| relations_of([*expr]) == Set::from([relation]) && is_movable(expr);
         let own = |arm: &Vec<Expr>| {
             let own: Vec<Expr> = arm.iter().filter(is_own).cloned().collect();
             (!own.is_empty()).then_some(own)

@@ -41,9 +41,9 @@ struct Folder<'a> {
 
 impl Folder<'_> {
     fn query(&self, query: &mut Query) -> Result<()> {
-        for common in &mut query.with {
-            self.query(&mut common.query)?;
-            common.recursion.iter_mut().try_for_each(|of| self.query(&mut of.query))?;
+        for cte in &mut query.with {
+            self.query(&mut cte.query)?;
+            cte.recursion.iter_mut().try_for_each(|of| self.query(&mut of.query))?;
         }
         if let Command::Update { assignments } = &mut query.command {
             assignments.iter_mut().try_for_each(|(_, value)| self.fold(value))?;
@@ -122,7 +122,7 @@ impl Folder<'_> {
         let Some(expr) = condition else { return Ok(()) };
         // A policy stays even beside FALSE, because other conditions may later move to its scan.
         let first = if let ExprKind::And(of) = &expr.kind { of.first() } else { None };
-        let policy = first.filter(|it| it.is_policy()).cloned();
+        let policy = first.filter(|expr| expr.is_policy()).cloned();
         self.fold(expr)?;
         without_unknown(expr);
         if let Some(mut policy) = policy.filter(|_| is_constant(expr)) {
@@ -308,7 +308,7 @@ ExprKind::Collate(_, of)| ExprKind::Not(of)
 
         // One NULL must stay: it is the result if no other operand decides.
         if has_null {
-            of.push(Expr::constant(Datum::Null, TypeId::BOOL));
+            of.push(Expr::null(TypeId::BOOL));
         }
         match of.len() {
             0 => become_value(expr, Datum::Bool(!decides)),

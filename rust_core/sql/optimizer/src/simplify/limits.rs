@@ -1,7 +1,7 @@
 //! Copies ORDER BY with LIMIT into a subquery of FROM, or into each arm of UNION ALL.
 //!
-//! The executor draws a sequence's values for a whole batch. Where a limit cannot reach the query that draws them,
-//! that would use more values than PostgreSQL does (`draws_ahead_of_a_limit`).
+//! The executor calls `nextval` for a whole batch. Where a limit cannot reach the query with those calls,
+//! that would use more values than PostgreSQL does (`overuses_sequence`).
 
 use phantom_catalog::NEXTVAL;
 use phantom_ir::bound::{
@@ -48,79 +48,80 @@ fn keeps_all_rows(query: &Query) -> bool {
 }
 
 fn accepts_limit(query: &Query) -> bool {
-    let is_null = |it: &Expr| it.kind == ExprKind::Const(Datum::Null);
+    let is_null = |expr: &Expr| expr.kind == ExprKind::Const(Datum::Null);
     query.limit.is_none() && query.offset.as_ref().is_none_or(is_null) && !query.has_locks()
 }
 
 /// Whether a query has effects, which all its rows must have before an outer query sorts them.
 fn has_effects(query: &Query) -> bool {
-    query.targets.iter().any(|it| it.expr.has_volatile_call()) || has_draw(query)
+    query.targets.iter().any(|target| target.expr.has_volatile_call()) || has_nextval(query)
 }
 
 /// LIMIT plus OFFSET, if both are constants or parameters.
 pub fn rows_needed(query: &Query) -> Option<Expr> {
-    let is_plain = |it: &Expr| {
-        !it.may_be_volatile() && !it.reads_columns() && !it.has_subquery() && it.size() < 8
+    let is_plain = |expr: &Expr| {
+        !expr.may_be_volatile() && !expr.reads_columns() && !expr.has_subquery() && expr.size() < 8
     };
-    let limit = query.limit.as_ref().filter(|it| is_plain(it))?;
+    let limit = query.limit.as_ref().filter(|limit| is_plain(limit))?;
     let Some(offset) = &query.offset else { return Some(limit.clone()) };
     let int8 = |kind| Expr { kind, ty: TypeId::INT8, typmod: NO_TYPMOD };
     // LEAST keeps the sum in range, and reads NULL as a large number.
     let most = Expr::constant(Datum::Int8(i64::MAX / 2), TypeId::INT8);
-    let bounded =
-        |it: &Expr| int8(ExprKind::Extreme { greatest: false, of: vec![it.clone(), most.clone()] });
+    let bounded = |expr: &Expr| {
+        int8(ExprKind::Extreme { greatest: false, of: vec![expr.clone(), most.clone()] })
+    };
     is_plain(offset).then(|| int8(ExprKind::Call(INT8_PLUS, vec![bounded(limit), bounded(offset)])))
 }
 
-/// Whether a limit or EXISTS may leave rows unread, for which a batch would have drawn values.
-pub fn draws_ahead_of_a_limit(query: &Query) -> bool {
-    let mut is_drawing_exists = |expr: &Expr| {
-        let ExprKind::Subquery(it) = &expr.kind else { return false };
-        it.kind == SubqueryKind::Exists && draws_while_reading(&it.nested.query)
+/// Whether a limit or EXISTS may leave rows unread, for which a batch would have called `nextval`.
+pub fn overuses_sequence(query: &Query) -> bool {
+    let mut is_exists_with_nextval = |expr: &Expr| {
+        let ExprKind::Subquery(subquery) = &expr.kind else { return false };
+        subquery.kind == SubqueryKind::Exists && calls_nextval_while_reading(&subquery.nested.query)
     };
 
     let mut found = query.limit.is_some()
-        && draws_while_reading(query)
-        && !(rows_needed(query).is_some() && limit_reaches_draws(query));
-    query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_drawing_exists));
-    query.for_each_query(&mut |inside| found = found || draws_ahead_of_a_limit(inside));
+        && calls_nextval_while_reading(query)
+        && !(rows_needed(query).is_some() && limit_reaches_nextval(query));
+    query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_exists_with_nextval));
+    query.for_each_query(&mut |inside| found = found || overuses_sequence(inside));
     found
 }
 
-/// Whether a query draws values before it computes its select list, and may stop before its last row.
-fn draws_while_reading(query: &Query) -> bool {
-    let draws = |rows: &Rows| match rows {
+/// Whether a query calls `nextval` before it computes its select list, and may stop before its last row.
+fn calls_nextval_while_reading(query: &Query) -> bool {
+    let calls_nextval = |rows: &Rows| match rows {
         // Its single row is read first.
         Rows::Query(nested) if nested.query.from.is_empty() && nested.outer.is_empty() => false,
-        Rows::Query(nested) => has_draw(&nested.query),
-        Rows::Set { of, .. } => of.iter().any(has_draw),
+        Rows::Query(nested) => has_nextval(&nested.query),
+        Rows::Set { of, .. } => of.iter().any(has_nextval),
         _ => false,
     };
     let reads_all_rows = query.grouping.is_some() || !query.sort.is_empty();
     !reads_all_rows
-        && (query.filter.as_ref().is_some_and(|it| it.any(&mut is_draw))
-            || query.derived().any(|it| draws(&it.rows)))
+        && (query.filter.as_ref().is_some_and(|filter| filter.any(&mut is_nextval))
+            || query.derived().any(|derived| calls_nextval(&derived.rows)))
 }
 
-/// Whether `copy_limit` passes a limit on, level by level, to the subquery that draws values.
-fn limit_reaches_draws(query: &Query) -> bool {
-    // Each arm of UNION ALL would draw for the whole limit.
+/// Whether `copy_limit` passes a limit on, level by level, to the subquery that calls `nextval`.
+fn limit_reaches_nextval(query: &Query) -> bool {
+    // Each arm of UNION ALL would use values for the whole limit.
     let [JoinTree::Derived(derived)] = query.from.as_slice() else { return false };
     let Rows::Query(nested) = &derived.rows else { return false };
     let inside = &nested.query;
     keeps_all_rows(query)
         && accepts_limit(inside)
-        && (!draws_while_reading(inside) || limit_reaches_draws(inside))
+        && (!calls_nextval_while_reading(inside) || limit_reaches_nextval(inside))
 }
 
-fn is_draw(expr: &Expr) -> bool {
+fn is_nextval(expr: &Expr) -> bool {
     matches!(expr.kind, ExprKind::Call(NEXTVAL, _))
 }
 
 /// Whether a query calls `nextval`, at any depth.
-fn has_draw(query: &Query) -> bool {
+fn has_nextval(query: &Query) -> bool {
     let mut found = false;
-    query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_draw));
-    query.for_each_query(&mut |inside| found = found || has_draw(inside));
+    query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_nextval));
+    query.for_each_query(&mut |inside| found = found || has_nextval(inside));
     found
 }

@@ -8,7 +8,7 @@ use super::parts::{Values, replace_in};
 /// Moves the expressions that `pull_up` has put among the join's columns.
 pub(super) fn compute_in_actions(query: &mut Query) {
     let mut parts =
-        query.with.iter_mut().map(|it| &mut it.query).filter(|it| it.is_merge()).peekable();
+        query.with.iter_mut().map(|cte| &mut cte.query).filter(|query| query.is_merge()).peekable();
     let Some(join) = parts.next() else { return };
     let Some(relation) = parts.peek().and_then(|action| Some(action.derived().next()?.relation))
     else {
@@ -30,7 +30,7 @@ pub(super) fn compute_in_actions(query: &mut Query) {
     for action in parts {
         replace_in(action, &values);
         if let [JoinTree::Derived(rows)] = action.from.as_mut_slice() {
-            rows.types = join.targets.iter().map(|it| it.expr.ty).collect();
+            rows.types = join.targets.iter().map(|target| target.expr.ty).collect();
         }
     }
 }

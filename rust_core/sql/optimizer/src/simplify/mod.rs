@@ -34,7 +34,7 @@ mod with_queries;
 use phantom_base::Result;
 use phantom_ir::bound::Query;
 
-pub use limits::{draws_ahead_of_a_limit, rows_needed};
+pub use limits::{overuses_sequence, rows_needed};
 pub use narrow::narrow;
 pub use parts::{Values, handed, replace, replace_in};
 pub use unread::drop_unread_columns;

@@ -41,7 +41,9 @@ pub fn narrow(query: &mut Query) {
 fn into_tree(tree: &mut JoinTree, conditions: &mut Vec<Expr>, own: &Set<u16>) {
     match tree {
         JoinTree::Relation(_) | JoinTree::Join { kind: JoinKind::Full, .. } => {}
-        JoinTree::Derived(derived) => conditions.retain(|it| !into_derived(derived, it, own)),
+        JoinTree::Derived(derived) => {
+            conditions.retain(|condition| !into_derived(derived, condition, own));
+        }
         JoinTree::Join { kind, left, right, on } => {
             let mut of_on = Expr::split_all(on.take());
             into_tree(left, conditions, own);
@@ -70,7 +72,9 @@ fn into_derived(derived: &mut Derived, condition: &Expr, own: &Set<u16>) -> bool
             reads_it = true;
             *of != relation
         }
-        ExprKind::Subquery(it) => it.kind != SubqueryKind::Scalar || !it.nested.outer.is_empty(),
+        ExprKind::Subquery(subquery) => {
+            subquery.kind != SubqueryKind::Scalar || !subquery.nested.outer.is_empty()
+        }
         _ => false,
     });
     if must_stay || !reads_it || condition.is_volatile() {
@@ -117,7 +121,8 @@ fn into_nested(
     outer: Vec<Outer>,
 ) -> bool {
     let is_same = |a: &Outer, b: &Outer| (a.relation, a.attnum) == (b.relation, b.attnum);
-    let is_renamed = |it: &Outer| nested.outer.iter().any(|own| is_same(own, it) && own != it);
+    let is_renamed =
+        |outer: &Outer| nested.outer.iter().any(|own| is_same(own, outer) && own != outer);
     if outer.iter().any(is_renamed) || !add_condition(&mut nested.query, relation, condition) {
         return false;
     }
@@ -177,7 +182,7 @@ fn input_of(query: &Query, at: u16) -> Option<Expr> {
     let value = &query.targets.get(usize::from(at))?.expr;
     let is_apart = query.windows.iter().all(|window| window.partition.contains(value))
         && (query.distinct_on.is_empty() || query.distinct_on.contains(&at))
-        && !value.any(&mut |it| matches!(it.kind, ExprKind::AggregateRef(_)));
+        && !value.any(&mut |node| matches!(node.kind, ExprKind::AggregateRef(_)));
     is_apart.then(|| value.clone())
 }
 

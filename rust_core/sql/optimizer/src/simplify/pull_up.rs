@@ -263,5 +263,7 @@ fn is_simple(nested: &Nested, may_lack: bool, is_late: impl Fn(u16, &Expr) -> bo
         && only_computes(query)
         && (nested.outer.is_empty()
             || !may_lack && query.from.iter().all(is_inner) && !has_correlated_rows(query))
-        && (1..).zip(&query.targets).all(|(attnum, it)| !it.hidden && fits(attnum, &it.expr))
+        && (1..)
+            .zip(&query.targets)
+            .all(|(attnum, target)| !target.hidden && fits(attnum, &target.expr))
 }

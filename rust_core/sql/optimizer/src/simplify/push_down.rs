@@ -58,7 +58,7 @@ fn move_conditions(filter: &mut Option<Expr>, relation: u16, inside: &mut Query)
     };
     let (mut moved, kept): (Vec<Expr>, Vec<Expr>) = Expr::split_all(filter.take())
         .into_iter()
-        .partition(|it| it.reads_columns() && !it.is_volatile() && !it.any(&mut must_stay));
+        .partition(|expr| expr.reads_columns() && !expr.is_volatile() && !expr.any(&mut must_stay));
     for condition in &mut moved {
         replace(condition, &values);
     }
@@ -69,7 +69,7 @@ fn move_conditions(filter: &mut Option<Expr>, relation: u16, inside: &mut Query)
 
 /// Moves conditions with subqueries or calls from ON of a left join into its right side, if that is LATERAL.
 pub(super) fn into_lateral_items(query: &mut Query) {
-    let needs_operator = |it: &Expr| it.has_subquery() || it.has_call();
+    let needs_operator = |expr: &Expr| expr.has_subquery() || expr.has_call();
     let mut pending: Vec<&mut JoinTree> = query.from.iter_mut().collect();
     while let Some(tree) = pending.pop() {
         let JoinTree::Join { kind, left, right, on } = tree else { continue };

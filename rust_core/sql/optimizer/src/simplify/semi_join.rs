@@ -34,7 +34,7 @@ pub(super) fn semi_join(query: &mut Query) {
 fn reads_from(condition: &Expr, from: &[JoinTree]) -> bool {
     let own: Vec<u16> = from.iter().flat_map(|tree| tree.relations().0).collect();
     condition.any(
-        &mut |it| matches!(it.kind, ExprKind::Column { relation, .. } if own.contains(&relation)),
+        &mut |node| matches!(node.kind, ExprKind::Column { relation, .. } if own.contains(&relation)),
     )
 }
 
@@ -61,7 +61,7 @@ fn joinable(condition: &Expr) -> Option<(JoinKind, &Subquery)> {
         && query.locks.is_empty()
         && !query.is_volatile();
     // A join cannot run subqueries for pairs, but the scans of its right side can.
-    let is_for_pairs = |it: &Expr| it.has_subquery() && reads_outer(it, subquery);
+    let is_for_pairs = |expr: &Expr| expr.has_subquery() && reads_outer(expr, subquery);
     let mut conditions = query.filter.iter().flat_map(|filter| match &filter.kind {
         ExprKind::And(of) => of.as_slice(),
         _ => std::slice::from_ref(filter),

@@ -74,7 +74,7 @@ fn into_right_sides(tree: &mut JoinTree, own: &Set<u16>, known: &Known) {
             let mut known = known.clone();
             known.retain(|(relation, _), _| !inner.contains(relation));
             let mut implied = follow(&holding, own, &mut known);
-            implied.retain(|it| it.any(&mut |it| column_of(it, &inner).is_some()));
+            implied.retain(|expr| expr.any(&mut |node| column_of(node, &inner).is_some()));
             if !implied.is_empty() {
                 *on = Expr::all(Expr::split_all(on.take()).into_iter().chain(implied).collect());
             }
@@ -99,7 +99,7 @@ fn follow(conditions: &[&Expr], own: &Set<u16>, known: &mut Known) -> Vec<Expr> 
     let is_value = |expr: &Expr| {
         !expr.may_be_volatile()
             && !expr.has_subquery()
-            && !expr.any(&mut |it| column_of(it, own).is_some())
+            && !expr.any(&mut |node| column_of(node, own).is_some())
     };
 
     // Collect the equalities of a column with a value, and the links between columns.
@@ -139,6 +139,7 @@ fn follow(conditions: &[&Expr], own: &Set<u16>, known: &mut Known) -> Vec<Expr> 
 /// `column = value`, if an operator takes exactly their types.
 fn equality(column: &Expr, value: &Expr) -> Option<Expr> {
     let mut operators = catalog::operators_named("=");
-    let operator = operators.find(|it| it.left == Some(column.ty) && it.right == value.ty)?;
+    let operator = operators
+        .find(|operator| operator.left == Some(column.ty) && operator.right == value.ty)?;
     Some(Expr::condition(ExprKind::Call(operator.procedure, vec![column.clone(), value.clone()])))
 }

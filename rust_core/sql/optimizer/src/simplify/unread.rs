@@ -84,14 +84,14 @@ fn drop_unread_references(nested: &mut Nested) -> bool {
 /// Removes the unread columns of the WITH queries that PostgreSQL inlines. Later ones read earlier ones, so they go first.
 fn drop_in_with(query: &mut Query) {
     for at in (0..query.with.len()).rev() {
-        let common = &query.with[at];
-        if common.is_materialized == Some(true) || !is_movable(common) || common.query.is_merge() {
+        let cte = &query.with[at];
+        if cte.is_materialized == Some(true) || !is_movable(cte) || cte.query.is_merge() {
             continue;
         }
         // The readers may be inside subqueries, whose own unread columns must be gone by then.
-        let number = common.number;
+        let number = cte.number;
         let mut read = Set::new();
-        add_reads_of_common(query, number, &mut read);
+        add_reads_of_cte(query, number, &mut read);
         let body = &mut query.with[at].query;
         drop_targets(body, &|attnum| read.contains(&attnum));
         while drop_in_from(body) {}
@@ -99,7 +99,7 @@ fn drop_in_with(query: &mut Query) {
 }
 
 /// Collects the columns of a WITH query that are read, at any depth.
-fn add_reads_of_common(query: &mut Query, number: u16, attnums: &mut Set<u16>) {
+fn add_reads_of_cte(query: &mut Query, number: u16, attnums: &mut Set<u16>) {
     while drop_in_from(query) {}
     let readers = query.derived().filter(|derived| derived.rows == Rows::Cte(number));
     let readers: Set<u16> = readers.map(|derived| derived.relation).collect();
@@ -107,7 +107,7 @@ fn add_reads_of_common(query: &mut Query, number: u16, attnums: &mut Set<u16>) {
         let read = columns_read(query).into_iter();
         attnums.extend(read.filter(|(of, _)| readers.contains(of)).map(|(_, attnum)| attnum));
     }
-    query.for_each_query_mut(&mut |inside| add_reads_of_common(inside, number, attnums));
+    query.for_each_query_mut(&mut |inside| add_reads_of_cte(inside, number, attnums));
 }
 
 /// Removes the select list of each EXISTS whose rows do not depend on it.

@@ -24,12 +24,9 @@ pub fn forget_unnamed(query: &mut Query) {
         }
     }
     for at in (0..query.with.len()).rev() {
-        let common = query.with.remove(at);
-        if common.query.is_write()
-            || common.query.is_merge()
-            || references(query, common.number) > 0
-        {
-            query.with.insert(at, common);
+        let cte = query.with.remove(at);
+        if cte.query.is_write() || cte.query.is_merge() || references(query, cte.number) > 0 {
+            query.with.insert(at, cte);
         }
     }
     query.for_each_query_mut(&mut forget_unnamed);
@@ -44,7 +41,7 @@ pub(crate) struct Inlining {
 
 impl Inlining {
     pub fn of(statement: &Query) -> Self {
-        let follows_settings = statement.calls.as_ref().is_some_and(|it| it.follows_settings);
+        let follows_settings = statement.calls.as_ref().is_some_and(|calls| calls.follows_settings);
         Self { follows_settings, copied_nodes: 0 }
     }
 
@@ -52,26 +49,25 @@ impl Inlining {
     pub fn inline(&mut self, query: &mut Query) -> Result<()> {
         let reading_settings = self.reading_settings(query);
         for at in (0..query.with.len()).rev() {
-            let mut common = query.with.remove(at);
-            let is_materialized = common.is_materialized.take() == Some(true);
-            let readers = references(query, common.number);
-            if reading_settings.contains(&common.number) && !is_materialized {
-                self.copy_to_readers(common, readers, query)?;
+            let mut cte = query.with.remove(at);
+            let is_materialized = cte.is_materialized.take() == Some(true);
+            let readers = references(query, cte.number);
+            if reading_settings.contains(&cte.number) && !is_materialized {
+                self.copy_to_readers(cte, readers, query)?;
             } else if readers == 1
-                && !reading_settings.contains(&common.number)
-                && is_movable(&common)
-                && let Some(rows) = place_of(query, common.number)
+                && !reading_settings.contains(&cte.number)
+                && is_movable(&cte)
+                && let Some(rows) = place_of(query, cte.number)
             {
-                let has_rows_to_hide =
-                    !common.query.from.is_empty() || common.query.filter.is_some();
+                let has_rows_to_hide = !cte.query.from.is_empty() || cte.query.filter.is_some();
                 if is_materialized && has_rows_to_hide {
-                    common.query.offset.get_or_insert(Expr::null(TypeId::INT8));
+                    cte.query.offset.get_or_insert(Expr::null(TypeId::INT8));
                 }
-                *rows = Rows::Query(Box::new(Nested::of(common.query)));
-            } else if readers == 1 && !is_materialized && is_movable(&common) && computes(&common) {
-                self.copy_to_readers(common, readers, query)?;
+                *rows = Rows::Query(Box::new(Nested::of(cte.query)));
+            } else if readers == 1 && !is_materialized && is_movable(&cte) && computes(&cte) {
+                self.copy_to_readers(cte, readers, query)?;
             } else {
-                query.with.insert(at, common);
+                query.with.insert(at, cte);
             }
         }
         Ok(())
@@ -81,21 +77,20 @@ impl Inlining {
     /// are MATERIALIZED. It is decided first, because copies add references.
     fn reading_settings(&self, query: &Query) -> Set<u16> {
         let mut found = Set::new();
-        for common in query.with.iter().filter(|it| self.follows_settings && is_movable(it)) {
-            let is_reader = common.query.has_call()
-                || found.iter().any(|earlier| references(&common.query, *earlier) > 0);
+        for cte in query.with.iter().filter(|cte| self.follows_settings && is_movable(cte)) {
+            let is_reader = cte.query.has_call()
+                || found.iter().any(|earlier| references(&cte.query, *earlier) > 0);
             if is_reader
-                && (common.is_materialized.is_some()
-                    || written_references(query, common.number) == 1)
+                && (cte.is_materialized.is_some() || written_references(query, cte.number) == 1)
             {
-                found.insert(common.number);
+                found.insert(cte.number);
             }
         }
         found
     }
 
-    fn copy_to_readers(&mut self, common: Cte, readers: usize, query: &mut Query) -> Result<()> {
-        let Cte { number, query: mut body, .. } = common;
+    fn copy_to_readers(&mut self, cte: Cte, readers: usize, query: &mut Query) -> Result<()> {
+        let Cte { number, query: mut body, .. } = cte;
         if readers > 1 {
             self.copied_nodes += (readers - 1) * body.size();
             if self.copied_nodes > COPIED_MAX {
@@ -175,7 +170,7 @@ impl Copying {
         let found = self.query(&mut nested.query);
         for outer in self.body.outer.iter().filter(|_| found) {
             let column = (outer.relation, outer.attnum);
-            if !nested.outer.iter().any(|it| (it.relation, it.attnum) == column) {
+            if !nested.outer.iter().any(|outer| (outer.relation, outer.attnum) == column) {
                 nested.outer.push(outer.clone());
             }
         }
@@ -205,7 +200,7 @@ fn written_references(query: &Query, number: u16) -> usize {
 
 /// Finds the reference to a WITH query in the FROM of a query or of one of its WITH queries.
 fn place_of(query: &mut Query, number: u16) -> Option<&mut Rows> {
-    let of_common = query.with.iter_mut().flat_map(|common| &mut common.query.from);
+    let of_common = query.with.iter_mut().flat_map(|cte| &mut cte.query.from);
     let mut pending: Vec<&mut JoinTree> = of_common.chain(&mut query.from).collect();
     while let Some(tree) = pending.pop() {
         match tree {

@@ -254,8 +254,7 @@ pub fn definition(
     of: Definition,
     names: &CatalogView,
 ) -> Option<String> {
-    let query_of =
-        |view, width| phantom_binder::bind::view_definition(catalog, view, Some(names), width);
+    let query_of = |view, width| phantom_ddl::view_definition(catalog, view, Some(names), width);
     match of {
         Definition::Constraint { oid, brief } => constraint_definition(catalog, oid, brief, names),
         Definition::View(oid) => query_of(catalog.table_by_oid(oid)?, 0),

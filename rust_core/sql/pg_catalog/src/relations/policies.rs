@@ -17,7 +17,7 @@ fn conditions(catalog: &CatalogSnapshot, table: &Table, policy: &Policy) -> [Opt
         if let Some(formula) = &it.shown {
             return Some(formula.text(table, false));
         }
-        let query = phantom_binder::bind::view_definition(
+        let query = phantom_ddl::view_definition(
             catalog,
             &Arc::new(it.as_view(table, table.access.owner)),
             None,

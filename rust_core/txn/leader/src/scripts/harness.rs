@@ -132,7 +132,7 @@ pub(crate) fn bound(text: &str, version: u32) -> Arc<Planned> {
     let table = table_of(version);
     let catalog = CatalogSnapshot::default().with(1, vec![(table.oid, Some(table))]);
     let (settings, eval) = (Settings::new("postgres"), eval());
-    let context = bind::Context {
+    let context = bind::SessionContext {
         catalog: &catalog,
         settings: &settings,
         role: "postgres",

@@ -1,7 +1,7 @@
 //! Tests of a session, and sessions for the tests of its parts.
 
 use phantom_base::sqlstate;
-use phantom_binder::bind::{Context, prepare};
+use phantom_binder::bind::{SessionContext, prepare};
 use phantom_catalog::CatalogSnapshot;
 use phantom_settings::Encoding;
 use phantom_statement::Prepared;
@@ -26,7 +26,7 @@ pub fn started() -> PgSession {
 pub fn prepared(session: &PgSession, text: &str) -> Arc<Prepared> {
     let (catalog, eval) = (CatalogSnapshot::default(), session.eval());
     let (settings, role) = (session.settings(), session.role());
-    let context = Context {
+    let context = SessionContext {
         catalog: &catalog,
         settings,
         role,

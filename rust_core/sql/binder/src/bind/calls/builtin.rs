@@ -4,52 +4,53 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_ir::window_functions;
+use phantom_parser::unsupported;
+use phantom_types::postgres::CastContext;
 use phantom_types::signature::{Signature, Volatility};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
-use super::matching::Matching;
+use super::matching::ArgumentMapping;
 use super::{CallSite, extensions, no_overload, sql_body};
 use crate::bind::expr::array::of_elements;
-use crate::bind::expr::coerce::{Context, casts_without_function};
+use crate::bind::expr::coerce::{as_argument, casts_without_function};
 use crate::bind::expr::domain_arrays::convert_literals;
-use crate::bind::expr::domains::{as_argument, domain_of, is_known};
-use crate::bind::expr::operator::{Unresolved, choose};
+use crate::bind::expr::operator::{ResolutionFailure, choose};
 use crate::bind::expr::percentile::is_percentile;
 use crate::bind::expr::polymorphic;
 use crate::bind::stored::constants::allows_former_syntax;
 use crate::bind::stored::domain_rules::checked_input;
 use crate::bind::stored::nested_domains::may_add_checks;
-use crate::bind::{Binder, unsupported};
+use crate::bind::{Binder, Resolver, TypedExpr, exprs_of};
 
 /// An overload that has a parameter for each argument of a call.
-pub(in crate::bind) struct Overload {
+pub(crate) struct Overload {
     pub signature: &'static Signature,
     /// The type that each argument must have.
     pub wanted: Vec<TypeId>,
     /// The type that each argument has.
     given: Vec<TypeId>,
-    matching: Matching,
+    matching: ArgumentMapping,
 }
 
 /// The aggregates of a name.
-pub(in crate::bind) fn aggregates(name: &str) -> impl Iterator<Item = &'static Signature> {
+pub(crate) fn aggregates(name: &str) -> impl Iterator<Item = &'static Signature> {
     phantom_functions::aggregates::aggregates_named(name).map(|row| &row.signature)
 }
 
 /// The types of some arguments.
-pub(in crate::bind) fn types_of(arguments: &[Expr]) -> Vec<TypeId> {
+pub(crate) fn types_of(arguments: &[TypedExpr]) -> Vec<TypeId> {
     arguments.iter().map(|argument| argument.ty).collect()
 }
 
 /// The overloads that match a call. Of two with the same types, one without VARIADIC or defaults is kept.
-pub(in crate::bind) fn overloads(
-    binder: &Binder<'_>,
+pub(crate) fn overloads(
+    resolver: Resolver<'_>,
     site: &CallSite<'_>,
     given: &[TypeId],
     signatures: impl Iterator<Item = &'static Signature>,
 ) -> Vec<Overload> {
     let mut found: Vec<Overload> = Vec::new();
-    for new in signatures.filter_map(|signature| Overload::of(binder, site, given, signature)) {
+    for new in signatures.filter_map(|signature| Overload::of(resolver, site, given, signature)) {
         let is_exact = new.matching.expanded.is_none() && new.signature.args.len() == given.len();
         match found.iter_mut().find(|known| known.wanted == new.wanted) {
             None => found.push(new),
@@ -62,17 +63,17 @@ pub(in crate::bind) fn overloads(
 
 impl Overload {
     fn of(
-        binder: &Binder<'_>,
+        resolver: Resolver<'_>,
         site: &CallSite<'_>,
         given: &[TypeId],
         signature: &'static Signature,
     ) -> Option<Self> {
-        let mut matching = Matching::of(site, given.len(), signature.parameters)?;
+        let mut matching = ArgumentMapping::of(site, given.len(), signature.parameters)?;
         // Earlier releases took the array without the word VARIADIC.
         if let Some(place) = matching.expanded
             && !signature.repeats_last()
             && matches!(given[place..], [only] if only.is_array())
-            && allows_former_syntax(binder)
+            && allows_former_syntax(resolver)
         {
             matching.expanded = None;
         }
@@ -86,24 +87,28 @@ impl Overload {
     /// # Errors
     /// `42883` if none fits, `42725` if several do, `0A000` if an absent one fits best.
     pub fn choose(
-        binder: &Binder<'_>,
+        resolver: Resolver<'_>,
         site: &CallSite<'_>,
         given: &[TypeId],
         supported: impl Iterator<Item = &'static Signature>,
     ) -> Result<Self> {
-        let mut ours = overloads(binder, site, given, supported);
-        if let Some(exact) = ours.iter().position(|it| it.wanted == given) {
+        let mut ours = overloads(resolver, site, given, supported);
+        if let Some(exact) = ours.iter().position(|overload| overload.wanted == given) {
             return Ok(ours.swap_remove(exact));
         }
 
-        let all = overloads(binder, site, given, unsupported::overloads(site.name()));
-        let wanted = |overloads: &[Self]| overloads.iter().map(|it| it.wanted.clone()).collect();
+        let all = overloads(resolver, site, given, unsupported::overloads(site.name()));
+        let wanted =
+            |overloads: &[Self]| overloads.iter().map(|overload| overload.wanted.clone()).collect();
         let signatures = unsupported::beside(wanted(&ours), wanted(&all));
         match choose(given, &signatures) {
             Some(at) if at < ours.len() => Ok(ours.swap_remove(at)),
-            chosen => {
-                Err(no_function(binder, site, given, Unresolved::of(chosen, given, &signatures)))
-            }
+            chosen => Err(no_function(
+                resolver,
+                site,
+                given,
+                ResolutionFailure::of(chosen, given, &signatures),
+            )),
         }
     }
 
@@ -116,20 +121,21 @@ impl Overload {
     pub fn bind(
         &self,
         binder: &mut Binder<'_>,
-        mut arguments: Vec<Expr>,
+        mut arguments: Vec<TypedExpr>,
         location: i32,
-    ) -> Result<Vec<Expr>> {
+    ) -> Result<Vec<TypedExpr>> {
         let Signature { args, parameters, ret, .. } = *self.signature;
         let (wanted, _) = polymorphic::resolve((&self.wanted, ret), &self.given)?;
-        convert_literals(binder, self.wanted.iter().copied().zip(&mut arguments))?;
+        convert_literals(binder, &self.wanted, &mut arguments)?;
 
         let mut placed = Vec::with_capacity(arguments.len());
-        let arguments = self.wanted.iter().zip(arguments).map(|(ty, it)| as_argument(*ty, it));
+        let arguments =
+            self.wanted.iter().zip(arguments).map(|(ty, value)| as_argument(*ty, value));
         for ((value, ty), place) in arguments.zip(wanted).zip(&self.matching.places) {
             let value = if ty == TypeId::ANY {
-                any_argument(binder, value, location)?
+                TypedExpr::new(any_argument(binder, value.expr, location)?, value.declared)
             } else {
-                binder.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?
+                binder.coerce_operand(value, ty, location)?
             };
             placed.push((*place, value));
         }
@@ -138,33 +144,23 @@ impl Overload {
             if let Some(default) =
                 parameter.default.filter(|_| !self.matching.places.contains(&place))
             {
-                let value = binder.coerce(
-                    literal(default),
-                    args[place],
-                    NO_TYPMOD,
-                    Context::Implicit,
-                    -1,
-                )?;
-                placed.push((place, value));
+                let value = binder.cast_implicitly(literal(default), args[place], -1)?;
+                placed.push((place, value.into()));
             }
         }
 
         placed.sort_by_key(|(place, _)| *place);
-        let mut values: Vec<Expr> = placed.into_iter().map(|(_, value)| value).collect();
+        let mut values: Vec<_> = placed.into_iter().map(|(_, value)| value).collect();
         if let Some(place) = self.matching.expanded.filter(|_| !self.signature.repeats_last()) {
             let elements = values.split_off(place);
-            values.push(of_elements(args[place], elements));
+            values.push(of_elements(args[place], exprs_of(elements)).into());
         }
         Ok(values)
     }
 }
 
 /// Binds an argument of type `"any"`. A literal becomes text, and a parameter stays untyped.
-pub(in crate::bind) fn any_argument(
-    binder: &mut Binder<'_>,
-    value: Expr,
-    location: i32,
-) -> Result<Expr> {
+pub(crate) fn any_argument(binder: &mut Binder<'_>, value: Expr, location: i32) -> Result<Expr> {
     if matches!(value.kind, ExprKind::Param(_)) {
         Ok(value)
     } else {
@@ -178,28 +174,35 @@ fn literal(default: &str) -> Expr {
 }
 
 /// Binds a call of a scalar function that other syntax stands for.
-pub(in crate::bind) fn call_by_name(
+pub(crate) fn call_by_name(
     binder: &mut Binder<'_>,
     name: &str,
     arguments: Vec<Expr>,
     location: i32,
 ) -> Result<Expr> {
-    scalar_call(binder, &CallSite::positional(name, location), arguments)
+    let arguments = arguments.into_iter().map(TypedExpr::from).collect();
+    Ok(scalar_call(binder, &CallSite::positional(name, location), arguments)?.expr)
 }
 
 /// Binds a call of a scalar function.
-pub(in crate::bind) fn scalar_call(
+pub(crate) fn scalar_call(
     binder: &mut Binder<'_>,
     site: &CallSite<'_>,
-    mut arguments: Vec<Expr>,
-) -> Result<Expr> {
+    mut arguments: Vec<TypedExpr>,
+) -> Result<TypedExpr> {
     let location = site.location;
     if let Some(ty) = cast_target(site, &arguments) {
-        return binder.coerce(arguments.remove(0), ty, NO_TYPMOD, Context::Explicit, location);
+        return binder.coerce_typed(
+            arguments.remove(0),
+            ty,
+            NO_TYPMOD,
+            CastContext::Explicit,
+            location,
+        );
     }
 
     let supported = catalog::procedures_named(site.name());
-    let overload = Overload::choose(binder, site, &types_of(&arguments), supported)?;
+    let overload = Overload::choose(binder.resolver(), site, &types_of(&arguments), supported)?;
     let signature = overload.signature;
     let ty = binder.at(location, overload.concrete(signature.ret))?;
     // An empty `int2vector` or `oidvector` would lose its dimension as an ordinary array.
@@ -207,16 +210,19 @@ pub(in crate::bind) fn scalar_call(
         signature.name,
         "array_dims" | "array_ndims" | "array_length" | "array_lower" | "array_upper"
     );
-    let vector = arguments.first().filter(|it| reads_bounds && it.ty.is_vector()).cloned();
+    let vector = arguments.first().filter(|value| reads_bounds && value.ty.is_vector()).cloned();
     let mut values = overload.bind(binder, arguments, location)?;
     if let Some(vector) = vector {
         values[0] = vector;
     }
     if signature.name.ends_with("populate_record") && may_add_checks(binder) {
-        let domain = domain_of(binder, &values[0]).filter(|it| is_known(*it));
-        let row = Expr { kind: ExprKind::Call(signature.oid, values), ty, typmod: NO_TYPMOD };
-        return checked_input(binder, row, domain);
+        let declared = values[0].declared;
+        let row = Expr::call(signature.oid, exprs_of(values), ty);
+        return checked_input(binder, TypedExpr::new(row, declared));
     }
+
+    let declared = polymorphic::of_built_in(binder.context.catalog, signature.oid, &values, ty);
+    let values = exprs_of(values);
     let kind = if let Some(body) = catalog::sql_body(signature.oid) {
         sql_body::call(signature, body, values, ty)?
     } else if let Some(location) = site.variadic_location.filter(|_| signature.repeats_last()) {
@@ -224,12 +230,12 @@ pub(in crate::bind) fn scalar_call(
     } else {
         ExprKind::Call(signature.oid, values)
     };
-    Ok(Expr { kind, ty, typmod: NO_TYPMOD })
+    Ok(TypedExpr::new(Expr { kind, ty, typmod: NO_TYPMOD }, declared))
 }
 
 /// A call whose last value is an array of the arguments for a `VARIADIC "any"` parameter.
 fn spread(signature: &Signature, mut values: Vec<Expr>) -> Result<ExprKind> {
-    if !values.last().is_some_and(|it| it.ty.is_array()) {
+    if !values.last().is_some_and(|value| value.ty.is_array()) {
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, "VARIADIC argument must be an array"));
     }
     let oid = match signature.volatility {
@@ -243,12 +249,12 @@ fn spread(signature: &Signature, mut values: Vec<Expr>) -> Result<ExprKind> {
 
 /// `int4('5')`: a call of a type's name with one argument is a cast, if no function takes exactly
 /// that argument, and it is a literal or becomes that type without a function.
-fn cast_target(site: &CallSite<'_>, arguments: &[Expr]) -> Option<TypeId> {
+fn cast_target(site: &CallSite<'_>, arguments: &[TypedExpr]) -> Option<TypeId> {
     let ([argument], []) = (arguments, site.names.as_slice()) else { return None };
     let name = site.name();
     let ty = TypeId::from_name(name).filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo())?;
     let mut functions = catalog::procedures_named(name).chain(unsupported::overloads(name));
-    if functions.any(|it| it.args == [argument.ty]) {
+    if functions.any(|signature| signature.args == [argument.ty]) {
         return None;
     }
     let is_literal = argument.ty == TypeId::UNKNOWN && matches!(argument.kind, ExprKind::Const(_));
@@ -256,11 +262,11 @@ fn cast_target(site: &CallSite<'_>, arguments: &[Expr]) -> Option<TypeId> {
 }
 
 /// The error for a call that resolves to no supported overload.
-pub(in crate::bind) fn no_function(
-    binder: &Binder<'_>,
+pub(crate) fn no_function(
+    resolver: Resolver<'_>,
     site: &CallSite<'_>,
     given: &[TypeId],
-    why: Unresolved<'_>,
+    why: ResolutionFailure<'_>,
 ) -> Error {
     let name = site.name();
     let has_overloads = catalog::procedures_named(name).next().is_some()
@@ -273,16 +279,18 @@ pub(in crate::bind) fn no_function(
     if !has_overloads && is_in_catalog && unsupported::is_foreign_function(name)
         || extensions::is_absent_function(name)
     {
-        return binder.unsupported(site.location, format!("function {name}"));
+        return resolver.context.unsupported(site.location, format!("function {name}"));
     }
 
     let shown =
-        |types: &[TypeId]| site.shown(types.iter().map(|ty| binder.type_name(*ty)).collect());
+        |types: &[TypeId]| site.shown(types.iter().map(|ty| resolver.type_name(*ty)).collect());
     let error = match why {
-        Unresolved::Foreign(types) => Error::unsupported(format!("function {}", shown(types))),
+        ResolutionFailure::Foreign(types) => {
+            Error::unsupported(format!("function {}", shown(types)))
+        }
         // The system catalogs show transaction IDs as `oid`.
         _ if name == "age" && given == [TypeId::OID] => Error::unsupported("function age(xid)"),
-        _ => no_overload("function", &shown(given), why == Unresolved::Ambiguous),
+        _ => no_overload("function", &shown(given), why == ResolutionFailure::Ambiguous),
     };
-    binder.located(site.location, error)
+    resolver.context.located(site.location, error)
 }

@@ -4,7 +4,7 @@ use phantom_functions::catalog;
 use phantom_functions::catalog::is_of_extension;
 
 /// Whether `public.name(..)` is a function of an extension.
-pub(in crate::bind) fn has_function(name: &str) -> bool {
+pub(crate) fn has_function(name: &str) -> bool {
     // pgcrypto and citext have their own copies of these built-in functions.
     matches!(name, "gen_random_uuid" | "regexp_match" | "regexp_replace" | "regexp_split_to_array")
         || catalog::procedures_named(name).any(|row| row.properties.is_of_extension)
@@ -13,13 +13,13 @@ pub(in crate::bind) fn has_function(name: &str) -> bool {
 }
 
 /// Whether a function is an extension's that is not implemented.
-pub(in crate::bind) fn is_absent_function(name: &str) -> bool {
+pub(crate) fn is_absent_function(name: &str) -> bool {
     let of_ciphers = ["encrypt", "decrypt", "encrypt_iv", "decrypt_iv", "armor", "dearmor"];
     of_ciphers.contains(&name) || name.starts_with("pgp_")
 }
 
 /// Whether `OPERATOR(public.name)` is an operator of an extension.
-pub(in crate::bind) fn has_operator(name: &str) -> bool {
+pub(crate) fn has_operator(name: &str) -> bool {
     // The pattern operators of `citext` become operators of `text`.
     name.trim_start_matches('!').starts_with('~')
         || catalog::operators_named(name).any(|row| is_of_extension(row.procedure))

@@ -19,6 +19,7 @@ use phantom_types::TypeId;
 
 use super::expr::location_of;
 use super::{Binder, inner, strings_of};
+use crate::bind::BindContext;
 
 /// How a call is written, apart from the values of its arguments.
 pub(super) struct CallSite<'c> {
@@ -44,10 +45,15 @@ pub(super) fn value_of(argument: &protobuf::Node) -> &protobuf::Node {
 fn is_void_parameter(binder: &mut Binder<'_>, argument: &protobuf::Node) -> Result<bool> {
     let Some(node) = &argument.node else { return Ok(false) };
     let may_be_void = match node {
-        Node::ParamRef(_) => binder.parameters.contains(&Some(TypeId::VOID)),
+        Node::ParamRef(_) => {
+            binder.parameters.0.iter().any(|parameter| parameter.ty == Some(TypeId::VOID))
+        }
         Node::TypeCast(cast) => {
             matches!(inner(cast.arg.as_deref()), Some(Node::ParamRef(_)))
-                && cast.type_name.iter().any(|it| strings_of(&it.names).last() == Some(&"void"))
+                && cast
+                    .type_name
+                    .iter()
+                    .any(|type_name| strings_of(&type_name.names).last() == Some(&"void"))
         }
         _ => false,
     };
@@ -82,19 +88,19 @@ impl<'c> CallSite<'c> {
 
     /// # Errors
     /// `42601` for a repeated name, or a positional argument after a named one.
-    pub fn of(binder: &Binder<'_>, call: &'c FuncCall) -> Result<Self> {
+    pub fn of(context: &BindContext<'_>, call: &'c FuncCall) -> Result<Self> {
         let mut names = Vec::new();
         for argument in call.args.iter().filter_map(|node| inner(Some(node))) {
             match argument {
                 Node::NamedArgExpr(pair) if names.contains(&pair.name.as_str()) => {
                     let message = format!("argument name \"{}\" used more than once", pair.name);
-                    return Err(binder.error(sqlstate::SYNTAX_ERROR, pair.location, message));
+                    return Err(context.error(sqlstate::SYNTAX_ERROR, pair.location, message));
                 }
                 Node::NamedArgExpr(pair) => names.push(pair.name.as_str()),
                 _ if names.is_empty() => {}
                 _ => {
                     let message = "positional argument cannot follow named argument";
-                    return Err(binder.error(
+                    return Err(context.error(
                         sqlstate::SYNTAX_ERROR,
                         location_of(argument),
                         message,

@@ -7,11 +7,12 @@ use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_catalog::CatalogSnapshot;
 use phantom_ir::bound::{Expr, ExprKind, Pure, PureOp};
+use phantom_types::postgres::CastContext;
 use phantom_types::signature::Signature;
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use crate::bind::expr::coerce::Context;
 use crate::bind::expr::collation;
+use crate::bind::parameters::Parameter;
 use crate::bind::routines::expression_of;
 use crate::bind::stored::with_binder;
 
@@ -24,10 +25,10 @@ pub(super) fn call(
 ) -> Result<ExprKind> {
     // The catalog is empty, so that no user's function can replace one that the body calls.
     let value = with_binder(&CatalogSnapshot::default(), |binder| {
-        binder.parameters = arguments.iter().map(|it| Some(it.ty)).collect();
+        binder.parameters.0 = arguments.iter().map(|argument| Parameter::of(argument.ty)).collect();
         let value = binder.expr(&expression_of(&format!("SELECT {body}"))?)?;
-        let mut value = binder.coerce(value, ty, NO_TYPMOD, Context::Assignment, -1)?;
-        binder.assign_each([&mut value])?;
+        let mut value = binder.coerce(value.expr, ty, NO_TYPMOD, CastContext::Assignment, -1)?;
+        binder.collations().assign_each([&mut value])?;
         collation::strip_from(&mut value);
         Ok(value)
     })?;

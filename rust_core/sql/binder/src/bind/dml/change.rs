@@ -4,127 +4,25 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_catalog::{ColumnDefault, Event, Identity, Referential, Table};
+use phantom_catalog::{Column, ColumnDefault, Event, Identity, Referential, Table};
 use phantom_executor::ForeignKeyChecks;
-use phantom_ir::bound::{Command, Dependent, Expr, Query, Relation, Target};
+use phantom_ir::bound::{Command, Dependent, Expr, Query, Relation};
+use phantom_parser::words;
 use phantom_types::TypeId;
 
-use crate::bind::expr::domains::trust_domain_values;
+use super::insert::has_domain_of;
 use crate::bind::expr::location_of;
-use crate::bind::query::nested::Selected;
+use crate::bind::query::nested::BoundSelect;
+use crate::bind::query::select::TargetList;
 use crate::bind::routines::key_defaults::{declaring_table, is_computed};
 use crate::bind::stored::{checks, defaults, formulas, generation};
 use crate::bind::view::written::WriteTarget;
-use crate::bind::{Binder, constraints, inner, words};
+use crate::bind::{BindContext, Binder, DeclaredType, constraints, inner};
 
-impl Binder<'_> {
-    /// Binds an INSERT, UPDATE or DELETE, which may stand in WITH.
-    pub(in crate::bind) fn write(&mut self, node: &Node) -> Result<Selected> {
-        match node {
-            Node::InsertStmt(insert) => self.insert_statement(insert),
-            Node::UpdateStmt(update) => self.update_statement(update),
-            Node::DeleteStmt(delete) => self.delete_statement(delete),
-            other => Err(Error::unsupported(words::of(Some(other)))),
-        }
-    }
+/// The new value of each assigned column.
+type Assignments = Vec<(u16, Expr)>;
 
-    fn update_statement(&mut self, update: &protobuf::UpdateStmt) -> Result<Selected> {
-        let range = update.relation.as_ref().expect("UPDATE names a table");
-        let WriteTarget { table, target, scope, rows } =
-            WriteTarget::of(self, range, Event::Update)?;
-        let with = self.with_clause(update.with_clause.as_ref())?;
-        let mut from = vec![rows];
-        from.extend(self.bind_from(&update.from_clause)?);
-        self.level.scope = scope.beside(std::mem::take(&mut self.level.scope))?;
-        // PostgreSQL binds SET last, and binds all its values before coercing any to its column.
-        let filter = self.write_filter(update.where_clause.as_deref())?;
-        let targets = self.returning(update.returning_clause.as_ref())?;
-        let assignments = self.set_clause(&update.target_list, &table)?;
-        let command = Command::Update { assignments };
-        let query = Query { command, target, with, filter, ..Query::select(from, targets) };
-        self.write_query(&table, query)
-    }
-
-    /// The new values of columns.
-    pub(super) fn set_clause(
-        &mut self,
-        list: &[protobuf::Node],
-        table: &Table,
-    ) -> Result<Vec<(u16, Expr)>> {
-        // Bind the values. The subquery of `(a, b) = (SELECT ..)` is bound at its first column.
-        let mut values = Vec::with_capacity(list.len());
-        let mut row = Vec::new().into_iter();
-        for item in list {
-            let Some(Node::ResTarget(target)) = inner(Some(item)) else {
-                return Err(Error::unsupported(words::of(inner(Some(item)))));
-            };
-            if let Some(Node::MultiAssignRef(part)) = inner(target.val.as_deref())
-                && let Some(Node::SubLink(link)) = inner(part.source.as_deref())
-                && link.sub_link_type() == protobuf::SubLinkType::ExprSublink
-            {
-                if part.colno == 1 {
-                    self.level.no_aggregates_in = Some("UPDATE");
-                    row = self.row_of_query(link, part.ncolumns)?.into_iter();
-                    self.level.no_aggregates_in = None;
-                }
-                values.push((target, row.next()));
-                continue;
-            }
-            let value = match inner(target.val.as_deref()) {
-                Some(Node::MultiAssignRef(part)) => Some(self.part_of_row(part, target.location)?),
-                other => other,
-            };
-            values.push((target, self.assigned(value, "UPDATE")?));
-        }
-
-        // Resolve and validate the target columns.
-        let mut assignments: Vec<(u16, Expr)> = Vec::with_capacity(values.len());
-        let whole = values.iter().filter(|(target, _)| target.indirection.is_empty());
-        let whole: Vec<&str> = whole.map(|(target, _)| target.name.as_str()).collect();
-        for (target, mut value) in values {
-            if !target.indirection.is_empty() {
-                self.assign_part((target, value), (table, &whole), &mut assignments)?;
-                continue;
-            }
-            let attnum = self.target_column(target, table)?;
-            let column = table.column(attnum).expect("the column exists");
-            if let (None, Some(written)) = (&value, self.level.written_view.clone())
-                && let Some(own) = written.view.attnum(&target.name)
-            {
-                // Unlike INSERT, SET never reaches the defaults below the named view.
-                value = Some((defaults::column_default(self, &written.view, own)?, -1));
-            }
-            if column.generated.is_some() && value.is_some() {
-                let message = format!("column \"{}\" can only be updated to DEFAULT", column.name);
-                return Err(generation::not_writable(message, column));
-            }
-            if let Some(ColumnDefault::Sequence(_, Identity::Always)) = column.default
-                && value.is_some()
-                && !self.context.settings.is_applying_changes()
-            {
-                let name = &target.name;
-                let message = format!("column \"{name}\" can only be updated to DEFAULT");
-                return Err(Error::new(sqlstate::GENERATED_ALWAYS, message).with_detail(format!(
-                    "Column \"{name}\" is an identity column defined as GENERATED ALWAYS."
-                )));
-            }
-            if assignments.iter().any(|(assigned, _)| *assigned == attnum) {
-                let message = format!("multiple assignments to same column \"{}\"", target.name);
-                return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
-            }
-            assignments.push((attnum, self.assignment(value, table, attnum)?));
-        }
-
-        self.seen
-            .columns
-            .updated
-            .extend(assignments.iter().map(|(attnum, _)| (table.oid, *attnum)));
-
-        // Generated columns change with the columns that they read.
-        generation::add_affected(&mut assignments, table);
-        Ok(assignments)
-    }
-
+impl BindContext<'_> {
     /// The expression that one column gets in `SET (a, b) = (..)`.
     fn part_of_row<'n>(
         &self,
@@ -149,8 +47,112 @@ impl Binder<'_> {
             }
         }
     }
+}
 
-    fn delete_statement(&mut self, delete: &protobuf::DeleteStmt) -> Result<Selected> {
+impl Binder<'_> {
+    /// Binds an INSERT, UPDATE or DELETE, which may stand in WITH.
+    pub(crate) fn write(&mut self, node: &Node) -> Result<BoundSelect> {
+        match node {
+            Node::InsertStmt(insert) => self.insert_statement(insert),
+            Node::UpdateStmt(update) => self.update_statement(update),
+            Node::DeleteStmt(delete) => self.delete_statement(delete),
+            other => Err(Error::unsupported(words::of(Some(other)))),
+        }
+    }
+
+    fn update_statement(&mut self, update: &protobuf::UpdateStmt) -> Result<BoundSelect> {
+        let range = update.relation.as_ref().expect("UPDATE names a table");
+        let WriteTarget { table, target, scope, rows } =
+            WriteTarget::of(self, range, Event::Update)?;
+        let with = self.with_clause(update.with_clause.as_ref())?;
+        let mut from = vec![rows];
+        from.extend(self.bind_from(&update.from_clause)?);
+        self.level.scope = scope.beside(std::mem::take(&mut self.level.scope))?;
+        // PostgreSQL binds SET last, and binds all its values before coercing any to its column.
+        let filter = self.write_filter(update.where_clause.as_deref())?;
+        let TargetList { targets, declared } = self.returning(update.returning_clause.as_ref())?;
+        let (assignments, unconverted) = self.set_clause(&update.target_list, &table)?;
+        let command = Command::Update { assignments };
+        let query = Query { command, target, with, filter, ..Query::select(from, targets) };
+        self.write_query(&table, query, &declared, &unconverted)
+    }
+
+    /// The new values of columns, and the columns whose values have their domains already.
+    pub(super) fn set_clause(
+        &mut self,
+        list: &[protobuf::Node],
+        table: &Table,
+    ) -> Result<(Assignments, Vec<u16>)> {
+        // Bind the values. The subquery of `(a, b) = (SELECT ..)` is bound at its first column.
+        let mut values = Vec::with_capacity(list.len());
+        let mut row = Vec::new().into_iter();
+        for item in list {
+            let Some(Node::ResTarget(target)) = inner(Some(item)) else {
+                return Err(Error::unsupported(words::of(inner(Some(item)))));
+            };
+            if let Some(Node::MultiAssignRef(part)) = inner(target.val.as_deref())
+                && let Some(Node::SubLink(link)) = inner(part.source.as_deref())
+                && link.sub_link_type() == protobuf::SubLinkType::ExprSublink
+            {
+                if part.colno == 1 {
+                    self.level.no_aggregates_in = Some("UPDATE");
+                    row = self.row_of_query(link, part.ncolumns)?.into_iter();
+                    self.level.no_aggregates_in = None;
+                }
+                values.push((target, row.next()));
+                continue;
+            }
+            let value = match inner(target.val.as_deref()) {
+                Some(Node::MultiAssignRef(part)) => {
+                    Some(self.context.part_of_row(part, target.location)?)
+                }
+                other => other,
+            };
+            values.push((target, self.assigned(value, "UPDATE")?));
+        }
+
+        // Resolve and validate the target columns.
+        let mut assignments: Vec<(u16, Expr)> = Vec::with_capacity(values.len());
+        let mut unconverted = Vec::new();
+        let whole = values.iter().filter(|(target, _)| target.indirection.is_empty());
+        let whole: Vec<&str> = whole.map(|(target, _)| target.name.as_str()).collect();
+        for (target, mut value) in values {
+            if !target.indirection.is_empty() {
+                self.assign_part((target, value), (table, &whole), &mut assignments)?;
+                continue;
+            }
+            let attnum = self.target_column(target, table)?;
+            let column = table.column(attnum).expect("the column exists");
+            if let (None, Some(written)) = (&value, self.level.written_view.clone())
+                && let Some(own) = written.view.attnum(&target.name)
+            {
+                // Unlike INSERT, SET never reaches the defaults below the named view.
+                value = Some((defaults::column_default(self, &written.view, own)?.into(), -1));
+            }
+            if value.is_some() {
+                check_assignable(&self.context, column, &target.name)?;
+            }
+            if assignments.iter().any(|(assigned, _)| *assigned == attnum) {
+                let message = format!("multiple assignments to same column \"{}\"", target.name);
+                return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            }
+            unconverted.extend(
+                value.iter().filter(|(value, _)| has_domain_of(value, column)).map(|_| attnum),
+            );
+            assignments.push((attnum, self.assignment(value, table, attnum)?));
+        }
+
+        self.seen
+            .columns
+            .updated
+            .extend(assignments.iter().map(|(attnum, _)| (table.oid, *attnum)));
+
+        // Generated columns change with the columns that they read.
+        generation::add_affected(&mut assignments, table);
+        Ok((assignments, unconverted))
+    }
+
+    fn delete_statement(&mut self, delete: &protobuf::DeleteStmt) -> Result<BoundSelect> {
         let range = delete.relation.as_ref().expect("DELETE names a table");
         let WriteTarget { table, target, scope, rows } =
             WriteTarget::of(self, range, Event::Delete)?;
@@ -159,10 +161,10 @@ impl Binder<'_> {
         from.extend(self.bind_from(&delete.using_clause)?);
         self.level.scope = scope.beside(std::mem::take(&mut self.level.scope))?;
         let filter = self.write_filter(delete.where_clause.as_deref())?;
-        let targets = self.returning(delete.returning_clause.as_ref())?;
+        let TargetList { targets, declared } = self.returning(delete.returning_clause.as_ref())?;
         let command = Command::Delete;
         let query = Query { command, target, with, filter, ..Query::select(from, targets) };
-        self.write_query(&table, query)
+        self.write_query(&table, query, &declared, &[])
     }
 
     pub(super) fn write_filter(&mut self, node: Option<&protobuf::Node>) -> Result<Option<Expr>> {
@@ -178,27 +180,27 @@ impl Binder<'_> {
     pub(super) fn returning(
         &mut self,
         clause: Option<&protobuf::ReturningClause>,
-    ) -> Result<Vec<Target>> {
-        let Some(clause) = clause else { return Ok(Vec::new()) };
+    ) -> Result<TargetList> {
+        let Some(clause) = clause else { return Ok(TargetList::default()) };
         if !clause.options.is_empty() {
             return Err(Error::unsupported("RETURNING WITH"));
         }
         self.level.no_aggregates_in = Some("RETURNING");
         self.level.has_new_rows = true;
-        let targets = self.target_list(&clause.exprs);
+        let list = self.target_list(&clause.exprs);
         self.level.no_aggregates_in = None;
-        let mut targets = targets?;
-        self.settle_targets(&mut targets)?;
-        Ok(targets)
+        let mut list = list?;
+        self.settle_targets(&mut list.targets)?;
+        Ok(list)
     }
 
     /// Adds the tables that foreign keys connect with the written ones: their parents and, if
     /// referenced rows change, every table that the change can cascade to.
-    pub(in crate::bind) fn connect(&mut self, query: &Query) {
+    pub(crate) fn connect(&mut self, query: &Query) {
         let catalog = self.context.catalog;
         let target = |write: &Query| {
-            let table =
-                catalog.table_by_oid(self.relations.get(usize::from(write.target))?.table)?;
+            let table = catalog
+                .table_by_oid(self.range_table.tables.get(usize::from(write.target))?.table)?;
             Some((table, ForeignKeyChecks::of(table, &write.command)))
         };
         let targets: Vec<_> = query.writes().filter_map(target).collect();
@@ -208,7 +210,7 @@ impl Binder<'_> {
         }
         let has_children = targets.iter().any(|(_, concerns)| concerns.children);
         let mut next: Vec<u32> =
-            targets.iter().filter(|_| has_children).map(|it| it.0.oid).collect();
+            targets.iter().filter(|_| has_children).map(|target| target.0.oid).collect();
         let mut seen: Set<u32> = next.iter().copied().collect();
         while let Some(table) = next.pop().and_then(|oid| catalog.table_by_oid(oid)) {
             found.insert(table.oid);
@@ -216,12 +218,12 @@ impl Binder<'_> {
             next.extend(table.referenced_by.iter().filter(|child| seen.insert(**child)));
         }
         for table in found.into_iter().filter_map(|oid| catalog.table_by_oid(oid)) {
-            constraints::connect_table(self, table);
+            constraints::connect_table(&mut self.range_table, table);
         }
     }
 
     /// Binds the metadata of the tables whose rows a write can update through referential actions.
-    pub(in crate::bind) fn dependents(&mut self, query: &Query) -> Result<Vec<Dependent>> {
+    pub(crate) fn dependents(&mut self, query: &Query) -> Result<Vec<Dependent>> {
         let catalog = self.context.catalog;
         let table = |relation: &Relation| catalog.table_by_oid(relation.table).cloned();
         let tables: Vec<Arc<Table>> = query.relations.iter().filter_map(table).collect();
@@ -259,7 +261,9 @@ impl Binder<'_> {
                 let (owner, own) = declaring_table(catalog, table, column);
                 self.dependencies.relations.push(Arc::clone(owner));
                 let described = &owner.columns[usize::from(own) - 1];
-                described.domain.into_iter().for_each(|domain| self.rest_on(TypeId(domain)));
+                described.domain.into_iter().for_each(|domain| {
+                    self.dependencies.add_type(self.context.catalog, TypeId(domain));
+                });
                 if !is_computed(catalog, table, column) {
                     let value = defaults::column_default(self, owner, own);
                     dependent
@@ -283,8 +287,15 @@ impl Binder<'_> {
         Ok(dependents)
     }
 
-    /// Completes a write into a table.
-    pub(super) fn write_query(&mut self, table: &Arc<Table>, mut query: Query) -> Result<Selected> {
+    /// Completes a write into a table. `returned` has the declared types of RETURNING. The values of the `unconverted`
+    /// columns have their domains already.
+    pub(super) fn write_query(
+        &mut self,
+        table: &Arc<Table>,
+        mut query: Query,
+        returned: &[DeclaredType],
+        unconverted: &[u16],
+    ) -> Result<BoundSelect> {
         match &mut query.command {
             Command::Select
             | Command::Delete
@@ -292,29 +303,52 @@ impl Binder<'_> {
             | Command::Settle(_)
             | Command::Analyze(_) => {}
             Command::Insert(insert) => {
-                self.assign_each(insert.rows.iter_mut().flatten())?;
+                self.collations().assign_each(insert.rows.iter_mut().flatten())?;
                 if let Some(update) = &mut insert.update {
                     let values = update.assignments.iter_mut().map(|(_, value)| value);
-                    self.assign_each(values.chain(&mut update.filter))?;
+                    self.collations().assign_each(values.chain(&mut update.filter))?;
                 }
             }
             Command::Update { assignments } => {
-                self.assign_each(assignments.iter_mut().map(|(_, value)| value))?;
+                self.collations().assign_each(assignments.iter_mut().map(|(_, value)| value))?;
             }
         }
         if matches!(query.command, Command::Insert(_) | Command::Update { .. }) {
             query.checks = checks::checks_for_role(self, table, &query.command)?;
-            checks::require_calls_of_write(self, table, &query.command);
-            trust_domain_values(self, table, &mut query);
+            checks::require_calls_of_write(
+                &self.context,
+                &mut self.seen,
+                table,
+                &query.command,
+                unconverted,
+            );
+            checks::trust_domain_values(self, table, &mut query, unconverted);
             query.generated = generation::generated_of(self, table, Some(&query.command))?;
         }
-        self.assign_joins(&mut query.from)?;
-        self.assign_each(&mut query.filter)?;
-        let collations = self.assign_targets(&mut query.targets, (&[], false), &mut [])?;
-        let columns = self.shown_columns(&query.targets, &collations);
+        self.collations().assign_joins(&mut query.from)?;
+        self.collations().assign_each(&mut query.filter)?;
+        let collations =
+            self.collations().assign_targets(&mut query.targets, (&[], false), &mut [])?;
+        let columns = self.shown_columns(&query.targets, returned, &collations);
         if let Some(view) = self.level.written_view.take() {
             view.apply(self, &mut query)?;
         }
-        Ok(Selected { query, columns })
+        Ok(BoundSelect { query, columns })
     }
+}
+
+/// Refuses a value other than DEFAULT for a generated column, or for an identity that is GENERATED ALWAYS.
+fn check_assignable(context: &BindContext<'_>, column: &Column, name: &str) -> Result<()> {
+    let message = |name: &str| format!("column \"{name}\" can only be updated to DEFAULT");
+    if column.generated.is_some() {
+        return Err(generation::not_writable(message(&column.name), column));
+    }
+    if let Some(ColumnDefault::Sequence(_, Identity::Always)) = column.default
+        && !context.settings.is_applying_changes()
+    {
+        let detail =
+            format!("Column \"{name}\" is an identity column defined as GENERATED ALWAYS.");
+        return Err(Error::new(sqlstate::GENERATED_ALWAYS, message(name)).with_detail(detail));
+    }
+    Ok(())
 }

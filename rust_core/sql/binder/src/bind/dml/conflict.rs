@@ -10,9 +10,9 @@ use phantom_optimizer::implied::Premises;
 
 use crate::bind::routines::bound_names;
 use crate::bind::routines::zones::erase_zones;
-use crate::bind::scope::{Range, Scope};
-use crate::bind::stored::formulas::{self, EXPRESSIONS, PREDICATES};
-use crate::bind::stored::row_scope;
+use crate::bind::scope::{RangeEntry, Scope};
+use crate::bind::stored::formulas::{EXPRESSIONS, PREDICATES};
+use crate::bind::stored::{formulas, row_scope};
 use crate::bind::{Binder, inner, strings_of};
 
 const NO_ARBITER: &str =
@@ -20,7 +20,7 @@ const NO_ARBITER: &str =
 
 /// A bound ON CONFLICT clause.
 #[derive(Default)]
-pub(in crate::bind) struct Conflicts {
+pub(crate) struct OnConflict {
     /// DO NOTHING: conflicting rows are skipped.
     pub is_skipped: bool,
     /// The arbiter indexes, with 0 for the primary key; empty means all.
@@ -37,7 +37,7 @@ impl Binder<'_> {
         &mut self,
         clause: &protobuf::OnConflictClause,
         (target, table): (u16, &Arc<Table>),
-    ) -> Result<Conflicts> {
+    ) -> Result<OnConflict> {
         let updates = clause.action() == OnConflictAction::OnconflictUpdate;
         if updates && clause.infer.is_none() {
             let message =
@@ -48,64 +48,82 @@ impl Binder<'_> {
         }
         self.seen.compared.extend(clause.infer.as_ref().map(|_| target));
         let mut assumed = Vec::new();
-        let arbiters = match self.ranges.get(&target).cloned() {
+        let arbiters = match self.range_table.entries.get(&target).cloned() {
             // Index expressions are compared as expressions over relation 0.
             Some(range) if target != 0 && self.level.written_view.is_none() => {
-                row_scope::over_range(self, range, |it| it.arbiters(clause, table, &mut assumed))?
+                row_scope::over_range(self, range, |binder| {
+                    binder.arbiters(clause, table, &mut assumed)
+                })?
             }
             _ => self.arbiters(clause, table, &mut assumed)?,
         };
         if clause.infer.is_some() {
-            let indexed =
-                table.indexes.iter().filter(|it| arbiters.contains(&it.oid)).flat_map(Index::reads);
+            let indexed = table
+                .indexes
+                .iter()
+                .filter(|index| arbiters.contains(&index.oid))
+                .flat_map(Index::reads);
             let key = table
                 .primary_key
                 .iter()
                 .copied()
                 .filter(|_| arbiters.is_empty() || arbiters.contains(&0));
-            self.seen.columns.read.extend(indexed.chain(key).map(|it| (target, it)));
+            self.seen.columns.read.extend(indexed.chain(key).map(|attnum| (target, attnum)));
         }
         let checked = || {
-            table.checked_keys().filter(|it| clause.infer.is_none() || arbiters.contains(&it.oid))
+            table
+                .checked_keys()
+                .filter(|index| clause.infer.is_none() || arbiters.contains(&index.oid))
         };
-        if updates && checked().any(|it| it.exclusion.is_some()) {
+        if updates && checked().any(|index| index.exclusion.is_some()) {
             let message = "ON CONFLICT DO UPDATE not supported with exclusion constraints";
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
-        if let Some(index) = checked().find(|it| it.deferrable.is_some()) {
+        if let Some(index) = checked().find(|index| index.deferrable.is_some()) {
             let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
             return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
                 .with_table(&table.schema, &table.name)
                 .with_constraint(&index.name));
         }
-        let witness = table.columns.first().map(|it| Expr::column(0, 1, it.ty).is(Test::Null));
-        let guard = Expr::all(assumed).map(|it| Checked {
+        let witness =
+            table.columns.first().map(|column| Expr::column(0, 1, column.ty).is(Test::Null));
+        let guard = Expr::all(assumed).map(|expr| Checked {
             name: "conflict target".to_owned(),
-            condition: it.or_fail(sqlstate::INVALID_COLUMN_REFERENCE, NO_ARBITER, witness),
+            condition: expr.or_fail(sqlstate::INVALID_COLUMN_REFERENCE, NO_ARBITER, witness),
         });
         if !updates {
-            return Ok(Conflicts { is_skipped: true, guard, arbiters, update: None });
+            return Ok(OnConflict { is_skipped: true, guard, arbiters, update: None });
         }
-        let excluded = DERIVED + self.next_derived;
-        self.next_derived += 1;
-        let named = self.level.written_view.as_ref().map_or(table, |it| &it.view);
-        let range = Range { table: None, ..Range::of_table("excluded", named.clone()) };
+        let update = Some(self.do_update(clause, target, table)?);
+        Ok(OnConflict { is_skipped: false, arbiters, update, guard })
+    }
+
+    /// Binds DO UPDATE, with `excluded` in scope.
+    fn do_update(
+        &mut self,
+        clause: &protobuf::OnConflictClause,
+        target: u16,
+        table: &Arc<Table>,
+    ) -> Result<Upsert> {
+        let excluded = DERIVED + self.range_table.next_derived;
+        self.range_table.next_derived += 1;
+        let named = self.level.written_view.as_ref().map_or(table, |view| &view.view);
+        let range = RangeEntry { table: None, ..RangeEntry::of_table("excluded", named.clone()) };
         let shown = Scope::of(excluded, &range, true);
-        self.ranges.insert(excluded, range);
+        self.range_table.entries.insert(excluded, range);
         let of_table = self.level.scope.clone();
         self.level.scope = of_table.clone().beside(shown)?;
         let filter = self.write_filter(clause.where_clause.as_deref())?;
-        let assignments = self.set_clause(&clause.target_list, table)?;
+        let (assignments, _) = self.set_clause(&clause.target_list, table)?;
         self.level.scope = of_table;
 
         // A default or a trigger may have filled a column of `excluded`, so reading it needs the privilege.
-        let own = self.level.written_view.as_ref().map_or(target, |it| it.relation);
+        let own = self.level.written_view.as_ref().map_or(target, |view| view.relation);
         let read = self.seen.columns.read.range((excluded, 0)..(excluded, u16::MAX));
         let read: Vec<_> = read.map(|(_, attnum)| (own, *attnum)).collect();
         self.seen.columns.read.extend(read);
 
-        let update = Some(Upsert { excluded, assignments, filter });
-        Ok(Conflicts { is_skipped: false, arbiters, update, guard })
+        Ok(Upsert { excluded, assignments, filter })
     }
 
     /// Resolves the conflict target to unique indexes. `assumed` receives the conditions on parameters under which they fit.
@@ -197,11 +215,11 @@ impl Binder<'_> {
         } else {
             let view = self.level.written_view.as_ref();
             let attnum =
-                view.map_or(table, |it| &it.view).attnum(&element.name).ok_or_else(|| {
+                view.map_or(table, |view| &view.view).attnum(&element.name).ok_or_else(|| {
                     let message = format!("column \"{}\" does not exist", element.name);
                     self.error(sqlstate::UNDEFINED_COLUMN, infer.location, message)
                 })?;
-            let attnum = view.map_or(Ok(attnum), |it| it.column(attnum))?;
+            let attnum = view.map_or(Ok(attnum), |view| view.column(attnum))?;
             wanted.columns.insert(attnum);
             table.column(attnum).map_or(Collation::Default, |column| column.collation)
         };
@@ -255,7 +273,7 @@ impl ConflictTarget {
         assumed: &mut Vec<Expr>,
     ) -> Result<Option<u32>> {
         let mut found = None;
-        for index in table.indexes.iter().filter(|it| it.is_unique) {
+        for index in table.indexes.iter().filter(|index| index.is_unique) {
             let formulas = formulas::formulas_of(binder, table, index)?;
             let (Some(mut condition), Some(predicate)) =
                 (self.condition.clone(), &formulas.condition)
@@ -279,7 +297,7 @@ impl ConflictTarget {
                 ));
             }
             for (parameter, constant) in pairs {
-                assumed.push(binder.binary_operator("=", parameter, constant, -1)?);
+                assumed.push(binder.operator_by_name("=", parameter, constant)?);
             }
         }
         Ok(found)
@@ -304,7 +322,7 @@ impl ConflictTarget {
             && indexed.iter().all(|expression| wanted.contains(expression))
             && plain(formulas.condition.as_slice())
                 .iter()
-                .all(|it| *it == Expr::truth(true) || premises.imply(it))
+                .all(|expr| *expr == Expr::truth(true) || premises.imply(expr))
     }
 }
 
@@ -315,7 +333,7 @@ fn arbiters_of(table: &Table, named: Vec<u32>) -> Vec<u32> {
 
 /// Replaces each parameter with the constant that a predicate has in its place, and lists those pairs.
 fn fill_parameters(condition: &mut Expr, predicate: &Expr, pairs: &mut Vec<(Expr, Expr)>) {
-    let has_parameter = condition.any(&mut |it| matches!(it.kind, ExprKind::Param(_)));
+    let has_parameter = condition.any(&mut |node| matches!(node.kind, ExprKind::Param(_)));
     if has_parameter && !condition.reads_columns() && matches!(predicate.kind, ExprKind::Const(_)) {
         return pairs.push((std::mem::replace(condition, predicate.clone()), predicate.clone()));
     }

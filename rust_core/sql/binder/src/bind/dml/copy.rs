@@ -6,8 +6,10 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_catalog::{Event, Table};
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_parser::words;
 use phantom_settings::Encoding;
 use phantom_statement::copy::{Copy, CopyForm, CopyFormat, CopyWith, Forced, Header};
+use phantom_statement::dependencies::Dependencies;
 use phantom_statement::needs::{Extent, Need};
 use phantom_statement::{Body, input_settings, settings_read_by};
 use phantom_types::{Right, TypeId, always_quoted};
@@ -17,7 +19,7 @@ use crate::bind::query::citus_calls;
 use crate::bind::query::from::table_or_view;
 use crate::bind::stored::defaults::text_of;
 use crate::bind::stored::row_scope;
-use crate::bind::{Binder, inner, string_of, strings_of, words};
+use crate::bind::{BindContext, Binder, inner, string_of, strings_of};
 
 fn invalid(message: &str) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
@@ -63,7 +65,9 @@ fn check_direction(form: &CopyForm, is_from: bool) -> Result<()> {
 /// Refuses a FORCE option that names a column which is not copied.
 fn check_forced(forced: &Forced, table: &Table, copied: &[(String, TypeId)]) -> Result<()> {
     for (option, names) in forced.options() {
-        let Some(name) = names.iter().find(|name| copied.iter().all(|(it, _)| it != *name)) else {
+        let Some(name) =
+            names.iter().find(|name| copied.iter().all(|(copied_name, _)| copied_name != *name))
+        else {
             continue;
         };
         return Err(if table.attnum(name).is_some() {
@@ -91,19 +95,16 @@ fn refuse_server_files(copy: &protobuf::CopyStmt) -> Result<()> {
     Ok(())
 }
 
-pub(in crate::bind) fn copy_statement(
-    binder: &mut Binder<'_>,
-    copy: &protobuf::CopyStmt,
-) -> Result<Body> {
+pub(crate) fn copy_statement(binder: &mut Binder<'_>, copy: &protobuf::CopyStmt) -> Result<Body> {
     refuse_server_files(copy)?;
-    let form = copy_form(binder, &copy.options)?;
+    let form = copy_form(&binder.context, &copy.options)?;
     check_direction(&form, copy.is_from)?;
     let with = match (&copy.relation, inner(copy.query.as_deref())) {
         (Some(range), _) => {
-            let table = table_or_view(binder, range)?;
+            let table = table_or_view(binder.resolver(), range)?;
             // Recreating or altering the table changes the columns that the same text means.
             binder.dependencies.relations.push(table.clone());
-            check_copied(binder, &table, copy.is_from)?;
+            check_copied(&binder.context, &mut binder.dependencies, &table, copy.is_from)?;
             let mut columns = Vec::with_capacity(table.columns.len());
             for name in &copy.attlist {
                 let name = string_of(name).unwrap_or_default();
@@ -128,7 +129,9 @@ pub(in crate::bind) fn copy_statement(
             if copy.is_from {
                 let texts = columns.iter().filter(|_| form.format != CopyFormat::Binary);
                 let mut fixed_settings = Set::new();
-                texts.for_each(|(_, ty)| add_input_settings(binder, *ty, &mut fixed_settings));
+                texts.for_each(|(_, ty)| {
+                    add_input_settings(&binder.context, *ty, &mut fixed_settings);
+                });
                 let filter = inner(copy.where_clause.as_deref());
                 if let Some(filter) = filter {
                     fixed_settings
@@ -160,16 +163,18 @@ pub(in crate::bind) fn copy_statement(
 /// The text of the query in `COPY (..) TO`.
 fn query_text(query: &Node) -> Result<String> {
     let has_rows = match query {
-        Node::SelectStmt(it) if it.into_clause.is_some() => {
+        Node::SelectStmt(select) if select.into_clause.is_some() => {
             return Err(Error::unsupported("COPY (SELECT INTO)"));
         }
-        Node::SelectStmt(it) if let Some((function, ..)) = citus_calls::distribution_call(it) => {
+        Node::SelectStmt(select)
+            if let Some((function, ..)) = citus_calls::distribution_call(select) =>
+        {
             return Err(Error::unsupported(format!("COPY of {}", function.tag())));
         }
         Node::SelectStmt(_) => true,
-        Node::InsertStmt(it) => it.returning_clause.is_some(),
-        Node::UpdateStmt(it) => it.returning_clause.is_some(),
-        Node::DeleteStmt(it) => it.returning_clause.is_some(),
+        Node::InsertStmt(insert) => insert.returning_clause.is_some(),
+        Node::UpdateStmt(update) => update.returning_clause.is_some(),
+        Node::DeleteStmt(delete) => delete.returning_clause.is_some(),
         _ => return Err(Error::unsupported(format!("COPY of {}", words::of(Some(query))))),
     };
     if !has_rows {
@@ -182,11 +187,16 @@ fn query_text(query: &Node) -> Result<String> {
 }
 
 /// Refuses the relations that PostgreSQL does not copy.
-fn check_copied(binder: &mut Binder<'_>, table: &Table, is_from: bool) -> Result<()> {
-    let (catalog, name) = (binder.context.catalog, &table.name);
+fn check_copied(
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
+    table: &Table,
+    is_from: bool,
+) -> Result<()> {
+    let (catalog, name) = (context.catalog, &table.name);
     let is_restricted =
-        catalog.role(binder.context.role).is_some_and(|it| catalog.is_restricted(table, it.oid));
-    binder.dependencies.follows_catalog |= table.security.is_enabled;
+        catalog.role(context.role).is_some_and(|role| catalog.is_restricted(table, role.oid));
+    dependencies.follows_catalog |= table.security.is_enabled;
     let wrong =
         |what| Error::new(sqlstate::WRONG_OBJECT_TYPE, format!("cannot copy {what} \"{name}\""));
     let is_view = table.is_view() && table.oid >= phantom_types::FIRST_USER_OID;
@@ -224,7 +234,8 @@ fn copy_filter(
         return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, location_of(node), message));
     }
     let is_copied = |attnum| copied.iter().any(|(name, _)| table.attnum(name) == Some(attnum));
-    if bound.any(&mut |it| matches!(it.kind, ExprKind::Column { attnum, .. } if !is_copied(attnum)))
+    if bound
+        .any(&mut |node| matches!(node.kind, ExprKind::Column { attnum, .. } if !is_copied(attnum)))
     {
         return Err(
             binder.unsupported(location_of(node), "COPY .. WHERE on a column that is not copied")
@@ -234,13 +245,16 @@ fn copy_filter(
 }
 
 /// Adds the settings that may decide the value of a type's text. Those of a composite type are those of its fields.
-fn add_input_settings(binder: &Binder<'_>, ty: TypeId, names: &mut Set<String>) {
+fn add_input_settings(context: &BindContext<'_>, ty: TypeId, names: &mut Set<String>) {
     let element = ty.element().unwrap_or(ty);
-    match binder.context.catalog.user_type_by_oid(element.0).filter(|_| element.is_composite()) {
+    match context.catalog.user_type_by_oid(element.0).filter(|_| element.is_composite()) {
         Some(composite) => {
-            composite.columns.iter().for_each(|it| add_input_settings(binder, it.ty, names));
+            composite
+                .columns
+                .iter()
+                .for_each(|column| add_input_settings(context, column.ty, names));
         }
-        None => names.extend(input_settings(ty).iter().map(|it| (*it).to_owned())),
+        None => names.extend(input_settings(ty).iter().map(|name| (*name).to_owned())),
     }
 }
 
@@ -251,21 +265,21 @@ fn gate_settings(condition: &Expr) -> Vec<String> {
     }
     let mut names = Vec::new();
     if !condition.reads_columns() {
-        condition.any(&mut |it| {
-            names.extend(settings_read_by(it));
+        condition.any(&mut |node| {
+            names.extend(settings_read_by(node));
             false
         });
     }
     names
 }
 
-fn copy_form(binder: &Binder<'_>, options: &[protobuf::Node]) -> Result<CopyForm> {
+fn copy_form(context: &BindContext<'_>, options: &[protobuf::Node]) -> Result<CopyForm> {
     let mut specified = Options::default();
     for option in options {
         let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
-        if !copy_option(binder, option, &mut specified)? {
+        if !copy_option(context, option, &mut specified)? {
             let message = "conflicting or redundant options";
-            return Err(binder.error(sqlstate::SYNTAX_ERROR, option.location, message));
+            return Err(context.error(sqlstate::SYNTAX_ERROR, option.location, message));
         }
     }
 
@@ -324,7 +338,7 @@ fn copy_form(binder: &Binder<'_>, options: &[protobuf::Node]) -> Result<CopyForm
 
 /// Records an option. Returns false if it is a duplicate.
 fn copy_option(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     option: &protobuf::DefElem,
     specified: &mut Options,
 ) -> Result<bool> {
@@ -339,7 +353,7 @@ fn copy_option(
                     "argument to option \"{}\" must be a list of column names",
                     option.defname
                 );
-                return Err(binder.located(option.location, invalid(&message)));
+                return Err(context.located(option.location, invalid(&message)));
             }
         };
         return Ok(forced.replace(names).is_none());
@@ -361,7 +375,7 @@ fn copy_option(
                 other => {
                     let message = format!("COPY format \"{other}\" not recognized");
                     let code = sqlstate::INVALID_PARAMETER_VALUE;
-                    return Err(binder.error(code, option.location, message));
+                    return Err(context.error(code, option.location, message));
                 }
             };
             specified.format.replace(format).is_none()
@@ -388,7 +402,7 @@ fn copy_option(
         "freeze" => !std::mem::replace(&mut specified.has_freeze, true),
         "encoding" => {
             let encoding = Encoding::named(&given).ok_or_else(|| {
-                binder
+                context
                     .unsupported(option.location, format!("COPY .. ENCODING '{given}'"))
                     .with_hint("Available encodings: UTF8, SQL_ASCII, LATIN1, WIN1252.")
             })?;
@@ -396,7 +410,7 @@ fn copy_option(
         }
         other => {
             let what = format!("COPY .. {}", other.to_uppercase());
-            return Err(binder.unsupported(option.location, what));
+            return Err(context.unsupported(option.location, what));
         }
     })
 }

@@ -10,21 +10,24 @@ use phantom_ir::bound::{
     Command, Expr, ExprKind, Insert, JoinTree, Nested, Query, Rows, SetOperation as Operation,
     Target,
 };
+use phantom_parser::words;
+use phantom_types::postgres::CastContext;
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use super::conflict::Conflicts;
-use super::draws::draw_order;
-use crate::bind::expr::coerce::{Context, can_coerce};
+use super::conflict::OnConflict;
+use super::sequence_order::sequence_order;
+use crate::bind::expr::coerce::can_coerce;
 use crate::bind::expr::location_of;
 use crate::bind::expr::parts::{part_has_no_default, with_part};
-use crate::bind::query::nested::Selected;
+use crate::bind::query::nested::BoundSelect;
 use crate::bind::query::rows::set_named;
+use crate::bind::query::select::TargetList;
 use crate::bind::query::set;
 use crate::bind::routines::bound_names;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::{defaults, domain_rules, generation};
 use crate::bind::view::written::WriteTarget;
-use crate::bind::{Binder, inner, words};
+use crate::bind::{Binder, DeclaredType, TypedExpr, inner, wrapped};
 
 /// The memory of one value of VALUES while its statement is bound, apart from its text.
 const BOUND_VALUE_BYTES: usize = 2 * size_of::<Expr>();
@@ -44,8 +47,20 @@ fn operand_bytes(value: &Expr) -> usize {
     bytes.saturating_sub(BOUND_VALUE_BYTES)
 }
 
-/// The rows that INSERT writes, and the FROM items that they read if they come from a query.
-type Inserted = (Vec<Vec<Expr>>, Vec<JoinTree>);
+/// The source of an INSERT.
+#[derive(Default)]
+struct Inserted {
+    rows: Vec<Vec<Expr>>,
+    /// The FROM items that the rows read, if they come from a query.
+    from: Vec<JoinTree>,
+    /// The columns to which that query gives values of their domains.
+    unconverted: Vec<u16>,
+}
+
+/// Whether a value has the domain of a column.
+pub(super) fn has_domain_of(value: &TypedExpr, column: &Column) -> bool {
+    column.domain.is_some() && value.declared.domain() == column.domain
+}
 
 /// The values of VALUES, if it has one row and that calls a set-returning function.
 fn row_with_sets(select: &protobuf::SelectStmt) -> Option<&[protobuf::Node]> {
@@ -74,10 +89,13 @@ fn default_of_target(binder: &mut Binder<'_>, table: &Table, attnum: u16) -> Res
     }
     if column.domain.is_some()
         && column.is_writable()
-        && binder.level.written_view.as_ref().is_some_and(|it| it.shows(attnum))
+        && binder.level.written_view.as_ref().is_some_and(|view| view.shows(attnum))
     {
-        let of_domain =
-            domain_rules::with_domain_default(binder, &Column { default: None, ..column.clone() });
+        let of_domain = domain_rules::with_domain_default(
+            &binder.context,
+            &mut binder.dependencies,
+            &Column { default: None, ..column.clone() },
+        );
         if let Some(ColumnDefault::Expression(text)) = &of_domain.default {
             return defaults::default_of_text(binder, text, column);
         }
@@ -86,21 +104,24 @@ fn default_of_target(binder: &mut Binder<'_>, table: &Table, attnum: u16) -> Res
 }
 
 impl Binder<'_> {
-    pub(super) fn insert_statement(&mut self, insert: &protobuf::InsertStmt) -> Result<Selected> {
+    pub(super) fn insert_statement(
+        &mut self,
+        insert: &protobuf::InsertStmt,
+    ) -> Result<BoundSelect> {
         let range = insert.relation.as_ref().expect("INSERT names a table");
         let WriteTarget { table, target, scope, .. } = WriteTarget::of(self, range, Event::Insert)?;
         let with = self.with_clause(insert.with_clause.as_ref())?;
 
         // Bind the source: DEFAULT VALUES, a VALUES list or a query.
         let wanted = self.insert_columns(&insert.cols, &table)?;
-        let (rows, from) = match inner(insert.select_stmt.as_deref()) {
-            None => (vec![self.default_row(&table, &[])?], Vec::new()),
+        let Inserted { rows, from, unconverted } = match inner(insert.select_stmt.as_deref()) {
+            None => Inserted { rows: vec![self.default_row(&table, &[])?], ..Inserted::default() },
             Some(Node::SelectStmt(select)) if is_written(select) => {
                 if let Some(values) = row_with_sets(select) {
                     self.insert_sets(values, &wanted, &table, insert)?
                 } else {
                     let rows = self.insert_rows(select, &wanted, &table, insert)?;
-                    let order = draw_order(select, &rows, &wanted);
+                    let order = sequence_order(select, &rows, &wanted);
                     self.without_queries(rows, order, &table)
                 }
             }
@@ -110,16 +131,16 @@ impl Binder<'_> {
         // The target table is in scope only for ON CONFLICT and RETURNING.
         self.level.scope = scope;
         self.level.has_new_rows = true;
-        let Conflicts { is_skipped, arbiters, update, guard } = match &insert.on_conflict_clause {
-            None => Conflicts::default(),
+        let OnConflict { is_skipped, arbiters, update, guard } = match &insert.on_conflict_clause {
+            None => OnConflict::default(),
             Some(clause) => self.on_conflict(clause, (target, &table))?,
         };
         self.level.returned_insert = Some(target);
-        let targets = self.returning(insert.returning_clause.as_ref())?;
+        let TargetList { targets, declared } = self.returning(insert.returning_clause.as_ref())?;
         let command =
             Command::Insert(Insert { rows, skip_conflicts: is_skipped, arbiters, update });
-        let mut written = self
-            .write_query(&table, Query { command, target, with, ..Query::select(from, targets) })?;
+        let query = Query { command, target, with, ..Query::select(from, targets) };
+        let mut written = self.write_query(&table, query, &declared, &unconverted)?;
         written.query.checks.extend(guard);
         Ok(written)
     }
@@ -143,7 +164,7 @@ impl Binder<'_> {
                 return Err(Error::unsupported(words::of(inner(Some(name)))));
             };
             let attnum = self.target_column(target, table)?;
-            let earlier = columns.iter().position(|it| *it == attnum);
+            let earlier = columns.iter().position(|column| *column == attnum);
             if earlier
                 .is_some_and(|at| part_at(names, at).is_none() || target.indirection.is_empty())
             {
@@ -155,25 +176,25 @@ impl Binder<'_> {
         Ok(columns)
     }
 
-    pub(in crate::bind) fn target_column(
+    pub(crate) fn target_column(
         &mut self,
         target: &protobuf::ResTarget,
         table: &Table,
     ) -> Result<u16> {
         let view = self.level.written_view.clone();
-        let table = view.as_ref().map_or(table, |it| &it.view);
+        let table = view.as_ref().map_or(table, |view| &view.view);
         let attnum = table.attnum(&target.name).ok_or_else(|| {
             let message =
                 format!("column \"{}\" of relation \"{}\" does not exist", target.name, table.name);
             self.error(sqlstate::UNDEFINED_COLUMN, target.location, message)
         })?;
         bound_names::note_target(self, table, attnum);
-        view.map_or(Ok(attnum), |it| it.column(attnum))
+        view.map_or(Ok(attnum), |view| view.column(attnum))
     }
 
     /// A row of defaults, with NULL placeholders for the `given` columns.
     fn default_row(&mut self, table: &Table, given: &[u16]) -> Result<Vec<Expr>> {
-        self.seen.columns.inserted.extend(given.iter().map(|it| (table.oid, *it)));
+        self.seen.columns.inserted.extend(given.iter().map(|attnum| (table.oid, *attnum)));
         if let Some(view) = &self.level.written_view {
             view.check_defaults()?;
         }
@@ -193,7 +214,7 @@ impl Binder<'_> {
     /// column.
     fn inserted(
         &mut self,
-        value: Option<(Expr, i32)>,
+        value: Option<(TypedExpr, i32)>,
         table: &Table,
         attnum: u16,
         insert: &protobuf::InsertStmt,
@@ -236,7 +257,7 @@ impl Binder<'_> {
         table: &Arc<Table>,
         insert: &protobuf::InsertStmt,
     ) -> Result<Inserted> {
-        let Selected { mut query, mut columns } = self.inner_select(node, false)?;
+        let BoundSelect { mut query, mut columns } = self.inner_select(node, false)?;
         let locations = match node {
             Node::SelectStmt(select) if select.target_list.len() == columns.len() => {
                 set::places(&select.target_list)
@@ -258,12 +279,25 @@ impl Binder<'_> {
         let relation = derived.relation;
         let given: Vec<u16> = wanted.iter().take(values.len()).copied().collect();
         let mut row = self.default_row(table, &given)?;
-        let range = &self.ranges[&relation];
-        let values =
-            (1..).zip(values).map(|(at, it)| it.unwrap_or_else(|| range.column(relation, at)));
-        let values = values.zip(locations).map(Some).collect();
+        let range = &self.range_table.entries[&relation];
+        let value = |(at, literal): (u16, Option<Expr>)| {
+            literal.map_or_else(|| range.typed_column(relation, at), TypedExpr::from)
+        };
+        let values: Vec<_> = (1..).zip(values).map(value).collect();
+        let is_unconverted = |at: &usize| {
+            part_at(&insert.cols, *at).is_none()
+                && table
+                    .column(wanted[*at])
+                    .is_some_and(|column| has_domain_of(&values[*at], column))
+        };
+        let unconverted = (0..values.len()).filter(is_unconverted).map(|at| wanted[at]).collect();
+        let values = values.into_iter().zip(locations).map(Some).collect();
         fill_row(self, &mut row, values, wanted, table, insert)?;
-        Ok((vec![row], vec![JoinTree::Derived(Box::new(derived))]))
+        Ok(Inserted {
+            rows: vec![row],
+            from: vec![JoinTree::Derived(Box::new(derived))],
+            unconverted,
+        })
     }
 
     /// Binds one row of VALUES with set-returning functions, as a SELECT of the values other than DEFAULT.
@@ -282,14 +316,14 @@ impl Binder<'_> {
                 location,
                 ..Default::default()
             };
-            (protobuf::Node { node: Some(Node::ResTarget(Box::new(target))) }, *attnum)
+            (wrapped(Node::ResTarget(Box::new(target))), *attnum)
         };
 
         // A column with DEFAULT is omitted, which gives it its default.
         let given = values
             .iter()
             .zip(wanted)
-            .filter(|(it, _)| !matches!(it.node, Some(Node::SetToDefault(_))));
+            .filter(|(node, _)| !matches!(node.node, Some(Node::SetToDefault(_))));
         let (target_list, wanted): (Vec<_>, Vec<u16>) = given.map(target).unzip();
 
         if wanted.len() < values.len()
@@ -317,7 +351,7 @@ impl Binder<'_> {
         table: &Table,
     ) -> Inserted {
         if order.is_none() && !rows.iter().flatten().any(Expr::has_subquery) {
-            return (rows, Vec::new());
+            return Inserted { rows, ..Inserted::default() };
         }
         let order = order.unwrap_or_else(|| (0..table.columns.len()).collect());
         let columns = order.iter().map(|at| &table.columns[*at]).map(|column| RangeColumn {
@@ -326,17 +360,20 @@ impl Binder<'_> {
             typmod: column.typmod,
             collation: column.collation,
             origin: (0, 0),
-            domain: None,
-            row_type: None,
+            declared: DeclaredType::Base,
         });
         let columns: Vec<RangeColumn> = columns.collect();
         let ordered = |row: &Vec<Expr>| order.iter().map(|at| row[*at].clone()).collect();
         let rows = queries_of(rows.iter().map(ordered).collect());
         let derived = self.derived("", rows, columns);
-        let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
+        let range = &self.range_table.entries[&derived.relation];
         let places: Map<usize, u16> = order.into_iter().zip(1..).collect();
         let row = places.into_values().map(|at| range.column(derived.relation, at));
-        (vec![row.collect()], vec![JoinTree::Derived(Box::new(derived))])
+        Inserted {
+            rows: vec![row.collect()],
+            from: vec![JoinTree::Derived(Box::new(derived))],
+            unconverted: Vec::new(),
+        }
     }
 
     pub(super) fn insert_rows(
@@ -348,13 +385,13 @@ impl Binder<'_> {
     ) -> Result<Vec<Vec<Expr>>> {
         // Each row gets a value for every column of the table.
         let count = phantom_parser::row_count(&select.values_lists);
-        let text_bytes = if count > 1 { self.text.len() * BOUND_TEXT_COPIES } else { 0 };
+        let text_bytes = if count > 1 { self.context.text.len() * BOUND_TEXT_COPIES } else { 0 };
         phantom_parser::charge(count * (table.columns.len() + 1) * BOUND_VALUE_BYTES + text_bytes)?;
 
         let mut rows = Vec::with_capacity(count);
         let (mut width, mut defaults) = (None, None);
         let mut of_operands = phantom_parser::RunningCharge::default();
-        phantom_parser::for_each_row(&select.values_lists, self.text, &mut |list| {
+        phantom_parser::for_each_row(&select.values_lists, self.context.text, &mut |list| {
             let Some(Node::List(list)) = inner(Some(list)) else {
                 return Err(Error::unsupported(words::of(inner(Some(list)))));
             };
@@ -394,7 +431,7 @@ impl Binder<'_> {
     ) -> Result<()> {
         if let Some(extra) = values.get(wanted) {
             let view = self.level.written_view.as_ref().filter(|_| insert.cols.is_empty());
-            if let Some(error) = view.and_then(|it| it.leading_columns().1) {
+            if let Some(error) = view.and_then(|view| view.leading_columns().1) {
                 return Err(error);
             }
             let message = "INSERT has more expressions than target columns";
@@ -416,7 +453,7 @@ impl Binder<'_> {
         &mut self,
         node: Option<&Node>,
         clause: &'static str,
-    ) -> Result<Option<(Expr, i32)>> {
+    ) -> Result<Option<(TypedExpr, i32)>> {
         let node = node.expect("a list of values has values");
         if matches!(node, Node::SetToDefault(_)) {
             return Ok(None);
@@ -430,7 +467,7 @@ impl Binder<'_> {
     /// Coerces a value to its column's type, or uses the default if there is none.
     pub(super) fn assignment(
         &mut self,
-        value: Option<(Expr, i32)>,
+        value: Option<(TypedExpr, i32)>,
         table: &Table,
         attnum: u16,
     ) -> Result<Expr> {
@@ -442,7 +479,7 @@ impl Binder<'_> {
         if bound.ty == TypeId::OID && column.ty == TypeId::XID {
             return Err(self.unsupported(location, "storing a catalog's transaction ID as xid"));
         }
-        if !can_coerce(bound.ty, column.ty, Context::Assignment) {
+        if !can_coerce(bound.ty, column.ty, CastContext::Assignment) {
             let message = format!(
                 "column \"{}\" is of type {} but expression is of type {}",
                 column.name,
@@ -454,8 +491,8 @@ impl Binder<'_> {
                 .with_hint("You will need to rewrite or cast the expression.");
             return Err(error);
         }
-        crate::bind::described::infer_domain(self, &bound, column.domain);
-        self.coerce(bound, column.ty, column.typmod, Context::Assignment, location)
+        self.parameters.infer_domain(&bound, column.domain);
+        self.coerce(bound.expr, column.ty, column.typmod, CastContext::Assignment, location)
     }
 }
 
@@ -470,8 +507,8 @@ fn is_written(select: &protobuf::SelectStmt) -> bool {
 }
 
 /// The rows as a UNION ALL of queries without FROM.
-pub(in crate::bind) fn queries_of(rows: Vec<Vec<Expr>>) -> Rows {
-    let target = |expr| Target { expr, name: String::new(), hidden: false, origin: (0, 0) };
+pub(crate) fn queries_of(rows: Vec<Vec<Expr>>) -> Rows {
+    let target = Target::of;
     let query = |row: Vec<Expr>| Query::select(Vec::new(), row.into_iter().map(target).collect());
     let of = rows.into_iter().map(query).collect();
     Rows::Set { operation: Operation::Union, all: true, of }
@@ -489,7 +526,7 @@ fn part_at(targets: &[protobuf::Node], at: usize) -> Option<&protobuf::ResTarget
 fn fill_row(
     binder: &mut Binder<'_>,
     row: &mut [Expr],
-    values: Vec<Option<(Expr, i32)>>,
+    values: Vec<Option<(TypedExpr, i32)>>,
     wanted: &[u16],
     table: &Table,
     insert: &protobuf::InsertStmt,
@@ -497,12 +534,12 @@ fn fill_row(
     for (at, (mut value, attnum)) in values.into_iter().zip(wanted).enumerate() {
         let index = usize::from(*attnum) - 1;
         if let Some(target) = part_at(&insert.cols, at) {
-            let part = value.ok_or_else(|| part_has_no_default(binder, target))?;
+            let part = value.ok_or_else(|| part_has_no_default(&binder.context, target))?;
             let old = Expr { typmod: table.columns[index].typmod, ..row[index].clone() };
             let clause = binder.level.no_aggregates_in.replace("INSERT");
             let new = with_part(binder, old, target, part);
             binder.level.no_aggregates_in = clause;
-            value = Some((new?, target.location));
+            value = Some((new?.into(), target.location));
         }
         row[index] = binder.inserted(value, table, *attnum, insert)?;
     }

@@ -13,23 +13,24 @@ use phantom_ir::bound::{
     ROW_KEY, RowLock, Rows, Target, Test, WaitPolicy,
 };
 use phantom_optimizer::simplify::{Values, replace_in};
-use phantom_statement::needs::reads_target;
+use phantom_statement::needs::{Seen, reads_target};
 use phantom_types::{Datum, TypeId};
 
-use crate::bind::expr::not;
-use crate::bind::query::nested::Selected;
+use crate::bind::expr::{not, text};
+use crate::bind::query::nested::BoundSelect;
 use crate::bind::query::rows::column;
+use crate::bind::query::select::TargetList;
 use crate::bind::scope::Scope;
 use crate::bind::stored::generation;
 use crate::bind::view::columns_of;
-use crate::bind::{Binder, BoundStatement, inner};
+use crate::bind::{Binder, BoundStatement, RangeTable, inner, wrapped};
 
 /// Binds MERGE.
-pub(in crate::bind) fn merge_statement(
+pub(crate) fn merge_statement(
     binder: &mut Binder<'_>,
     merge: &MergeStmt,
 ) -> Result<BoundStatement> {
-    if merge.with_clause.as_ref().is_some_and(|it| it.recursive) {
+    if merge.with_clause.as_ref().is_some_and(|with| with.recursive) {
         return Err(Error::new(
             sqlstate::SYNTAX_ERROR,
             "WITH RECURSIVE is not supported for MERGE statement",
@@ -46,7 +47,7 @@ pub(in crate::bind) fn merge_statement(
         let mut number = Datum::Null;
         if let Some(event) = event_of(when) {
             let query = sides.action(binder, when, event)?;
-            let action = part(binder, query);
+            let action = part(&mut binder.range_table, query);
             number = Datum::Int4(action.number.into());
             actions.push((event, action));
         }
@@ -61,22 +62,24 @@ pub(in crate::bind) fn merge_statement(
     with.push(sides.join(binder, tree, choice, &mut actions)?);
     with.extend(actions);
 
-    let mut targets = sides.returning(binder, sides.target_scope.clone(), Event::Update)?;
-    let collations = binder.assign_targets(&mut targets, (&[], false), &mut [])?;
-    let columns = binder.shown_columns(&targets, &collations);
+    let TargetList { mut targets, declared } =
+        sides.returning(binder, sides.target_scope.clone(), Event::Update)?;
+    let collations = binder.collations().assign_targets(&mut targets, (&[], false), &mut [])?;
+    let columns = binder.shown_columns(&targets, &declared, &collations);
     for target in &mut targets {
         target.expr.kind = ExprKind::Const(Datum::Null);
     }
     let mut query =
         Query { with, filter: Some(Expr::truth(false)), ..Query::select(Vec::new(), targets) };
     query.mark_as_merge();
-    Ok(binder.outermost(Selected { query, columns }))
+    Ok(binder.outermost(BoundSelect { query, columns }))
 }
 
 /// The value of `merge_action()`.
-pub(in crate::bind) fn merge_action(binder: &Binder<'_>, location: i32) -> Result<Expr> {
-    let event = binder.outer.iter().chain([&binder.level]).find_map(|it| it.merge_action);
-    event.map(|it| Expr::constant(Datum::text(it.name()), TypeId::TEXT)).ok_or_else(|| {
+pub(crate) fn merge_action(binder: &Binder<'_>, location: i32) -> Result<Expr> {
+    let event =
+        binder.outer.levels.iter().chain([&binder.level]).find_map(|level| level.merge_action);
+    event.map(|event| text(event.name())).ok_or_else(|| {
         let message = "MERGE_ACTION() can only be used in the RETURNING list of a MERGE command";
         binder.error(sqlstate::SYNTAX_ERROR, location, message)
     })
@@ -86,7 +89,10 @@ fn when_clauses(merge: &MergeStmt) -> Result<Vec<&MergeWhenClause>> {
     let mut all: Vec<&MergeWhenClause> = Vec::new();
     for when in &merge.merge_when_clauses {
         let Some(Node::MergeWhenClause(when)) = &when.node else { continue };
-        if all.iter().any(|it| it.match_kind == when.match_kind && it.condition.is_none()) {
+        if all
+            .iter()
+            .any(|earlier| earlier.match_kind == when.match_kind && earlier.condition.is_none())
+        {
             let message = "unreachable WHEN clause specified after unconditional WHEN clause";
             return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
@@ -106,10 +112,10 @@ fn event_of(when: &MergeWhenClause) -> Option<Event> {
 }
 
 /// Marks and numbers a query for the statement's WITH.
-fn part(binder: &mut Binder<'_>, mut query: Query) -> Cte {
+fn part(range_table: &mut RangeTable, mut query: Query) -> Cte {
     query.mark_as_merge();
-    binder.next_common += 1;
-    Cte::new(binder.next_common - 1, query)
+    range_table.next_cte += 1;
+    Cte::new(range_table.next_cte - 1, query)
 }
 
 fn joined(kind: JoinKind, left: JoinTree, right: JoinTree, on: Option<Expr>) -> JoinTree {
@@ -146,7 +152,7 @@ impl<'m> Sides<'m> {
         let on = inner(merge.join_condition.as_deref()).expect("MERGE has a condition");
         let on = Some(binder.condition(on, "JOIN/ON", "JOIN conditions")?);
 
-        let has = |kind| clauses.iter().any(|it| it.match_kind() == kind);
+        let has = |kind| clauses.iter().any(|when| when.match_kind() == kind);
         let keeps_target = has(MergeMatchKind::MergeWhenNotMatchedBySource);
         let mut source_witness = Expr::truth(true);
         if keeps_target {
@@ -157,7 +163,7 @@ impl<'m> Sides<'m> {
             );
             source_witness = Expr::column(one_row.relation, 1, TypeId::BOOL);
             source = joined(JoinKind::Inner, source, JoinTree::Derived(Box::new(one_row)), None);
-            for item in source_scope.items.iter_mut().filter(|it| !it.may_lack) {
+            for item in source_scope.items.iter_mut().filter(|item| !item.may_lack) {
                 item.may_lack = true;
                 item.witness = Some(source_witness.clone());
             }
@@ -206,26 +212,25 @@ impl<'m> Sides<'m> {
         let table = binder.range_variable(self.range)?;
         let (target, scope) = binder.table_scope(&table, self.range)?;
         binder.level.scope = self.scope(when, scope.clone())?;
+        let mut unconverted = Vec::new();
         let command = match event {
             Event::Insert => Command::Insert(self.insert(binder, when)?),
             Event::Update => {
-                let mut assignments = binder.set_clause(&when.target_list, &table)?;
+                let mut assignments;
+                (assignments, unconverted) = binder.set_clause(&when.target_list, &table)?;
                 generation::add_recomputed(&mut assignments, &table);
                 Command::Update { assignments }
             }
             Event::Delete | Event::Truncate => Command::Delete,
         };
 
-        let targets = self.returning(binder, scope, event)?;
-        Ok(binder
-            .write_query(&table, Query { command, target, ..Query::select(Vec::new(), targets) })?
-            .query)
+        let TargetList { targets, declared } = self.returning(binder, scope, event)?;
+        let query = Query { command, target, ..Query::select(Vec::new(), targets) };
+        Ok(binder.write_query(&table, query, &declared, &unconverted)?.query)
     }
 
     fn insert(&self, binder: &mut Binder<'_>, when: &MergeWhenClause) -> Result<Insert> {
-        let row = protobuf::Node {
-            node: Some(Node::List(protobuf::List { items: when.values.clone() })),
-        };
+        let row = wrapped(Node::List(protobuf::List { items: when.values.clone() }));
         let values = protobuf::SelectStmt { values_lists: vec![row], ..Default::default() };
         let insert = protobuf::InsertStmt {
             cols: when.target_list.clone(),
@@ -242,7 +247,7 @@ impl<'m> Sides<'m> {
         binder: &mut Binder<'_>,
         target: Scope,
         event: Event,
-    ) -> Result<Vec<Target>> {
+    ) -> Result<TargetList> {
         binder.level.scope = self.source_scope.clone().beside(target)?;
         binder.level.merge_action = Some(event);
         let targets = binder.returning(self.merge.returning_clause.as_ref());
@@ -251,18 +256,18 @@ impl<'m> Sides<'m> {
     }
 
     /// The target's rows need SELECT, before and after an action, if the statement reads them or has a DO NOTHING.
-    fn note_reads(&self, binder: &mut Binder<'_>, conditions: &Query, actions: &[Cte]) {
+    fn note_reads(&self, seen: &mut Seen, conditions: &Query, actions: &[Cte]) {
         let mut read = Set::new();
         columns_of(conditions, &mut read);
         let has_do_nothing = actions.len() < self.merge.merge_when_clauses.len();
         let is_read = read.range((self.target, 0)..(self.target, ROW_KEY)).next().is_some()
-            || actions.iter().any(|it| reads_target(&it.query));
+            || actions.iter().any(|cte| reads_target(&cte.query));
         if !is_read && !has_do_nothing {
-            binder.seen.unread.insert(self.target);
+            seen.unread.insert(self.target);
             return;
         }
-        let changes = actions.iter().filter(|it| !matches!(it.query.command, Command::Insert(_)));
-        binder.seen.compared.extend(changes.map(|it| it.query.target));
+        let changes = actions.iter().filter(|cte| !matches!(cte.query.command, Command::Insert(_)));
+        seen.compared.extend(changes.map(|cte| cte.query.target));
     }
 
     /// The query of the join. The actions are changed to read it.
@@ -276,36 +281,42 @@ impl<'m> Sides<'m> {
         let mut sources = tree.relations().0;
         sources.remove(&self.target);
         let mut from = vec![tree];
-        binder.assign_joins(&mut from)?;
-        binder.assign_each([&mut choice])?;
+        binder.collations().assign_joins(&mut from)?;
+        binder.collations().assign_each([&mut choice])?;
         self.note_reads(
-            binder,
+            &mut binder.seen,
             &Query::select(from.clone(), vec![Target::of(choice.clone())]),
             actions,
         );
 
         // It returns the choice, the columns that actions read of the source, and the target's row.
-        let read = actions.iter().flat_map(|it| Nested::of(it.query.clone()).outer);
+        let read = actions.iter().flat_map(|cte| Nested::of(cte.query.clone()).outer);
         let mut read: Values = read
-            .filter(|it| sources.contains(&it.relation))
-            .map(|it| ((it.relation, it.attnum), it.value))
+            .filter(|outer| sources.contains(&outer.relation))
+            .map(|outer| ((outer.relation, outer.attnum), outer.value))
             .collect();
         let mut targets: Vec<_> =
             [choice].into_iter().chain(read.values().cloned()).map(Target::of).collect();
-        if actions.iter().any(|it| !matches!(it.query.command, Command::Insert(_))) {
+        if actions.iter().any(|cte| !matches!(cte.query.command, Command::Insert(_))) {
             let row = self.target_scope.visible.iter();
-            targets.extend(
-                row.map(|it| Target { name: it.name.clone(), ..Target::of(it.value.clone()) }),
-            );
+            targets.extend(row.map(|column| Target {
+                name: column.name.clone(),
+                ..Target::of(column.value.expr.clone())
+            }));
         }
-        let columns =
-            targets.iter().map(|it| column(&it.name, it.expr.ty, it.expr.typmod)).collect();
+        let columns = targets
+            .iter()
+            .map(|target| column(&target.name, target.expr.ty, target.expr.typmod))
+            .collect();
         let lock = RowLock {
             relation: self.target,
             strength: LockStrength::NoKeyUpdate,
             taken: WaitPolicy::Wait,
         };
-        let join = part(binder, Query { locks: vec![lock], ..Query::select(from, targets) });
+        let join = part(
+            &mut binder.range_table,
+            Query { locks: vec![lock], ..Query::select(from, targets) },
+        );
 
         let rows: Derived = binder.derived("", Rows::Cte(join.number), columns);
         for (attnum, value) in (2..).zip(read.values_mut()) {

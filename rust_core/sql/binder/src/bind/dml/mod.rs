@@ -3,6 +3,6 @@
 mod change;
 mod conflict;
 pub(super) mod copy;
-mod draws;
 pub(super) mod insert;
 pub(super) mod merge;
+mod sequence_order;

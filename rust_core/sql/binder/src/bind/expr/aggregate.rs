@@ -5,64 +5,88 @@ use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_functions::aggregates::Phase;
 use phantom_ir::bound::{Aggregate, Expr, ExprKind, Rows, SortKey};
+use phantom_parser::words;
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use super::domain_arrays::DomainArray;
 use super::location_of;
+use super::polymorphic::of_aggregate;
 use crate::bind::calls::builtin::{Overload, aggregates, types_of};
 use crate::bind::calls::{CallSite, value_of};
+use crate::bind::query::level::OuterLevels;
 use crate::bind::query::order::order_of;
 use crate::bind::query::recursive::INVALID_RECURSION;
 use crate::bind::query::rows::column;
 use crate::bind::query::select::too_many_targets;
 use crate::bind::scope::Scope;
-use crate::bind::{Binder, inner, words};
+use crate::bind::{Binder, DeclaredType, Resolver, TypedExpr, exprs_of, inner};
 
 /// The maximum number of arguments and sort keys of an aggregate, as for a select list.
 const OPERANDS_MAX: usize = 1_664;
 
+impl OuterLevels {
+    /// Replaces the placeholders of aggregates that a subquery moved to the current query.
+    pub(super) fn pass_aggregates(&self, expr: &mut Expr) {
+        if self.aggregates.is_empty() {
+            return;
+        }
+        if let ExprKind::Column { relation, .. } = expr.kind
+            && let Some((depth, value)) = self.aggregates.get(&relation)
+            && *depth == self.levels.len()
+        {
+            *expr = value.clone();
+        }
+        expr.for_each_operand_mut(&mut |operand| self.pass_aggregates(operand));
+    }
+}
+
 impl Binder<'_> {
     /// Binds a call of an aggregate.
-    pub(super) fn aggregate_call(&mut self, call: &protobuf::FuncCall) -> Result<Expr> {
-        if self.outer.is_empty() || self.level.inside_aggregate {
+    #[inline(never)]
+    pub(super) fn aggregate_call(&mut self, call: &protobuf::FuncCall) -> Result<TypedExpr> {
+        if self.outer.levels.is_empty() || self.level.inside_aggregate {
             self.check_aggregate_place(call.location)?;
         }
         // In a subquery, the operands determine which query level the aggregate belongs to.
         let clause = self.level.no_aggregates_in.take();
         let aggregate = self.aggregate_of(call);
         self.level.no_aggregates_in = clause;
-        let aggregate = aggregate?;
-        if let Some(depth) = self.depth_of(&aggregate) {
-            return self.outer_aggregate(aggregate, depth, call.location);
-        }
-        self.check_aggregate_place(call.location)?;
-        self.aggregate_reference(aggregate, call.location)
+        let (aggregate, declared) = aggregate?;
+        let value = if let Some(depth) = self.depth_of(&aggregate) {
+            self.outer_aggregate(aggregate, depth, call.location)?
+        } else {
+            self.check_aggregate_place(call.location)?;
+            self.aggregate_reference(aggregate, call.location)?
+        };
+        Ok(TypedExpr::new(value, declared))
     }
 
-    fn aggregate_of(&mut self, call: &protobuf::FuncCall) -> Result<Aggregate> {
+    /// Also returns the declared type of the result.
+    fn aggregate_of(&mut self, call: &protobuf::FuncCall) -> Result<(Aggregate, DeclaredType)> {
         let (arguments, filter) = self.in_aggregate(|binder| binder.aggregate_operands(call))?;
-        let overload = choose_aggregate(self, call, &arguments)?;
+        let overload = choose_aggregate(self.resolver(), call, &arguments)?;
         let mut written = Vec::new();
         for argument in arguments.iter().filter(|_| !call.agg_order.is_empty()) {
-            written.push(self.copy(argument)?);
+            written.push(self.range_table.copy(argument)?);
         }
         let ty = overload.concrete(overload.signature.ret)?;
-        let mut coerced = overload.bind(self, arguments, call.location)?;
+        let coerced = overload.bind(self, arguments, call.location)?;
+        let declared = of_aggregate(self.context.catalog, overload.signature.name, &coerced, ty);
+        let mut coerced = exprs_of(coerced);
         if call.agg_distinct {
             // DISTINCT compares, which needs a type.
-            let settled = coerced.into_iter().map(|it| self.settle(it, call.location));
+            let settled = coerced.into_iter().map(|expr| self.settle(expr, call.location));
             coerced = settled.collect::<Result<_>>()?;
         }
         let (sort, keys) = self.in_aggregate(|binder| binder.aggregate_order(call, &written))?;
         if call.agg_distinct {
             for (argument, node) in coerced.iter().zip(&call.args) {
                 let location = inner(Some(node)).map_or(call.location, location_of);
-                self.comparable(argument.ty, "equality", location)?;
+                self.context.comparable(argument.ty, "equality", location)?;
             }
         }
 
         let (procedure, distinct) = (overload.signature.oid, call.agg_distinct);
-        Ok(Aggregate {
+        let aggregate = Aggregate {
             procedure,
             arguments: coerced,
             distinct,
@@ -71,7 +95,8 @@ impl Binder<'_> {
             filter,
             ty,
             phase: Phase::Whole,
-        })
+        };
+        Ok((aggregate, declared))
     }
 
     /// Refuses an aggregate in a clause that does not allow one.
@@ -84,7 +109,13 @@ impl Binder<'_> {
             let message = "aggregate function calls cannot be nested";
             return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
         }
-        if self.level.scope.relations.iter().any(|relation| self.working.contains(relation)) {
+        if self
+            .level
+            .scope
+            .relations
+            .iter()
+            .any(|relation| self.ctes.working_tables.contains(relation))
+        {
             let message =
                 "aggregate functions are not allowed in a recursive query's recursive term";
             return Err(self.error(INVALID_RECURSION, location, message));
@@ -97,11 +128,8 @@ impl Binder<'_> {
         mut aggregate: Aggregate,
         location: i32,
     ) -> Result<Expr> {
-        let domain = ["array_agg", "min", "max"].into_iter().find_map(|name| {
-            super::domains::of_aggregate(self, name, &aggregate.arguments)
-                .filter(|_| aggregates(name).any(|it| it.oid == aggregate.procedure))
-        });
-        let is_key = super::collation::clauses::adapt_aggregate(self, &mut aggregate)?;
+        let is_key =
+            super::collation::clauses::adapt_aggregate(&mut self.collations(), &mut aggregate)?;
         let ty = aggregate.ty;
         let mut operands =
             aggregate.arguments.iter().chain(&aggregate.keys).chain(&aggregate.filter);
@@ -118,10 +146,7 @@ impl Binder<'_> {
         if is_key {
             value.uncollate();
         }
-        if let Some(array) = DomainArray::in_statement(self, domain).filter(|it| it.ty == ty) {
-            return Ok(array.marked(self, value));
-        }
-        self.array_aggregates.extend(ty.is_array().then(|| (value.clone(), domain)));
+
         Ok(value)
     }
 
@@ -139,7 +164,7 @@ impl Binder<'_> {
     pub(super) fn aggregate_operands(
         &mut self,
         call: &protobuf::FuncCall,
-    ) -> Result<(Vec<Expr>, Option<Expr>)> {
+    ) -> Result<(Vec<TypedExpr>, Option<Expr>)> {
         let mut arguments = Vec::with_capacity(call.args.len());
         for argument in &call.args {
             arguments.push(self.argument(call, value_of(argument))?);
@@ -148,7 +173,7 @@ impl Binder<'_> {
             None => None,
             Some(node) => {
                 let bound = self.expr(node)?;
-                Some(self.boolean(bound, "FILTER", location_of(node))?)
+                Some(self.boolean(bound.expr, "FILTER", location_of(node))?)
             }
         };
         Ok((arguments, filter))
@@ -165,7 +190,7 @@ impl Binder<'_> {
         let mut beside = None;
         // The arguments of a user's aggregate arrive as one row, in a form that the parser never gives.
         let is_packed =
-            matches!(inner(call.args.first()), Some(Node::RowExpr(it)) if it.row_format == 0);
+            matches!(inner(call.args.first()), Some(Node::RowExpr(row)) if row.row_format == 0);
         let packed = written.first().filter(|_| is_packed && call.agg_distinct);
         for item in &call.agg_order {
             let Some(Node::SortBy(by)) = inner(Some(item)) else {
@@ -173,7 +198,7 @@ impl Binder<'_> {
             };
             let node = inner(by.node.as_deref()).expect("ORDER BY has an expression");
             let location = location_of(node);
-            let bound = self.expr(node)?;
+            let bound = self.expr(node)?.expr;
 
             // Reuse an equal argument or earlier key, or else add a key.
             let is_argument = |of: &Expr| bound.ty != TypeId::UNKNOWN && *of == bound;
@@ -182,7 +207,7 @@ impl Binder<'_> {
             } else {
                 let mut is_field = false;
                 if let Some(row) = packed {
-                    row.for_each_operand(&mut |it| is_field |= *it == bound);
+                    row.for_each_operand(&mut |operand| is_field |= *operand == bound);
                 }
                 beside = beside.or((!is_field).then_some(location));
                 let key = self.settle(bound, location)?;
@@ -195,7 +220,7 @@ impl Binder<'_> {
 
             // Sorting twice by the same value has no effect.
             let of = written.get(at).or_else(|| keys.get(at - written.len()));
-            self.comparable(of.map_or(TypeId::TEXT, |of| of.ty), "ordering", location)?;
+            self.context.comparable(of.map_or(TypeId::TEXT, |of| of.ty), "ordering", location)?;
             let target = u16::try_from(at).ok().filter(|_| at < OPERANDS_MAX);
             let key = order_of(by, target.ok_or_else(|| too_many_targets(OPERANDS_MAX))?);
             let key = self.at(by.location, key)?;
@@ -222,6 +247,7 @@ impl Binder<'_> {
         let reads =
             |scope: &Scope| reads_any(aggregate, |relation| scope.relations.contains(&relation));
         self.outer
+            .levels
             .iter()
             .rposition(|level| reads(&level.scope))
             .filter(|_| !reads(&self.level.scope))
@@ -235,13 +261,14 @@ impl Binder<'_> {
         depth: usize,
         location: i32,
     ) -> Result<Expr> {
-        let refusal = if reads_any(&aggregate, |it| self.outer_aggregates.contains_key(&it)) {
-            Some("aggregate function calls cannot be nested")
-        } else {
-            let message =
-                "aggregate functions are not allowed in FROM clause of their own query level";
-            (!self.sublink_depths.contains(&depth)).then_some(message)
-        };
+        let refusal =
+            if reads_any(&aggregate, |relation| self.outer.aggregates.contains_key(&relation)) {
+                Some("aggregate function calls cannot be nested")
+            } else {
+                let message =
+                    "aggregate functions are not allowed in FROM clause of their own query level";
+                (!self.outer.sublink_depths.contains(&depth)).then_some(message)
+            };
         if let Some(message) = refusal {
             return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
         }
@@ -251,41 +278,27 @@ impl Binder<'_> {
         })?;
         Ok(outer_value(self, value, depth))
     }
-
-    /// Replaces the placeholders of aggregates that a subquery moved to the current query.
-    pub(super) fn pass_aggregates(&self, expr: &mut Expr) {
-        if self.outer_aggregates.is_empty() {
-            return;
-        }
-        if let ExprKind::Column { relation, .. } = expr.kind
-            && let Some((depth, value)) = self.outer_aggregates.get(&relation)
-            && *depth == self.outer.len()
-        {
-            *expr = value.clone();
-        }
-        expr.for_each_operand_mut(&mut |operand| self.pass_aggregates(operand));
-    }
 }
 
 /// Resolves an aggregate by its name and arguments.
 pub(super) fn choose_aggregate(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     call: &protobuf::FuncCall,
-    arguments: &[Expr],
+    arguments: &[TypedExpr],
 ) -> Result<Overload> {
-    let site = CallSite::of(binder, call)?;
+    let site = CallSite::of(resolver.context, call)?;
     let name = site.name();
-    let overload = Overload::choose(binder, &site, &types_of(arguments), aggregates(name))?;
+    let overload = Overload::choose(resolver, &site, &types_of(arguments), aggregates(name))?;
     if !call.agg_star && arguments.is_empty() {
         let message = format!("{name}(*) must be used to call a parameterless aggregate function");
-        return Err(binder.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message));
+        return Err(resolver.context.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message));
     }
     Ok(overload)
 }
 
 /// Whether an aggregate reads a column of a relation that `is_meant`.
 fn reads_any(aggregate: &Aggregate, is_meant: impl Fn(u16) -> bool) -> bool {
-    let mut is_read = |it: &Expr| match it.kind {
+    let mut is_read = |expr: &Expr| match expr.kind {
         ExprKind::Column { relation, .. } => is_meant(relation),
         _ => false,
     };
@@ -294,11 +307,11 @@ fn reads_any(aggregate: &Aggregate, is_meant: impl Fn(u16) -> bool) -> bool {
 }
 
 /// The placeholder for a value that the groups of the outer query at `depth` have.
-pub(in crate::bind) fn outer_value(binder: &mut Binder<'_>, value: Expr, depth: usize) -> Expr {
+pub(crate) fn outer_value(binder: &mut Binder<'_>, value: Expr, depth: usize) -> Expr {
     let relation = binder
         .derived("", Rows::Values(Vec::new()), vec![column("?column?", value.ty, NO_TYPMOD)])
         .relation;
     let inside = Expr { kind: ExprKind::Column { relation, attnum: 1 }, ..value.clone() };
-    binder.outer_aggregates.insert(relation, (depth, value));
+    binder.outer.aggregates.insert(relation, (depth, value));
     inside
 }

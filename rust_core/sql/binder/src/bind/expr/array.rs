@@ -4,35 +4,65 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AExprKind};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_parser::words;
+use phantom_types::postgres::CastContext;
 use phantom_types::{Array, Datum, NO_TYPMOD, TypeId};
 
-use super::coerce::Context;
-use super::polymorphic::no_array_type;
-use super::{location_of, not};
+use super::polymorphic::{no_array_type, of_built_in};
+use super::{int4, location_of, not};
 use crate::bind::calls::builtin::call_by_name;
-use crate::bind::{Binder, inner, words};
+use crate::bind::{Binder, DeclaredType, Resolver, TypedExpr, exprs_of, inner};
 
 /// The OIDs of unnamed procedures that implement array syntax.
-pub(in crate::bind) const OF_ELEMENTS: u32 = 9020;
-pub(in crate::bind) const OF_ARRAYS: u32 = 9021;
+pub(crate) const OF_ELEMENTS: u32 = 9020;
+pub(crate) const OF_ARRAYS: u32 = 9021;
 pub(super) const SUBSCRIPT: u32 = 9022;
 const SLICE: u32 = 9023;
 /// The most dimensions of an array.
 const DIMENSIONS_MAX: usize = 6;
 
 /// An array of a type, from elements of its element type.
-pub(in crate::bind) fn of_elements(ty: TypeId, of: Vec<Expr>) -> Expr {
-    Expr { kind: ExprKind::Call(OF_ELEMENTS, of), ty, typmod: NO_TYPMOD }
+pub(crate) fn of_elements(ty: TypeId, of: Vec<Expr>) -> Expr {
+    Expr::call(OF_ELEMENTS, of, ty)
+}
+
+impl Resolver<'_> {
+    /// The element type of an array that gets `count` subscripts.
+    ///
+    /// # Errors
+    /// `42804` for another type, `54000` for too many subscripts.
+    pub(super) fn subscripted_element(
+        self,
+        ty: TypeId,
+        count: usize,
+        location: i32,
+    ) -> Result<TypeId> {
+        let Some(element) = ty.element() else {
+            let message = format!(
+                "cannot subscript type {} because it does not support subscripting",
+                self.type_name(ty)
+            );
+            return Err(self.context.error(sqlstate::DATATYPE_MISMATCH, location, message));
+        };
+        if count > DIMENSIONS_MAX {
+            let message = format!(
+                "number of array dimensions ({count}) exceeds the maximum allowed ({DIMENSIONS_MAX})"
+            );
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+                .with_routine("transformContainerSubscripts"));
+        }
+        Ok(element)
+    }
 }
 
 impl Binder<'_> {
     /// Binds `ARRAY[a, b]`. If a cast follows, `wanted` has its type and modifier, and each element
     /// is cast.
-    pub(in crate::bind) fn array(
+    pub(crate) fn array(
         &mut self,
         array: &protobuf::AArrayExpr,
         wanted: Option<(TypeId, i32)>,
-    ) -> Result<Expr> {
+    ) -> Result<TypedExpr> {
         let mut elements = Vec::with_capacity(array.elements.len());
         let mut locations = Vec::with_capacity(array.elements.len());
         for element in &array.elements {
@@ -47,7 +77,7 @@ impl Binder<'_> {
         // Without a cast, the type is the common type of the elements.
         let is_nested = elements.iter().any(|element| element.ty.is_array());
         let (ty, typmod, context) = match wanted {
-            Some((ty, typmod)) => (ty, typmod, Context::Explicit),
+            Some((ty, typmod)) => (ty, typmod, CastContext::Explicit),
             None if elements.is_empty() => {
                 let message = "cannot determine type of empty array";
                 let error = self.error(sqlstate::INDETERMINATE_DATATYPE, array.location, message);
@@ -56,18 +86,18 @@ impl Binder<'_> {
                 ));
             }
             None => {
-                let shapes: Vec<(&Expr, i32)> =
+                let shapes: Vec<(&TypedExpr, i32)> =
                     elements.iter().zip(locations.iter().copied()).collect();
-                let common = self.common_type(&shapes, "ARRAY")?;
+                let common = self.resolver().common_type(&shapes, "ARRAY")?;
                 super::domain_arrays::convert_alternatives(self, common, &mut elements)?;
                 super::polymorphic::check_element(common)?;
                 let ty = if is_nested { Some(common) } else { common.array() };
                 let ty = self.at(array.location, ty.ok_or_else(|| no_array_type(common)))?;
-                (ty, NO_TYPMOD, Context::Implicit)
+                (ty, NO_TYPMOD, CastContext::Implicit)
             }
         };
         if elements.is_empty() {
-            return Ok(Expr::constant(Datum::Array(Array::empty(ty).into()), ty));
+            return Ok(Expr::constant(Datum::Array(Array::empty(ty).into()), ty).into());
         }
 
         // Coerce the elements, which are themselves arrays if there are several dimensions.
@@ -75,17 +105,24 @@ impl Binder<'_> {
             if is_nested { ty } else { ty.element().expect("an array has an element type") };
         let mut of = Vec::with_capacity(elements.len());
         for (element, location) in elements.into_iter().zip(locations) {
-            of.push(self.coerce(element, element_type, typmod, context, location)?);
+            of.push(self.coerce_typed(element, element_type, typmod, context, location)?);
         }
-        let procedure = if is_nested { OF_ARRAYS } else { OF_ELEMENTS };
-        Ok(Expr { kind: ExprKind::Call(procedure, of), ty, typmod })
+        let (procedure, declared) = match DeclaredType::common(self.context.catalog, of.iter()) {
+            // The elements of the inner arrays do not have a domain over those arrays.
+            declared if is_nested && declared.plain_domain().is_some() => {
+                (OF_ARRAYS, DeclaredType::Base)
+            }
+            declared if is_nested => (OF_ARRAYS, declared),
+            declared => (OF_ELEMENTS, declared.array()),
+        };
+        Ok(TypedExpr::new(
+            Expr { kind: ExprKind::Call(procedure, exprs_of(of)), ty, typmod },
+            declared,
+        ))
     }
 
     /// `value[i]`, `value[i:j]`.
-    pub(in crate::bind) fn subscripts(
-        &mut self,
-        indirection: &protobuf::AIndirection,
-    ) -> Result<Expr> {
+    pub(crate) fn subscripts(&mut self, indirection: &protobuf::AIndirection) -> Result<TypedExpr> {
         // Field selection has the same syntax node as a subscript.
         if let Some(field) = self.field(indirection)? {
             return Ok(field);
@@ -107,57 +144,35 @@ impl Binder<'_> {
         // Types other than arrays that take subscripts.
         if whole.ty == TypeId::HSTORE {
             let key = self.hstore_key(&indices)?;
-            return self.binary_operator("->", whole, key, location_of(base));
+            return self.binary_operator("->", whole, key.into(), location_of(base));
         }
         if whole.ty == TypeId::JSONB {
-            return self.jsonb_subscripts(whole, &indices);
+            return self.jsonb_subscripts(whole.expr, &indices).map(TypedExpr::from);
         }
         if let (TypeId::NAME, [index]) = (whole.ty, indices.as_slice())
             && !index.is_slice
         {
-            return self.letter(whole, index.uidx.as_deref());
+            return self.letter(whole.expr, index.uidx.as_deref()).map(TypedExpr::from);
         }
 
         // If any subscript is a slice, the result is an array.
-        let element = self.subscripted_element(whole.ty, indices.len(), location_of(base))?;
+        let element =
+            self.resolver().subscripted_element(whole.ty, indices.len(), location_of(base))?;
         let (typmod, place) = (whole.typmod, self.array_subscripts(&indices)?);
-        if !indices.iter().any(|index| index.is_slice) {
-            return Ok(Expr {
-                kind: ExprKind::Call(SUBSCRIPT, [vec![whole], place].concat()),
-                ty: element,
-                typmod,
-            });
-        }
-        let array = element.array().expect("the element has an array type");
-        let whole = self.coerce(whole, array, typmod, Context::Implicit, location_of(base))?;
-        Ok(Expr { kind: ExprKind::Call(SLICE, [vec![whole], place].concat()), ty: array, typmod })
-    }
-
-    /// The element type of an array that gets `count` subscripts.
-    ///
-    /// # Errors
-    /// `42804` for another type, `54000` for too many subscripts.
-    pub(super) fn subscripted_element(
-        &self,
-        ty: TypeId,
-        count: usize,
-        location: i32,
-    ) -> Result<TypeId> {
-        let Some(element) = ty.element() else {
-            let message = format!(
-                "cannot subscript type {} because it does not support subscripting",
-                self.type_name(ty)
-            );
-            return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
+        let (procedure, ty, whole) = if indices.iter().any(|index| index.is_slice) {
+            let array = element.array().expect("the element has an array type");
+            (
+                SLICE,
+                array,
+                self.coerce_typed(whole, array, typmod, CastContext::Implicit, location_of(base))?,
+            )
+        } else {
+            (SUBSCRIPT, element, whole)
         };
-        if count > DIMENSIONS_MAX {
-            let message = format!(
-                "number of array dimensions ({count}) exceeds the maximum allowed ({DIMENSIONS_MAX})"
-            );
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-                .with_routine("transformContainerSubscripts"));
-        }
-        Ok(element)
+        let declared =
+            of_built_in(self.context.catalog, procedure, std::slice::from_ref(&whole), ty);
+        let kind = ExprKind::Call(procedure, [vec![whole.expr], place].concat());
+        Ok(TypedExpr::new(Expr { kind, ty, typmod }, declared))
     }
 
     /// The arguments that select part of an array: an element's subscripts or, for a slice, a
@@ -175,26 +190,26 @@ impl Binder<'_> {
             let first = if index.is_slice {
                 self.end_of_slice(index.lidx.as_deref())?
             } else {
-                Some(Expr::constant(Datum::Int4(1), TypeId::INT4))
+                Some(int4(1))
             };
             ends.push(first);
             ends.push(self.end_of_slice(index.uidx.as_deref())?);
         }
         let given = ends.iter().rev().fold(0, |bits, end| bits << 1 | i32::from(end.is_some()));
-        let absent = || Expr::constant(Datum::Int4(0), TypeId::INT4);
-        let mut of = vec![Expr::constant(Datum::Int4(given), TypeId::INT4)];
+        let absent = || int4(0);
+        let mut of = vec![int4(given)];
         of.extend(ends.into_iter().map(|end| end.unwrap_or_else(absent)));
         Ok(of)
     }
 
     /// `name[i]`: one character, counted from 0.
     fn letter(&mut self, name: Expr, index: Option<&protobuf::Node>) -> Result<Expr> {
-        let one = Expr::constant(Datum::Int4(1), TypeId::INT4);
+        let one = int4(1);
         let index = self.subscript(index)?;
-        let from = self.binary_operator("+", index, one.clone(), -1)?;
-        let text = self.coerce(name, TypeId::TEXT, NO_TYPMOD, Context::Implicit, -1)?;
+        let from = self.operator_by_name("+", index, one.clone())?;
+        let text = self.cast_implicitly(name, TypeId::TEXT, -1)?;
         let letter = call_by_name(self, "substr", vec![text, from, one], -1)?;
-        self.coerce(letter, TypeId::CHAR, NO_TYPMOD, Context::Explicit, -1)
+        self.cast(letter, TypeId::CHAR, -1)
     }
 
     fn end_of_slice(&mut self, node: Option<&protobuf::Node>) -> Result<Option<Expr>> {
@@ -205,7 +220,7 @@ impl Binder<'_> {
         let node = inner(node).expect("the grammar gives a subscript");
         let value = self.expr(node)?;
         let location = location_of(node);
-        self.coerce(value, TypeId::INT4, NO_TYPMOD, Context::Assignment, location).map_err(
+        self.coerce(value.expr, TypeId::INT4, NO_TYPMOD, CastContext::Assignment, location).map_err(
             |error| {
                 if error.sqlstate != sqlstate::CANNOT_COERCE {
                     return error;
@@ -220,10 +235,11 @@ impl Binder<'_> {
     }
 
     /// `needle operator ANY (array)`, and ALL.
+    #[inline(never)]
     pub(super) fn any_of(&mut self, name: &str, expr: &protobuf::AExpr) -> Result<Expr> {
         let all = expr.kind() == AExprKind::AexprOpAll;
         let needle = self.child(expr.lexpr.as_deref())?;
-        let array = self.child(expr.rexpr.as_deref())?;
+        let array = self.child(expr.rexpr.as_deref())?.expr;
         let element = match array.ty {
             TypeId::UNKNOWN => TypeId::UNKNOWN,
             ty => ty.element().ok_or_else(|| {
@@ -236,7 +252,7 @@ impl Binder<'_> {
                 self.unsupported(expr.location, "ANY or ALL of an array of a composite type");
             return Err(error.with_hint("Use a subquery of unnest()."));
         }
-        let stand_in = Expr::constant(Datum::Null, element);
+        let stand_in = TypedExpr::from(Expr::null(element));
         let mut needle = needle;
         let mut negated = false;
         if all && name == "<>" {
@@ -256,15 +272,12 @@ impl Binder<'_> {
         let wanted = self.at(expr.location, wanted.array().ok_or_else(|| no_array_type(wanted)))?;
         // The operator takes the elements of `int2vector` and `oidvector` without a cast.
         let is_taken = array.ty.is_vector() && array.ty.element() == wanted.element();
-        let array = if is_taken {
-            array
-        } else {
-            self.coerce(array, wanted, NO_TYPMOD, Context::Implicit, expr.location)?
-        };
+        let array =
+            if is_taken { array } else { self.cast_implicitly(array, wanted, expr.location)? };
         let found = Expr::condition(ExprKind::AnyOf {
             procedure: bound.procedure,
             all: all && !negated,
-            needle: Box::new(bound.left),
+            needle: Box::new(bound.left.expr),
             array: Box::new(array),
         });
         Ok(if negated { not(found) } else { found })

@@ -4,15 +4,16 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AExpr, AExprKind};
 use phantom_base::Result;
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_parser::words;
 
-use crate::bind::{Binder, inner, words};
+use crate::bind::{Binder, TypedExpr, inner};
 
 /// An operand of BETWEEN.
 struct Operand<'n> {
     written: Option<&'n protobuf::Node>,
     is_repeated: bool,
     /// Its first use, if there are more.
-    bound: Option<Expr>,
+    bound: Option<TypedExpr>,
 }
 
 impl<'n> Operand<'n> {
@@ -21,17 +22,18 @@ impl<'n> Operand<'n> {
     }
 
     /// Binds it for one more comparison.
-    fn next_use(&mut self, binder: &mut Binder<'_>) -> Result<Expr> {
+    fn next_use(&mut self, binder: &mut Binder<'_>) -> Result<TypedExpr> {
         let Some(bound) = &self.bound else {
             let bound = binder.child(self.written)?;
-            self.bound = self.is_repeated.then(|| binder.copy(&bound)).transpose()?;
+            self.bound =
+                self.is_repeated.then(|| binder.range_table.copy_typed(&bound)).transpose()?;
             return Ok(bound);
         };
 
         // A copy would not count as another reference to a WITH query, which decides whether that is inlined.
         let copy = binder.again(bound)?;
         let reads_common = copy.any(
-            &mut |it| matches!(&it.kind, ExprKind::Subquery(it) if it.nested.query.reads_common()),
+            &mut |node| matches!(&node.kind, ExprKind::Subquery(subquery) if subquery.nested.query.reads_common()),
         );
         if reads_common { binder.child(self.written) } else { Ok(copy) }
     }
@@ -50,13 +52,13 @@ pub(super) fn between(binder: &mut Binder<'_>, expr: &AExpr) -> Result<Expr> {
         matches!(expr.kind(), AExprKind::AexprBetweenSym | AExprKind::AexprNotBetweenSym);
 
     let mut value = Operand::new(expr.lexpr.as_deref(), true);
-    let [mut low, mut high] = [low, high].map(|it| Operand::new(Some(it), symmetric));
+    let [mut low, mut high] = [low, high].map(|node| Operand::new(Some(node), symmetric));
     let mut compare = |name, bound: &mut Operand<'_>| {
         if matches!(inner(value.written), Some(Node::RowExpr(_))) {
             return compare_row(binder, name, expr, bound.written);
         }
         let (left, right) = (value.next_use(binder)?, bound.next_use(binder)?);
-        binder.binary_operator(name, left, right, expr.location)
+        Ok(binder.binary_operator(name, left, right, expr.location)?.expr)
     };
     let mut within = |low: &mut Operand<'_>, high: &mut Operand<'_>| -> Result<Expr> {
         Ok(Expr::condition(if negated {
@@ -90,5 +92,5 @@ fn compare_row(
     };
     let compared = binder.named_operator(name, &comparison)?;
     // The row is bound for each comparison, so it counts against the limit on copies.
-    binder.copy(&compared)
+    binder.range_table.copy(&compared)
 }

@@ -1,10 +1,10 @@
 //! Binds the patterns of `citext` as those of `text` that ignore case.
 
 use phantom_base::Result;
-use phantom_ir::bound::Expr;
-use phantom_types::{Datum, TypeId};
+use phantom_types::TypeId;
 
-use crate::bind::Binder;
+use super::text;
+use crate::bind::{Binder, TypedExpr};
 
 /// The operator of `text` that does the job of an operator with this left operand.
 pub(super) fn operator(name: &str, left: TypeId) -> &str {
@@ -19,17 +19,17 @@ pub(super) fn operator(name: &str, left: TypeId) -> &str {
 
 impl Binder<'_> {
     /// Adds the flag `i` to a function of regular expressions over `citext`. A later `c` overrides it.
-    pub(super) fn ignore_case(&mut self, name: &str, arguments: &mut Vec<Expr>) -> Result<()> {
+    pub(super) fn ignore_case(&mut self, name: &str, arguments: &mut Vec<TypedExpr>) -> Result<()> {
         let flags = match name.strip_prefix("regexp_") {
             Some("replace") => 3,
             Some("match" | "matches" | "split_to_array" | "split_to_table") => 2,
             _ => return Ok(()),
         };
-        let types: Vec<TypeId> = arguments.iter().map(|it| it.ty).collect();
+        let types: Vec<TypeId> = arguments.iter().map(|value| value.ty).collect();
         if let [TypeId::CITEXT, TypeId::CITEXT | TypeId::UNKNOWN, ..]
         | [TypeId::UNKNOWN, TypeId::CITEXT, ..] = types[..]
         {
-            let own = Expr::constant(Datum::text("i"), TypeId::TEXT);
+            let own = text("i").into();
             match arguments.get_mut(flags..) {
                 Some([]) => arguments.push(own),
                 Some([given]) if given.ty.is_text() => {

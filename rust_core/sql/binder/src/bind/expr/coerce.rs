@@ -8,19 +8,22 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::ViewTable;
 use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind};
-pub use phantom_types::postgres::CastContext as Context;
-use phantom_types::postgres::CastHow;
+use phantom_parser::unsupported;
+use phantom_types::postgres::{CastContext, CastHow};
 use phantom_types::{Datum, FIRST_USER_OID, NO_TYPMOD, TypeId, format};
 
 use super::collation::is_collatable;
+use super::{int4, variable};
 use crate::bind::access::{check_literal, check_usage};
-use crate::bind::described::{check_row_types, named_row_type};
 use crate::bind::names::qualified;
+use crate::bind::row_types::check_row_types;
 use crate::bind::stored::nested_domains::checked_fields;
 use crate::bind::stored::{constants, type_usage};
-use crate::bind::user_types::is_kept;
-use crate::bind::view::{self, row_labels};
-use crate::bind::{Binder, inner, strings_of, unsupported};
+use crate::bind::user_types::is_named_by_oid;
+use crate::bind::view::row_labels;
+use crate::bind::{
+    BindContext, Binder, DeclaredType, Resolver, TypedExpr, inner, strings_of, view,
+};
 
 /// The OIDs of the procedures that cast each array element, and that apply a modifier to each.
 const ARRAY_CAST: u32 = 9024;
@@ -37,7 +40,7 @@ enum Method {
 }
 
 /// Whether `from` can be coerced to `to` in this context.
-pub fn can_coerce(from: TypeId, to: TypeId, context: Context) -> bool {
+pub fn can_coerce(from: TypeId, to: TypeId, context: CastContext) -> bool {
     if let Some(takes) = unsupported::takes(to, from) {
         return takes;
     }
@@ -50,9 +53,9 @@ pub fn can_coerce(from: TypeId, to: TypeId, context: Context) -> bool {
 }
 
 /// Whether PostgreSQL performs an explicit cast without a function: by relabelling or through text.
-pub(in crate::bind) fn casts_without_function(from: TypeId, to: TypeId) -> bool {
+pub(crate) fn casts_without_function(from: TypeId, to: TypeId) -> bool {
     from == to
-        || match method(from, to, Context::Explicit) {
+        || match method(from, to, CastContext::Explicit) {
             Some(Method::Relabel | Method::ByText) => true,
             // Some casts need a procedure here, although they have none in PostgreSQL.
             Some(Method::Call(oid)) => oid >= phantom_types::signature::FIRST_OF_OURS,
@@ -60,7 +63,7 @@ pub(in crate::bind) fn casts_without_function(from: TypeId, to: TypeId) -> bool 
         }
 }
 
-fn method(from: TypeId, to: TypeId, context: Context) -> Option<Method> {
+fn method(from: TypeId, to: TypeId, context: CastContext) -> Option<Method> {
     if let Some(row) = catalog::cast(from, to) {
         let method = match row.how {
             CastHow::Binary => Method::Relabel,
@@ -69,7 +72,7 @@ fn method(from: TypeId, to: TypeId, context: Context) -> Option<Method> {
         return (row.context <= context).then_some(method);
     }
     if let (Some(from), Some(to_element)) = (from.element(), to.element())
-        && (!to.is_vector() || context == Context::Explicit)
+        && (!to.is_vector() || context == CastContext::Explicit)
         && (from == to_element || method(from, to_element, context).is_some())
     {
         return Some(Method::Call(ARRAY_CAST));
@@ -79,8 +82,8 @@ fn method(from: TypeId, to: TypeId, context: Context) -> Option<Method> {
 }
 
 /// The assignment cast of a value that is no row; `None` if there is none.
-pub(in crate::bind) fn assignment_cast(value: Expr, ty: TypeId) -> Option<Expr> {
-    let method = method(value.ty, ty, Context::Assignment)?;
+pub(crate) fn assignment_cast(value: Expr, ty: TypeId) -> Option<Expr> {
+    let method = method(value.ty, ty, CastContext::Assignment)?;
     Some(cast_by(&method, value, ty, NO_TYPMOD))
 }
 
@@ -88,7 +91,7 @@ fn cast_by(method: &Method, value: Expr, ty: TypeId, typmod: i32) -> Expr {
     let kind = match *method {
         // The length of a bit string decides which bits of an integer it takes.
         Method::Call(oid) if ty == TypeId::BIT && value.ty.is_integer() => {
-            let length = Expr::constant(Datum::Int4(typmod), TypeId::INT4);
+            let length = int4(typmod);
             ExprKind::Call(oid, vec![value, length])
         }
         Method::Call(oid) => ExprKind::Call(oid, vec![value]),
@@ -103,13 +106,13 @@ fn limited(value: Expr, ty: TypeId, typmod: i32, explicit: bool) -> Expr {
     let cast = if ty.is_array() && ty.has_modifiers() {
         Some(Method::Call(ARRAY_LIMIT))
     } else {
-        method(ty, ty, Context::Implicit)
+        method(ty, ty, CastContext::Implicit)
     };
     let Some(Method::Call(oid)) = cast else { return value };
     let takes = catalog::procedure(oid).map_or(0, |procedure| procedure.args.len());
-    let mut arguments = vec![value, Expr::constant(Datum::Int4(typmod), TypeId::INT4)];
+    let mut arguments = vec![value, int4(typmod)];
     if takes == 3 {
-        arguments.push(Expr::constant(Datum::Bool(explicit), TypeId::BOOL));
+        arguments.push(Expr::truth(explicit));
     }
     Expr { kind: ExprKind::Call(oid, arguments), ty, typmod }
 }
@@ -130,8 +133,8 @@ pub(super) fn common_of(
         }
         if chosen == TypeId::RECORD
             || !chosen.is_preferred()
-                && can_coerce(chosen, ty, Context::Implicit)
-                && !can_coerce(ty, chosen, Context::Implicit)
+                && can_coerce(chosen, ty, CastContext::Implicit)
+                && !can_coerce(ty, chosen, CastContext::Implicit)
         {
             chosen = ty;
         }
@@ -139,7 +142,137 @@ pub(super) fn common_of(
     Ok(chosen)
 }
 
+/// The result of a cast to a base type. If the cast has changed nothing but the domain, a relabelling stands for it,
+/// so that it is printed with the expression.
+pub(super) fn without_domain(value: TypedExpr) -> Expr {
+    match value.declared {
+        DeclaredType::Base | DeclaredType::Row(_) => value.expr,
+        DeclaredType::Domain(_) | DeclaredType::Mixed => Expr {
+            ty: value.ty,
+            typmod: value.typmod,
+            kind: ExprKind::Relabel(Box::new(value.expr)),
+        },
+    }
+}
+
+/// Undoes `without_domain` for a column that is passed to a built-in function, if the declared type removes the domain
+/// anyway. `lower(name::text)` then equals `lower(name)`, as in GROUP BY.
+pub(crate) fn as_argument(declared: TypeId, value: TypedExpr) -> TypedExpr {
+    let is_same_column = |of: &Expr| {
+        matches!(of.kind, ExprKind::Column { .. }) && (of.ty, of.typmod) == (value.ty, value.typmod)
+    };
+    match value.expr.kind {
+        ExprKind::Relabel(of) if !declared.is_pseudo() && is_same_column(&of) => (*of).into(),
+        _ => value,
+    }
+}
+
+impl Resolver<'_> {
+    /// The common type of several values, as for CASE, COALESCE and IN.
+    ///
+    /// # Errors
+    /// `42804` at the position of the first value that does not match the earlier ones, or `42846` if both are rows.
+    pub(crate) fn common_type(self, values: &[(&TypedExpr, i32)], context: &str) -> Result<TypeId> {
+        let rows = values.iter().map(|(value, location)| (value.row_type(), *location));
+        check_row_types(self, rows, context)?;
+        let types = values.iter().map(|(value, location)| (value.ty, *location));
+        common_of(types).map_err(|(chosen, ty, location)| {
+            let message = format!(
+                "{context} types {} and {} cannot be matched",
+                self.type_name(chosen),
+                self.type_name(ty)
+            );
+            self.context.error(sqlstate::DATATYPE_MISMATCH, location, message)
+        })
+    }
+}
+
+impl BindContext<'_> {
+    /// Packs the modifiers after a type name. Strings and identifiers among them are parsed as
+    /// numbers.
+    fn type_modifier(&self, ty: TypeId, name: &protobuf::TypeName) -> Result<i32> {
+        let mut modifiers = Vec::with_capacity(name.typmods.len());
+        for modifier in &name.typmods {
+            let text = match inner(Some(modifier)) {
+                Some(Node::AConst(constant)) if !constant.isnull => match &constant.val {
+                    None => Some("0".to_owned()),
+                    Some(Val::Ival(value)) => Some(value.ival.to_string()),
+                    Some(Val::Fval(value)) => Some(value.fval.clone()),
+                    Some(Val::Sval(value)) => Some(value.sval.clone()),
+                    Some(Val::Boolval(_) | Val::Bsval(_)) => None,
+                },
+                Some(Node::ColumnRef(column)) => match strings_of(&column.fields).as_slice() {
+                    [word] if column.fields.len() == 1 => Some((*word).to_owned()),
+                    _ => None,
+                },
+                _ => None,
+            };
+            let Some(text) = text else {
+                let message = "type modifiers must be simple constants or identifiers";
+                return Err(self.error(sqlstate::SYNTAX_ERROR, name.location, message));
+            };
+            modifiers.push(text);
+        }
+        // A type without modifiers rejects them before they are parsed.
+        let are_read = ty.has_modifiers();
+        let mut numbers = Vec::with_capacity(modifiers.len());
+        for text in modifiers {
+            let number = if are_read {
+                let read = format::read_literal(TypeId::INT4, NO_TYPMOD, &text, self.eval);
+                self.at(name.location, read)?.0
+            } else {
+                Datum::Int4(0)
+            };
+            let Datum::Int4(number) = number else { unreachable!("an int4 was read") };
+            numbers.push(number);
+        }
+        self.at(name.location, ty.pack_typmod(&numbers))
+    }
+}
+
 impl Binder<'_> {
+    /// An explicit cast to a type without a modifier.
+    pub(crate) fn cast(&mut self, value: Expr, ty: TypeId, location: i32) -> Result<Expr> {
+        self.coerce(value, ty, NO_TYPMOD, CastContext::Explicit, location)
+    }
+
+    /// An implicit cast, which keeps the modifier of a value that has the type already.
+    pub(crate) fn cast_implicitly(
+        &mut self,
+        value: Expr,
+        ty: TypeId,
+        location: i32,
+    ) -> Result<Expr> {
+        self.coerce(value, ty, NO_TYPMOD, CastContext::Implicit, location)
+    }
+
+    /// Like `cast_implicitly`. A value that needs no cast keeps its domain or row type.
+    pub(crate) fn coerce_operand(
+        &mut self,
+        value: TypedExpr,
+        ty: TypeId,
+        location: i32,
+    ) -> Result<TypedExpr> {
+        self.coerce_typed(value, ty, NO_TYPMOD, CastContext::Implicit, location)
+    }
+
+    /// Like `coerce`. A value that needs no cast keeps its domain or row type.
+    #[inline(never)]
+    pub fn coerce_typed(
+        &mut self,
+        value: TypedExpr,
+        ty: TypeId,
+        typmod: i32,
+        context: CastContext,
+        location: i32,
+    ) -> Result<TypedExpr> {
+        let keeps_modifier =
+            value.typmod == typmod || typmod == NO_TYPMOD && context != CastContext::Explicit;
+        let declared =
+            if value.ty == ty && keeps_modifier { value.declared } else { DeclaredType::Base };
+        Ok(TypedExpr::new(self.coerce(value.expr, ty, typmod, context, location)?, declared))
+    }
+
     /// Coerces a value to a type and modifier.
     ///
     /// # Errors
@@ -150,7 +283,7 @@ impl Binder<'_> {
         value: Expr,
         ty: TypeId,
         typmod: i32,
-        context: Context,
+        context: CastContext,
         location: i32,
     ) -> Result<Expr> {
         if let ExprKind::Collate(collate, of) = value.kind {
@@ -188,25 +321,30 @@ impl Binder<'_> {
         if makes_rows {
             return checked_fields(self, typed);
         }
-        if typed.typmod == typmod || (typmod == NO_TYPMOD && context != Context::Explicit) {
+        if typed.typmod == typmod || (typmod == NO_TYPMOD && context != CastContext::Explicit) {
             return Ok(typed);
         }
         if typmod == NO_TYPMOD {
             // A cast to the bare type drops the modifier.
             return Ok(Expr { kind: ExprKind::Relabel(Box::new(typed)), ty, typmod });
         }
-        Ok(limited(typed, ty, typmod, context == Context::Explicit))
+        Ok(limited(typed, ty, typmod, context == CastContext::Explicit))
+    }
+
+    /// Like `settle`, for a value that keeps its declared type.
+    pub(crate) fn settle_typed(&mut self, value: TypedExpr, location: i32) -> Result<TypedExpr> {
+        Ok(TypedExpr::new(self.settle(value.expr, location)?, value.declared))
     }
 
     /// Gives an unknown value the type that PostgreSQL falls back to: text.
     ///
     /// # Errors
     /// `42P08`, at `location`, for a parameter that has got another type since it was bound.
-    pub(in crate::bind) fn settle(&mut self, value: Expr, location: i32) -> Result<Expr> {
+    pub(crate) fn settle(&mut self, value: Expr, location: i32) -> Result<Expr> {
         if value.ty != TypeId::UNKNOWN {
             return Ok(value);
         }
-        self.coerce(value, TypeId::TEXT, NO_TYPMOD, Context::Implicit, location)
+        self.cast_implicitly(value, TypeId::TEXT, location)
     }
 
     fn literal(&mut self, value: Expr, (ty, typmod): (TypeId, i32), location: i32) -> Result<Expr> {
@@ -215,7 +353,7 @@ impl Binder<'_> {
             unreachable!("the caller matched the variant")
         };
         type_usage::note(self, ty);
-        let Datum::Text(text) = datum else { return Ok(Expr::constant(Datum::Null, ty)) };
+        let Datum::Text(text) = datum else { return Ok(Expr::null(ty)) };
         if ty == TypeId::TEXT {
             return Ok(Expr::constant(Datum::Text(text), ty)); // The literal needs no parsing.
         }
@@ -248,10 +386,10 @@ impl Binder<'_> {
             if ty == TypeId::REGTYPE {
                 type_usage::note(self, TypeId(oid));
             }
-            if ty == TypeId::REGCLASS && self.views.is_empty() {
+            if ty == TypeId::REGCLASS && self.source.views.is_empty() {
                 let checked = check_literal(self, &text, oid);
                 self.at(location, checked)?;
-                self.read.push(ViewTable::of_literal(&text, oid));
+                self.definition.tables.push(ViewTable::of_literal(&text, oid));
             }
         }
         Ok(Expr::constant(datum, ty))
@@ -259,8 +397,7 @@ impl Binder<'_> {
 
     /// Infers the type of a parameter that was untyped at `location`.
     fn typed_parameter(&mut self, index: u16, ty: TypeId, location: i32) -> Result<Expr> {
-        let slot =
-            self.parameters.get_mut(usize::from(index)).expect("binding a parameter made its slot");
+        let slot = &mut self.parameters.0[usize::from(index)].ty;
         match slot {
             Some(known) if *known != ty => {
                 let known = *known;
@@ -273,74 +410,49 @@ impl Binder<'_> {
                     self.type_name(known),
                     self.type_name(ty)
                 ));
-                Err(self.located(location, error))
+                Err(self.context.located(location, error))
             }
             slot => {
                 *slot = Some(ty);
-                Ok(Expr { kind: ExprKind::Param(index), ty, typmod: NO_TYPMOD })
+                Ok(variable(index, ty))
             }
         }
     }
 
     /// Coerces a condition to boolean. Errors name `clause`.
     pub(super) fn boolean(&mut self, value: Expr, clause: &str, location: i32) -> Result<Expr> {
-        if !can_coerce(value.ty, TypeId::BOOL, Context::Implicit) {
+        if !can_coerce(value.ty, TypeId::BOOL, CastContext::Implicit) {
             let message = format!(
                 "argument of {clause} must be type boolean, not type {}",
                 self.type_name(value.ty)
             );
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
         }
-        self.coerce(value, TypeId::BOOL, NO_TYPMOD, Context::Implicit, location)
+        self.cast_implicitly(value, TypeId::BOOL, location)
     }
 
     /// Coerces LIMIT and OFFSET to int8.
-    pub(in crate::bind) fn row_count(
-        &mut self,
-        value: Expr,
-        clause: &str,
-        location: i32,
-    ) -> Result<Expr> {
-        if !can_coerce(value.ty, TypeId::INT8, Context::Assignment) {
+    pub(crate) fn row_count(&mut self, value: Expr, clause: &str, location: i32) -> Result<Expr> {
+        if !can_coerce(value.ty, TypeId::INT8, CastContext::Assignment) {
             let message = format!(
                 "argument of {clause} must be type bigint, not type {}",
                 self.type_name(value.ty)
             );
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
         }
-        self.coerce(value, TypeId::INT8, NO_TYPMOD, Context::Assignment, location)
-    }
-
-    /// The common type of several values, as for CASE, COALESCE and IN.
-    ///
-    /// # Errors
-    /// `42804` at the position of the first value that does not match the earlier ones, or `42846` if both are rows.
-    pub(in crate::bind) fn common_type(
-        &self,
-        values: &[(&Expr, i32)],
-        context: &str,
-    ) -> Result<TypeId> {
-        let rows = values.iter().map(|(value, location)| (named_row_type(self, value), *location));
-        check_row_types(self, rows, context)?;
-        let types = values.iter().map(|(value, location)| (value.ty, *location));
-        common_of(types).map_err(|(chosen, ty, location)| {
-            let message = format!(
-                "{context} types {} and {} cannot be matched",
-                self.type_name(chosen),
-                self.type_name(ty)
-            );
-            self.error(sqlstate::DATATYPE_MISMATCH, location, message)
-        })
+        self.coerce(value, TypeId::INT8, NO_TYPMOD, CastContext::Assignment, location)
     }
 
     /// Resolves a type name to a type and modifier.
     pub fn resolve_type(&mut self, name: &protobuf::TypeName) -> Result<(TypeId, i32)> {
         let words = strings_of(&name.names);
-        let (schema, word) = qualified(&words, self.database())?;
+        let (schema, word) = qualified(&words, self.context.database())?;
         // A view keeps its types when their schema is renamed.
-        if let Some(schema) = schema.filter(|_| !is_kept(name) && self.views.is_empty()) {
-            self.at(name.location, self.check_schema(schema))?;
-            self.at(name.location, check_usage(self, schema))?;
+        if let Some(schema) =
+            schema.filter(|_| !is_named_by_oid(name) && self.source.views.is_empty())
+        {
+            self.at(name.location, self.context.check_schema(schema))?;
+            self.at(name.location, check_usage(self.resolver(), schema))?;
         }
         let in_catalog = matches!(schema, None | Some("pg_catalog"));
         let found = TypeId::from_name(word)
@@ -362,13 +474,13 @@ impl Binder<'_> {
         let is_foreign = in_catalog && unsupported::is_foreign_type(word)
             || unsupported::is_system_relation(schema.unwrap_or("pg_catalog"), word)
 // A table's row type.
-|| found.is_none() && self.relation(schema.unwrap_or_default(), word).is_some_and(|it| it.sequence.is_none());
+|| found.is_none() && self.resolver().relation(schema.unwrap_or_default(), word).is_some_and(|table| table.sequence.is_none());
         let is_array = !name.array_bounds.is_empty() && !name.pct_type && !name.setof;
         if is_array
             && let Some(element) = found
             && let Some(array) = element.array()
         {
-            return Ok((array, self.type_modifier(element, name)?));
+            return Ok((array, self.context.type_modifier(element, name)?));
         }
         let shown = match found {
             Some(ty) => self.type_name(ty),
@@ -382,53 +494,12 @@ impl Binder<'_> {
         };
         let is_of_type = !before.is_empty() || !behind.is_empty();
         match found {
-            Some(ty) if !is_of_type => Ok((ty, self.type_modifier(ty, name)?)),
+            Some(ty) if !is_of_type => Ok((ty, self.context.type_modifier(ty, name)?)),
             None if !is_foreign && !name.pct_type => {
                 let message = format!("type \"{}{behind}\" does not exist", words.join("."));
                 Err(self.error(sqlstate::UNDEFINED_OBJECT, name.location, message))
             }
             _ => Err(self.unsupported(name.location, format!("type {before}{shown}{behind}"))),
         }
-    }
-
-    /// Packs the modifiers after a type name. Strings and identifiers among them are parsed as
-    /// numbers.
-    fn type_modifier(&mut self, ty: TypeId, name: &protobuf::TypeName) -> Result<i32> {
-        let mut modifiers = Vec::with_capacity(name.typmods.len());
-        for modifier in &name.typmods {
-            let text = match inner(Some(modifier)) {
-                Some(Node::AConst(constant)) if !constant.isnull => match &constant.val {
-                    None => Some("0".to_owned()),
-                    Some(Val::Ival(value)) => Some(value.ival.to_string()),
-                    Some(Val::Fval(value)) => Some(value.fval.clone()),
-                    Some(Val::Sval(value)) => Some(value.sval.clone()),
-                    Some(Val::Boolval(_) | Val::Bsval(_)) => None,
-                },
-                Some(Node::ColumnRef(column)) => match strings_of(&column.fields).as_slice() {
-                    [word] if column.fields.len() == 1 => Some((*word).to_owned()),
-                    _ => None,
-                },
-                _ => None,
-            };
-            let Some(text) = text else {
-                let message = "type modifiers must be simple constants or identifiers";
-                return Err(self.error(sqlstate::SYNTAX_ERROR, name.location, message));
-            };
-            modifiers.push(text);
-        }
-        // A type without modifiers rejects them before they are parsed.
-        let are_read = ty.has_modifiers();
-        let mut numbers = Vec::with_capacity(modifiers.len());
-        for text in modifiers {
-            let number = if are_read {
-                let read = format::read_literal(TypeId::INT4, NO_TYPMOD, &text, self.context.eval);
-                self.at(name.location, read)?.0
-            } else {
-                Datum::Int4(0)
-            };
-            let Datum::Int4(number) = number else { unreachable!("an int4 was read") };
-            numbers.push(number);
-        }
-        self.at(name.location, ty.pack_typmod(&numbers))
     }
 }

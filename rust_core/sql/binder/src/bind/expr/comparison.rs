@@ -7,16 +7,55 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AExprKind};
 use phantom_base::Result;
 use phantom_ir::bound::{Expr, ExprKind};
-use phantom_types::{NO_TYPMOD, TypeId};
+use phantom_types::TypeId;
+use phantom_types::postgres::CastContext;
 
-use super::coerce::{Context, can_coerce};
+use super::coerce::can_coerce;
 use super::domain_arrays::DomainArray;
-use super::domains::domain_of;
+use super::operator::ResolvedOperator;
 use super::{is_null_test, not};
-use crate::bind::{Binder, inner};
+use crate::bind::{Binder, DeclaredType, QueryLevel, Resolver, TypedExpr, inner};
+
+impl Resolver<'_> {
+    /// The common type of the needle and a list of at least two values, if there is one.
+    fn type_of_set<'e>(
+        self,
+        needle: &'e TypedExpr,
+        values: impl Iterator<Item = &'e TypedExpr>,
+    ) -> Option<TypeId> {
+        let all: Vec<(&TypedExpr, i32)> =
+            std::iter::once(needle).chain(values).map(|value| (value, -1)).collect();
+        // Beside an array of a domain, each comparison converts its literal.
+        if all.len() <= 2 || DomainArray::of(self.context.catalog, needle.declared).is_some() {
+            return None;
+        }
+        let common = self.common_type(&all, "IN").ok()?;
+        let takes =
+            |(value, _): &(&TypedExpr, i32)| can_coerce(value.ty, common, CastContext::Implicit);
+        all.iter().all(takes).then_some(common)
+    }
+}
+
+impl QueryLevel {
+    /// Whether an expression reads columns, aggregates' arguments included.
+    fn reads_columns(&self, expr: &Expr) -> bool {
+        expr.any(&mut |expr| match expr.kind {
+            ExprKind::Column { .. } => true,
+            ExprKind::AggregateRef(at) => {
+                let aggregate = self.aggregates.get(usize::from(at));
+                aggregate.is_some_and(|aggregate| {
+                    let mut read = aggregate.arguments.iter().chain(&aggregate.filter);
+                    read.any(Expr::reads_columns)
+                })
+            }
+            _ => false,
+        })
+    }
+}
 
 impl Binder<'_> {
-    pub(in crate::bind) fn distinct(&mut self, expr: &protobuf::AExpr) -> Result<Expr> {
+    #[inline(never)]
+    pub(crate) fn distinct(&mut self, expr: &protobuf::AExpr) -> Result<Expr> {
         let negated = expr.kind() == AExprKind::AexprNotDistinct;
         let sides = [expr.lexpr.as_deref(), expr.rexpr.as_deref()];
         let is_null = |side| matches!(inner(side), Some(Node::AConst(constant)) if constant.isnull);
@@ -27,34 +66,51 @@ impl Binder<'_> {
                 if let Some(distinct) = self.distinct_rows(expr)? {
                     return Ok(if negated { not(distinct) } else { distinct });
                 }
-                let (equal, left, right) = self.equality(expr)?;
-                let distinct = ExprKind::Distinct(equal, Box::new(left), Box::new(right));
-                let distinct = Expr::condition(distinct);
+                let left = self.child(expr.lexpr.as_deref())?;
+                let right = self.child(expr.rexpr.as_deref())?;
+                let distinct = self.is_distinct(left, right, expr.location)?;
                 return Ok(if negated { not(distinct) } else { distinct });
             }
         };
-        let value = self.presence_of_row(inner(other))?.map_or_else(|| self.child(other), Ok)?;
+        let value = self
+            .presence_of_row(inner(other))?
+            .map_or_else(|| self.child(other).map(|value| value.expr), Ok)?;
         let is_null = is_null_test(value);
         Ok(if negated { is_null } else { not(is_null) })
     }
 
-    /// The equality procedure for two operands, and the operands coerced to its types.
-    pub(super) fn equality(&mut self, expr: &protobuf::AExpr) -> Result<(u32, Expr, Expr)> {
+    /// Binds NULLIF. Its value keeps a row type, but no domain.
+    #[inline(never)]
+    pub(super) fn null_if(&mut self, expr: &protobuf::AExpr) -> Result<TypedExpr> {
         let left = self.child(expr.lexpr.as_deref())?;
         let right = self.child(expr.rexpr.as_deref())?;
-        self.equal(left, right, expr.location)
+        let ResolvedOperator { procedure, left, right, .. } =
+            self.resolve_binary("=", left, right, expr.location)?;
+        let (ty, typmod) = (left.ty, left.typmod);
+        let kind = ExprKind::NullIf(procedure, Box::new(left.expr), Box::new(right.expr));
+        Ok(TypedExpr::new(
+            Expr { kind, ty, typmod },
+            left.declared.table().map_or_default(DeclaredType::Row),
+        ))
     }
 
-    pub(in crate::bind) fn equal(
+    /// `left IS DISTINCT FROM right`.
+    pub(crate) fn is_distinct(
         &mut self,
-        left: Expr,
-        right: Expr,
+        left: TypedExpr,
+        right: TypedExpr,
         location: i32,
-    ) -> Result<(u32, Expr, Expr)> {
-        let bound = self.resolve_binary("=", left, right, location)?;
-        Ok((bound.procedure, bound.left, bound.right))
+    ) -> Result<Expr> {
+        let ResolvedOperator { procedure, left, right, .. } =
+            self.resolve_binary("=", left, right, location)?;
+        Ok(Expr::condition(ExprKind::Distinct(
+            procedure,
+            Box::new(left.expr),
+            Box::new(right.expr),
+        )))
     }
 
+    #[inline(never)]
     pub(super) fn in_list(&mut self, expr: &protobuf::AExpr, negated: bool) -> Result<Expr> {
         let Some(Node::List(list)) = inner(expr.rexpr.as_deref()) else {
             return Err(self.unsupported(expr.location, "IN with a subquery"));
@@ -69,10 +125,12 @@ impl Binder<'_> {
         }
         // Several values without column references form one set. The others are compared one by
         // one.
-        let is_value = |expr: &Expr| !self.reads_columns(expr);
+        let is_value = |expr: &TypedExpr| !self.level.reads_columns(expr);
         let mut conditions = Vec::with_capacity(bound.len());
         let mut needle = needle;
-        if let Some(common) = self.type_of_set(&needle, bound.iter().filter(|e| is_value(e))) {
+        if let Some(common) =
+            self.resolver().type_of_set(&needle, bound.iter().filter(|e| is_value(e)))
+        {
             let (values, others) = bound.into_iter().partition(is_value);
             conditions.push(self.in_set(&needle, values, (common, negated), expr.location)?);
             needle = self.again(&needle)?;
@@ -80,8 +138,8 @@ impl Binder<'_> {
         }
         let name = if negated { "<>" } else { "=" };
         for other in bound {
-            let needle = self.copy(&needle)?;
-            conditions.push(self.binary_operator(name, needle, other, expr.location)?);
+            let needle = self.range_table.copy_typed(&needle)?;
+            conditions.push(self.binary_operator(name, needle, other, expr.location)?.expr);
         }
         Ok(match conditions.len() {
             1 => conditions.pop().expect("one condition is left"),
@@ -90,50 +148,16 @@ impl Binder<'_> {
         })
     }
 
-    /// The common type of the needle and a list of at least two values, if there is one.
-    fn type_of_set<'e>(
-        &self,
-        needle: &'e Expr,
-        values: impl Iterator<Item = &'e Expr>,
-    ) -> Option<TypeId> {
-        let all: Vec<(&Expr, i32)> =
-            std::iter::once(needle).chain(values).map(|value| (value, -1)).collect();
-        // Beside an array of a domain, each comparison converts its literal.
-        if all.len() <= 2
-            || DomainArray::of(self.context.catalog, domain_of(self, needle)).is_some()
-        {
-            return None;
-        }
-        let common = self.common_type(&all, "IN").ok()?;
-        let takes = |(value, _): &(&Expr, i32)| can_coerce(value.ty, common, Context::Implicit);
-        all.iter().all(takes).then_some(common)
-    }
-
-    /// Whether an expression reads columns, aggregates' arguments included.
-    fn reads_columns(&self, expr: &Expr) -> bool {
-        expr.any(&mut |expr| match expr.kind {
-            ExprKind::Column { .. } => true,
-            ExprKind::AggregateRef(at) => {
-                let aggregate = self.level.aggregates.get(usize::from(at));
-                aggregate.is_some_and(|aggregate| {
-                    let mut read = aggregate.arguments.iter().chain(&aggregate.filter);
-                    read.any(Expr::reads_columns)
-                })
-            }
-            _ => false,
-        })
-    }
-
     fn in_set(
         &mut self,
-        needle: &Expr,
-        values: Vec<Expr>,
+        needle: &TypedExpr,
+        values: Vec<TypedExpr>,
         (common, negated): (TypeId, bool),
         location: i32,
     ) -> Result<Expr> {
         let mut list = Vec::with_capacity(values.len());
         for value in values {
-            list.push(self.coerce(value, common, NO_TYPMOD, Context::Implicit, location)?);
+            list.push(self.coerce_operand(value, common, location)?);
         }
         let stand_in = list.first().cloned().expect("values are not empty");
         let mut needle = needle.clone();
@@ -146,11 +170,11 @@ impl Binder<'_> {
         let wanted = bound.right.ty;
         let mut coerced = Vec::with_capacity(list.len());
         for value in list {
-            coerced.push(self.coerce(value, wanted, NO_TYPMOD, Context::Implicit, location)?);
+            coerced.push(self.cast_implicitly(value.expr, wanted, location)?);
         }
         let found = Expr::condition(ExprKind::In {
             equal: bound.procedure,
-            needle: Box::new(bound.left),
+            needle: Box::new(bound.left.expr),
             list: coerced,
         });
         Ok(if negated { not(found) } else { found })

@@ -10,13 +10,18 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::UserType;
 use phantom_functions::catalog::{MAKE_ROW, ROW_FIELD, ROW_NULL_TEST, ROW_TO_RECORD};
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_types::postgres::CastContext;
 use phantom_types::{Array, Datum, NO_TYPMOD, TypeId};
 
-use super::coerce::{Context, can_coerce};
-use super::location_of;
+use super::coerce::can_coerce;
 use super::whole_rows::use_columns;
-use crate::bind::scope::{Scope, Visible};
-use crate::bind::{Binder, inner, string_of, strings_of, view};
+use super::{location_of, text};
+use crate::bind::row_types::row_of_table;
+use crate::bind::scope::{NamedValue, Scope};
+use crate::bind::{
+    BindContext, Binder, DeclaredType, TypedExpr, exprs_of, inner, string_of, strings_of, view,
+    wrapped,
+};
 
 /// PostgreSQL's limit on the fields of `ROW(..)`.
 const FIELDS_MAX: usize = 1664;
@@ -34,60 +39,85 @@ fn names_list<'n>(names: impl Iterator<Item = &'n str>) -> Expr {
 pub(super) fn made_row(ty: TypeId, names: Expr, fields: Vec<Expr>) -> Expr {
     let types: Vec<Datum> = fields.iter().map(|field| Datum::Oid(field.ty.0)).collect();
     let arguments = [list(TypeId::OID_ARRAY, &types), names].into_iter().chain(fields).collect();
-    Expr { kind: ExprKind::Call(MAKE_ROW, arguments), ty, typmod: NO_TYPMOD }
+    Expr::call(MAKE_ROW, arguments, ty)
+}
+
+/// An anonymous record, as `ROW(..)` makes it.
+pub(super) fn unnamed_row(fields: Vec<TypedExpr>) -> Expr {
+    made_row(TypeId::RECORD, Expr::null(TypeId::TEXT_ARRAY), exprs_of(fields))
 }
 
 /// An anonymous record of named values.
-pub(in crate::bind) fn named_row(fields: Vec<Visible>) -> Expr {
-    let names = names_list(fields.iter().map(|it| &*it.name));
-    made_row(TypeId::RECORD, names, fields.into_iter().map(|it| it.value).collect())
+pub(crate) fn named_row(fields: Vec<NamedValue>) -> Expr {
+    let names = names_list(fields.iter().map(|column| &*column.name));
+    made_row(TypeId::RECORD, names, fields.into_iter().map(|field| field.value.expr).collect())
 }
 
 /// `IS NULL` or `IS NOT NULL` of a row value, which tests all of its fields.
-pub(in crate::bind) fn row_is_null(row: Expr, is_null: bool) -> Expr {
-    let is_null = Expr::constant(Datum::Bool(is_null), TypeId::BOOL);
+pub(crate) fn row_is_null(row: Expr, is_null: bool) -> Expr {
+    let is_null = Expr::truth(is_null);
     Expr::condition(ExprKind::Call(ROW_NULL_TEST, vec![row, is_null]))
 }
 
 /// The field with index `at` of a composite value.
-fn field_at(row: Expr, of: &UserType, at: usize) -> Visible {
+fn field_at(row: Expr, of: &UserType, at: usize) -> NamedValue {
     let column = of.columns.get(at).expect("the field exists");
     let index = Datum::Int4(i32::try_from(at).expect("a type has few attributes"));
-    let name = Expr::constant(Datum::text(&column.name), TypeId::TEXT);
+    let name = text(&column.name);
     let kind = ExprKind::Call(ROW_FIELD, vec![row, Expr::constant(index, TypeId::INT4), name]);
-    Visible {
+    NamedValue {
         name: column.name.clone(),
-        value: Expr { kind, ty: column.ty, typmod: column.typmod },
+        value: TypedExpr::new(
+            Expr { kind, ty: column.ty, typmod: column.typmod },
+            DeclaredType::of_domain(column.domain),
+        ),
     }
 }
 
 /// The composite value whose fields these are, in order, if there is one.
-fn source_of(fields: &[Visible], count: impl Fn(TypeId) -> usize) -> Option<&Expr> {
-    fn source((at, field): (i32, &Visible)) -> Option<&Expr> {
+fn source_of(fields: &[NamedValue], count: impl Fn(TypeId) -> usize) -> Option<&Expr> {
+    fn source((at, field): (i32, &NamedValue)) -> Option<&Expr> {
         let ExprKind::Call(ROW_FIELD, arguments) = &field.value.kind else { return None };
         let [row, index, _] = arguments.as_slice() else { return None };
         (index.kind == ExprKind::Const(Datum::Int4(at))).then_some(row)
     }
     let mut sources = (0..).zip(fields).map(source);
     let first = sources.next()??;
-    (sources.all(|it| it == Some(first)) && count(first.ty) == fields.len()).then_some(first)
+    (sources.all(|source| source == Some(first)) && count(first.ty) == fields.len())
+        .then_some(first)
+}
+
+impl BindContext<'_> {
+    /// The field with this name among those of a record that is written out.
+    fn written_field(
+        &self,
+        fields: Vec<NamedValue>,
+        name: &str,
+        location: i32,
+    ) -> Result<TypedExpr> {
+        let field = fields.into_iter().find(|field| field.name == name);
+        field.map(|field| field.value).ok_or_else(|| {
+            let message = format!("could not identify column \"{name}\" in record data type");
+            self.error(sqlstate::UNDEFINED_COLUMN, location, message)
+        })
+    }
 }
 
 impl Binder<'_> {
     /// The definition of a composite type, on which the statement then depends.
     fn composite(&mut self, ty: TypeId) -> Option<Arc<UserType>> {
-        self.rest_on(ty);
+        self.dependencies.add_type(self.context.catalog, ty);
         self.context.catalog.user_type_by_oid(ty.0).filter(|_| ty.is_composite()).cloned()
     }
 
-    /// Binds `ROW(..)`. Untyped fields stay so, until a cast gives them types.
-    pub(super) fn row_constructor(&mut self, node: &Node) -> Result<Expr> {
+    /// Binds the fields of `ROW(..)`. Untyped ones stay so, until a cast gives them types.
+    pub(super) fn row_constructor(&mut self, node: &Node) -> Result<Vec<TypedExpr>> {
         let fields = self.row_value(Some(node))?.expect("the caller matched the variant");
         if fields.len() > FIELDS_MAX {
             let message = format!("ROW expressions can have at most {FIELDS_MAX} entries");
             return Err(self.error(sqlstate::TOO_MANY_COLUMNS, location_of(node), message));
         }
-        Ok(made_row(TypeId::RECORD, Expr::null(TypeId::TEXT_ARRAY), fields))
+        Ok(fields)
     }
 
     /// Binds a reference to a column, or to the whole row of a FROM item.
@@ -95,7 +125,7 @@ impl Binder<'_> {
         &mut self,
         node: &Node,
         column: &protobuf::ColumnRef,
-    ) -> Result<Expr> {
+    ) -> Result<TypedExpr> {
         let error = match self.column_reference(column) {
             Err(error) if error.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED => error,
             Err(error) if error.sqlstate == sqlstate::UNDEFINED_TABLE => {
@@ -104,29 +134,44 @@ impl Binder<'_> {
             bound => return bound,
         };
         // A stored expression would not follow the table's later columns.
-        let item = self.whole_row(Some(node)).filter(|_| !self.is_kept()).cloned().ok_or(error)?;
+        let item = self
+            .whole_row(Some(node))
+            .filter(|_| !self.level.is_table_expression())
+            .cloned()
+            .ok_or(error)?;
         let fields = self.columns_of_row(&item, column.location)?;
         let catalog = self.context.catalog;
-        let count = |ty: TypeId| catalog.user_type_by_oid(ty.0).map_or(0, |it| it.columns.len());
+        let count = |ty: TypeId| {
+            catalog.user_type_by_oid(ty.0).map_or(0, |user_type| user_type.columns.len())
+        };
         if let Some(value) = source_of(&fields, count) {
-            return Ok(value.clone());
+            return Ok(match value.kind {
+                ExprKind::Column { relation, attnum }
+                    if let Some(range) = self.range_table.entries.get(&relation) =>
+                {
+                    range.typed_column(relation, attnum)
+                }
+                _ => value.clone().into(),
+            });
         }
         let row =
             self.at(column.location, item.unless_lacking(named_row(fields), "the whole row"))?;
-        let table = item.row_type.map(|it| it.table);
-        Ok(crate::bind::described::as_row_of(self, row, table))
+        Ok(TypedExpr::new(
+            row,
+            row_of_table(&self.level, item.row_type.map(|row_type| row_type.table)),
+        ))
     }
 
     /// Binds `variable.field`, if a variable of a routine has that name and a composite type.
-    fn field_of_variable(&mut self, column: &protobuf::ColumnRef) -> Result<Option<Expr>> {
+    fn field_of_variable(&mut self, column: &protobuf::ColumnRef) -> Result<Option<TypedExpr>> {
         let words = strings_of(&column.fields);
         let split = words.split_last().filter(|_| words.len() == column.fields.len());
         let found =
             split.and_then(|(field, name)| Some((*field, self.variables()?.find(name)?.ok()?)));
-        let Some((field, row)) = found.filter(|(_, it)| it.ty.is_composite()) else {
+        let Some((field, row)) = found.filter(|(_, value)| value.ty.is_composite()) else {
             return Ok(None);
         };
-        self.field_named(row, field, column.location).map(Some)
+        self.field_named(row.expr, field, column.location).map(Some)
     }
 
     /// Casts between a composite type and `record`. A record that is not written out goes by way of its text.
@@ -134,14 +179,13 @@ impl Binder<'_> {
         &mut self,
         value: Expr,
         ty: TypeId,
-        context: Context,
+        context: CastContext,
         location: i32,
     ) -> Result<Expr> {
         // A record carries the names of its fields.
         if let Some(of) = self.composite(value.ty).filter(|_| ty == TypeId::RECORD) {
-            let names = names_list(of.columns.iter().map(|it| &*it.name));
-            let kind = ExprKind::Call(ROW_TO_RECORD, vec![value, names]);
-            return Ok(Expr { kind, ty, typmod: NO_TYPMOD });
+            let names = names_list(of.columns.iter().map(|column| &*column.name));
+            return Ok(Expr::call(ROW_TO_RECORD, vec![value, names], ty));
         }
 
         // The only other cast is from a record to a composite type.
@@ -158,7 +202,7 @@ impl Binder<'_> {
 
         // Coerce a row constructor field by field.
         let mut given = arguments.into_iter().skip(2).collect();
-        view::fit_row(self, &mut given, of.columns.iter().map(|it| it.ty));
+        view::fit_row(&self.source, &mut given, of.columns.iter().map(|column| column.ty));
         let mut given = given.into_iter();
         let mut fields = Vec::with_capacity(of.columns.len());
         for (number, column) in (1..).zip(&of.columns) {
@@ -179,19 +223,20 @@ impl Binder<'_> {
     }
 
     /// The fields of a composite value; `None` for any other value.
-    pub(in crate::bind) fn fields_of_value(&mut self, row: &Expr) -> Result<Option<Vec<Visible>>> {
+    pub(crate) fn fields_of_value(&mut self, row: &Expr) -> Result<Option<Vec<NamedValue>>> {
         let Some(of) = self.composite(row.ty) else { return Ok(None) };
-        let fields = (0..of.columns.len()).map(|at| Ok(field_at(self.copy(row)?, &of, at)));
+        let fields =
+            (0..of.columns.len()).map(|at| Ok(field_at(self.range_table.copy(row)?, &of, at)));
         fields.collect::<Result<_>>().map(Some)
     }
 
     /// The field of a row value that has this name.
-    pub(in crate::bind) fn field_named(
+    pub(crate) fn field_named(
         &mut self,
         row: Expr,
         name: &str,
         location: i32,
-    ) -> Result<Expr> {
+    ) -> Result<TypedExpr> {
         if let Some(of) = self.composite(row.ty) {
             let Some(at) = of.columns.iter().position(|column| column.name == name) else {
                 let ty = self.type_name(row.ty);
@@ -201,11 +246,7 @@ impl Binder<'_> {
             return Ok(field_at(row, &of, at).value);
         }
         if let Some(fields) = written_fields(&row) {
-            let message = format!("could not identify column \"{name}\" in record data type");
-            let field = fields.into_iter().find(|it| it.name == name);
-            return field
-                .map(|it| it.value)
-                .ok_or_else(|| self.error(sqlstate::UNDEFINED_COLUMN, location, message));
+            return self.context.written_field(fields, name, location);
         }
         if row.ty == TypeId::RECORD {
             return Err(self
@@ -218,9 +259,22 @@ impl Binder<'_> {
         Err(self.error(sqlstate::WRONG_OBJECT_TYPE, location, message))
     }
 
+    /// Binds the operand of a field selection. For `ROW(..)`, also returns its `written_fields` with their declared types.
+    fn row_operand(&mut self, node: &protobuf::Node) -> Result<(Expr, Option<Vec<NamedValue>>)> {
+        let Some(constructor @ Node::RowExpr(_)) = &node.node else {
+            return Ok((self.child(Some(node))?.expr, None));
+        };
+        let values = self.row_constructor(constructor)?;
+        let row = unnamed_row(values.clone());
+        let mut fields = written_fields(&row);
+        fields.iter_mut().flatten().zip(values).for_each(|(field, value)| field.value = value);
+        Ok((row, fields))
+    }
+
     /// Binds `(value).field`, with any subscripts around it; `None` if no field is selected.
-    pub(super) fn selected_field(&mut self, of: &AIndirection) -> Result<Option<Expr>> {
-        let Some(at) = of.indirection.iter().rposition(|it| string_of(it).is_some()) else {
+    #[inline(never)]
+    pub(super) fn selected_field(&mut self, of: &AIndirection) -> Result<Option<TypedExpr>> {
+        let Some(at) = of.indirection.iter().rposition(|node| string_of(node).is_some()) else {
             return Ok(None);
         };
         let (head, subscripts) = of.indirection.split_at(at + 1);
@@ -242,18 +296,17 @@ impl Binder<'_> {
                 )
             };
             return Ok(Some(
-                fields.into_iter().find(|it| it.name == name).ok_or_else(missing)?.value,
+                fields.into_iter().find(|column| column.name == name).ok_or_else(missing)?.value,
             ));
         }
-        let row = self.child(Some(&row))?;
-        self.field_named(row, name, location).map(Some)
+        match self.row_operand(&row)? {
+            (_, Some(fields)) => self.context.written_field(fields, name, location).map(Some),
+            (row, None) => self.field_named(row, name, location).map(Some),
+        }
     }
 
     /// Expands `(value).*` in a select list; `None` for other targets.
-    pub(in crate::bind) fn starred_fields(
-        &mut self,
-        target: &Node,
-    ) -> Result<Option<Vec<Visible>>> {
+    pub(crate) fn starred_fields(&mut self, target: &Node) -> Result<Option<Vec<NamedValue>>> {
         let Node::AIndirection(of) = target else { return Ok(None) };
         let Some((last, before)) = of.indirection.split_last() else { return Ok(None) };
         if !matches!(inner(Some(last)), Some(Node::AStar(_))) {
@@ -276,8 +329,8 @@ impl Binder<'_> {
         }
 
         // Any other value needs a composite type.
-        let row = self.child(Some(&row))?;
-        match self.fields_of_value(&row)?.or_else(|| written_fields(&row)) {
+        let (row, written) = self.row_operand(&row)?;
+        match self.fields_of_value(&row)?.or(written).or_else(|| written_fields(&row)) {
             Some(fields) => Ok(Some(fields)),
             None if row.ty == TypeId::RECORD => {
                 Err(Error::unsupported("expanding an anonymous record"))
@@ -290,11 +343,7 @@ impl Binder<'_> {
     }
 
     /// Replaces the composite columns of a function in FROM by their fields, and applies the column aliases.
-    pub(in crate::bind) fn spread_rows(
-        &mut self,
-        scope: &mut Scope,
-        alias: &protobuf::Alias,
-    ) -> Result<()> {
+    pub(crate) fn spread_rows(&mut self, scope: &mut Scope, alias: &protobuf::Alias) -> Result<()> {
         let mut columns = Vec::new();
         for column in std::mem::take(&mut scope.visible) {
             columns.extend(self.fields_of_value(&column.value)?.unwrap_or_else(|| vec![column]));
@@ -320,21 +369,21 @@ fn with_parts(of: &AIndirection, parts: &[protobuf::Node]) -> protobuf::Node {
         return of.arg.as_deref().cloned().unwrap_or_default();
     }
     let shorter = AIndirection { arg: of.arg.clone(), indirection: parts.to_vec() };
-    protobuf::Node { node: Some(Node::AIndirection(Box::new(shorter))) }
+    wrapped(Node::AIndirection(Box::new(shorter)))
 }
 
 /// Binds a cast to a table's row type as a record; `None` for any other cast.
 #[inline(never)]
-pub(super) fn cast_record(binder: &mut Binder<'_>, cast: &Node) -> Result<Option<Expr>> {
+pub(super) fn cast_record(binder: &mut Binder<'_>, cast: &Node) -> Result<Option<TypedExpr>> {
     let Some((presence, fields)) = binder.cast_row(Some(cast))? else { return Ok(None) };
     let row = named_row(fields).only_if(super::not(super::is_null_test(presence)));
-    let Node::TypeCast(cast) = cast else { return Ok(Some(row)) };
-    let table = cast.type_name.as_ref().and_then(|name| binder.table_named(name));
-    Ok(Some(crate::bind::described::as_row_of(binder, row, table.map(|it| it.oid))))
+    let Node::TypeCast(cast) = cast else { return Ok(Some(row.into())) };
+    let table = cast.type_name.as_ref().and_then(|name| binder.resolver().table_named(name));
+    Ok(Some(TypedExpr::new(row, row_of_table(&binder.level, table.map(|table| table.oid)))))
 }
 
 /// The fields of a record that is written out, unless leaving one out would skip an effect.
-fn written_fields(row: &Expr) -> Option<Vec<Visible>> {
+fn written_fields(row: &Expr) -> Option<Vec<NamedValue>> {
     let ExprKind::Call(MAKE_ROW, arguments) = &row.kind else { return None };
     let name = |at: usize| match &arguments[1].kind {
         ExprKind::Const(Datum::Array(names)) => {
@@ -345,6 +394,6 @@ fn written_fields(row: &Expr) -> Option<Vec<Visible>> {
     let fields = arguments[2..]
         .iter()
         .enumerate()
-        .map(|(at, it)| Visible { name: name(at), value: it.clone() });
+        .map(|(at, expr)| NamedValue { name: name(at), value: expr.clone().into() });
     (!row.may_be_volatile()).then(|| fields.collect())
 }

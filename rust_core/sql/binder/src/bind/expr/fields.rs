@@ -9,35 +9,36 @@ use std::borrow::Cow;
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_ir::bound::Expr;
 
 use crate::bind::names::column_name;
 use crate::bind::query::rows::set_named;
-use crate::bind::{Binder, inner, string_of};
+use crate::bind::{Binder, TypedExpr, inner, string_of, word, wrapped};
 
 /// Separates a row's name from a field's name. It is a Unicode noncharacter, reserved for internal
 /// use.
 const SEPARATOR: char = '\u{FDD0}';
 
 /// The name of the row that a column is a field of, if it is one.
-pub(in crate::bind) fn row_of(column: &str) -> Option<&str> {
+pub(crate) fn row_of(column: &str) -> Option<&str> {
     column.split_once(SEPARATOR).map(|(row, _)| row)
 }
 
 /// A FROM subquery with its row-valued targets expanded into fields. If columns may be referenced
 /// by position, the query is unchanged, and its row values are refused later.
-pub(in crate::bind) fn with_fields(range: &protobuf::RangeSubselect) -> Cow<'_, Node> {
+pub(crate) fn with_fields(range: &protobuf::RangeSubselect) -> Cow<'_, Node> {
     let node = inner(range.subquery.as_deref()).expect("the grammar gives a query");
     let Node::SelectStmt(select) = node else { return Cow::Borrowed(node) };
     let clauses = [&select.sort_clause, &select.group_clause, &select.distinct_clause];
     let mut by_place = clauses.into_iter().chain(range.alias.iter().map(|alias| &alias.colnames));
-    if by_place.any(|of| !of.is_empty()) || select.target_list.iter().all(|it| apart(it).is_none())
+    if by_place.any(|of| !of.is_empty())
+        || select.target_list.iter().all(|node| apart(node).is_none())
     {
         return Cow::Borrowed(node);
     }
     let mut select = select.clone();
     let targets = std::mem::take(&mut select.target_list).into_iter();
-    select.target_list = targets.flat_map(|it| apart(&it).unwrap_or_else(|| vec![it])).collect();
+    select.target_list =
+        targets.flat_map(|node| apart(&node).unwrap_or_else(|| vec![node])).collect();
     Cow::Owned(Node::SelectStmt(select))
 }
 
@@ -63,20 +64,13 @@ fn fields_of(call: &protobuf::FuncCall) -> Option<Vec<&'static str>> {
     (columns.len() > 1).then(|| columns.iter().map(|(name, _)| *name).collect())
 }
 
-fn word(text: &str) -> protobuf::Node {
-    wrapped(Node::String(protobuf::String { sval: text.to_owned() }))
-}
-
-fn wrapped(node: Node) -> protobuf::Node {
-    protobuf::Node { node: Some(node) }
-}
-
 impl Binder<'_> {
     /// Binds `(row).field`; `None` for anything else.
     ///
     /// # Errors
     /// `42703` for a field that the function does not return.
-    pub(in crate::bind) fn field(&mut self, of: &protobuf::AIndirection) -> Result<Option<Expr>> {
+    #[inline(never)]
+    pub(crate) fn field(&mut self, of: &protobuf::AIndirection) -> Result<Option<TypedExpr>> {
         let [field] = of.indirection.as_slice() else { return Ok(None) };
         let Some(field) = string_of(field) else { return Ok(None) };
         match inner(of.arg.as_deref()) {
@@ -106,7 +100,7 @@ impl Binder<'_> {
     }
 
     /// The error for an unresolved column: `error`, or "unsupported" if the name is a row value.
-    pub(in crate::bind) fn unless_row(&self, name: Option<&str>, error: Error) -> Error {
+    pub(crate) fn unless_row(&self, name: Option<&str>, error: Error) -> Error {
         let mut columns = self.scopes().flat_map(|scope| &scope.visible);
         let is_row = name.is_some() && columns.any(|column| row_of(&column.name) == name);
         if is_row { Error::unsupported("a row value") } else { error }

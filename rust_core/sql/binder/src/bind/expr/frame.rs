@@ -3,9 +3,8 @@
 use pg_query::protobuf;
 use phantom_base::{Result, sqlstate};
 use phantom_ir::bound::{Exclusion, Expr, ExprKind, Frame, FrameEnd, FrameMode};
-use phantom_types::{NO_TYPMOD, TypeId};
+use phantom_types::TypeId;
 
-use super::coerce::Context;
 use super::location_of;
 use crate::bind::{Binder, inner};
 
@@ -34,13 +33,16 @@ pub(super) fn bind(
 ) -> Result<Frame> {
     let has = |option: i32| written.frame_options & option != 0;
     let modes = [(option::ROWS, FrameMode::Rows), (option::GROUPS, FrameMode::Groups)];
-    let mode = modes.iter().find(|it| has(it.0)).map_or(FrameMode::Range, |it| it.1);
+    let mode = modes.iter().find(|mode| has(mode.0)).map_or(FrameMode::Range, |mode| mode.1);
     let exclusions = [
         (option::EXCLUDE_ROW, Exclusion::Row),
         (option::EXCLUDE_GROUP, Exclusion::Group),
         (option::EXCLUDE_TIES, Exclusion::Ties),
     ];
-    let exclusion = exclusions.iter().find(|it| has(it.0)).map_or(Exclusion::Nothing, |it| it.1);
+    let exclusion = exclusions
+        .iter()
+        .find(|exclusion| has(exclusion.0))
+        .map_or(Exclusion::Nothing, |exclusion| exclusion.1);
 
     let refused = |message| Err(binder.error(sqlstate::WINDOWING_ERROR, written.location, message));
     if mode == FrameMode::Groups && order.is_empty() {
@@ -82,13 +84,13 @@ fn offset(
         FrameMode::Rows => "ROWS",
         FrameMode::Groups => "GROUPS",
     };
-    let (bound, location) = (binder.expr(node)?, location_of(node));
+    let (bound, location) = (binder.expr(node)?.expr, location_of(node));
     if bound.has_subquery() {
         return Err(binder.unsupported(location, format!("a subquery in {clause}")));
     }
     let own = &binder.level.scope.relations;
     if bound.any(
-        &mut |it| matches!(it.kind, ExprKind::Column { relation, .. } if own.contains(&relation)),
+        &mut |node| matches!(node.kind, ExprKind::Column { relation, .. } if own.contains(&relation)),
     ) {
         let message = format!("argument of {clause} must not contain variables");
         return Err(binder.error(sqlstate::INVALID_COLUMN_REFERENCE, location, message));
@@ -115,7 +117,7 @@ fn offset(
         | TypeId::INTERVAL => TypeId::INTERVAL,
         _ => return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message)),
     };
-    match binder.coerce(bound, wanted, NO_TYPMOD, Context::Implicit, location) {
+    match binder.cast_implicitly(bound, wanted, location) {
         Err(_) if given != TypeId::UNKNOWN => {
             let message = format!("{message} and offset type {}", binder.type_name(given));
             Err(binder

@@ -7,14 +7,14 @@ use phantom_ir::bound::{Expr, ExprKind};
 use phantom_ir::window_functions;
 use phantom_types::{Datum, TypeId};
 
-use super::operator::Unresolved;
+use super::operator::ResolutionFailure;
 use super::percentile::is_percentile;
 use crate::bind::calls::{CallSite, builtin, extensions, value_of, without_void_parameters};
 use crate::bind::names::qualified;
 use crate::bind::query::citus_calls;
 use crate::bind::query::rows::set_named;
 use crate::bind::routines::built_in::or_routine;
-use crate::bind::{Binder, described, strings_of};
+use crate::bind::{Binder, TypedExpr, strings_of};
 
 /// Whether the schema `phantom` or `information_schema` has a function of this name.
 fn is_own(schema: &str, name: &str) -> bool {
@@ -33,7 +33,7 @@ fn is_plain(call: &protobuf::FuncCall) -> bool {
 
 impl Binder<'_> {
     /// Binds `name(..)`.
-    pub(super) fn function_call(&mut self, call: &protobuf::FuncCall) -> Result<Expr> {
+    pub(super) fn function_call(&mut self, call: &protobuf::FuncCall) -> Result<TypedExpr> {
         let shorter = without_void_parameters(self, call)?;
         let call = shorter.as_deref().unwrap_or(call);
         if let Some(resolved) = self.routine_call(call, None)? {
@@ -42,7 +42,7 @@ impl Binder<'_> {
 
         // No user-defined routine was chosen, so the name must be that of a built-in.
         let words = strings_of(&call.funcname);
-        let name = match self.at(call.location, qualified(&words, self.database()))? {
+        let name = match self.at(call.location, qualified(&words, self.context.database()))? {
             (None | Some("pg_catalog"), name) => name.to_owned(),
             (Some("public"), name) if extensions::has_function(name) => name.to_owned(),
             (_, name) if set_named(call).is_some() => name.to_owned(),
@@ -51,7 +51,7 @@ impl Binder<'_> {
                 return scalar_call(self, call, arguments);
             }
             (Some(schema), _) => {
-                self.at(call.location, self.check_schema(schema))?;
+                self.at(call.location, self.context.check_schema(schema))?;
                 return Err(no_function_in(self, schema, call)?);
             }
         };
@@ -79,18 +79,18 @@ impl Binder<'_> {
             && !is_aggregating(call)
             && let Some(object) = self.row_as_json(row)?
         {
-            return Ok(object);
+            return Ok(object.into());
         }
         let arguments = self.arguments(&name, call)?;
         scalar_call(self, call, arguments)
     }
 
     /// The values of a call's arguments, in the order in which they are written.
-    pub(in crate::bind) fn arguments(
+    pub(crate) fn arguments(
         &mut self,
         name: &str,
         call: &protobuf::FuncCall,
-    ) -> Result<Vec<Expr>> {
+    ) -> Result<Vec<TypedExpr>> {
         let mut arguments = Vec::with_capacity(call.args.len());
         for argument in &call.args {
             arguments.push(self.argument(call, value_of(argument))?);
@@ -106,9 +106,9 @@ impl Binder<'_> {
 fn scalar_call(
     binder: &mut Binder<'_>,
     call: &protobuf::FuncCall,
-    arguments: Vec<Expr>,
-) -> Result<Expr> {
-    let site = CallSite::of(binder, call)?;
+    arguments: Vec<TypedExpr>,
+) -> Result<TypedExpr> {
+    let site = CallSite::of(&binder.context, call)?;
     if let [.., schema @ ("phantom" | "information_schema"), name] = site.words[..] {
         // The names of these functions include their schema.
         let name = format!("{schema}.{name}");
@@ -117,46 +117,54 @@ fn scalar_call(
     if is_aggregating(call) {
         // A missing function is reported first: it may be an aggregate that is unsupported here.
         builtin::scalar_call(binder, &site, arguments)?;
-        return Err(binder.check_clauses(call).expect_err("the call has an aggregate's clause"));
+        return Err(binder
+            .context
+            .check_clauses(call)
+            .expect_err("the call has an aggregate's clause"));
     }
 
-    match (site.name(), arguments.as_slice(), site.names.as_slice()) {
-        ("version", [], []) if !binder.is_kept() && !binder.is_default() => {
+    let value = match (site.name(), arguments.as_slice(), site.names.as_slice()) {
+        ("version", [], [])
+            if !binder.level.is_table_expression() && !binder.level.is_default() =>
+        {
             binder.dependencies.follows_formats = true;
             binder.dependencies.asks_session = true;
-            Ok(Expr::constant(Datum::Text(binder.context.settings.version_text()), TypeId::TEXT))
+            Expr::constant(Datum::Text(binder.context.settings.version_text()), TypeId::TEXT)
         }
         ("timezone", [_, _], [])
-            if binder.is_kept()
+            if binder.level.is_table_expression()
                 && call.funcformat() == protobuf::CoercionForm::CoerceExplicitCall =>
         {
-            builtin::scalar_call(binder, &site, arguments).map(as_written_call)
+            as_written_call(builtin::scalar_call(binder, &site, arguments)?.expr)
         }
         ("pg_collation_is_visible", [_], []) => {
             let call = builtin::scalar_call(binder, &site, arguments)?;
-            super::collation::visibility(binder, call)
+            super::collation::visibility(binder, call.expr)?
         }
-        ("current_schema", [], []) => Ok(super::identity::current_schema(binder)),
-        ("current_schemas", [Expr { kind: ExprKind::Const(Datum::Bool(with_system)), .. }], []) => {
-            Ok(super::identity::current_schemas(binder, *with_system))
+        ("current_schema", [], []) => super::identity::current_schema(binder),
+        ("current_schemas", [argument], [])
+            if let ExprKind::Const(Datum::Bool(with_system)) = argument.kind =>
+        {
+            super::identity::current_schemas(binder, with_system)
         }
         // In PostgreSQL this selects the field of that name, and is never a cast.
         (name @ ("name" | "text" | "varchar" | "bpchar"), [row], []) if row.ty.is_row() => {
-            binder.field_named(row.clone(), name, call.location)
+            return binder.field_named(row.expr.clone(), name, call.location);
         }
         ("pg_typeof", [argument], []) => {
-            super::domains::check_type_is_known(binder, argument)?;
-            let domain = super::domains::domain_of(binder, argument);
-            let oid =
-                described::type_oid(argument.ty, domain, described::row_type_of(binder, argument));
-            let ty = Datum::Registered(TypeId::REGTYPE, oid);
-            Ok(Expr::constant(ty, TypeId::REGTYPE))
+            super::polymorphic::check_type_is_known(argument)?;
+            let oid = argument.declared.oid(argument.ty);
+            Expr::constant(Datum::Registered(TypeId::REGTYPE, oid), TypeId::REGTYPE)
         }
         ("pg_collation_for", [argument], []) => {
-            super::collation::name_for(binder, argument.clone())
+            super::collation::name_for(binder, argument.expr.clone())?
         }
-        _ => builtin::scalar_call(binder, &site, arguments).map(|it| or_routine(binder, it)),
-    }
+        _ => {
+            let call = builtin::scalar_call(binder, &site, arguments)?;
+            return Ok(call.map(|call| or_routine(binder, call)));
+        }
+    };
+    Ok(value.into())
 }
 
 /// The error for a function in another schema. The remaining ones of `information_schema` are unsupported.
@@ -165,13 +173,13 @@ fn no_function_in(
     schema: &str,
     call: &protobuf::FuncCall,
 ) -> Result<Error> {
-    let site = CallSite::of(binder, call)?;
+    let site = CallSite::of(&binder.context, call)?;
     let name = site.name();
     if schema == "information_schema" && name.starts_with("_pg_") {
         return Ok(binder.unsupported(call.location, format!("function {schema}.{name}")));
     }
     let types = builtin::types_of(&binder.arguments(name, call)?);
-    Ok(builtin::no_function(binder, &site, &types, Unresolved::Nothing))
+    Ok(builtin::no_function(binder.resolver(), &site, &types, ResolutionFailure::Nothing))
 }
 
 /// Marks `timezone('UTC', t)` so that it is not printed with AT TIME ZONE. Constant folding removes the mark.

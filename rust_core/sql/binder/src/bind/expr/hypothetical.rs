@@ -8,18 +8,17 @@ use phantom_base::{Result, sqlstate};
 use phantom_functions::aggregates::Phase;
 use phantom_functions::catalog;
 use phantom_ir::bound::{Aggregate, Expr, ExprKind, SortKey, Test};
+use phantom_types::TypeId;
 use phantom_types::signature::Signature;
-use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::array::of_elements;
-use super::coerce::Context;
 use super::composites::named_row;
-use super::operator::Unresolved;
+use super::operator::ResolutionFailure;
 use super::{location_of, not};
 use crate::bind::calls::{CallSite, builtin};
 use crate::bind::query::order::order_of;
-use crate::bind::scope::Visible;
-use crate::bind::{Binder, inner};
+use crate::bind::scope::NamedValue;
+use crate::bind::{Binder, TypedExpr, inner};
 
 /// PostgreSQL's limit on the arguments of a call, which include the sort keys.
 const OPERANDS_MAX: usize = 100;
@@ -34,26 +33,26 @@ pub(super) fn bind(
     binder: &mut Binder<'_>,
     call: &FuncCall,
     last_step: &Signature,
-    mut operands: Vec<Expr>,
+    mut operands: Vec<TypedExpr>,
     order: &[&SortBy],
     filter: Option<Expr>,
 ) -> Result<Expr> {
     let location = call.location;
-    let site = CallSite::of(binder, call)?;
+    let site = CallSite::of(&binder.context, call)?;
     let name = site.name();
     if operands.len() != 2 * order.len() || operands.len() > OPERANDS_MAX {
         return Err(builtin::no_function(
-            binder,
+            binder.resolver(),
             &site,
             &builtin::types_of(&operands),
-            Unresolved::Nothing,
+            ResolutionFailure::Nothing,
         ));
     }
     if call.over.is_some() {
         let message = format!("OVER is not supported for ordered-set aggregate {name}");
         return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
     }
-    if operands.iter().chain(&filter).any(Expr::is_volatile) {
+    if operands.iter().map(|operand| &operand.expr).chain(&filter).any(Expr::is_volatile) {
         return Err(
             binder.unsupported(location, format!("a volatile operand of {name} WITHIN GROUP"))
         );
@@ -61,33 +60,34 @@ pub(super) fn bind(
 
     // Build the comparison from the last key outwards. Only `cume_dist` counts equal rows.
     let keys = operands.split_off(order.len());
-    binder.level.hypothetical_values.extend(operands.iter().cloned());
+    binder.level.hypothetical_values.extend(operands.iter().map(|operand| operand.expr.clone()));
     let mut is_before = Expr::truth(name == "cume_dist");
     let mut fields = Vec::new();
     let mut row = Vec::new();
     for (at, (key, value)) in keys.into_iter().zip(operands).enumerate().rev() {
         let location = inner(call.args.get(at)).map_or(location, location_of);
-        let key = binder.settle(key, location)?;
-        let ty = binder.common_type(&[(&key, location), (&value, location)], "WITHIN GROUP")?;
-        binder.comparable(ty, "ordering", location)?;
-        let key = binder.coerce(key, ty, NO_TYPMOD, Context::Implicit, location)?;
-        let value = binder.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?;
+        let key = binder.settle_typed(key, location)?;
+        let ty = binder
+            .resolver()
+            .common_type(&[(&key, location), (&value, location)], "WITHIN GROUP")?;
+        binder.context.comparable(ty, "ordering", location)?;
+        let key = binder.cast_implicitly(key.expr, ty, location)?;
+        let value = binder.cast_implicitly(value.expr, ty, location)?;
         is_before = precedes(binder, [&key, &value], order_of(order[at], 0)?, is_before)?;
-        fields.push(Visible { name: format!("f{at}"), value: key });
+        fields.push(NamedValue { name: format!("f{at}"), value: key.into() });
         row.push(value);
     }
 
     let filter = filter.unwrap_or_else(|| Expr::truth(true));
-    let counted = both(binder.copy(&filter)?, is_before);
+    let counted = both(binder.range_table.copy(&filter)?, is_before);
     // Inside an array or a row, NULL counts as a value. Only an array keeps its collation.
     let peers = match fields[0].value.ty.array().filter(|_| fields.len() == 1) {
-        Some(ty) => of_elements(ty, vec![fields.remove(0).value]),
+        Some(ty) => of_elements(ty, vec![fields.remove(0).value.expr]),
         None => named_row(fields),
     };
     let before = count(binder, (name == "dense_rank").then_some(peers), counted, location)?;
     let all = count(binder, None, filter, location)?;
-    let kind = ExprKind::Call(last_step.oid, [before, all].into_iter().chain(row).collect());
-    Ok(Expr { kind, ty: last_step.ret, typmod: NO_TYPMOD })
+    Ok(Expr::call(last_step.oid, [before, all].into_iter().chain(row).collect(), last_step.ret))
 }
 
 fn both(a: Expr, b: Expr) -> Expr {
@@ -102,15 +102,14 @@ fn precedes(
     on_tie: Expr,
 ) -> Result<Expr> {
     let mut compare = |operator| {
-        let left = binder.copy(a)?;
-        let right = binder.copy(b)?;
-        binder.binary_operator(operator, left, right, -1)
+        let left = binder.range_table.copy(a)?;
+        let right = binder.range_table.copy(b)?;
+        binder.operator_by_name(operator, left, right)
     };
     let by_value = compare(if order.descending { ">" } else { "<" })?;
     let is_equal = compare("=")?;
 
-    let mut is_null =
-        |of| binder.copy(of).map(|it| Expr::condition(ExprKind::Is(Test::Null, Box::new(it))));
+    let mut is_null = |of| binder.range_table.copy(of).map(|expr| expr.is(Test::Null));
     let [null, other] = if order.nulls_first { [a, b] } else { [b, a] };
     let by_null = both(is_null(null)?, not(is_null(other)?));
     let is_tie = Expr::condition(ExprKind::Or(vec![is_equal, both(is_null(a)?, is_null(b)?)]));
@@ -124,7 +123,8 @@ fn count(
     filter: Expr,
     location: i32,
 ) -> Result<Expr> {
-    let overload = builtin::aggregates("count").find(|it| it.args.is_empty() == distinct.is_none());
+    let overload = builtin::aggregates("count")
+        .find(|signature| signature.args.is_empty() == distinct.is_none());
     let aggregate = Aggregate {
         procedure: overload.expect("count has both overloads").oid,
         distinct: distinct.is_some(),

@@ -33,7 +33,7 @@ pub(super) fn current_schemas(binder: &mut Binder<'_>, with_system: bool) -> Exp
 
     binder.dependencies.asks_session = true;
     binder.dependencies.asks_path = true;
-    let mut names = binder.path();
+    let mut names = binder.resolver().path();
     if with_system && !names.contains(&"pg_catalog") {
         names.insert(0, "pg_catalog");
     }
@@ -55,8 +55,10 @@ pub(super) fn current_schema(binder: &mut Binder<'_>) -> Expr {
     binder.dependencies.asks_session = true;
     binder.dependencies.asks_path = true;
     // The plan is out of date once that schema is renamed or dropped.
-    let first =
-        binder.first_schema().inspect(|name| binder.looked_for((String::new(), name.clone())));
+    let first = binder
+        .resolver()
+        .first_schema()
+        .inspect(|name| binder.resolver().looked_for((String::new(), name.clone())));
     let first = first.map_or(Datum::Null, |name| Datum::text(&name));
     Expr::constant(first, TypeId::NAME)
 }

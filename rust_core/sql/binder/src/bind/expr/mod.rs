@@ -1,4 +1,7 @@
 //! Expressions: one function for each form of the grammar.
+//!
+//! Binding recurses as deep as expressions nest. The rarer forms are `#[inline(never)]`, so that their variables stay
+//! out of the stack frames of the frequent ones.
 
 pub(super) mod aggregate;
 pub(super) mod array;
@@ -9,14 +12,14 @@ pub mod collation;
 mod comparison;
 pub(super) mod composites;
 pub mod domain_arrays;
-pub mod domains;
+
 pub(super) mod fields;
 mod frame;
 mod function;
 mod hypothetical;
 mod identity;
 pub(super) mod operator;
-pub(in crate::bind) mod parts;
+pub(crate) mod parts;
 pub(super) mod percentile;
 pub mod polymorphic;
 mod query_row;
@@ -34,100 +37,29 @@ use pg_query::protobuf::{
     self, AExprKind, BoolExprType, BoolTestType, MinMaxOp, NullTestType, SqlValueFunctionOp,
 };
 use phantom_base::{Result, sqlstate};
+use phantom_catalog::CatalogSnapshot;
 use phantom_ir::bound::{Expr, ExprKind, Test};
+use phantom_parser::words;
+use phantom_types::postgres::CastContext;
 use phantom_types::{Datum, NO_TYPMOD, Numeric, TypeId};
 
-use super::expr::coerce::Context;
 use super::view::row_labels;
-use super::{Binder, inner, names, strings_of, words};
+use super::{Binder, inner, names, strings_of};
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::calls::extensions;
+use crate::bind::parameters::Parameter;
 use crate::bind::rewrite::bounds;
 use crate::bind::routines::once::with_subjects_once;
 use crate::bind::stored::{checks, domain_rules, formulas, generation};
-use crate::bind::user_types::is_kept;
+use crate::bind::user_types::is_named_by_oid;
+use crate::bind::{BindContext, DeclaredType, QueryLevel, TypedExpr, exprs_of};
 
-impl Binder<'_> {
-    /// Binds an expression. Untyped literals and parameters get type `unknown`, and hold their
-    /// position in the text in place of a modifier, because their errors arise only when they are
-    /// typed.
-    ///
-    /// Parameter types are inferred from their first use, so operands and clauses must everywhere
-    /// be bound in PostgreSQL's order.
-    pub fn expr(&mut self, node: &Node) -> Result<Expr> {
-        let bound = match node {
-            Node::AConst(constant) => self.constant(constant),
-            Node::ColumnRef(column) => self.column_or_row(node, column),
-            Node::RowExpr(_) => self.row_constructor(node),
-            Node::ParamRef(parameter) => self.parameter(parameter.number, parameter.location),
-            Node::AExpr(expr) => self.operator_expression(expr),
-            Node::BoolExpr(expr) => self.bool_expression(expr),
-            Node::TypeCast(cast) => self.type_cast(node, cast),
-            Node::FuncCall(call) => self.function_call(call).inspect(|it| self.seen.note_call(it)),
-            Node::GroupingFunc(call) => self.grouping_call(call),
-            Node::MergeSupportFunc(call) => super::dml::merge::merge_action(self, call.location),
-            Node::NullTest(test) => self.null_test(test),
-            Node::BooleanTest(test) => self.boolean_test(test),
-            Node::CaseExpr(case) => self.without_sets("CASE", |binder| binder.case(case)),
-            Node::CoalesceExpr(coalesce) => {
-                let bind =
-                    |binder: &mut Self| binder.alike(&coalesce.args, "COALESCE", coalesce.location);
-                // The views of earlier releases may have sets here.
-                let of = if self.views.is_empty() {
-                    self.without_sets("COALESCE", bind)
-                } else {
-                    bind(self)
-                }?;
-                let (ty, typmod) = common_shape(&of);
-                Ok(Expr { kind: ExprKind::Coalesce(of), ty, typmod })
-            }
-            Node::MinMaxExpr(extreme) => {
-                let greatest = extreme.op() == MinMaxOp::IsGreatest;
-                let context = if greatest { "GREATEST" } else { "LEAST" };
-                let of = self.alike(&extreme.args, context, extreme.location)?;
-                let (ty, typmod) = common_shape(&of);
-                Ok(Expr { kind: ExprKind::Extreme { greatest, of }, ty, typmod })
-            }
-            Node::SqlvalueFunction(function) if self.keeps_keywords => {
-                let asked = self.dependencies.asks_session;
-                let value = self.sql_value_function(function)?;
-                self.dependencies.asks_session = asked;
-                Ok(Expr { kind: ExprKind::Param(function.op() as u16), ..value })
-            }
-            Node::SqlvalueFunction(function) => self.sql_value_function(function),
-            Node::CollateClause(collate) => self.collate(collate),
-            Node::SubLink(link) if self.is_kept() => {
-                let clause = self.level.no_aggregates_in.unwrap_or_default().trim_end_matches('s');
-                let message = format!("cannot use subquery in {clause}");
-                Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, link.location, message))
-            }
-            Node::SubLink(link) => {
-                self.sublink_depths.push(self.outer.len());
-                let bound = self.not_recursive(("a subquery", true), |binder| binder.sublink(link));
-                self.sublink_depths.pop();
-                let mut bound = bound?;
-                self.pass_aggregates(&mut bound);
-                Ok(bound)
-            }
-            Node::AArrayExpr(array) => self.array(array, None),
-            Node::AIndirection(indirection) => self.subscripts(indirection),
-            Node::SetToDefault(default) => Err(self.error(
-                sqlstate::SYNTAX_ERROR,
-                default.location,
-                "DEFAULT is not allowed in this context",
-            )),
-            other => sql_json::bind(self, other),
-        };
-        if let Ok(bound) = &bound {
-            self.dependencies.additions |= bound.own_additions();
-        }
-        bound
-    }
-
-    /// Whether the expression being bound is stored with a table and may read only one of its rows.
-    pub(super) fn is_kept(&self) -> bool {
-        let clause = self.level.no_aggregates_in;
-        clause.is_some_and(|it| {
+impl QueryLevel {
+    /// Whether the expression being bound is stored with a table, as that of a CHECK or an index is. It may read only
+    /// one row.
+    pub(super) fn is_table_expression(&self) -> bool {
+        let clause = self.no_aggregates_in;
+        clause.is_some_and(|clause| {
             [
                 bounds::KEY_CLAUSE,
                 checks::WHERE,
@@ -136,17 +68,122 @@ impl Binder<'_> {
                 formulas::STATISTICS,
                 generation::CLAUSE,
             ]
-            .contains(&it)
+            .contains(&clause)
         })
     }
 
     /// Whether the expression being bound is the default of a column.
     pub(super) fn is_default(&self) -> bool {
-        self.level.no_aggregates_in == Some("DEFAULT expressions")
+        self.no_aggregates_in == Some("DEFAULT expressions")
+    }
+}
+
+impl BindContext<'_> {
+    fn constant(&self, constant: &protobuf::AConst) -> Result<Expr> {
+        if constant.isnull {
+            return Ok(Expr::null(TypeId::UNKNOWN));
+        }
+        Ok(match &constant.val {
+            // The parser's protobuf message omits 0, which is the default value.
+            None => Expr::constant(Datum::Int4(0), TypeId::INT4),
+            Some(Val::Ival(value)) => Expr::constant(Datum::Int4(value.ival), TypeId::INT4),
+            Some(Val::Fval(value)) => self.at(constant.location, number(&value.fval))?,
+            Some(Val::Boolval(value)) => Expr::truth(value.boolval),
+            Some(Val::Sval(value)) => Expr {
+                typmod: constant.location,
+                ..Expr::constant(Datum::text(&value.sval), TypeId::UNKNOWN)
+            },
+            Some(Val::Bsval(value)) => {
+                let (ty, eval) = (TypeId::BIT, self.eval);
+                let bits = phantom_types::format::read_text(ty, NO_TYPMOD, &value.bsval, eval);
+                Expr::constant(self.at(constant.location, bits)?, ty)
+            }
+        })
+    }
+}
+
+impl Binder<'_> {
+    /// Binds an expression. Untyped literals and parameters get type `unknown`, and hold their
+    /// position in the text in place of a modifier, because their errors arise only when they are
+    /// typed.
+    ///
+    /// Parameter types are inferred from their first use, so operands and clauses must everywhere
+    /// be bound in PostgreSQL's order.
+    pub fn expr(&mut self, node: &Node) -> Result<TypedExpr> {
+        let bound = match node {
+            Node::ColumnRef(column) => self.column_or_row(node, column),
+            Node::ParamRef(parameter) => self.parameter(parameter.number, parameter.location),
+            Node::AExpr(expr) => self.operator_expression(expr),
+            Node::TypeCast(cast) => self.type_cast(node, cast),
+            Node::FuncCall(call) => {
+                self.function_call(call).inspect(|call| self.seen.note_call(call))
+            }
+            Node::CaseExpr(case) => self.without_sets("CASE", |binder| binder.case(case)),
+            Node::CoalesceExpr(coalesce) => self.coalesce(coalesce),
+            Node::MinMaxExpr(extreme) => self.extreme(extreme),
+            Node::CollateClause(collate) => self.collate(collate),
+            Node::SubLink(link) => self.sublink(link),
+            Node::AArrayExpr(array) => self.array(array, None),
+            Node::AIndirection(indirection) => self.subscripts(indirection),
+            other => self.of_base_type(other).map(TypedExpr::from),
+        };
+        if let Ok(bound) = &bound {
+            self.dependencies.additions |= bound.own_additions();
+        }
+        bound
+    }
+
+    /// Binds the forms whose value never has a domain or a table's row type.
+    fn of_base_type(&mut self, node: &Node) -> Result<Expr> {
+        match node {
+            Node::AConst(constant) => self.context.constant(constant),
+            Node::RowExpr(_) => self.row_constructor(node).map(composites::unnamed_row),
+            Node::BoolExpr(expr) => self.bool_expression(expr),
+            Node::GroupingFunc(call) => self.grouping_call(call),
+            Node::MergeSupportFunc(call) => super::dml::merge::merge_action(self, call.location),
+            Node::NullTest(test) => self.null_test(test),
+            Node::BooleanTest(test) => self.boolean_test(test),
+            Node::SqlvalueFunction(function) if self.definition.keeps_keywords => {
+                self.keyword_placeholder(function)
+            }
+            Node::SqlvalueFunction(function) => self.sql_value_function(function),
+            Node::SetToDefault(default) => Err(self.error(
+                sqlstate::SYNTAX_ERROR,
+                default.location,
+                "DEFAULT is not allowed in this context",
+            )),
+            other => sql_json::bind(self, other),
+        }
+    }
+
+    fn coalesce(&mut self, coalesce: &protobuf::CoalesceExpr) -> Result<TypedExpr> {
+        let bind = |binder: &mut Self| binder.alike(&coalesce.args, "COALESCE", coalesce.location);
+        // The views of earlier releases may have sets here.
+        let of = if self.source.views.is_empty() {
+            self.without_sets("COALESCE", bind)
+        } else {
+            bind(self)
+        }?;
+        Ok(choice_among(self.context.catalog, of, ExprKind::Coalesce))
+    }
+
+    fn extreme(&mut self, extreme: &protobuf::MinMaxExpr) -> Result<TypedExpr> {
+        let greatest = extreme.op() == MinMaxOp::IsGreatest;
+        let context = if greatest { "GREATEST" } else { "LEAST" };
+        let of = self.alike(&extreme.args, context, extreme.location)?;
+        Ok(choice_among(self.context.catalog, of, |of| ExprKind::Extreme { greatest, of }))
+    }
+
+    /// Binds `current_user` or one of its kin as a placeholder, in order to print it.
+    fn keyword_placeholder(&mut self, function: &protobuf::SqlValueFunction) -> Result<Expr> {
+        let asked = self.dependencies.asks_session;
+        let value = self.sql_value_function(function)?;
+        self.dependencies.asks_session = asked;
+        Ok(Expr { kind: ExprKind::Param(function.op() as u16), ..value })
     }
 
     /// Binds an operand that the grammar always supplies.
-    pub(super) fn child(&mut self, node: Option<&protobuf::Node>) -> Result<Expr> {
+    pub(super) fn child(&mut self, node: Option<&protobuf::Node>) -> Result<TypedExpr> {
         let node = inner(node).expect("the grammar gives this operand");
         self.expr(node)
     }
@@ -166,35 +203,13 @@ impl Binder<'_> {
         let around = self.level.no_windows_in.replace(place);
         let bound = self.without_sets(place, |binder| binder.expr(node));
         self.level.no_windows_in = around;
-        let bound = bound.and_then(|bound| self.boolean(bound, clause, location_of(node)));
+        let bound = bound.and_then(|bound| self.boolean(bound.expr, clause, location_of(node)));
         self.level.no_aggregates_in = outer;
         bound
     }
 
-    fn constant(&self, constant: &protobuf::AConst) -> Result<Expr> {
-        if constant.isnull {
-            return Ok(Expr::constant(Datum::Null, TypeId::UNKNOWN));
-        }
-        Ok(match &constant.val {
-            // The parser's protobuf message omits 0, which is the default value.
-            None => Expr::constant(Datum::Int4(0), TypeId::INT4),
-            Some(Val::Ival(value)) => Expr::constant(Datum::Int4(value.ival), TypeId::INT4),
-            Some(Val::Fval(value)) => self.at(constant.location, number(&value.fval))?,
-            Some(Val::Boolval(value)) => Expr::constant(Datum::Bool(value.boolval), TypeId::BOOL),
-            Some(Val::Sval(value)) => Expr {
-                typmod: constant.location,
-                ..Expr::constant(Datum::text(&value.sval), TypeId::UNKNOWN)
-            },
-            Some(Val::Bsval(value)) => {
-                let (ty, eval) = (TypeId::BIT, self.context.eval);
-                let bits = phantom_types::format::read_text(ty, NO_TYPMOD, &value.bsval, eval);
-                Expr::constant(self.at(constant.location, bits)?, ty)
-            }
-        })
-    }
-
-    fn parameter(&mut self, shown: i32, location: i32) -> Result<Expr> {
-        if let Some(variable) = self.positional_variable(shown) {
+    fn parameter(&mut self, shown: i32, location: i32) -> Result<TypedExpr> {
+        if let Some(variable) = self.routines.positional_variable(shown) {
             return self.at(location, variable);
         }
         let number = usize::try_from(shown).unwrap_or(0);
@@ -202,18 +217,14 @@ impl Binder<'_> {
             let message = format!("there is no parameter ${shown}");
             return Err(self.error(sqlstate::UNDEFINED_PARAMETER, location, message));
         }
-        if self.parameters.len() < number {
-            self.parameters.resize(number, None);
-        }
-        let index = number - 1;
-        let known = self.parameters.get(index).copied().flatten();
-        let index = u16::try_from(index).expect("PARAMETERS_MAX fits");
-        let (ty, typmod) = known.map_or((TypeId::UNKNOWN, location), |ty| (ty, NO_TYPMOD));
+        let known = &mut self.parameters.0;
+        known.resize(known.len().max(number), Parameter::default());
+        let Parameter { ty, domain } = known[number - 1];
+        let (ty, typmod) = ty.map_or((TypeId::UNKNOWN, location), |ty| (ty, NO_TYPMOD));
+        let index = u16::try_from(number - 1).expect("PARAMETERS_MAX fits");
         let value = Expr { kind: ExprKind::Param(index), ty, typmod };
-        match self.parameter_domains.get(&(number - 1)).copied().filter(|it| it.is_declared) {
-            Some(domain) => super::stored::domain_rules::as_domain(self, Some(value), domain.oid),
-            None => super::stored::nested_domains::checked_fields(self, value),
-        }
+        let domain = domain.filter(|domain| domain.is_declared).map(|domain| domain.oid);
+        domain_rules::checked_input(self, TypedExpr::new(value, DeclaredType::of_domain(domain)))
     }
 
     /// Copies a bound operand as if it were bound now, since a parameter may have been typed
@@ -221,39 +232,41 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// As `copy`.
-    pub(super) fn again(&mut self, bound: &Expr) -> Result<Expr> {
+    pub(super) fn again(&mut self, bound: &TypedExpr) -> Result<TypedExpr> {
         if let ExprKind::Param(index) = bound.kind
             && bound.ty == TypeId::UNKNOWN
-            && let Some(ty) = self.parameters.get(usize::from(index)).copied().flatten()
+            && let Some(ty) = self.parameters.type_of(index)
         {
-            return Ok(Expr { kind: ExprKind::Param(index), ty, typmod: NO_TYPMOD });
+            return Ok(Expr { kind: ExprKind::Param(index), ty, typmod: NO_TYPMOD }.into());
         }
-        self.copy(bound)
+        self.range_table.copy_typed(bound)
     }
 
-    fn operator_expression(&mut self, expr: &protobuf::AExpr) -> Result<Expr> {
+    fn operator_expression(&mut self, expr: &protobuf::AExpr) -> Result<TypedExpr> {
         let words = strings_of(&expr.name);
-        match names::qualified(&words, self.database())? {
+        match names::qualified(&words, self.context.database())? {
             (None | Some("pg_catalog"), name) => return self.named_operator(name, expr),
             // The only operators in `public` are those of extensions.
             (Some("public"), name) if extensions::has_operator(name) => {
                 let bound = self.named_operator(name, expr)?;
-                let is_own = |it: &Expr| match it.kind {
+                let is_own = |expr: &Expr| match expr.kind {
                     ExprKind::Call(procedure, _) | ExprKind::AnyOf { procedure, .. } => {
                         phantom_functions::catalog::is_of_extension(procedure)
                     }
                     _ => false,
                 };
-                if bound.any(&mut |it| is_own(it) || it.ty.is_of_extension() && !it.ty.is_array()) {
+                if bound.any(&mut |node| {
+                    is_own(node) || node.ty.is_of_extension() && !node.ty.is_array()
+                }) {
                     return Ok(bound);
                 }
             }
-            (Some(schema), _) => self.at(expr.location, self.check_schema(schema))?,
+            (Some(schema), _) => self.at(expr.location, self.context.check_schema(schema))?,
         }
         Err(self.no_operator_in(&words.join("."), expr)?)
     }
 
-    fn named_operator(&mut self, name: &str, expr: &protobuf::AExpr) -> Result<Expr> {
+    fn named_operator(&mut self, name: &str, expr: &protobuf::AExpr) -> Result<TypedExpr> {
         match expr.kind() {
             AExprKind::AexprOp
             | AExprKind::AexprLike
@@ -261,28 +274,29 @@ impl Binder<'_> {
             | AExprKind::AexprSimilar => {
                 if expr.lexpr.is_none() {
                     let operand = self.child(expr.rexpr.as_deref())?;
-                    return self.unary_operator(name, operand, expr.location);
+                    return self
+                        .unary_operator(name, operand.expr, expr.location)
+                        .map(TypedExpr::from);
                 }
                 if let Some(compared) = self.row_comparison(name, expr)? {
-                    return Ok(compared);
+                    return Ok(compared.into());
                 }
                 let left = self.child(expr.lexpr.as_deref())?;
                 let right = self.child(expr.rexpr.as_deref())?;
                 self.binary_operator(name, left, right, expr.location)
             }
-            AExprKind::AexprIn => self.in_list(expr, name == "<>"),
+            AExprKind::AexprIn => self.in_list(expr, name == "<>").map(TypedExpr::from),
             AExprKind::AexprBetween
             | AExprKind::AexprNotBetween
             | AExprKind::AexprBetweenSym
-            | AExprKind::AexprNotBetweenSym => between::between(self, expr),
-            AExprKind::AexprDistinct | AExprKind::AexprNotDistinct => self.distinct(expr),
-            AExprKind::AexprNullif => {
-                let (equal, left, right) = self.equality(expr)?;
-                let (ty, typmod) = (left.ty, left.typmod);
-                let kind = ExprKind::NullIf(equal, Box::new(left), Box::new(right));
-                Ok(Expr { kind, ty, typmod })
+            | AExprKind::AexprNotBetweenSym => between::between(self, expr).map(TypedExpr::from),
+            AExprKind::AexprDistinct | AExprKind::AexprNotDistinct => {
+                self.distinct(expr).map(TypedExpr::from)
             }
-            AExprKind::AexprOpAny | AExprKind::AexprOpAll => self.any_of(name, expr),
+            AExprKind::AexprNullif => self.null_if(expr),
+            AExprKind::AexprOpAny | AExprKind::AexprOpAll => {
+                self.any_of(name, expr).map(TypedExpr::from)
+            }
             AExprKind::Undefined => {
                 Err(self.unsupported(expr.location, format!("operator {name}")))
             }
@@ -299,7 +313,7 @@ impl Binder<'_> {
         for operand in &expr.args {
             let node = inner(Some(operand)).expect("the grammar gives operands");
             let bound = self.expr(node)?;
-            of.push(self.boolean(bound, clause, location_of(node))?);
+            of.push(self.boolean(bound.expr, clause, location_of(node))?);
         }
         Ok(match expr.boolop() {
             BoolExprType::OrExpr => Expr::condition(ExprKind::Or(of)),
@@ -308,7 +322,7 @@ impl Binder<'_> {
         })
     }
 
-    fn type_cast(&mut self, node: &Node, cast: &protobuf::TypeCast) -> Result<Expr> {
+    fn type_cast(&mut self, node: &Node, cast: &protobuf::TypeCast) -> Result<TypedExpr> {
         if let Some(record) = composites::cast_record(self, node)? {
             return Ok(record);
         }
@@ -320,26 +334,25 @@ impl Binder<'_> {
         let mut value = match inner(cast.arg.as_deref()) {
             Some(Node::AArrayExpr(array)) if ty.is_array() && !ty.is_vector() => {
                 let value = self.array(array, Some((ty, typmod)))?;
-                return Ok(domains::without_domain(self, value));
+                return Ok(coerce::without_domain(value).into());
             }
             _ => self.child(cast.arg.as_deref())?,
         };
         let location = inner(cast.arg.as_deref()).map_or(cast.location, location_of);
         let location = if value.ty == TypeId::UNKNOWN { location } else { cast.location };
-        if is_kept(name)
+        if is_named_by_oid(name)
             && value.ty == TypeId::UNKNOWN
             && let ExprKind::Const(Datum::Text(text)) = &value.kind
         {
             if !ty.has_rows() {
-                return self.label(ty, text, true);
+                return self.label(ty, text, true).map(TypedExpr::from);
             }
             if let Some(text) = row_labels::of_positions(self.context.catalog, ty, text) {
-                value.kind = ExprKind::Const(Datum::text(&text));
+                value.expr.kind = ExprKind::Const(Datum::text(&text));
             }
         }
-        let value = self.coerce(value, ty, typmod, Context::Explicit, location)?;
-        // A cast to the base type changes nothing but the domain.
-        Ok(domains::without_domain(self, value))
+        let value = self.coerce_typed(value, ty, typmod, CastContext::Explicit, location)?;
+        Ok(coerce::without_domain(value).into())
     }
 
     fn null_test(&mut self, test: &protobuf::NullTest) -> Result<Expr> {
@@ -349,9 +362,9 @@ impl Binder<'_> {
         }
         let value = self.child(test.arg.as_deref())?;
         if value.ty.is_row() {
-            return Ok(composites::row_is_null(value, !is_not));
+            return Ok(composites::row_is_null(value.expr, !is_not));
         }
-        let is_null = is_null_test(value);
+        let is_null = is_null_test(value.expr);
         Ok(if is_not { not(is_null) } else { is_null })
     }
 
@@ -366,18 +379,18 @@ impl Binder<'_> {
         };
         let value = self.child(test.arg.as_deref())?;
         let location = inner(test.arg.as_deref()).map_or(test.location, location_of);
-        let value = self.boolean(value, clause, location)?;
-        let is = Expr::condition(ExprKind::Is(what, Box::new(value)));
+        let value = self.boolean(value.expr, clause, location)?;
+        let is = value.is(what);
         Ok(if negated { not(is) } else { is })
     }
 
-    fn case(&mut self, case: &protobuf::CaseExpr) -> Result<Expr> {
+    fn case(&mut self, case: &protobuf::CaseExpr) -> Result<TypedExpr> {
         let subject = match inner(case.arg.as_deref()) {
             None => None,
             Some(node) => {
                 let bound = self.expr(node)?;
-                let bound = self.settle(bound, location_of(node))?;
-                Some(self.case_subject(bound)?)
+                let bound = self.settle_typed(bound, location_of(node))?;
+                Some(self.collations().case_subject(bound)?)
             }
         };
         let mut conditions = Vec::with_capacity(case.args.len());
@@ -390,41 +403,42 @@ impl Binder<'_> {
             conditions.push(match &subject {
                 None => {
                     let location = inner(when.expr.as_deref()).map_or(when.location, location_of);
-                    self.boolean(condition, "CASE/WHEN", location)?
+                    self.boolean(condition.expr, "CASE/WHEN", location)?
                 }
                 Some(subject) => {
                     let subject = self.again(subject)?;
-                    self.binary_operator("=", subject, condition, when.location)?
+                    self.binary_operator("=", subject, condition, when.location)?.expr
                 }
             });
             let location = inner(when.result.as_deref()).map_or(when.location, location_of);
             values.push((self.child(when.result.as_deref())?, location));
         }
         let mut otherwise = match inner(case.defresult.as_deref()) {
-            None => Expr::constant(Datum::Null, TypeId::UNKNOWN),
+            None => Expr::null(TypeId::UNKNOWN).into(),
             Some(node) => self.expr(node)?,
         };
         // PostgreSQL considers the type of ELSE first.
-        let mut shapes: Vec<(&Expr, i32)> = vec![(&otherwise, case.location)];
+        let mut shapes: Vec<(&TypedExpr, i32)> = vec![(&otherwise, case.location)];
         shapes.extend(values.iter().map(|(value, location)| (value, *location)));
-        let ty = self.common_type(&shapes, "CASE")?;
+        let ty = self.resolver().common_type(&shapes, "CASE")?;
         let alternatives =
-            [&mut otherwise].into_iter().chain(values.iter_mut().map(|it| &mut it.0));
+            [&mut otherwise].into_iter().chain(values.iter_mut().map(|value| &mut value.0));
         domain_arrays::convert_alternatives(self, ty, alternatives)?;
-        let otherwise = self.coerce(otherwise, ty, NO_TYPMOD, Context::Implicit, case.location)?;
-        let mut whens = Vec::with_capacity(values.len());
-        for (condition, (value, _)) in conditions.into_iter().zip(values) {
-            let value = self.coerce(value, ty, NO_TYPMOD, Context::Implicit, case.location)?;
-            whens.push((condition, value));
+        let otherwise = self.coerce_operand(otherwise, ty, case.location)?;
+        let mut results = Vec::with_capacity(values.len() + 1);
+        for (value, _) in values {
+            results.push(self.coerce_operand(value, ty, case.location)?);
         }
-        let same = whens.iter().all(|(_, value)| value.typmod == otherwise.typmod);
-        let typmod = if same { otherwise.typmod } else { NO_TYPMOD };
-        let kind = ExprKind::Case { whens, otherwise: Some(Box::new(otherwise)) };
-        let case = Expr { kind, ty, typmod };
-        match subject {
-            Some(subject) => with_subjects_once(self, vec![subject], case, false),
-            None => Ok(case),
+        results.push(otherwise);
+
+        let mut case = choice_among(self.context.catalog, results, |mut results| {
+            let otherwise = results.pop().map(Box::new);
+            ExprKind::Case { whens: conditions.into_iter().zip(results).collect(), otherwise }
+        });
+        if let Some(subject) = subject {
+            case.expr = with_subjects_once(self, vec![subject.expr], case.expr, false)?;
         }
+        Ok(case)
     }
 
     /// Binds expressions and coerces them to their common type.
@@ -433,19 +447,19 @@ impl Binder<'_> {
         nodes: &[protobuf::Node],
         context: &'static str,
         location: i32,
-    ) -> Result<Vec<Expr>> {
+    ) -> Result<Vec<TypedExpr>> {
         let mut bound = Vec::with_capacity(nodes.len());
         let mut locations = Vec::with_capacity(nodes.len());
         for node in nodes {
             bound.push(self.child(Some(node))?);
             locations.push(inner(Some(node)).map_or(location, location_of));
         }
-        let shapes: Vec<(&Expr, i32)> = bound.iter().zip(locations).collect();
-        let ty = self.common_type(&shapes, context)?;
+        let shapes: Vec<(&TypedExpr, i32)> = bound.iter().zip(locations).collect();
+        let ty = self.resolver().common_type(&shapes, context)?;
         domain_arrays::convert_alternatives(self, ty, &mut bound)?;
         let mut of = Vec::with_capacity(bound.len());
         for value in bound {
-            of.push(self.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?);
+            of.push(self.coerce_operand(value, ty, location)?);
         }
         Ok(of)
     }
@@ -456,13 +470,19 @@ impl Binder<'_> {
         Ok(match op {
             Op::SvfopCurrentDate => {
                 let now = call_by_name(self, "now", Vec::new(), function.location)?;
-                self.coerce(now, TypeId::DATE, NO_TYPMOD, Context::Explicit, function.location)?
+                self.cast(now, TypeId::DATE, function.location)?
             }
             Op::SvfopCurrentTimestamp => call_by_name(self, "now", Vec::new(), function.location)?,
             Op::SvfopCurrentTimestampN => {
                 let now = call_by_name(self, "now", Vec::new(), function.location)?;
                 let typmod = function.typmod;
-                self.coerce(now, TypeId::TIMESTAMPTZ, typmod, Context::Explicit, function.location)?
+                self.coerce(
+                    now,
+                    TypeId::TIMESTAMPTZ,
+                    typmod,
+                    CastContext::Explicit,
+                    function.location,
+                )?
             }
             Op::SvfopLocaltimestamp
             | Op::SvfopLocaltimestampN
@@ -471,7 +491,7 @@ impl Binder<'_> {
                 let is_time = matches!(op, Op::SvfopLocaltime | Op::SvfopLocaltimeN);
                 let ty = if is_time { TypeId::TIME } else { TypeId::TIMESTAMP };
                 let now = call_by_name(self, "now", Vec::new(), function.location)?;
-                self.coerce(now, ty, function.typmod, Context::Explicit, function.location)?
+                self.coerce(now, ty, function.typmod, CastContext::Explicit, function.location)?
             }
             Op::SvfopCurrentTime | Op::SvfopCurrentTimeN => {
                 let now = call_by_name(self, "now", Vec::new(), function.location)?;
@@ -479,7 +499,7 @@ impl Binder<'_> {
                     now,
                     TypeId::TIMETZ,
                     function.typmod,
-                    Context::Explicit,
+                    CastContext::Explicit,
                     function.location,
                 )?
             }
@@ -487,7 +507,7 @@ impl Binder<'_> {
                 identity::current_user(self)
             }
             Op::SvfopSessionUser => identity::session_user(self),
-            Op::SvfopCurrentCatalog => Expr::constant(self.database().into(), TypeId::NAME),
+            Op::SvfopCurrentCatalog => Expr::constant(self.context.database().into(), TypeId::NAME),
             Op::SvfopCurrentSchema => identity::current_schema(self),
             Op::SqlvalueFunctionOpUndefined => {
                 let what = names::sql_value_function_name(op);
@@ -495,6 +515,21 @@ impl Binder<'_> {
             }
         })
     }
+}
+
+/// A constant of type `text`.
+pub(super) fn text(value: &str) -> Expr {
+    Expr::constant(Datum::text(value), TypeId::TEXT)
+}
+
+/// A constant of type `integer`.
+pub(super) fn int4(value: i32) -> Expr {
+    Expr::constant(Datum::Int4(value), TypeId::INT4)
+}
+
+/// A parameter, or a variable of a pure routine.
+pub(super) fn variable(slot: u16, ty: TypeId) -> Expr {
+    Expr { kind: ExprKind::Param(slot), ty, typmod: NO_TYPMOD }
 }
 
 /// NOT.
@@ -507,7 +542,7 @@ pub(super) fn is_null_test(mut value: Expr) -> Expr {
     if value.ty == TypeId::UNKNOWN && matches!(value.kind, ExprKind::Const(_)) {
         value.typmod = NO_TYPMOD;
     }
-    Expr::condition(ExprKind::Is(Test::Null, Box::new(value)))
+    value.is(Test::Null)
 }
 
 /// A numeric literal that is too large for int4, or not an integer.
@@ -522,11 +557,17 @@ fn number(text: &str) -> Result<Expr> {
     Ok(Expr::constant(Datum::Numeric(Numeric::parse(text)?), TypeId::NUMERIC))
 }
 
-/// The type of equally typed branches, and their modifier if they all share it.
-fn common_shape(of: &[Expr]) -> (TypeId, i32) {
-    let first = of.first().expect("the expression has at least one branch");
-    let same = of.iter().all(|other| other.typmod == first.typmod);
-    (first.ty, if same { first.typmod } else { NO_TYPMOD })
+/// An expression whose value is one of some `values` of one type. It keeps a modifier that they all share.
+#[inline(never)]
+pub(super) fn choice_among(
+    catalog: &CatalogSnapshot,
+    values: Vec<TypedExpr>,
+    kind: impl FnOnce(Vec<Expr>) -> ExprKind,
+) -> TypedExpr {
+    let Expr { ty, typmod, .. } = values[0].expr;
+    let typmod = if values.iter().all(|value| value.typmod == typmod) { typmod } else { NO_TYPMOD };
+    let declared = DeclaredType::common(catalog, values.iter());
+    TypedExpr::new(Expr { kind: kind(exprs_of(values)), ty, typmod }, declared)
 }
 
 /// The byte offset at which an expression starts; -1 if the parser gives none.

@@ -4,55 +4,103 @@ use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_functions::builtins::extensions::PG_TRGM_MARKER;
 use phantom_functions::catalog;
-use phantom_ir::bound::{Expr, ExprKind};
+use phantom_ir::bound::Expr;
+use phantom_parser::unsupported;
+use phantom_types::postgres::CastContext;
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use super::coerce::{Context, can_coerce};
-use super::domains::as_argument;
-use super::polymorphic::{fits, resolve};
+use super::coerce::{as_argument, can_coerce};
+use super::polymorphic::{fits, of_built_in, resolve};
 use crate::bind::stored::nested_domains::checked_fields;
-use crate::bind::{Binder, unsupported};
+use crate::bind::{Binder, Resolver, TypedExpr};
 
 /// A resolved binary operator with its coerced operands.
-pub(in crate::bind) struct Resolved {
+pub(crate) struct ResolvedOperator {
     /// The operator's procedure.
     pub procedure: u32,
     /// The result type.
     pub ty: TypeId,
     /// The left operand.
-    pub left: Expr,
+    pub left: TypedExpr,
     /// The right operand.
-    pub right: Expr,
+    pub right: TypedExpr,
+}
+
+impl Resolver<'_> {
+    fn no_operator(
+        self,
+        name: &str,
+        given: &[TypeId],
+        why: ResolutionFailure<'_>,
+        location: i32,
+    ) -> Error {
+        let with = |types: &[TypeId]| match types {
+            [left, right] => format!("{} {name} {}", self.type_name(*left), self.type_name(*right)),
+            [right, ..] => format!("{name} {}", self.type_name(*right)),
+            [] => name.to_owned(),
+        };
+        let shown = with(given);
+        let error = match why {
+            ResolutionFailure::Foreign(types) => Error::unsupported(format!("operator {}", with(types))),
+            ResolutionFailure::Ambiguous => {
+                Error::new(sqlstate::AMBIGUOUS_FUNCTION, format!("operator is not unique: {shown}"))
+                    .with_hint(
+                        "Could not choose a best candidate operator. You might need to add explicit type casts.",
+                    )
+            }
+            ResolutionFailure::Nothing => {
+                Error::new(sqlstate::UNDEFINED_FUNCTION, format!("operator does not exist: {shown}"))
+                    .with_hint(
+                        "No operator matches the given name and argument types. You might need to add explicit type casts.",
+                    )
+            }
+        };
+        self.context.located(location, error)
+    }
 }
 
 impl Binder<'_> {
     /// `left name right`.
-    pub(in crate::bind) fn binary_operator(
+    pub(crate) fn binary_operator(
         &mut self,
         name: &str,
-        left: Expr,
-        right: Expr,
+        left: TypedExpr,
+        right: TypedExpr,
         location: i32,
-    ) -> Result<Expr> {
+    ) -> Result<TypedExpr> {
         let (left, right) = match name {
             "||" if !has_own([left.ty, right.ty]) => self.printed(left, right, location)?,
             _ => (left, right),
         };
         let bound = self.resolve_binary(name, left, right, location)?;
-        let kind = ExprKind::Call(bound.procedure, vec![bound.left, bound.right]);
-        let value = Expr { kind, ty: bound.ty, typmod: NO_TYPMOD };
+        let operands = [bound.left, bound.right];
+        let declared = of_built_in(self.context.catalog, bound.procedure, &operands, bound.ty);
+        let value =
+            Expr::call(bound.procedure, operands.map(|operand| operand.expr).into(), bound.ty);
         // This operator of hstore reads a row's fields from text.
-        if name == "#=" { checked_fields(self, value) } else { Ok(value) }
+        let value = if name == "#=" { checked_fields(self, value)? } else { value };
+        Ok(TypedExpr::new(value, declared))
+    }
+
+    /// Binds an operator that other syntax stands for, over values of base types.
+    pub(crate) fn operator_by_name(&mut self, name: &str, left: Expr, right: Expr) -> Result<Expr> {
+        Ok(self.binary_operator(name, left.into(), right.into(), -1)?.expr)
     }
 
     /// Prepares the operands of `||`: if one is a string, the other is cast to text.
-    fn printed(&mut self, left: Expr, right: Expr, location: i32) -> Result<(Expr, Expr)> {
+    fn printed(
+        &mut self,
+        left: TypedExpr,
+        right: TypedExpr,
+        location: i32,
+    ) -> Result<(TypedExpr, TypedExpr)> {
         let is_text =
             |ty| matches!(ty, TypeId::TEXT | TypeId::VARCHAR | TypeId::CITEXT | TypeId::UNKNOWN);
         let (prints_left, prints_right) = (!is_text(left.ty), !is_text(right.ty));
         let has_one_string = is_string(left.ty) != is_string(right.ty);
-        let mut print =
-            |value| self.coerce(value, TypeId::TEXT, NO_TYPMOD, Context::Explicit, location);
+        let mut print = |value| {
+            self.coerce_typed(value, TypeId::TEXT, NO_TYPMOD, CastContext::Explicit, location)
+        };
         match (prints_left, prints_right) {
             (true, true) if has_one_string => Ok((print(left)?, print(right)?)),
             (true, false) => Ok((print(left)?, right)),
@@ -62,6 +110,7 @@ impl Binder<'_> {
     }
 
     /// `name operand`.
+    #[inline(never)]
     pub(super) fn unary_operator(
         &mut self,
         name: &str,
@@ -74,22 +123,21 @@ impl Binder<'_> {
         let signatures = unsupported::beside(ours, unsupported::prefix(name));
         let chosen = choose(&[operand.ty], &signatures);
         let Some(row) = chosen.and_then(|at| candidates.get(at)) else {
-            let why = Unresolved::of(chosen, &[operand.ty], &signatures);
-            return Err(self.no_operator(name, &[operand.ty], why, location));
+            let why = ResolutionFailure::of(chosen, &[operand.ty], &signatures);
+            return Err(self.resolver().no_operator(name, &[operand.ty], why, location));
         };
-        let operand = self.coerce(operand, row.right, NO_TYPMOD, Context::Implicit, location)?;
-        let kind = ExprKind::Call(row.procedure, vec![operand]);
-        Ok(Expr { kind, ty: row.ret, typmod: NO_TYPMOD })
+        let operand = self.cast_implicitly(operand, row.right, location)?;
+        Ok(Expr::call(row.procedure, vec![operand], row.ret))
     }
 
     /// Resolves a binary operator, and coerces the operands to its types.
     pub(super) fn resolve_binary(
         &mut self,
         name: &str,
-        left: Expr,
-        right: Expr,
+        left: TypedExpr,
+        right: TypedExpr,
         location: i32,
-    ) -> Result<Resolved> {
+    ) -> Result<ResolvedOperator> {
         let (name, mut types) = (super::citext::operator(name, left.ty), [left.ty, right.ty]);
         // pg_trgm's operators on text would win `$1 % $2`, which is ambiguous without it.
         let hides_trigrams = types == [TypeId::UNKNOWN; 2]
@@ -127,26 +175,24 @@ impl Binder<'_> {
             chosen = chosen.or_else(|| choose(&types, &signatures));
         }
         let Some(row) = chosen.and_then(|at| candidates.get(at)) else {
-            let why = Unresolved::of(chosen, &types, &signatures);
-            return Err(self.no_operator(name, &[left.ty, right.ty], why, location));
+            let why = ResolutionFailure::of(chosen, &types, &signatures);
+            return Err(self.resolver().no_operator(name, &[left.ty, right.ty], why, location));
         };
         let left_type = row.left.expect("binary operators have a left operand");
         let resolved = resolve((&[left_type, row.right], row.ret), &[left.ty, right.ty]);
         let (wanted, ty) = self.at(location, resolved)?;
         let mut operands = [left, right];
-        super::domain_arrays::convert_literals(
-            self,
-            [left_type, row.right].into_iter().zip(&mut operands),
-        )?;
+        super::domain_arrays::convert_literals(self, &[left_type, row.right], &mut operands)?;
         let [left, right] = operands;
         let (left, right) = (as_argument(left_type, left), as_argument(row.right, right));
         let [left_type, right_type] = wanted[..] else { unreachable!("the operator is binary") };
-        let left = self.coerce(left, left_type, NO_TYPMOD, Context::Implicit, location)?;
-        let right = self.coerce(right, right_type, NO_TYPMOD, Context::Implicit, location)?;
-        Ok(Resolved { procedure: row.procedure, ty, left, right })
+        let left = self.coerce_operand(left, left_type, location)?;
+        let right = self.coerce_operand(right, right_type, location)?;
+        Ok(ResolvedOperator { procedure: row.procedure, ty, left, right })
     }
 
     /// The error for an operator in a schema other than `pg_catalog`.
+    #[inline(never)]
     pub(super) fn no_operator_in(&mut self, shown: &str, expr: &protobuf::AExpr) -> Result<Error> {
         let mut types = Vec::with_capacity(2);
         for operand in [expr.lexpr.as_deref(), expr.rexpr.as_deref()] {
@@ -154,44 +200,13 @@ impl Binder<'_> {
                 types.push(self.child(operand)?.ty);
             }
         }
-        Ok(self.no_operator(shown, &types, Unresolved::Nothing, expr.location))
-    }
-
-    fn no_operator(
-        &self,
-        name: &str,
-        given: &[TypeId],
-        why: Unresolved<'_>,
-        location: i32,
-    ) -> Error {
-        let with = |types: &[TypeId]| match types {
-            [left, right] => format!("{} {name} {}", self.type_name(*left), self.type_name(*right)),
-            [right, ..] => format!("{name} {}", self.type_name(*right)),
-            [] => name.to_owned(),
-        };
-        let shown = with(given);
-        let error = match why {
-            Unresolved::Foreign(types) => Error::unsupported(format!("operator {}", with(types))),
-            Unresolved::Ambiguous => {
-                Error::new(sqlstate::AMBIGUOUS_FUNCTION, format!("operator is not unique: {shown}"))
-                    .with_hint(
-                        "Could not choose a best candidate operator. You might need to add explicit type casts.",
-                    )
-            }
-            Unresolved::Nothing => {
-                Error::new(sqlstate::UNDEFINED_FUNCTION, format!("operator does not exist: {shown}"))
-                    .with_hint(
-                        "No operator matches the given name and argument types. You might need to add explicit type casts.",
-                    )
-            }
-        };
-        self.located(location, error)
+        Ok(self.resolver().no_operator(shown, &types, ResolutionFailure::Nothing, expr.location))
     }
 }
 
 /// The reason why overload resolution failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::bind) enum Unresolved<'a> {
+pub(crate) enum ResolutionFailure<'a> {
     /// No candidate matches.
     Nothing,
     /// Several candidates match equally well.
@@ -200,7 +215,7 @@ pub(in crate::bind) enum Unresolved<'a> {
     Foreign(&'a [TypeId]),
 }
 
-impl<'a> Unresolved<'a> {
+impl<'a> ResolutionFailure<'a> {
     /// Derives the reason from the choice among supported and unsupported signatures.
     pub fn of(chosen: Option<usize>, given: &[TypeId], signatures: &'a [Vec<TypeId>]) -> Self {
         match chosen.and_then(|at| signatures.get(at)) {
@@ -213,7 +228,7 @@ impl<'a> Unresolved<'a> {
 
 /// Whether a type casts to text implicitly.
 fn is_string(ty: TypeId) -> bool {
-    can_coerce(ty, TypeId::TEXT, Context::Implicit)
+    can_coerce(ty, TypeId::TEXT, CastContext::Implicit)
 }
 
 /// Whether `||` is resolved like any other operator: if an exact match exists, or an operand is an
@@ -236,18 +251,18 @@ fn exact_types(types: [TypeId; 2]) -> [TypeId; 2] {
 
 fn matches(given: &[TypeId], wanted: &[TypeId]) -> bool {
     given.len() == wanted.len()
-        && given.iter().zip(wanted).all(|(from, to)| can_coerce(*from, *to, Context::Implicit))
+        && given.iter().zip(wanted).all(|(from, to)| can_coerce(*from, *to, CastContext::Implicit))
         && fits(wanted, given)
 }
 
 /// The index of the best of `signatures` for operands of the `given` types, if there is one.
-pub(in crate::bind) fn choose(given: &[TypeId], signatures: &[Vec<TypeId>]) -> Option<usize> {
+pub(crate) fn choose(given: &[TypeId], signatures: &[Vec<TypeId>]) -> Option<usize> {
     choose_with_domains(given, signatures, &|_, _| false)
 }
 
 /// Like `choose`. `is_domain` says whether a signature has a domain over its type at a position. Such a type is neither
 /// exact nor preferred.
-pub(in crate::bind) fn choose_with_domains(
+pub(crate) fn choose_with_domains(
     given: &[TypeId],
     signatures: &[Vec<TypeId>],
     is_domain: &dyn Fn(usize, usize) -> bool,

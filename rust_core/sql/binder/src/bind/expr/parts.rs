@@ -7,28 +7,33 @@ use phantom_functions::catalog::{
     ASSIGN_ELEMENT, ASSIGN_HSTORE, ASSIGN_JSONB, ASSIGN_SLICE, MAKE_ROW,
 };
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_types::postgres::CastContext;
 use phantom_types::{Array, Datum, TypeId};
 
 use super::array::SUBSCRIPT;
-use super::coerce::{Context, can_coerce};
+use super::coerce::can_coerce;
 use super::composites::made_row;
-use crate::bind::{Binder, inner, string_of};
+use crate::bind::{BindContext, Binder, TypedExpr, inner, string_of};
 
 /// `old` with the part that `target` names replaced.
-pub(in crate::bind) fn with_part(
+pub(crate) fn with_part(
     binder: &mut Binder<'_>,
     old: Expr,
     target: &ResTarget,
-    (value, location): (Expr, i32),
+    (value, location): (TypedExpr, i32),
 ) -> Result<Expr> {
-    Assignment { binder, target, value, location }.replace(old, &target.name, &target.indirection)
+    Assignment { binder, target, value: value.expr, location }.replace(
+        old,
+        &target.name,
+        &target.indirection,
+    )
 }
 
 /// The error for DEFAULT as the value of a part.
-pub(in crate::bind) fn part_has_no_default(binder: &Binder<'_>, target: &ResTarget) -> Error {
+pub(crate) fn part_has_no_default(context: &BindContext<'_>, target: &ResTarget) -> Error {
     let is_field = target.indirection.first().and_then(string_of).is_some();
     let part = if is_field { "a subfield" } else { "an array element" };
-    binder.error(
+    context.error(
         sqlstate::FEATURE_NOT_SUPPORTED,
         target.location,
         format!("cannot set {part} to DEFAULT"),
@@ -75,7 +80,7 @@ impl Assignment<'_, '_> {
                 format!("its type {type_name} is not a composite type"),
             )
         })?;
-        let at = fields.iter().position(|it| it.name == field).ok_or_else(|| {
+        let at = fields.iter().position(|column| column.name == field).ok_or_else(|| {
             refusal(
                 sqlstate::UNDEFINED_COLUMN,
                 format!("there is no such column in data type {type_name}"),
@@ -87,7 +92,7 @@ impl Assignment<'_, '_> {
             arguments.split_off(2)
         } else {
             self.check_repeatable(&old)?;
-            fields.iter().map(|it| it.value.clone()).collect()
+            fields.iter().map(|column| column.value.expr.clone()).collect()
         };
         let part = Expr { typmod: fields[at].value.typmod, ..values.remove(at) };
         values.insert(at, self.replace(part, field, rest)?);
@@ -109,8 +114,11 @@ impl Assignment<'_, '_> {
         } else if ty == TypeId::HSTORE {
             (ASSIGN_HSTORE, old, TypeId::TEXT, vec![self.binder.hstore_key(&indices)?])
         } else {
-            let element =
-                self.binder.subscripted_element(ty, indices.len(), self.target.location)?;
+            let element = self.binder.resolver().subscripted_element(
+                ty,
+                indices.len(),
+                self.target.location,
+            )?;
             let place = self.binder.array_subscripts(&indices)?;
             if indices.iter().any(|index| index.is_slice) {
                 (ASSIGN_SLICE, old, ty, place)
@@ -161,8 +169,8 @@ impl Assignment<'_, '_> {
     /// The value in the type of the part. `subject` begins the error's message.
     fn converted(self, part: &Expr, subject: &str) -> Result<Expr> {
         let Self { binder, target, value, location } = self;
-        if can_coerce(value.ty, part.ty, Context::Assignment) {
-            return binder.coerce(value, part.ty, part.typmod, Context::Assignment, location);
+        if can_coerce(value.ty, part.ty, CastContext::Assignment) {
+            return binder.coerce(value, part.ty, part.typmod, CastContext::Assignment, location);
         }
         let (wanted, found) = (binder.type_name(part.ty), binder.type_name(value.ty));
         let message = format!("{subject} type {wanted} but expression is of type {found}");
@@ -173,7 +181,8 @@ impl Assignment<'_, '_> {
 
 /// An array without its last assignments, as far as they cannot concern the element at `place`.
 fn before_other_elements<'e>(mut array: &'e Expr, place: &[Expr]) -> &'e Expr {
-    let is_constant = |place: &[Expr]| place.iter().all(|it| matches!(it.kind, ExprKind::Const(_)));
+    let is_constant =
+        |place: &[Expr]| place.iter().all(|expr| matches!(expr.kind, ExprKind::Const(_)));
     loop {
         array = match &array.kind {
             ExprKind::Call(ASSIGN_ELEMENT, of)

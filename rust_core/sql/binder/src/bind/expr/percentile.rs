@@ -9,34 +9,36 @@ use phantom_base::{Result, sqlstate};
 use phantom_functions::aggregates::Phase;
 use phantom_functions::catalog;
 use phantom_ir::bound::{Aggregate, Expr, ExprKind, Test};
-use phantom_types::{NO_TYPMOD, TypeId};
+use phantom_parser::unsupported;
+use phantom_types::TypeId;
 
-use super::coerce::Context;
 use super::{location_of, not};
-use crate::bind::calls::CallSite;
-use crate::bind::calls::builtin::{self, Overload};
+use crate::bind::calls::builtin::Overload;
+use crate::bind::calls::{CallSite, builtin};
 use crate::bind::query::order::order_of;
-use crate::bind::{Binder, inner, unsupported};
+use crate::bind::{Binder, TypedExpr, exprs_of, inner};
 
 /// The OID of `array_agg(anynonarray)`.
 const ARRAY_AGG: u32 = 2335;
 
-pub(in crate::bind) fn is_percentile(name: &str) -> bool {
+pub(crate) fn is_percentile(name: &str) -> bool {
     matches!(name, "percentile_cont" | "percentile_disc" | "mode")
 }
 
 impl Binder<'_> {
     /// Binds a call that has WITHIN GROUP, or needs it.
+    #[inline(never)]
     pub(super) fn ordered_set_call(
         &mut self,
         name: &str,
         call: &protobuf::FuncCall,
-    ) -> Result<Expr> {
+    ) -> Result<TypedExpr> {
         let location = call.location;
         self.check_aggregate_place(location)?;
 
         // The sort expressions follow the direct arguments in the signature.
-        let (mut arguments, filter) = self.in_aggregate(|it| it.aggregate_operands(call))?;
+        let (mut arguments, filter) =
+            self.in_aggregate(|binder| binder.aggregate_operands(call))?;
         let order = call.agg_order.iter().filter_map(|item| match inner(Some(item)) {
             Some(Node::SortBy(by)) if call.agg_within_group => Some(&**by),
             _ => None,
@@ -46,10 +48,11 @@ impl Binder<'_> {
             arguments.push(self.in_aggregate(|binder| binder.child(by.node.as_deref()))?);
         }
         if let Some(last_step) = super::hypothetical::last_step(name) {
-            return super::hypothetical::bind(self, call, last_step, arguments, &order, filter);
+            return super::hypothetical::bind(self, call, last_step, arguments, &order, filter)
+                .map(TypedExpr::from);
         }
         let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
-        let site = CallSite::of(self, call)?;
+        let site = CallSite::of(&self.context, call)?;
         let wrong =
             |binder: &Self, code, message: String| Err(binder.error(code, location, message));
 
@@ -68,7 +71,8 @@ impl Binder<'_> {
         }
 
         // Resolve the overload, and coerce the operands.
-        let wanted = Overload::choose(self, &site, &types, unsupported::overloads(name))?.wanted;
+        let wanted =
+            Overload::choose(self.resolver(), &site, &types, unsupported::overloads(name))?.wanted;
         let (Some(value), [by]) = (arguments.pop(), order.as_slice()) else {
             let message = format!("WITHIN GROUP is required for ordered-set aggregate {name}");
             return wrong(self, sqlstate::WRONG_OBJECT_TYPE, message);
@@ -77,36 +81,39 @@ impl Binder<'_> {
             let message = format!("OVER is not supported for ordered-set aggregate {name}");
             return wrong(self, sqlstate::FEATURE_NOT_SUPPORTED, message);
         }
-        let fraction = arguments
-            .pop()
-            .map(|it| self.coerce(it, wanted[0], NO_TYPMOD, Context::Implicit, location));
+        let fraction =
+            arguments.pop().map(|fraction| self.coerce_operand(fraction, wanted[0], location));
         let fraction = fraction.transpose()?;
         let value = match wanted[wanted.len() - 1] {
-            TypeId::ANYELEMENT => self.settle(value, location)?,
-            ty => self.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?,
+            TypeId::ANYELEMENT => self.settle_typed(value, location)?,
+            ty => self.coerce_operand(value, ty, location)?,
         };
 
         // The result is a scalar function of the sorted array of all values.
         let ty = value.ty;
-        let values = self.sorted_values(value, filter, by)?;
+        let values =
+            TypedExpr::new(self.sorted_values(value.expr, filter, by)?, value.declared.array());
         let first = fraction.as_ref().map_or(TypeId::ANYARRAY, |fraction| fraction.ty);
         let ty = if first == TypeId::FLOAT8_ARRAY { values.ty } else { ty };
         let name = format!("{name} of an array");
-        let procedure = catalog::procedures_named(&name).find(|it| it.args[0] == first);
+        let procedure =
+            catalog::procedures_named(&name).find(|signature| signature.args[0] == first);
         let procedure = procedure.expect("each percentile overload has an array function").oid;
-        let arguments = fraction.into_iter().chain([values]).collect();
-        Ok(Expr { kind: ExprKind::Call(procedure, arguments), ty, typmod: NO_TYPMOD })
+        let arguments: Vec<_> = fraction.into_iter().chain([values]).collect();
+        let declared =
+            super::polymorphic::of_built_in(self.context.catalog, procedure, &arguments, ty);
+        Ok(TypedExpr::new(Expr::call(procedure, exprs_of(arguments), ty), declared))
     }
 
     /// The aggregate that lists the values that are not NULL, in order.
     fn sorted_values(&mut self, value: Expr, filter: Option<Expr>, by: &SortBy) -> Result<Expr> {
         let location = inner(by.node.as_deref()).map_or(-1, location_of);
-        self.comparable(value.ty, "ordering", location)?;
+        self.context.comparable(value.ty, "ordering", location)?;
         let Some(ty) = value.ty.array().filter(|_| !value.ty.is_array()) else {
             let what = format!("a percentile of type {}", self.type_name(value.ty));
             return Err(self.unsupported(location, what));
         };
-        let is_null = Expr::condition(ExprKind::Is(Test::Null, Box::new(self.copy(&value)?)));
+        let is_null = self.range_table.copy(&value)?.is(Test::Null);
         let conditions = filter.into_iter().chain([not(is_null)]).collect();
         let aggregate = Aggregate {
             procedure: ARRAY_AGG,

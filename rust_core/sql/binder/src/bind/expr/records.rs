@@ -11,17 +11,17 @@ use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind, SetCall};
 use phantom_statement::routine::field;
 use phantom_types::codec::row::COLUMNS_MAX;
+use phantom_types::postgres::CastContext;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
-use super::coerce::Context;
-use super::location_of;
+use super::{int4, location_of, text};
 use crate::bind::calls::builtin::any_argument;
 use crate::bind::query::citus_calls::name_of;
 use crate::bind::query::rows::{column, set_named};
-use crate::bind::routines::Resolved;
+use crate::bind::routines::ResolvedCall;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::domain_rules::domain_named;
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, DeclaredType, RangeTable, TypedExpr, inner, strings_of, word, wrapped};
 
 /// The JSON type to which a function converts row arguments, if it does.
 fn made_of_rows(function: &str) -> Option<TypeId> {
@@ -37,21 +37,19 @@ fn made_of_rows(function: &str) -> Option<TypeId> {
 }
 
 /// Whether a value is a column of `pg_stats` that holds an array as its text.
-fn is_any_array(binder: &Binder<'_>, value: &Expr) -> bool {
+fn is_any_array(range_table: &RangeTable, value: &Expr) -> bool {
     let ExprKind::Column { relation, .. } = value.kind else { return false };
-    let table = binder.ranges.get(&relation).and_then(|it| it.table.as_ref());
+    let table = range_table.entries.get(&relation).and_then(|entry| entry.table.as_ref());
     value.ty == TypeId::TEXT
-        && table.is_some_and(|it| it.schema == "pg_catalog" && it.name == "pg_stats")
+        && table.is_some_and(|table| table.schema == "pg_catalog" && table.name == "pg_stats")
 }
 
 fn object_of(fields: Vec<(String, Expr)>) -> Expr {
-    let member =
-        |(name, value): (String, Expr)| [Expr::constant(Datum::text(&name), TypeId::TEXT), value];
+    let member = |(name, value): (String, Expr)| [text(&name), value];
     if fields.is_empty() {
         return Expr::constant(Datum::Json("{}".into()), TypeId::JSON);
     }
-    let kind = ExprKind::Call(catalog::ROW_TO_JSON, fields.into_iter().flat_map(member).collect());
-    Expr { kind, ty: TypeId::JSON, typmod: NO_TYPMOD }
+    Expr::call(catalog::ROW_TO_JSON, fields.into_iter().flat_map(member).collect(), TypeId::JSON)
 }
 
 /// Rewrites `json_populate_recordset(NULL::record, j)` as `json_to_recordset(j)`, and likewise its kin.
@@ -63,33 +61,37 @@ fn without_null_base(call: &protobuf::FuncCall) -> Option<protobuf::FuncCall> {
     };
     let [base, source] = call.args.as_slice() else { return None };
     let Node::TypeCast(cast) = inner(Some(base))? else { return None };
-    let is_null = matches!(inner(cast.arg.as_deref())?, Node::AConst(it) if it.isnull);
+    let is_null = matches!(inner(cast.arg.as_deref())?, Node::AConst(constant) if constant.isnull);
     if !is_null || strings_of(&cast.type_name.as_ref()?.names) != ["record"] {
         return None;
     }
 
-    let name = protobuf::Node {
-        node: Some(Node::String(protobuf::String { sval: format!("{ty}_to_{result}") })),
-    };
+    let name = wrapped(Node::String(protobuf::String { sval: format!("{ty}_to_{result}") }));
     Some(protobuf::FuncCall { funcname: vec![name], args: vec![source.clone()], ..call.clone() })
 }
 
 impl Binder<'_> {
     /// Binds an argument of a function or an aggregate.
-    pub(in crate::bind) fn argument(
+    pub(crate) fn argument(
         &mut self,
         call: &protobuf::FuncCall,
         node: &protobuf::Node,
-    ) -> Result<Expr> {
+    ) -> Result<TypedExpr> {
         if let Some(ty) = strings_of(&call.funcname).last().and_then(|name| made_of_rows(name))
 // DISTINCT compares the rows, and `json` has no equality.
 && !(call.agg_distinct && ty == TypeId::JSON)
 && let Some(object) = self.row_as_json(node)?
         {
             if name_of(call) == Some("json_agg") {
-                return Ok(Expr { typmod: JSON_ROW_TYPMOD, ..object });
+                return Ok(Expr { typmod: JSON_ROW_TYPMOD, ..object }.into());
             }
-            return self.coerce(object, ty, NO_TYPMOD, Context::Explicit, call.location);
+            return self.coerce_typed(
+                object.into(),
+                ty,
+                NO_TYPMOD,
+                CastContext::Explicit,
+                call.location,
+            );
         }
         if let Some(objects) = self.rows_as_objects(call, node) {
             return self.function_call(&objects);
@@ -98,22 +100,21 @@ impl Binder<'_> {
             && !call.agg_distinct
             && let Some(presence) = self.presence_of_row(inner(Some(node)))?
         {
-            return Ok(presence);
+            return Ok(presence.into());
         }
         // `unaccent` takes the name of its dictionary as text.
         if strings_of(&call.funcname).last() == Some(&"unaccent")
             && let Some(Node::TypeCast(cast)) = inner(Some(node))
-            && cast
-                .type_name
-                .as_ref()
-                .is_some_and(|it| strings_of(&it.names).last() == Some(&"regdictionary"))
+            && cast.type_name.as_ref().is_some_and(|type_name| {
+                strings_of(&type_name.names).last() == Some(&"regdictionary")
+            })
         {
             return self.child(cast.arg.as_deref());
         }
         let value = self.child(Some(node))?;
         if name_of(call).and_then(made_of_rows).is_some()
             && matches!(node.node, Some(Node::ColumnRef(_)))
-            && is_any_array(self, &value)
+            && is_any_array(&self.range_table, &value)
         {
             return Err(self
                 .unsupported(call.location, "converting a column of type anyarray to JSON")
@@ -123,6 +124,7 @@ impl Binder<'_> {
     }
 
     /// Rewrites `array_agg(row)` as `array_agg(row_to_json(row))`, if `call` converts that argument to JSON.
+    #[inline(never)]
     fn rows_as_objects(
         &self,
         call: &protobuf::FuncCall,
@@ -134,38 +136,41 @@ impl Binder<'_> {
         if !converts || inner_name != "array_agg" || !self.is_row(inner(gathering.args.first())) {
             return None;
         }
-        let node = |node| protobuf::Node { node: Some(node) };
+
         let object = protobuf::FuncCall {
-            funcname: vec![node(Node::String(protobuf::String { sval: "row_to_json".to_owned() }))],
+            funcname: vec![word("row_to_json")],
             args: gathering.args.clone(),
             location: gathering.location,
             ..protobuf::FuncCall::default()
         };
         Some(protobuf::FuncCall {
-            args: vec![node(Node::FuncCall(Box::new(object)))],
+            args: vec![wrapped(Node::FuncCall(Box::new(object)))],
             ..(**gathering).clone()
         })
     }
 
     /// Binds `t`, `t.*` or `ROW(..)` as a `json` object; `None` for other expressions.
+    #[inline(never)]
     pub(super) fn row_as_json(&mut self, node: &protobuf::Node) -> Result<Option<Expr>> {
         let node = inner(Some(node));
         let (location, mut fields) = (node.map_or(-1, location_of), Vec::new());
         if let Some(values) = self.row_value(node)? {
             for (number, value) in (1..).zip(values) {
-                fields.push((format!("f{number}"), any_argument(self, value, location)?));
+                fields.push((format!("f{number}"), any_argument(self, value.expr, location)?));
             }
             return Ok(Some(object_of(fields)));
         }
         let Some(item) = self.whole_row(node).cloned() else { return Ok(None) };
         fields.extend(
-            self.columns_of_row(&item, location)?.into_iter().map(|it| (it.name, it.value)),
+            self.columns_of_row(&item, location)?
+                .into_iter()
+                .map(|column| (column.name, column.value.expr)),
         );
         self.at(location, item.unless_lacking(object_of(fields), "the whole row")).map(Some)
     }
 
     /// Binds a function in FROM that has a column definition list.
-    pub(in crate::bind) fn defined_rows(
+    pub(crate) fn defined_rows(
         &mut self,
         function: &Node,
         definitions: &[protobuf::Node],
@@ -178,17 +183,21 @@ impl Binder<'_> {
         let columns = self.defined_columns(definitions)?;
         let call = if let Some((mut call, _)) = built_in {
             for RangeColumn { name, ty, typmod, .. } in &columns {
-                call.arguments.push(Expr::constant(Datum::text(name), TypeId::TEXT));
-                call.arguments.push(Expr::constant(Datum::Int4(*typmod), TypeId::INT4));
+                call.arguments.push(text(name));
+                call.arguments.push(int4(*typmod));
                 call.types.push(*ty);
             }
             call
         } else {
-            if columns.iter().any(|it| it.domain.is_some()) {
+            if columns.iter().any(|column| column.declared != DeclaredType::Base) {
                 return Err(Error::unsupported("a domain in the column definitions of a routine"));
             }
-            let fields = columns.iter().map(|it| field(&it.name, it.ty, it.typmod)).collect();
-            let Some(Resolved::Rows { call, .. }) = self.routine_call(function, Some(fields))?
+            let fields = columns
+                .iter()
+                .map(|column| field(&column.name, column.ty, column.typmod))
+                .collect();
+            let Some(ResolvedCall::Rows { call, .. }) =
+                self.routine_call(function, Some(fields))?
             else {
                 return Err(unsupported());
             };
@@ -208,7 +217,7 @@ impl Binder<'_> {
             let (name, location) = (&definition.colname, definition.location);
             let type_name = definition.type_name.as_ref().expect("a column has a type");
             let ((ty, typmod), domain) = match domain_named(self, type_name) {
-                Some(it) => ((it.ty, it.typmod), it.domain),
+                Some(base) => ((base.ty, base.typmod), base.domain),
                 None => (self.resolve_type(type_name)?, None),
             };
             if ty.is_pseudo() || matches!(ty, TypeId::VOID | TypeId::UNKNOWN) {
@@ -222,7 +231,10 @@ impl Binder<'_> {
                 let message = format!("column name \"{name}\" specified more than once");
                 return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
             }
-            columns.push(RangeColumn { domain, ..column(name, ty, typmod) });
+            columns.push(RangeColumn {
+                declared: DeclaredType::of_domain(domain),
+                ..column(name, ty, typmod)
+            });
         }
         Ok(columns)
     }

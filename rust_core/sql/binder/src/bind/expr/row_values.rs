@@ -5,11 +5,12 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AExpr};
 use phantom_base::{Result, sqlstate};
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_parser::words;
 
 use super::whole_rows::use_columns;
 use super::{is_null_test, not, query_row};
 use crate::bind::routines::once::with_subjects_once;
-use crate::bind::{Binder, inner, words};
+use crate::bind::{BindContext, Binder, TypedExpr, exprs_of, inner};
 
 /// The fields of a row constructor.
 fn fields_of(node: Option<&Node>) -> Option<&[protobuf::Node]> {
@@ -19,19 +20,36 @@ fn fields_of(node: Option<&Node>) -> Option<&[protobuf::Node]> {
     }
 }
 
+impl BindContext<'_> {
+    /// # Errors
+    /// `42601` for rows of different lengths.
+    pub(super) fn check_row_widths(
+        &self,
+        left: &[TypedExpr],
+        right: &[TypedExpr],
+        location: i32,
+    ) -> Result<()> {
+        if left.len() == right.len() {
+            return Ok(());
+        }
+        let message = "unequal number of entries in row expressions";
+        Err(self.error(sqlstate::SYNTAX_ERROR, location, message))
+    }
+}
+
 impl Binder<'_> {
     /// Binds the fields of a row constructor; `None` for other expressions.
-    pub(in crate::bind) fn row_value(&mut self, node: Option<&Node>) -> Result<Option<Vec<Expr>>> {
+    pub(crate) fn row_value(&mut self, node: Option<&Node>) -> Result<Option<Vec<TypedExpr>>> {
         let Some(fields) = fields_of(node) else { return Ok(None) };
         let mut values = Vec::with_capacity(fields.len());
         for field in fields {
             // `ROW(t.*)` has the columns of `t`.
             let star = inner(Some(field))
-                .filter(|it| matches!(it, Node::ColumnRef(it) if it.fields.len() > 1));
+                .filter(|node| matches!(node, Node::ColumnRef(column) if column.fields.len() > 1));
             match self.whole_row(star).map(|item| item.columns.clone()) {
                 Some(columns) => {
                     let columns = use_columns(self, &columns, star.map_or(-1, super::location_of))?;
-                    values.extend(columns.into_iter().map(|it| it.value));
+                    values.extend(columns.into_iter().map(|column| column.value));
                 }
                 None => values.push(self.child(Some(field))?),
             }
@@ -40,6 +58,7 @@ impl Binder<'_> {
     }
 
     /// Binds a comparison of two rows; `None` if the operands are not rows.
+    #[inline(never)]
     pub(super) fn row_comparison(&mut self, name: &str, expr: &AExpr) -> Result<Option<Expr>> {
         let sides = [expr.lexpr.as_deref(), expr.rexpr.as_deref()].map(inner);
         if let [left, Some(Node::SubLink(link))] = sides
@@ -68,7 +87,7 @@ impl Binder<'_> {
     /// `row IN (row, ..)`.
     pub(super) fn row_in_list(
         &mut self,
-        row: &[Expr],
+        row: &[TypedExpr],
         items: &[protobuf::Node],
         (negated, location): (bool, i32),
     ) -> Result<Expr> {
@@ -96,17 +115,17 @@ impl Binder<'_> {
     pub(super) fn compare_rows(
         &mut self,
         name: &str,
-        left: Vec<Expr>,
-        right: Vec<Expr>,
+        left: Vec<TypedExpr>,
+        right: Vec<TypedExpr>,
         location: i32,
     ) -> Result<Expr> {
-        self.check_row_widths(&left, &right, location)?;
+        self.context.check_row_widths(&left, &right, location)?;
         if !matches!(name, "=" | "<>" | "<" | "<=" | ">" | ">=") {
             return Err(self.unsupported(location, format!("operator {name} of rows")));
         }
         let mut pairs = left.into_iter().zip(right);
         if matches!(name, "=" | "<>") {
-            let compared = pairs.map(|(a, b)| self.binary_operator(name, a, b, location));
+            let compared = pairs.map(|(a, b)| Ok(self.binary_operator(name, a, b, location)?.expr));
             let compared = compared.collect::<Result<_>>()?;
             let all = if name == "=" { ExprKind::And(compared) } else { ExprKind::Or(compared) };
             return Ok(Expr::condition(all));
@@ -115,16 +134,19 @@ impl Binder<'_> {
         let Some((a, b)) = pairs.next_back() else {
             return Err(self.unsupported(location, "a comparison of rows without fields"));
         };
-        let mut condition = self.binary_operator(name, a, b, location)?;
+        let mut condition = self.binary_operator(name, a, b, location)?.expr;
         let strictly = name.trim_end_matches('=');
         let mut first = None;
         for (a, b) in pairs.rev() {
-            let volatile: Vec<_> =
-                [&a, &b].into_iter().filter(|it| it.is_volatile()).cloned().collect();
+            let volatile: Vec<_> = [&a, &b]
+                .into_iter()
+                .filter(|field| field.is_volatile())
+                .map(|field| field.expr.clone())
+                .collect();
             first = volatile.is_empty().then_some((self.again(&a)?, self.again(&b)?));
             let again = (self.again(&a)?, self.again(&b)?);
-            let differs = self.binary_operator(strictly, a, b, location)?;
-            let equal = self.binary_operator("=", again.0, again.1, location)?;
+            let differs = self.binary_operator(strictly, a, b, location)?.expr;
+            let equal = self.binary_operator("=", again.0, again.1, location)?.expr;
             if !volatile.is_empty() {
                 let case = ExprKind::Case {
                     whens: vec![(equal, condition)],
@@ -139,25 +161,10 @@ impl Binder<'_> {
         // This condition is redundant, but gives a range for a key that starts with the first
         // field.
         if let Some((a, b)) = first {
-            let bound = self.binary_operator(&format!("{strictly}="), a, b, location)?;
+            let bound = self.binary_operator(&format!("{strictly}="), a, b, location)?.expr;
             condition = Expr::condition(ExprKind::And(vec![bound, condition]));
         }
         Ok(condition)
-    }
-
-    /// # Errors
-    /// `42601` for rows of different lengths.
-    pub(super) fn check_row_widths(
-        &self,
-        left: &[Expr],
-        right: &[Expr],
-        location: i32,
-    ) -> Result<()> {
-        if left.len() == right.len() {
-            return Ok(());
-        }
-        let message = "unequal number of entries in row expressions";
-        Err(self.error(sqlstate::SYNTAX_ERROR, location, message))
     }
 
     /// `row IS [NOT] NULL`: whether all its fields are, or none is.
@@ -170,6 +177,6 @@ impl Binder<'_> {
         let fields = if fields.is_some() { fields } else { self.values_of_row(node)? };
         let Some(fields) = fields else { return Ok(None) };
         let test = |field| if is_not { not(is_null_test(field)) } else { is_null_test(field) };
-        Ok(Some(Expr::condition(ExprKind::And(fields.into_iter().map(test).collect()))))
+        Ok(Some(Expr::condition(ExprKind::And(exprs_of(fields).into_iter().map(test).collect()))))
     }
 }

@@ -4,24 +4,21 @@ use pg_query::protobuf::{self, AIndices};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::Table;
 use phantom_functions::catalog::JSONB_SUBSCRIPT;
-use phantom_ir::bound::{Expr, ExprKind};
+use phantom_ir::bound::Expr;
+use phantom_types::postgres::CastContext;
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use super::coerce::{Context, can_coerce};
+use super::coerce::can_coerce;
 use super::location_of;
 use super::parts::{part_has_no_default, with_part};
 use crate::bind::stored::generation;
-use crate::bind::{Binder, inner};
+use crate::bind::{Binder, TypedExpr, inner};
 
 impl Binder<'_> {
     /// `whole['key'][0]`
     pub(super) fn jsonb_subscripts(&mut self, whole: Expr, indices: &[&AIndices]) -> Result<Expr> {
         let arguments = [vec![whole], self.jsonb_path(indices)?].concat();
-        Ok(Expr {
-            kind: ExprKind::Call(JSONB_SUBSCRIPT, arguments),
-            ty: TypeId::JSONB,
-            typmod: NO_TYPMOD,
-        })
+        Ok(Expr::call(JSONB_SUBSCRIPT, arguments, TypeId::JSONB))
     }
 
     /// The subscript of an `hstore`.
@@ -33,7 +30,7 @@ impl Binder<'_> {
             ));
         };
         let key = self.child(uidx.as_deref())?;
-        self.coerce(key, TypeId::TEXT, NO_TYPMOD, Context::Assignment, -1)
+        self.coerce(key.expr, TypeId::TEXT, NO_TYPMOD, CastContext::Assignment, -1)
     }
 
     /// Subscripts of `jsonb`, each as `integer` or `text`.
@@ -47,7 +44,7 @@ impl Binder<'_> {
                 return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
             };
             let step = self.expr(node)?;
-            let fits = |ty: &TypeId| can_coerce(step.ty, *ty, Context::Implicit);
+            let fits = |ty: &TypeId| can_coerce(step.ty, *ty, CastContext::Implicit);
             let Some(ty) = [TypeId::TEXT, TypeId::INT4].into_iter().find(fits) else {
                 let message =
                     format!("subscript type {} is not supported", self.type_name(step.ty));
@@ -56,16 +53,16 @@ impl Binder<'_> {
                     error.with_hint("jsonb subscript must be coercible to either integer or text.")
                 );
             };
-            path.push(self.coerce(step, ty, NO_TYPMOD, Context::Implicit, location)?);
+            path.push(self.cast_implicitly(step.expr, ty, location)?);
         }
         Ok(path)
     }
 
     /// Adds `SET column[..] = value` to the assignments of a statement. It applies after the earlier ones to parts of
     /// that column. `whole` are the columns that the statement assigns as a whole.
-    pub(in crate::bind) fn assign_part(
+    pub(crate) fn assign_part(
         &mut self,
-        (target, value): (&protobuf::ResTarget, Option<(Expr, i32)>),
+        (target, value): (&protobuf::ResTarget, Option<(TypedExpr, i32)>),
         (table, whole): (&Table, &[&str]),
         assignments: &mut Vec<(u16, Expr)>,
     ) -> Result<()> {
@@ -74,8 +71,8 @@ impl Binder<'_> {
             let message = format!("multiple assignments to same column \"{}\"", target.name);
             return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
-        let value = value.ok_or_else(|| part_has_no_default(self, target))?;
-        if let Some(column) = table.column(attnum).filter(|it| it.generated.is_some()) {
+        let value = value.ok_or_else(|| part_has_no_default(&self.context, target))?;
+        if let Some(column) = table.column(attnum).filter(|column| column.generated.is_some()) {
             let message = format!("column \"{}\" can only be updated to DEFAULT", column.name);
             return Err(generation::not_writable(message, column));
         }
@@ -91,7 +88,7 @@ impl Binder<'_> {
                 .map(|item| item.column(&target.name))
                 .transpose()?
                 .flatten();
-            old.ok_or_else(|| Error::internal("an assigned column is out of scope"))?
+            old.ok_or_else(|| Error::internal("an assigned column is out of scope"))?.expr
         };
         let clause = self.level.no_aggregates_in.replace("UPDATE");
         let new = with_part(self, old, target, value);

@@ -6,23 +6,23 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::Collation;
-use phantom_ir::bound::{DERIVED, Expr, ExprKind, SortKey, Window, WindowCall};
+use phantom_ir::bound::{Expr, ExprKind, SortKey, Window, WindowCall};
 use phantom_ir::window_functions;
+use phantom_parser::words;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::aggregate::choose_aggregate;
-use super::collation::{self, clauses};
-use super::domains::{domain_of, is_plain, of_aggregate};
-use super::frame::{self, option};
-use super::location_of;
-use crate::bind::calls::CallSite;
-use crate::bind::calls::builtin::{self, Overload};
+use super::collation::clauses;
+use super::frame::option;
+use super::polymorphic::of_aggregate;
+use super::{collation, frame, location_of};
+use crate::bind::calls::builtin::Overload;
+use crate::bind::calls::{CallSite, builtin};
 use crate::bind::query::order::order_of;
-use crate::bind::query::select::{self};
-use crate::bind::scope::{Range, RangeColumn};
+use crate::bind::query::rows::column;
+use crate::bind::query::select;
 use crate::bind::stored::domain_rules::as_domain;
-use crate::bind::{Binder, inner, words};
+use crate::bind::{BindContext, Binder, TypedExpr, exprs_of, inner};
 
 /// The marker in `no_windows_in` while the arguments of a window function are bound.
 const ANOTHER: &str = "another";
@@ -31,14 +31,14 @@ const ANOTHER: &str = "another";
 /// arguments for all rows. Also returns a call that tells which rows need it.
 fn take_default(call: &mut WindowCall) -> Option<(Expr, WindowCall)> {
     let [_, offset, default] = call.arguments.as_mut_slice() else { return None };
-    let is_grouped = default.any(&mut |it| matches!(it.kind, ExprKind::AggregateRef(_)));
+    let is_grouped = default.any(&mut |node| matches!(node.kind, ExprKind::AggregateRef(_)));
     let is_harmless = default.is_leakproof()
         && !(is_grouped || default.may_be_volatile() || default.has_subquery());
     if is_harmless || offset.may_be_volatile() || offset.has_subquery() {
         return None;
     }
     let [inside, outside] =
-        [false, true].map(|it| Expr::constant(phantom_types::Datum::Bool(it), TypeId::BOOL));
+        [false, true].map(|value| Expr::constant(phantom_types::Datum::Bool(value), TypeId::BOOL));
     let is_needed = WindowCall {
         procedure: call.procedure,
         arguments: vec![inside, offset.clone(), outside],
@@ -48,14 +48,39 @@ fn take_default(call: &mut WindowCall) -> Option<(Expr, WindowCall)> {
     Some((std::mem::replace(default, Expr::null(call.ty)), is_needed))
 }
 
+impl BindContext<'_> {
+    /// Refuses a window definition that overrides clauses of the window that it copies.
+    fn check_copy(&self, written: &protobuf::WindowDef, of: &protobuf::WindowDef) -> Result<()> {
+        let name = &of.name;
+        let refused =
+            |message| Err(self.error(sqlstate::WINDOWING_ERROR, written.location, message));
+        if !written.partition_clause.is_empty() {
+            return refused(format!("cannot override PARTITION BY clause of window \"{name}\""));
+        }
+        if !written.order_clause.is_empty() && !of.order_clause.is_empty() {
+            return refused(format!("cannot override ORDER BY clause of window \"{name}\""));
+        }
+        if of.frame_options & option::GIVEN == 0 {
+            return Ok(());
+        }
+        let message = format!("cannot copy window \"{name}\" because it has a frame clause");
+        let is_bare = written.name.is_empty()
+            && written.order_clause.is_empty()
+            && written.frame_options & option::GIVEN == 0;
+        let hint = "Omit the parentheses in this OVER clause.";
+        refused(message).map_err(|error: Error| if is_bare { error.with_hint(hint) } else { error })
+    }
+}
+
 impl Binder<'_> {
     /// Binds `name(..) OVER ..`.
+    #[inline(never)]
     pub(super) fn window_call(
         &mut self,
         name: &str,
         call: &protobuf::FuncCall,
         over: &protobuf::WindowDef,
-    ) -> Result<Expr> {
+    ) -> Result<TypedExpr> {
         self.check_window_place(call.location)?;
         let around = self.level.no_windows_in.replace(ANOTHER);
         let operands = self.aggregate_operands(call);
@@ -64,17 +89,23 @@ impl Binder<'_> {
         if let ("lag" | "lead", [value, _, default]) = (name, &mut arguments[..])
             && default.ty == TypeId::UNKNOWN
         {
-            if let Some(domain) = domain_of(self, value).filter(|it| is_plain(*it)) {
-                *default = as_domain(self, Some(default.clone()), domain)?;
+            if let Some(domain) = value.declared.plain_domain() {
+                *default = as_domain(self, Some(default.expr.clone()), domain)?;
             }
             super::domain_arrays::convert_alternatives(self, value.ty, [value, default])?;
         }
-        let (procedure, mut arguments, ty) = self.window_function(name, arguments, call)?;
+        let (procedure, arguments, ty) = self.window_function(name, arguments, call)?;
+        let declared = of_aggregate(self.context.catalog, name, &arguments, ty);
+        let mut arguments = exprs_of(arguments);
         let mut window = self.window(over)?;
-        clauses::adapt_window(self, &mut window)?;
-        let is_key =
-            clauses::adapt_extreme(self, procedure, &mut arguments, !window.order.is_empty())?;
-        let domain = of_aggregate(self, name, &arguments).filter(|it| is_plain(*it));
+        clauses::adapt_window(&mut self.collations(), &mut window)?;
+        let is_key = clauses::adapt_extreme(
+            &mut self.collations(),
+            procedure,
+            &mut arguments,
+            !window.order.is_empty(),
+        )?;
+        let domain = declared.plain_domain();
         let typmod = domain.map_or(NO_TYPMOD, |_| arguments[0].typmod);
         let mut call_of = WindowCall { procedure, arguments: arguments.clone(), filter, ty };
         let is_lazy = matches!(name, "lag" | "lead") && domain.is_none();
@@ -101,7 +132,10 @@ impl Binder<'_> {
         if is_key {
             expr.uncollate();
         }
-        Ok(collation::inherit(self, expr, &mut arguments))
+        Ok(TypedExpr::new(
+            collation::inherit(&mut self.collations(), expr, &mut arguments),
+            declared,
+        ))
     }
 
     fn check_window_place(&self, location: i32) -> Result<()> {
@@ -121,10 +155,10 @@ impl Binder<'_> {
     fn window_function(
         &mut self,
         name: &str,
-        arguments: Vec<Expr>,
+        arguments: Vec<TypedExpr>,
         call: &protobuf::FuncCall,
-    ) -> Result<(u32, Vec<Expr>, TypeId)> {
-        let site = CallSite::of(self, call)?;
+    ) -> Result<(u32, Vec<TypedExpr>, TypeId)> {
+        let site = CallSite::of(&self.context, call)?;
         let is_aggregate = builtin::aggregates(name).next().is_some();
         let candidates: Vec<_> = window_functions::named(name).map(|row| &row.signature).collect();
 
@@ -154,9 +188,14 @@ impl Binder<'_> {
         }
 
         let overload = if is_aggregate {
-            choose_aggregate(self, call, &arguments)?
+            choose_aggregate(self.resolver(), call, &arguments)?
         } else {
-            Overload::choose(self, &site, &builtin::types_of(&arguments), candidates.into_iter())?
+            Overload::choose(
+                self.resolver(),
+                &site,
+                &builtin::types_of(&arguments),
+                candidates.into_iter(),
+            )?
         };
         let ty = overload.concrete(overload.signature.ret)?;
         Ok((overload.signature.oid, overload.bind(self, arguments, call.location)?, ty))
@@ -175,29 +214,20 @@ impl Binder<'_> {
                 == (&window.partition, &window.order, &window.sort, &window.frame)
         };
         let at = self.level.windows.iter().position(is_same).unwrap_or_else(|| {
-            let relation = DERIVED + self.next_derived;
-            self.next_derived += 1;
-            let range = Range { name: String::new(), table: None, columns: Vec::new() };
-            self.ranges.insert(relation, range);
+            let relation = self.range_table.add_derived("", Vec::new());
             self.level.windows.push(Window { relation, ..window });
             self.level.windows.len() - 1
         });
 
         // Each distinct call is one of its columns.
-        let domain = of_aggregate(self, name, &call.arguments);
-        let row_type = crate::bind::described::common_row_type(self, &call.arguments);
         let window = self.level.windows.get_mut(at)?;
         let known = window.calls.iter().position(|known| *known == call);
         if known.is_none() {
-            self.ranges.get_mut(&window.relation)?.columns.push(RangeColumn {
-                name: name.to_owned(),
-                ty: call.ty,
-                typmod: NO_TYPMOD,
-                collation: Collation::Default,
-                origin: (0, 0),
-                domain,
-                row_type,
-            });
+            self.range_table
+                .entries
+                .get_mut(&window.relation)?
+                .columns
+                .push(column(name, call.ty, NO_TYPMOD));
             window.calls.push(call);
         }
         let attnum = known.unwrap_or(window.calls.len() - 1) + 1;
@@ -208,7 +238,7 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// `42P20` for a duplicate name, and any error in a definition, even an unused one.
-    pub(in crate::bind) fn window_clause(&mut self, clause: &[protobuf::Node]) -> Result<()> {
+    pub(crate) fn window_clause(&mut self, clause: &[protobuf::Node]) -> Result<()> {
         for node in clause {
             let Some(Node::WindowDef(named)) = inner(Some(node)) else {
                 return Err(Error::unsupported(words::of(inner(Some(node)))));
@@ -251,15 +281,15 @@ impl Binder<'_> {
         let mut of = None;
         if !written.refname.is_empty() {
             let named = self.window_named(&written.refname, written.location)?;
-            self.check_copy(written, &named)?;
+            self.context.check_copy(written, &named)?;
             of = Some(self.definition_of(&named)?);
         }
 
         let mut partition = Vec::with_capacity(written.partition_clause.len());
         for node in written.partition_clause.iter().filter_map(|node| inner(Some(node))) {
             let bound = self.expr(node)?;
-            let key = self.settle(bound, location_of(node))?;
-            self.comparable(key.ty, "equality", location_of(node))?;
+            let key = self.settle(bound.expr, location_of(node))?;
+            self.context.comparable(key.ty, "equality", location_of(node))?;
             partition.push(key);
         }
 
@@ -270,8 +300,8 @@ impl Binder<'_> {
             };
             let node = inner(by.node.as_deref()).expect("ORDER BY has an expression");
             let bound = self.expr(node)?;
-            let key = self.settle(bound, location_of(node))?;
-            self.comparable(key.ty, "ordering", location_of(node))?;
+            let key = self.settle(bound.expr, location_of(node))?;
+            self.context.comparable(key.ty, "ordering", location_of(node))?;
             let target = u16::try_from(order.len())
                 .map_err(|_| select::too_many_targets(select::GROUPED_MAX))?;
             sort.push(self.at(by.location, order_of(by, target))?);
@@ -287,27 +317,5 @@ impl Binder<'_> {
         }
         let frame = frame::bind(self, written, &order)?;
         Ok(Window { relation: 0, partition, order, sort, frame, calls: Vec::new() })
-    }
-
-    /// Refuses a window definition that overrides clauses of the window that it copies.
-    fn check_copy(&self, written: &protobuf::WindowDef, of: &protobuf::WindowDef) -> Result<()> {
-        let name = &of.name;
-        let refused =
-            |message| Err(self.error(sqlstate::WINDOWING_ERROR, written.location, message));
-        if !written.partition_clause.is_empty() {
-            return refused(format!("cannot override PARTITION BY clause of window \"{name}\""));
-        }
-        if !written.order_clause.is_empty() && !of.order_clause.is_empty() {
-            return refused(format!("cannot override ORDER BY clause of window \"{name}\""));
-        }
-        if of.frame_options & option::GIVEN == 0 {
-            return Ok(());
-        }
-        let message = format!("cannot copy window \"{name}\" because it has a frame clause");
-        let is_bare = written.name.is_empty()
-            && written.order_clause.is_empty()
-            && written.frame_options & option::GIVEN == 0;
-        let hint = "Omit the parentheses in this OVER clause.";
-        refused(message).map_err(|error: Error| if is_bare { error.with_hint(hint) } else { error })
     }
 }

@@ -7,14 +7,14 @@ use phantom_ir::bound::{Expr, ExprKind, JoinTree};
 use phantom_statement::cluster_calls::{ClusterFunction, Parameter, functions_named};
 use phantom_statement::is_asked;
 use phantom_statement::schema::DistributionFunction;
+use phantom_types::postgres::CastContext;
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use crate::bind::calls::matching::Matching;
+use crate::bind::calls::matching::ArgumentMapping;
 use crate::bind::calls::{CallSite, value_of};
-use crate::bind::expr::coerce::Context;
 use crate::bind::scope::Scope;
 use crate::bind::stored::formulas;
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{BindContext, Binder, inner, strings_of};
 
 /// Relations that Citus has as functions without arguments.
 const FUNCTIONS: [&str; 3] =
@@ -40,7 +40,7 @@ fn plain_call(node: Option<&Node>) -> Option<&protobuf::FuncCall> {
 }
 
 /// A SELECT of one call and nothing else: the call, and the result's name.
-pub(in crate::bind) fn lone_call(select: &SelectStmt) -> Option<(&protobuf::FuncCall, &str)> {
+pub(crate) fn lone_call(select: &SelectStmt) -> Option<(&protobuf::FuncCall, &str)> {
     let [target] = select.target_list.as_slice() else { return None };
     let Some(Node::ResTarget(target)) = inner(Some(target)) else { return None };
     let call =
@@ -95,7 +95,7 @@ pub fn distribution_call(
 
 /// Matches positional and named arguments to parameters. Returns `None` if they do not fit.
 pub fn arguments_by_position<'c>(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     call: &'c protobuf::FuncCall,
     parameters: &[Parameter],
     required: usize,
@@ -107,8 +107,8 @@ pub fn arguments_by_position<'c>(
             default: (at >= required).then_some("NULL"),
             is_variadic: false,
         });
-    let site = CallSite::of(binder, call).ok()?;
-    let matching = Matching::of(&site, call.args.len(), &inputs.collect::<Vec<_>>())?;
+    let site = CallSite::of(context, call).ok()?;
+    let matching = ArgumentMapping::of(&site, call.args.len(), &inputs.collect::<Vec<_>>())?;
 
     let mut given = vec![None; parameters.len()];
     for (place, argument) in matching.places.into_iter().zip(&call.args) {
@@ -121,7 +121,7 @@ pub fn arguments_by_position<'c>(
 ///
 /// # Errors
 /// `0A000`, with a hint at the form that works.
-pub(in crate::bind) fn refuse_misplaced(name: &str) -> Result<()> {
+pub(crate) fn refuse_misplaced(name: &str) -> Result<()> {
     let is_scalar = functions_named(name).next().map(ClusterFunction::is_scalar);
     let hint = if DistributionFunction::named(name).is_some() || is_scalar == Some(true) {
         format!("Call it in a statement of its own: SELECT {name}(...).")
@@ -155,7 +155,7 @@ fn distribution_argument(
     location: i32,
 ) -> Result<Expr> {
     let value = formulas::over_row(binder, node, ARGUMENTS)?;
-    let mut varies = |it: &Expr| is_asked(it) || matches!(it.kind, ExprKind::Column { .. });
+    let mut varies = |expr: &Expr| is_asked(expr) || matches!(expr.kind, ExprKind::Column { .. });
     if value.has_subquery() || value.may_be_volatile() || value.any(&mut varies) {
         let what = format!("a column, a subquery, a setting or a volatile function in {ARGUMENTS}");
         return Err(binder.unsupported(location, what));
@@ -163,13 +163,13 @@ fn distribution_argument(
     // A table's name is looked up when the call runs, in the newest catalog.
     let is_name = matches!(ty, TypeId::REGCLASS | TypeId::REGNAMESPACE) && value.ty.is_text();
     let ty = if is_name { TypeId::TEXT } else { ty };
-    let value = binder.coerce(value, ty, NO_TYPMOD, Context::Assignment, location)?;
+    let value = binder.coerce(value, ty, NO_TYPMOD, CastContext::Assignment, location)?;
     Ok(formulas::settled(binder, value)?.0)
 }
 
 /// The error for arguments that do not fit the parameters.
 pub fn wrong_arguments(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     call: &protobuf::FuncCall,
     parameters: &[Parameter],
     required: usize,
@@ -178,7 +178,7 @@ pub fn wrong_arguments(
     let required = names.iter().take(required).copied().collect::<Vec<_>>();
     let name = name_of(call).unwrap_or_default();
     let message = format!("function {name}() does not take these arguments");
-    binder.error(sqlstate::UNDEFINED_FUNCTION, call.location, message).with_hint(format!(
+    context.error(sqlstate::UNDEFINED_FUNCTION, call.location, message).with_hint(format!(
         "Its parameters are ({}), of which it needs ({}).",
         names.join(", "),
         required.join(", ")
@@ -187,7 +187,7 @@ pub fn wrong_arguments(
 
 /// Binds `FROM citus_shard_sizes()` and similar functions, which read the system relation of
 /// the same name.
-pub(in crate::bind) fn range_citus(
+pub(crate) fn range_citus(
     binder: &mut Binder<'_>,
     range: &protobuf::RangeFunction,
 ) -> Result<Option<(JoinTree, Scope)>> {

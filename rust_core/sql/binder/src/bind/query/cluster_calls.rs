@@ -7,21 +7,18 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_catalog::Table;
 use phantom_ir::bound::{Expr, Query};
-use phantom_types::{Datum, TypeId};
-
-use crate::bind::query::citus_calls::{self, arguments_by_position, lone_call, name_of};
-use crate::bind::utility::bind_set;
-use crate::bind::{Binder, Bound, BoundStatement};
 use phantom_statement::Utility;
 use phantom_statement::cluster_calls::{
     ALTER_SUBSCRIPTION, ALTER_SYSTEM, CREATE_SUBSCRIPTION, ClusterCall, ClusterFunction,
     DROP_SUBSCRIPTION, OPTIONS, PREPARED_XACTS, RESULTS, SUBSCRIPTION_VIEWS, SUBSCRIPTIONS, VIEWS,
     functions_named,
 };
+use phantom_types::{Datum, TypeId};
 
-fn node(node: Node) -> protobuf::Node {
-    protobuf::Node { node: Some(node) }
-}
+use crate::bind::query::citus_calls;
+use crate::bind::query::citus_calls::{arguments_by_position, lone_call, name_of};
+use crate::bind::utility::bind_set;
+use crate::bind::{Binder, Bound, BoundStatement, wrapped};
 
 /// A call with its variadic arguments in one array.
 fn with_options_in_array(
@@ -29,40 +26,40 @@ fn with_options_in_array(
     function: &ClusterFunction,
 ) -> protobuf::FuncCall {
     let mut call = call.clone();
-    if let Some(at) = function.parameters.iter().position(|it| *it == OPTIONS)
+    if let Some(at) = function.parameters.iter().position(|parameter| *parameter == OPTIONS)
         && at < call.args.len()
     {
         let elements = call.args.split_off(at);
         let array =
             protobuf::AArrayExpr { elements, location: call.location, ..Default::default() };
-        call.args.push(node(Node::AArrayExpr(array)));
+        call.args.push(wrapped(Node::AArrayExpr(array)));
     }
     call
 }
 
 /// Rewrites `SELECT f(..)` as `SELECT f FROM f(..)`, if `f` is such a function and returns one value.
-pub(in crate::bind) fn moved_to_from(select: &SelectStmt) -> Option<SelectStmt> {
+pub(crate) fn moved_to_from(select: &SelectStmt) -> Option<SelectStmt> {
     let (call, column) = lone_call(select)?;
     let function = functions_named(name_of(call)?).find(|function| function.is_scalar())?;
-    let fields = vec![node(Node::String(protobuf::String { sval: function.name.to_owned() }))];
-    let value = node(Node::ColumnRef(protobuf::ColumnRef { fields, location: call.location }));
+    let fields = vec![wrapped(Node::String(protobuf::String { sval: function.name.to_owned() }))];
+    let value = wrapped(Node::ColumnRef(protobuf::ColumnRef { fields, location: call.location }));
     let target = protobuf::ResTarget {
         name: column.to_owned(),
         val: Some(Box::new(value)),
         ..protobuf::ResTarget::default()
     };
-    let items = vec![node(Node::FuncCall(Box::new(call.clone())))];
-    let functions = vec![node(Node::List(protobuf::List { items }))];
+    let items = vec![wrapped(Node::FuncCall(Box::new(call.clone())))];
+    let functions = vec![wrapped(Node::List(protobuf::List { items }))];
     let range = protobuf::RangeFunction { functions, ..protobuf::RangeFunction::default() };
     Some(SelectStmt {
-        target_list: vec![node(Node::ResTarget(Box::new(target)))],
-        from_clause: vec![node(Node::RangeFunction(range))],
+        target_list: vec![wrapped(Node::ResTarget(Box::new(target)))],
+        from_clause: vec![wrapped(Node::RangeFunction(range))],
         ..select.clone()
     })
 }
 
 /// Binds a statement on a subscription, as a call with its syntax tree and a query that is never run.
-pub(in crate::bind) fn subscription_statement(
+pub(crate) fn subscription_statement(
     binder: &mut Binder<'_>,
     node: &Node,
 ) -> Option<BoundStatement> {
@@ -70,8 +67,12 @@ pub(in crate::bind) fn subscription_statement(
     let function = match node {
         Node::CreateSubscriptionStmt(_) => &CREATE_SUBSCRIPTION,
         Node::AlterSubscriptionStmt(_) => &ALTER_SUBSCRIPTION,
-        Node::RenameStmt(it) if it.rename_type() == ObjectSubscription => &ALTER_SUBSCRIPTION,
-        Node::AlterOwnerStmt(it) if it.object_type() == ObjectSubscription => &ALTER_SUBSCRIPTION,
+        Node::RenameStmt(rename) if rename.rename_type() == ObjectSubscription => {
+            &ALTER_SUBSCRIPTION
+        }
+        Node::AlterOwnerStmt(alter) if alter.object_type() == ObjectSubscription => {
+            &ALTER_SUBSCRIPTION
+        }
         Node::DropSubscriptionStmt(_) => &DROP_SUBSCRIPTION,
         _ => return None,
     };
@@ -80,16 +81,16 @@ pub(in crate::bind) fn subscription_statement(
     let digits: Vec<String> =
         named::encode(node).iter().map(|byte| format!("{byte:02x}")).collect();
     let arguments = vec![Expr::constant(Datum::text(&digits.concat()), TypeId::TEXT)];
-    binder.cluster_call = Some(Arc::new(ClusterCall { function, arguments }));
+    binder.extras.cluster_call = Some(Arc::new(ClusterCall { function, arguments }));
     Some((Bound::Query(Box::new(Query::select(Vec::new(), Vec::new()))), Vec::new()))
 }
 
 impl Binder<'_> {
     /// Records the statement's call, if `call` names such a function. Returns whether it does.
-    pub(in crate::bind) fn note_cluster_call(&mut self, call: &protobuf::FuncCall) -> Result<bool> {
+    pub(crate) fn note_cluster_call(&mut self, call: &protobuf::FuncCall) -> Result<bool> {
         let name = name_of(call).unwrap_or_default();
         let Some(first) = functions_named(name).next() else { return Ok(false) };
-        if self.cluster_call.is_some() {
+        if self.extras.cluster_call.is_some() {
             let what = format!("combining {} with another cluster function", first.shown());
             return Err(self.unsupported(call.location, what));
         }
@@ -97,19 +98,24 @@ impl Binder<'_> {
         let fitting = |function: &'static ClusterFunction| {
             Some((
                 function,
-                arguments_by_position(self, call, function.parameters, function.required)?,
+                arguments_by_position(&self.context, call, function.parameters, function.required)?,
             ))
         };
         let Some((function, given)) = functions_named(name).find_map(fitting) else {
-            return Err(citus_calls::wrong_arguments(self, call, first.parameters, first.required));
+            return Err(citus_calls::wrong_arguments(
+                &self.context,
+                call,
+                first.parameters,
+                first.required,
+            ));
         };
         let arguments = citus_calls::call_arguments(self, call, function.parameters, &given)?;
-        self.cluster_call = Some(Arc::new(ClusterCall { function, arguments }));
+        self.extras.cluster_call = Some(Arc::new(ClusterCall { function, arguments }));
         Ok(true)
     }
 
     /// Records a call of the function behind `table`, if that is one of `VIEWS`.
-    pub(in crate::bind) fn note_gathered_view(&mut self, table: &Table) -> Result<()> {
+    pub(crate) fn note_gathered_view(&mut self, table: &Table) -> Result<()> {
         let is_view = RESULTS.contains(&table.oid) && VIEWS.contains(&&*table.name)
             || table.oid == PREPARED_XACTS;
         let shared = SUBSCRIPTION_VIEWS.contains(&table.oid).then_some(&SUBSCRIPTIONS);
@@ -117,7 +123,7 @@ impl Binder<'_> {
             return Ok(());
         };
         let call = Arc::new(ClusterCall { function, arguments: Vec::new() });
-        let other = self.cluster_call.get_or_insert(call).function;
+        let other = self.extras.cluster_call.get_or_insert(call).function;
         if other != function {
             return Err(Error::unsupported(format!(
                 "combining {} with {}",
@@ -129,7 +135,7 @@ impl Binder<'_> {
     }
 
     /// Binds ALTER SYSTEM, as a call and a query that is never run.
-    pub(in crate::bind) fn alter_system(
+    pub(crate) fn alter_system(
         &mut self,
         alter: &protobuf::AlterSystemStmt,
     ) -> Result<BoundStatement> {
@@ -142,7 +148,8 @@ impl Binder<'_> {
             Expr::constant(text.as_deref().map_or(Datum::Null, Datum::text), TypeId::TEXT)
         };
         let arguments = vec![text(name), text(value)];
-        self.cluster_call = Some(Arc::new(ClusterCall { function: &ALTER_SYSTEM, arguments }));
+        self.extras.cluster_call =
+            Some(Arc::new(ClusterCall { function: &ALTER_SYSTEM, arguments }));
         Ok((Bound::Query(Box::new(Query::select(Vec::new(), Vec::new()))), Vec::new()))
     }
 }

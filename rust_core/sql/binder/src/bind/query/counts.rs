@@ -12,7 +12,7 @@ use crate::bind::Binder;
 use crate::bind::scope::RangeColumn;
 
 fn with_subqueries(query: &mut Query) -> impl Iterator<Item = &mut Expr> {
-    query.offset.iter_mut().chain(&mut query.limit).filter(|it| it.has_subquery())
+    query.offset.iter_mut().chain(&mut query.limit).filter(|expr| expr.has_subquery())
 }
 
 /// Completes a query with these result columns. Its counts move out before `postpone_volatile` can nest them.
@@ -21,13 +21,13 @@ pub(super) fn compute_outside(
     mut query: Query,
     columns: &[RangeColumn],
 ) -> Result<Query> {
-    let counts: Vec<_> = with_subqueries(&mut query).map(|it| Target::of(it.clone())).collect();
+    let counts: Vec<_> = with_subqueries(&mut query).map(|expr| Target::of(expr.clone())).collect();
     if counts.is_empty() {
         return binder.postpone_volatile(query);
     }
 
     // The LIMIT keeps the row from being merged into its reader.
-    let types = counts.iter().map(|it| column("count", it.expr.ty, NO_TYPMOD)).collect();
+    let types = counts.iter().map(|target| column("count", target.expr.ty, NO_TYPMOD)).collect();
     let limit = Some(Expr::constant(Datum::Int8(1), TypeId::INT8));
     let row = Query { limit, ..Query::select(Vec::new(), counts) };
     let row = binder.derived("", Rows::Query(Box::new(Nested::of(row))), types);
@@ -46,9 +46,13 @@ pub(super) fn compute_outside(
     }
     let query = binder.postpone_volatile(query)?;
     let rows = binder.derived("", Rows::Query(Box::new(Nested::of(query))), columns);
-    for (attnum, target) in (1..).zip(&mut targets).filter(|(_, it)| it.expr.ty != TypeId::UNKNOWN)
+    for (attnum, target) in
+        (1..).zip(&mut targets).filter(|(_, target)| target.expr.ty != TypeId::UNKNOWN)
     {
-        target.expr = binder.ranges[&rows.relation].column(rows.relation, attnum);
+        target.expr = binder.range_table.entries[&rows.relation].column(rows.relation, attnum);
     }
-    Ok(Query::select([row, rows].map(|it| JoinTree::Derived(Box::new(it))).into(), targets))
+    Ok(Query::select(
+        [row, rows].map(|derived| JoinTree::Derived(Box::new(derived))).into(),
+        targets,
+    ))
 }

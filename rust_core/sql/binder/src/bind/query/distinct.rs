@@ -16,7 +16,7 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// As `distinct_on`; `42883` for a type without equality.
-    pub(in crate::bind) fn distinct_clause(
+    pub(crate) fn distinct_clause(
         &mut self,
         select: &protobuf::SelectStmt,
         sort: &[SortKey],
@@ -33,7 +33,7 @@ impl Binder<'_> {
                     Some(Node::ResTarget(target)) => target.location,
                     _ => -1,
                 };
-                self.comparable(target.expr.ty, "equality", location)?;
+                self.context.comparable(target.expr.ty, "equality", location)?;
             }
         }
         Ok(Vec::new())
@@ -70,7 +70,7 @@ impl Binder<'_> {
 
         for (target, location) in &wanted {
             let ty = targets.get(usize::from(*target)).map_or(TypeId::TEXT, |of| of.expr.ty);
-            self.comparable(ty, "equality", *location)?;
+            self.context.comparable(ty, "equality", *location)?;
         }
         let mut on: Vec<u16> = wanted.into_iter().map(|(target, _)| target).collect();
         on.sort_unstable();

@@ -6,27 +6,58 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{NO_COLOCATION, Table, system};
 use phantom_ir::bound::{Expr, ExprKind, JoinKind, JoinTree, Relation};
+use phantom_parser::words;
+use phantom_statement::schema::StepKind;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::nested::rename;
 use super::rows::is_lateral;
 use super::{citus_calls, sequences};
-use crate::bind::expr::coerce::Context;
+use crate::bind::expr::choice_among;
 use crate::bind::expr::sql_json::json_table;
 use crate::bind::routines::bound_names;
-use crate::bind::scope::{Item, Range, RangeColumn, Scope, Visible};
-use crate::bind::{Binder, inner, names, string_of, view, words};
-use phantom_statement::schema::StepKind;
+use crate::bind::scope::{FromItem, NamedValue, RangeColumn, RangeEntry, Scope};
+use crate::bind::{BindContext, Binder, Resolver, TypedExpr, inner, names, string_of, view};
 
 /// The maximum number of tables in a query. Range table indexes have 16 bits.
 const RELATIONS_MAX: usize = 1_000;
 
+impl BindContext<'_> {
+    /// Whether a relation is the table whose rows a step of a schema change copies or validates.
+    pub fn is_maintained(&self, relation: u16) -> bool {
+        relation == 0 && self.step_kind().is_some_and(StepKind::covers_all_rows)
+    }
+
+    /// # Errors
+    /// `0A000` for an unsupported system catalog.
+    fn refuse_absent(&self, schema: &str, range: &protobuf::RangeVar) -> Result<()> {
+        if system::named(schema, &range.relname).is_some() {
+            return Ok(());
+        }
+        let absent = names::refuse_system_catalog(schema, &range.relname);
+        self.at(range.location, absent)
+    }
+}
+
+impl Resolver<'_> {
+    /// Resolves the name of a relation that must exist.
+    pub fn look_up(self, range: &protobuf::RangeVar) -> Result<Arc<Table>> {
+        let table = table_or_view(self, range)?;
+        if table.is_view() && table.colocation != NO_COLOCATION {
+            return Err(self
+                .context
+                .unsupported(range.location, "a view as the target of this statement"));
+        }
+        Ok(table)
+    }
+}
+
 impl Binder<'_> {
     /// Binds FROM and makes its scope the current one.
-    pub(in crate::bind) fn bind_from(&mut self, items: &[protobuf::Node]) -> Result<Vec<JoinTree>> {
+    pub(crate) fn bind_from(&mut self, items: &[protobuf::Node]) -> Result<Vec<JoinTree>> {
         let mut trees = Vec::with_capacity(items.len());
         let mut scope = Scope::default();
-        let before = self.beside.len();
+        let before = self.outer.hidden_names.len();
         let is_lateral = items.iter().any(is_lateral);
         let around = std::mem::replace(&mut self.level.siblings, is_lateral.then(Vec::new));
         for item in items {
@@ -36,7 +67,7 @@ impl Binder<'_> {
             trees.push(tree);
         }
         self.level.siblings = around;
-        self.beside.truncate(before);
+        self.outer.hidden_names.truncate(before);
         self.level.scope = scope;
         Ok(trees)
     }
@@ -45,8 +76,8 @@ impl Binder<'_> {
         let (tree, mut scope) = match node {
             Some(Node::RangeVar(range)) => {
                 // A name is a stored table only if it is none of these, tried in order.
-                if let Some(common) = self.range_common(range)? {
-                    common
+                if let Some(cte) = self.range_cte(range)? {
+                    cte
                 } else if let Some(changed) = self.range_transition(range)? {
                     changed
                 } else if let Some(shown) = self.range_settings(range)? {
@@ -55,7 +86,7 @@ impl Binder<'_> {
                 {
                     // Its columns are qualified like those of the system relation.
                     let (tree, mut scope) = self.bind_from_item(Some(&stored))?;
-                    for schema in scope.items.iter_mut().filter_map(|it| it.schema.as_mut()) {
+                    for schema in scope.items.iter_mut().filter_map(|item| item.schema.as_mut()) {
                         "pg_catalog".clone_into(schema);
                     }
                     return Ok((tree, scope));
@@ -94,7 +125,7 @@ impl Binder<'_> {
         if self.level.aliased_joins > 0 {
             view::joins::add_dropped(self, &mut scope);
         }
-        self.beside.extend(scope.items.iter().map(|item| item.name.clone()));
+        self.outer.hidden_names.extend(scope.items.iter().map(|item| item.name.clone()));
         Ok((tree, scope))
     }
 
@@ -109,25 +140,25 @@ impl Binder<'_> {
         if let JoinTree::Relation(_) = tree {
             return sequences::show_last_values(self, scope);
         }
-        let is_common =
-            range.schemaname.is_empty() && self.common.iter().any(|it| it.name == range.relname);
-        if let (None, false, Some(item)) = (&range.alias, is_common, scope.items.first_mut()) {
-            let found = self.relation(&range.schemaname, &range.relname);
+        let is_cte = range.schemaname.is_empty()
+            && self.ctes.visible.iter().any(|cte| cte.name == range.relname);
+        if let (None, false, Some(item)) = (&range.alias, is_cte, scope.items.first_mut()) {
+            let found = self.resolver().relation(&range.schemaname, &range.relname);
             item.schema =
-                Some(found.map_or_else(|| "pg_catalog".to_owned(), |it| it.schema.clone()));
+                Some(found.map_or_else(|| "pg_catalog".to_owned(), |table| table.schema.clone()));
         }
         Ok(())
     }
 
     /// Looks a table up and adds it to the range table.
-    pub(in crate::bind) fn range_variable(
-        &mut self,
-        range: &protobuf::RangeVar,
-    ) -> Result<Arc<Table>> {
-        let table = self.look_up(range)?;
+    pub(crate) fn range_variable(&mut self, range: &protobuf::RangeVar) -> Result<Arc<Table>> {
+        let table = self
+            .resolver()
+            .look_up(range)
+            .map_err(|error| self.ctes.explain_absence(range, error))?;
         view::record_read(self, range, &table);
         if !range.inh {
-            self.named_with_only.insert(self.relations.len() as u16);
+            self.range_table.named_with_only.insert(self.range_table.tables.len() as u16);
         }
         self.add_relation(&table)?;
         self.note_gathered_view(&table)?;
@@ -139,51 +170,24 @@ impl Binder<'_> {
     /// # Errors
     /// `54000` for too many tables.
     pub fn add_relation(&mut self, table: &Table) -> Result<()> {
-        if self.relations.len() >= RELATIONS_MAX {
+        if self.range_table.tables.len() >= RELATIONS_MAX {
             let message = format!("a query can use at most {RELATIONS_MAX} tables");
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        if let Some(owner) = view::reader(self) {
-            let relation = u16::try_from(self.relations.len()).expect("bounded by RELATIONS_MAX");
+        if let Some(owner) = view::reader(&self.source) {
+            let relation =
+                u16::try_from(self.range_table.tables.len()).expect("bounded by RELATIONS_MAX");
             self.seen.owners.insert(relation, owner);
         }
-        self.relations.push(Relation { table: table.oid, version: table.version });
+        self.range_table.tables.push(Relation { table: table.oid, version: table.version });
         Ok(())
     }
 
     /// The table of one of the statement's relations.
-    pub(in crate::bind) fn table_of(&self, relation: u16) -> Arc<Table> {
-        let table = self.context.catalog.table_by_oid(self.relations[usize::from(relation)].table);
+    pub(crate) fn table_of(&self, relation: u16) -> Arc<Table> {
+        let table =
+            self.context.catalog.table_by_oid(self.range_table.tables[usize::from(relation)].table);
         Arc::clone(table.expect("a bound table is in the catalog snapshot"))
-    }
-
-    /// Whether a relation is the table whose rows a step of a schema change copies or validates.
-    pub fn is_maintained(&self, relation: u16) -> bool {
-        relation == 0 && self.step_kind().is_some_and(StepKind::covers_all_rows)
-    }
-
-    /// The statement's purpose, if it is a step with exemptions.
-    pub fn step_kind(&self) -> Option<StepKind> {
-        self.exemptions.as_ref().map(|it| it.kind)
-    }
-
-    /// Resolves the name of a relation that must exist.
-    pub fn look_up(&self, range: &protobuf::RangeVar) -> Result<Arc<Table>> {
-        let table = table_or_view(self, range)?;
-        if table.is_view() && table.colocation != NO_COLOCATION {
-            return Err(self.unsupported(range.location, "a view as the target of this statement"));
-        }
-        Ok(table)
-    }
-
-    /// # Errors
-    /// `0A000` for an unsupported system catalog.
-    fn refuse_absent(&self, schema: &str, range: &protobuf::RangeVar) -> Result<()> {
-        if system::named(schema, &range.relname).is_some() {
-            return Ok(());
-        }
-        let absent = names::refuse_system_catalog(schema, &range.relname);
-        self.at(range.location, absent)
     }
 
     /// The number and the scope of the table that was added to the range table last.
@@ -192,22 +196,24 @@ impl Binder<'_> {
         table: &Arc<Table>,
         range: &protobuf::RangeVar,
     ) -> Result<(u16, Scope)> {
-        let relation = u16::try_from(self.relations.len() - 1).expect("bounded by RELATIONS_MAX");
+        let relation =
+            u16::try_from(self.range_table.tables.len() - 1).expect("bounded by RELATIONS_MAX");
         let alias = range.alias.as_ref();
         let name = alias.map_or(&range.relname, |alias| &alias.aliasname);
-        let mut shown = Range::of_table(name, Arc::clone(table));
+        let mut shown = RangeEntry::of_table(name, Arc::clone(table));
         if let Some(alias) = alias.filter(|alias| !alias.colnames.is_empty()) {
             let columns = (1..)
                 .zip(&mut shown.columns)
-                .filter(|(attnum, _)| view::takes_alias(self, table, *attnum));
+                .filter(|(attnum, _)| view::takes_alias(&self.source, table, *attnum));
             let columns: Vec<&mut RangeColumn> = columns.map(|(_, column)| column).collect();
-            let mut renamed: Vec<RangeColumn> = columns.iter().map(|it| (**it).clone()).collect();
+            let mut renamed: Vec<RangeColumn> =
+                columns.iter().map(|column| (**column).clone()).collect();
             rename(&mut renamed, &alias.colnames, ("table", &alias.aliasname))?;
             columns.into_iter().zip(renamed).for_each(|(column, new)| *column = new);
             bound_names::note_leading(self, table, alias.colnames.len());
         }
         let scope = Scope::of(relation, &shown, alias.is_some());
-        self.ranges.insert(relation, shown);
+        self.range_table.entries.insert(relation, shown);
         Ok((relation, scope))
     }
 
@@ -219,7 +225,7 @@ impl Binder<'_> {
             absent => return Err(Error::unsupported(words::join(absent))),
         };
         let is_right = join.jointype() == JoinType::JoinRight;
-        let has_aliases = join.alias.as_ref().is_some_and(|it| !it.colnames.is_empty());
+        let has_aliases = join.alias.as_ref().is_some_and(|alias| !alias.colnames.is_empty());
         self.level.aliased_joins += usize::from(has_aliases);
         let (left, left_scope) =
             self.join_side(join.larg.as_deref(), is_right || kind == JoinKind::Full)?;
@@ -230,7 +236,7 @@ impl Binder<'_> {
         self.level.siblings.iter_mut().for_each(|siblings| siblings.truncate(before));
         self.level.aliased_joins -= usize::from(has_aliases);
         if kind != JoinKind::Inner {
-            self.check_looking_back(join.jointype(), &left, &right)?;
+            self.check_lateral_references(join.jointype(), &left, &right)?;
         }
         let lacking = if is_right { &left_scope } else { &right_scope }.relations.clone();
         let merged = if join.is_natural {
@@ -266,7 +272,7 @@ impl Binder<'_> {
         merged: usize,
         mut scope: Scope,
     ) -> Result<Scope> {
-        let item = |alias: &protobuf::Alias, columns: &[Visible]| Item {
+        let item = |alias: &protobuf::Alias, columns: &[NamedValue]| FromItem {
             name: alias.aliasname.clone(),
             aliased: true,
             table: None,
@@ -304,18 +310,20 @@ impl Binder<'_> {
         }
 
         self.note(|notes| match given {
-            0 => notes.fixed_names.extend(scope.visible.iter().map(|it| it.name.clone())),
+            0 => notes.fixed_names.extend(scope.visible.iter().map(|column| column.name.clone())),
             _ => notes.joins.add_aliases(name, &scope),
         });
 
         if self.level.aliased_joins == 0 {
-            scope.visible.retain(|it| !view::joins::is_dropped(self, &it.value));
+            scope
+                .visible
+                .retain(|column| !view::joins::is_dropped(&self.range_table, &column.value));
         }
 
         // From here on, the join is the only item in scope.
         scope.items = vec![item(alias, &scope.visible)];
         self.note_item(None, &scope);
-        self.beside.push(name.clone());
+        self.outer.hidden_names.push(name.clone());
         Ok(scope)
     }
 
@@ -368,14 +376,14 @@ impl Binder<'_> {
         for (of_left, of_right) in &sides {
             bound_names::note_column(self, of_left);
             bound_names::note_column(self, of_right);
-            conditions.push(self.binary_operator("=", of_left.clone(), of_right.clone(), -1)?);
+            conditions.push(self.binary_operator("=", of_left.clone(), of_right.clone(), -1)?.expr);
         }
 
         // The merged columns replace the originals, and come first.
-        let mut merged: Vec<Visible> = Vec::with_capacity(names.len());
+        let mut merged: Vec<NamedValue> = Vec::with_capacity(names.len());
         for (name, (of_left, of_right)) in names.iter().zip(sides) {
             let value = self.merged(kind, of_left, of_right)?;
-            merged.push(Visible { name: name.clone(), value });
+            merged.push(NamedValue { name: name.clone(), value });
         }
         let mut scope = left.beside(right)?;
         scope.visible.retain(|visible| !names.contains(&visible.name));
@@ -392,15 +400,15 @@ impl Binder<'_> {
     /// The value of a merged column, in the common type of both sides. An inner join prefers the
     /// side that already has that type, since equal values can print differently. An outer join
     /// takes the preserved side, and a full join coalesces both.
-    fn merged(&mut self, kind: JoinType, left: Expr, right: Expr) -> Result<Expr> {
-        let ty = self.common_type(&[(&left, -1), (&right, -1)], "JOIN/USING")?;
+    fn merged(&mut self, kind: JoinType, left: TypedExpr, right: TypedExpr) -> Result<TypedExpr> {
+        let ty = self.resolver().common_type(&[(&left, -1), (&right, -1)], "JOIN/USING")?;
         let same = (left.ty, left.typmod) == (right.ty, right.typmod);
         let typmod = if same { left.typmod } else { NO_TYPMOD };
-        let is_plain = |side: &Expr| (side.ty, side.typmod) == (ty, typmod);
+        let is_plain = |side: &TypedExpr| (side.ty, side.typmod) == (ty, typmod);
         match kind {
             JoinType::JoinFull => {
                 let of = vec![self.shown_as(left, ty, typmod)?, self.shown_as(right, ty, typmod)?];
-                Ok(Expr { kind: ExprKind::Coalesce(of), ty, typmod })
+                Ok(choice_among(self.context.catalog, of, ExprKind::Coalesce))
             }
             JoinType::JoinRight => self.shown_as(right, ty, typmod),
             JoinType::JoinInner if !is_plain(&left) && is_plain(&right) => Ok(right),
@@ -408,19 +416,19 @@ impl Binder<'_> {
         }
     }
 
-    fn shown_as(&mut self, value: Expr, ty: TypeId, typmod: i32) -> Result<Expr> {
+    fn shown_as(&mut self, value: TypedExpr, ty: TypeId, typmod: i32) -> Result<TypedExpr> {
         if (value.ty, value.typmod) == (ty, typmod) {
             return Ok(value);
         }
         if value.ty == ty {
-            return Ok(Expr { kind: ExprKind::Relabel(Box::new(value)), ty, typmod });
+            return Ok(Expr { kind: ExprKind::Relabel(Box::new(value.expr)), ty, typmod }.into());
         }
-        self.coerce(value, ty, NO_TYPMOD, Context::Implicit, -1)
+        self.coerce_operand(value, ty, -1)
     }
 }
 
 /// The column of one side that USING names.
-fn merged_side(scope: &Scope, name: &str, side: &str) -> Result<Expr> {
+fn merged_side(scope: &Scope, name: &str, side: &str) -> Result<TypedExpr> {
     let mut found = scope.visible.iter().filter(|visible| visible.name == name);
     match (found.next(), found.next()) {
         (Some(only), None) => Ok(only.value.clone()),
@@ -439,8 +447,8 @@ fn merged_side(scope: &Scope, name: &str, side: &str) -> Result<Expr> {
 }
 
 /// As `look_up`, for a statement that also takes views.
-pub(in crate::bind) fn table_or_view(
-    binder: &Binder<'_>,
+pub(crate) fn table_or_view(
+    resolver: Resolver<'_>,
     range: &protobuf::RangeVar,
 ) -> Result<Arc<Table>> {
     let shown = if range.schemaname.is_empty() {
@@ -448,34 +456,27 @@ pub(in crate::bind) fn table_or_view(
     } else {
         format!("{}.{}", range.schemaname, range.relname)
     };
-    if !range.catalogname.is_empty() && range.catalogname != binder.database() {
+    if !range.catalogname.is_empty() && range.catalogname != resolver.context.database() {
         let what = format!(
             "cross-database references are not implemented: \"{}.{shown}\"",
             range.catalogname
         );
         let error = Error::new(sqlstate::FEATURE_NOT_SUPPORTED, what);
-        return Err(binder.located(range.location, error));
+        return Err(resolver.context.located(range.location, error));
     }
 
     // Sequences share the namespace of tables, but are not valid here.
     let of_system = Some(range.schemaname.as_str()).filter(|schema| !schema.is_empty());
-    binder.refuse_absent(of_system.unwrap_or("pg_catalog"), range)?;
-    let table = binder.relation(&range.schemaname, &range.relname);
+    resolver.context.refuse_absent(of_system.unwrap_or("pg_catalog"), range)?;
+    let table = resolver.relation(&range.schemaname, &range.relname);
     if table.as_ref().is_some_and(|table| table.sequence.is_some()) {
-        return Err(
-            binder.unsupported(range.location, "a sequence as the target of this statement")
-        );
+        return Err(resolver
+            .context
+            .unsupported(range.location, "a sequence as the target of this statement"));
     }
 
     table.ok_or_else(|| {
         let message = format!("relation \"{shown}\" does not exist");
-        let error = binder.error(sqlstate::UNDEFINED_TABLE, range.location, message);
-        if !binder.later.contains(&shown) {
-            return error;
-        }
-        error.with_detail(format!(
-            "There is a WITH item named \"{shown}\", but it cannot be referenced from this part \
-                 of the query."
-        ))
+        resolver.context.error(sqlstate::UNDEFINED_TABLE, range.location, message)
     })
 }

@@ -9,7 +9,7 @@ use super::select::{GROUPED_MAX, too_many_targets};
 use crate::bind::Binder;
 
 /// The keys of a grouping while targets are rewritten to them.
-pub(in crate::bind) struct Keys {
+pub(crate) struct GroupKeys {
     /// The grouping keys. Columns that the keys determine functionally are appended.
     pub exprs: Vec<Expr>,
     /// Relations whose whole primary key is among the keys: every column of theirs is determined.
@@ -20,7 +20,7 @@ pub(in crate::bind) struct Keys {
 
 impl Binder<'_> {
     /// Prepares the keys of GROUP BY.
-    pub(in crate::bind) fn grouping_keys(&self, group: &GroupBy) -> Keys {
+    pub(crate) fn grouping_keys(&self, group: &GroupBy) -> GroupKeys {
         let columns: Set<(u16, u16)> = group
             .keys_of_all_sets()
             .filter_map(|key| match key.kind {
@@ -29,27 +29,28 @@ impl Binder<'_> {
             })
             .collect();
         let is_determined = |relation: &&u16| {
-            let table = self.ranges.get(relation).and_then(|range| range.table.as_ref());
+            let table =
+                self.range_table.entries.get(relation).and_then(|range| range.table.as_ref());
             table.is_some_and(|table| {
                 let key = &table.primary_key;
                 !key.is_empty() && key.iter().all(|attnum| columns.contains(&(**relation, *attnum)))
             })
         };
         let determined = self.level.scope.relations.iter().filter(is_determined).copied().collect();
-        Keys { exprs: group.keys.clone(), determined, is_inside: false }
+        GroupKeys { exprs: group.keys.clone(), determined, is_inside: false }
     }
 
     /// Rewrites an expression over columns to one over groups.
     ///
     /// # Errors
     /// `42803` for a column that is neither grouped nor aggregated.
-    pub(super) fn over_groups(&self, expr: Expr, keys: &mut Keys) -> Result<Expr> {
+    pub(super) fn over_groups(&self, expr: Expr, keys: &mut GroupKeys) -> Result<Expr> {
         // A constant key is NULL in a grouping set that lacks it, and an equal operand is not.
         if matches!(expr.kind, ExprKind::Const(_)) { Ok(expr) } else { self.as_key(expr, keys) }
     }
 
     /// Like `over_groups`, for a whole target: that may be a constant key.
-    pub(super) fn as_key(&self, expr: Expr, keys: &mut Keys) -> Result<Expr> {
+    pub(super) fn as_key(&self, expr: Expr, keys: &mut GroupKeys) -> Result<Expr> {
         if let Some(at) = keys.exprs.iter().position(|key| *key == expr) {
             return key_reference(at, &expr);
         }
@@ -123,7 +124,7 @@ impl Binder<'_> {
     }
 
     /// Rewrites the outer references of a subquery.
-    fn handed_groups(&self, nested: &mut Nested, keys: &mut Keys) -> Result<()> {
+    fn handed_groups(&self, nested: &mut Nested, keys: &mut GroupKeys) -> Result<()> {
         for outer in &mut nested.outer {
             let value = std::mem::replace(&mut outer.value, Expr::null(TypeId::UNKNOWN));
             let (relation, attnum) = (outer.relation, outer.attnum);
@@ -135,15 +136,17 @@ impl Binder<'_> {
     }
 
     #[expect(clippy::boxed_local, reason = "the box is taken apart and made again")]
-    fn boxed_over(&self, expr: Box<Expr>, keys: &mut Keys) -> Result<Box<Expr>> {
+    fn boxed_over(&self, expr: Box<Expr>, keys: &mut GroupKeys) -> Result<Box<Expr>> {
         self.over_groups(*expr, keys).map(Box::new)
     }
 
-    fn determined_column(&self, relation: u16, attnum: u16, keys: &mut Keys) -> Result<Expr> {
-        let range = self.ranges.get(&relation).expect("the relation is in scope");
+    fn determined_column(&self, relation: u16, attnum: u16, keys: &mut GroupKeys) -> Result<Expr> {
+        let range = &self.range_table.entries[&relation];
         let column = range.column(relation, attnum);
         if keys.determined.contains(&relation) {
-            self.note(|notes| notes.grouping_keys.extend(range.table.as_ref().map(|it| it.oid)));
+            self.note(|notes| {
+                notes.grouping_keys.extend(range.table.as_ref().map(|table| table.oid));
+            });
             keys.exprs.push(column.clone());
             return key_reference(keys.exprs.len() - 1, &column);
         }
@@ -156,7 +159,11 @@ impl Binder<'_> {
             let demand = "must appear in the GROUP BY clause or be used in an aggregate function";
             format!("column {name} {demand}")
         };
-        Err(self.error(sqlstate::GROUPING_ERROR, self.used_at(relation, attnum), message))
+        Err(self.error(
+            sqlstate::GROUPING_ERROR,
+            self.range_table.used_at(relation, attnum),
+            message,
+        ))
     }
 }
 

@@ -15,8 +15,8 @@ use super::rows::{arguments_mut, column, rewrite};
 use super::select::{GROUPED_MAX, too_many_targets};
 use crate::bind::calls::builtin;
 use crate::bind::expr::aggregate::outer_value;
-use crate::bind::expr::location_of;
-use crate::bind::{Binder, inner};
+use crate::bind::expr::{int4, location_of};
+use crate::bind::{BindContext, Binder, inner};
 
 /// PostgreSQL's limits on the sets of a query, the elements of CUBE and the arguments of GROUPING.
 const SETS_MAX: usize = 4_096;
@@ -32,7 +32,7 @@ const GROUPING: u32 = 0;
 type KeySet = Set<usize>;
 
 /// A bound GROUP BY clause.
-pub(in crate::bind) struct GroupBy {
+pub(crate) struct GroupBy {
     /// The distinct keys. With several sets, `resolve_sets` appends the number of the set.
     pub keys: Vec<Expr>,
     /// Whether the query has the clause, or calls GROUPING.
@@ -78,28 +78,38 @@ pub(super) fn is_grouping_call(expr: &Expr) -> bool {
     matches!(expr.kind, ExprKind::Call(GROUPING, _))
 }
 
+impl BindContext<'_> {
+    fn too_many_sets(&self, item: &protobuf::Node) -> Error {
+        let message = format!("too many grouping sets present (maximum {SETS_MAX})");
+        let location = inner(Some(item)).map_or(-1, location_of);
+        self.error(sqlstate::STATEMENT_TOO_COMPLEX, location, message)
+    }
+}
+
 impl Binder<'_> {
     /// Binds GROUP BY: its sets are the cross product of those of its items.
-    pub(in crate::bind) fn group_clause(
+    pub(crate) fn group_clause(
         &mut self,
         select: &protobuf::SelectStmt,
         targets: &mut [Target],
     ) -> Result<GroupBy> {
         let (mut keys, mut sets) = (Vec::new(), vec![KeySet::new()]);
         let has_sets =
-            select.group_clause.iter().any(|it| matches!(it.node, Some(Node::GroupingSet(_))));
+            select.group_clause.iter().any(|node| matches!(node.node, Some(Node::GroupingSet(_))));
         self.level.set_targets = has_sets.then(Vec::new);
         for item in &select.group_clause {
             let own = self.sets_of(item, &mut keys, targets)?;
             if sets.len() * own.len() > SETS_MAX {
-                return Err(self.too_many_sets(select.group_clause.first().unwrap_or(item)));
+                return Err(self
+                    .context
+                    .too_many_sets(select.group_clause.first().unwrap_or(item)));
             }
             if let [only] = own.as_slice() {
                 for set in &mut sets {
                     set.extend(only);
                 }
             } else {
-                sets = sets.iter().flat_map(|set| own.iter().map(move |it| set | it)).collect();
+                sets = sets.iter().flat_map(|set| own.iter().map(move |keys| set | keys)).collect();
             }
         }
         // A key that is no target counts as one, as PostgreSQL makes it one.
@@ -112,12 +122,6 @@ impl Binder<'_> {
             sets.retain(|set| seen.insert(set.clone()));
         }
         Ok(GroupBy { keys, is_present: !select.group_clause.is_empty(), sets, numbers: None })
-    }
-
-    fn too_many_sets(&self, item: &protobuf::Node) -> Error {
-        let message = format!("too many grouping sets present (maximum {SETS_MAX})");
-        let location = inner(Some(item)).map_or(-1, location_of);
-        self.error(sqlstate::STATEMENT_TOO_COMPLEX, location, message)
     }
 
     /// The sets that an item of GROUP BY stands for. Adds its new keys.
@@ -149,7 +153,7 @@ impl Binder<'_> {
         for part in content {
             parts.extend(self.sets_of(part, keys, targets)?);
             if parts.len() > SETS_MAX {
-                return Err(self.too_many_sets(item));
+                return Err(self.context.too_many_sets(item));
             }
         }
 
@@ -159,7 +163,7 @@ impl Binder<'_> {
                 .iter()
                 .enumerate()
                 .filter(|(at, _)| is_in(*at))
-                .flat_map(|it| it.1)
+                .flat_map(|set| set.1)
                 .copied()
                 .collect()
         };
@@ -180,7 +184,7 @@ impl Binder<'_> {
     }
 
     /// Binds `GROUPING(..)`, whose value `resolve_sets` fills in.
-    pub(in crate::bind) fn grouping_call(&mut self, call: &protobuf::GroupingFunc) -> Result<Expr> {
+    pub(crate) fn grouping_call(&mut self, call: &protobuf::GroupingFunc) -> Result<Expr> {
         if call.args.len() > ARGUMENTS_MAX {
             let message = "GROUPING must have fewer than 32 arguments";
             return Err(self.error(sqlstate::TOO_MANY_ARGUMENTS, call.location, message));
@@ -190,20 +194,20 @@ impl Binder<'_> {
         let mut arguments = Vec::with_capacity(call.args.len());
         for node in call.args.iter().filter_map(|node| inner(Some(node))) {
             let argument = self.expr(node)?;
-            let argument = self.settle(argument, location_of(node))?;
-            self.grouping_arguments.push((argument.clone(), location_of(node)));
+            let argument = self.settle(argument.expr, location_of(node))?;
+            self.outer.grouping_arguments.push((argument.clone(), location_of(node)));
             arguments.push(argument);
         }
         let value = Expr { kind: ExprKind::Call(GROUPING, arguments), ..integer(0) };
 
         // Like an aggregate, it belongs to the nearest query whose columns it reads.
         let is_read = |level: &QueryLevel| {
-            value.any(&mut |it| matches!(it.kind, ExprKind::Column { relation, .. } if level.scope.relations.contains(&relation)))
+            value.any(&mut |node| matches!(node.kind, ExprKind::Column { relation, .. } if level.scope.relations.contains(&relation)))
         };
-        let depth = self.outer.iter().rposition(is_read).filter(|_| !is_read(&self.level));
-        let level = depth.map_or(&self.level, |it| &self.outer[it]);
+        let depth = self.outer.levels.iter().rposition(is_read).filter(|_| !is_read(&self.level));
+        let level = depth.map_or(&self.level, |depth| &self.outer.levels[depth]);
         let in_from = depth
-            .filter(|it| !self.sublink_depths.contains(it))
+            .filter(|depth| !self.outer.sublink_depths.contains(depth))
             .map(|_| "FROM clause of their own query level");
         let message = match (in_from.or(level.no_aggregates_in), depth) {
             (Some(clause), _) => format!("grouping operations are not allowed in {clause}"),
@@ -225,12 +229,12 @@ impl Binder<'_> {
     ) -> Result<()> {
         if group.sets.len() > 1 {
             // Rows are compared with such a value before their set has made it NULL.
-            let mut is_omitted = |it: &Expr| {
-                group.keys.contains(it)
-                    && it.reads_columns()
-                    && group.keys_of_all_sets().all(|key| key != it)
+            let mut is_omitted = |expr: &Expr| {
+                group.keys.contains(expr)
+                    && expr.reads_columns()
+                    && group.keys_of_all_sets().all(|key| key != expr)
             };
-            if self.level.hypothetical_values.iter().any(|it| it.any(&mut is_omitted)) {
+            if self.level.hypothetical_values.iter().any(|expr| expr.any(&mut is_omitted)) {
                 return Err(Error::unsupported(
                     "a hypothetical row with a key that a grouping set lacks",
                 ));
@@ -239,7 +243,7 @@ impl Binder<'_> {
             group.keys.push(first_column(&numbers));
             group.numbers = Some(numbers);
         }
-        if self.grouping_arguments.is_empty() {
+        if self.outer.grouping_arguments.is_empty() {
             return Ok(());
         }
         let mut windows = std::mem::take(&mut self.level.windows);
@@ -262,8 +266,8 @@ impl Binder<'_> {
         };
         let key = |argument: &Expr| {
             group.keys.iter().position(|key| key == argument).ok_or_else(|| {
-                let mut known = self.grouping_arguments.iter();
-                let location = known.find(|(it, _)| it == argument).map_or(-1, |(_, at)| *at);
+                let mut known = self.outer.grouping_arguments.iter();
+                let location = known.find(|(expr, _)| expr == argument).map_or(-1, |(_, at)| *at);
                 let message =
                     "arguments to GROUPING must be grouping expressions of the associated query level";
                 self.error(sqlstate::GROUPING_ERROR, location, message)
@@ -297,7 +301,8 @@ impl Binder<'_> {
         let having = grouping.having.take_if(|_| !empty.is_empty());
         let key_count = grouping.keys.len();
         let is_count = |oid: u32| builtin::aggregates("count").any(|row| row.oid == oid);
-        let counts = (key_count..).zip(&grouping.aggregates).filter(|it| is_count(it.1.procedure));
+        let counts =
+            (key_count..).zip(&grouping.aggregates).filter(|entry| is_count(entry.1.procedure));
         let counts: Vec<usize> = counts.map(|(at, _)| at).collect();
         let groups = self.groups_as_subquery(&mut query)?;
         let mut values: Vec<Expr> =
@@ -329,8 +334,10 @@ impl Binder<'_> {
         for expr in targets.chain(operands).chain(arguments).chain(&mut query.filter) {
             rewrite(expr, &as_column);
         }
-        query.from =
-            [tree].into_iter().chain(calls.map(|it| JoinTree::Derived(Box::new(it)))).collect();
+        query.from = [tree]
+            .into_iter()
+            .chain(calls.map(|derived| JoinTree::Derived(Box::new(derived))))
+            .collect();
         Ok(query)
     }
 }
@@ -349,7 +356,7 @@ fn join_sets(query: &mut Query, group: GroupBy) {
 }
 
 fn integer(value: i32) -> Expr {
-    Expr::constant(Datum::Int4(value), TypeId::INT4)
+    int4(value)
 }
 
 fn column_of(relation: &Derived, attnum: u16, ty: TypeId) -> Expr {
@@ -373,7 +380,9 @@ pub(super) fn target_as_key(
     at: usize,
 ) -> Result<Expr> {
     binder.settle_target(&mut targets[at])?;
-    if let Some(known) = binder.level.set_targets.as_mut().filter(|it| !it.contains(&at)) {
+    if let Some(known) =
+        binder.level.set_targets.as_mut().filter(|positions| !positions.contains(&at))
+    {
         if known.iter().any(|other| targets[*other].expr == targets[at].expr) {
             // This condition is true, and differs for each column.
             let number = integer(i32::try_from(at).expect("TARGETS_MAX fits"));
@@ -383,5 +392,5 @@ pub(super) fn target_as_key(
         }
         known.push(at);
     }
-    binder.copy(&targets[at].expr)
+    binder.range_table.copy(&targets[at].expr)
 }

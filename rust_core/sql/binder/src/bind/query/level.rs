@@ -3,10 +3,11 @@
 use std::rc::Rc;
 
 use pg_query::protobuf;
+use phantom_base::Map;
 use phantom_catalog::Event;
 use phantom_ir::bound::{Aggregate, Expr, Window};
 
-use super::rows::Listed;
+use super::rows::TargetSetCalls;
 use crate::bind::scope::Scope;
 use crate::bind::view::written::WrittenView;
 
@@ -27,17 +28,17 @@ pub struct QueryLevel {
     pub inside_aggregate: bool,
     /// The number of joins with column aliases around the item that is being bound.
     pub aliased_joins: usize,
-    /// Whether a sort key is being bound, which means a target if it equals one.
+    /// Whether a sort key is being bound. It refers to a target if it has the same expression.
     pub may_repeat_target: bool,
     /// The current clause's name if it forbids set-returning functions; `None` in a select list.
     pub no_sets_in: Option<&'static str>,
     /// The set-returning functions of the select list.
-    pub listed: Option<Listed>,
+    pub listed: Option<TargetSetCalls>,
     /// The scopes of the preceding FROM items, if a lateral item may read them.
     pub siblings: Option<Vec<Scope>>,
     /// The action of MERGE whose RETURNING is being bound.
     pub merge_action: Option<Event>,
-    /// Whether the target's rows in scope are written ones, whose keys are not known.
+    /// Whether the target table stands for the rows that the statement writes, whose keys are not known yet.
     pub has_new_rows: bool,
     /// In the RETURNING of an INSERT, its target.
     pub returned_insert: Option<u16>,
@@ -47,6 +48,22 @@ pub struct QueryLevel {
     pub hypothetical_values: Vec<Expr>,
     /// The view that the query writes.
     pub written_view: Option<Rc<WrittenView>>,
+}
+
+/// The queries around the current one.
+#[derive(Default)]
+pub(crate) struct OuterLevels {
+    /// Their levels, innermost last.
+    pub levels: Vec<QueryLevel>,
+    /// The depths of those that are binding a subquery in an expression.
+    pub sublink_depths: Vec<usize>,
+    /// The names in their FROM clauses, and in the current one, that subqueries cannot see.
+    pub hidden_names: Vec<String>,
+    /// The aggregates that subqueries have moved to them, by placeholder relation: the depth of the query, and the
+    /// value there.
+    pub aggregates: Map<u16, (usize, Expr)>,
+    /// The arguments of the calls of GROUPING at any level, each with its position in the text.
+    pub grouping_arguments: Vec<(Expr, i32)>,
 }
 
 impl Default for QueryLevel {

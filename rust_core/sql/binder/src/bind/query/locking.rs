@@ -4,9 +4,10 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, LockClauseStrength, LockWaitPolicy};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_ir::bound::{JoinKind, JoinTree, LockStrength, Query, RowLock, Rows, WaitPolicy};
-
-use crate::bind::{Binder, inner, words};
+use phantom_parser::words;
 use phantom_statement::needs::Seen;
+
+use crate::bind::{Binder, inner};
 
 /// The lock strength and wait policy of one clause.
 #[derive(Clone, Copy)]
@@ -87,15 +88,14 @@ impl Binder<'_> {
                 JoinTree::Derived(derived) => derived.relation,
                 JoinTree::Join { .. } => return Ok(()),
             };
-            if self.ranges.get(&relation).is_none_or(|of| of.name != *name) {
+            if self.range_table.entries.get(&relation).is_none_or(|of| of.name != *name) {
                 return Ok(());
             }
             found = true;
-            let is_common =
-                matches!(item, JoinTree::Derived(of) if matches!(of.rows, Rows::Cte(_)));
-            if is_common {
+            let is_cte = matches!(item, JoinTree::Derived(of) if matches!(of.rows, Rows::Cte(_)));
+            if is_cte {
                 let error = request.refused("cannot be applied to a WITH query");
-                return Err(self.located(range.location, error));
+                return Err(self.context.located(range.location, error));
             }
             lock((item, may_lack), locks, request, &mut self.seen)
         })?;

@@ -20,14 +20,14 @@ use crate::bind::Binder;
 type Order = Vec<(Expr, SortKey)>;
 
 /// Rewrites each such query of a simplified statement over these tables.
-pub(in crate::bind) fn limit_ranked_rows(
+pub(crate) fn limit_ranked_rows(
     binder: &mut Binder<'_>,
     query: &mut Query,
     tables: &[Arc<Table>],
 ) -> Result<()> {
     let indexes = tables.iter().flat_map(|table| &table.indexes);
     let distances: Set<u32> =
-        indexes.filter_map(|it| it.method.hnsw()).map(Hnsw::procedure).collect();
+        indexes.filter_map(|index| index.method.hnsw()).map(Hnsw::procedure).collect();
     if distances.is_empty() { Ok(()) } else { rewrite(binder, query, &distances) }
 }
 
@@ -41,7 +41,7 @@ fn rewrite(binder: &mut Binder<'_>, query: &mut Query, distances: &Set<u32>) -> 
     result?;
 
     let Some((order, limit)) = input_order(query).zip(input_limit(query)) else { return Ok(()) };
-    if !matches!(order.first().map(|it| &it.0.kind), Some(ExprKind::Call(it, _)) if distances.contains(it))
+    if !matches!(order.first().map(|key| &key.0.kind), Some(ExprKind::Call(arguments, _)) if distances.contains(arguments))
     {
         return Ok(());
     }
@@ -49,15 +49,15 @@ fn rewrite(binder: &mut Binder<'_>, query: &mut Query, distances: &Set<u32>) -> 
     // The subquery returns the sort keys, and then the columns that the query reads.
     let first_rows = Query {
         filter: query.filter.take(),
-        sort: (0..).zip(&order).map(|(target, it)| SortKey { target, ..it.1 }).collect(),
+        sort: (0..).zip(&order).map(|(target, key)| SortKey { target, ..key.1 }).collect(),
         limit: Some(limit),
         ..Query::select(std::mem::take(&mut query.from), Vec::new())
     };
     let moved: Set<u16> = first_rows.from.iter().flat_map(|tree| tree.relations().0).collect();
-    let relation = DERIVED + binder.next_derived;
-    let mut inputs: Vec<Expr> = order.into_iter().map(|it| it.0).collect();
+    let relation = DERIVED + binder.range_table.next_derived;
+    let mut inputs: Vec<Expr> = order.into_iter().map(|key| key.0).collect();
     let operands = query.windows.iter_mut().flat_map(Window::operands_mut);
-    for expr in operands.chain(query.targets.iter_mut().map(|it| &mut it.expr)) {
+    for expr in operands.chain(query.targets.iter_mut().map(|target| &mut target.expr)) {
         read_inputs(expr, relation, &moved, &mut inputs);
     }
     query.from.push(subquery(binder, first_rows, inputs)?);
@@ -66,7 +66,7 @@ fn rewrite(binder: &mut Binder<'_>, query: &mut Query, distances: &Set<u32>) -> 
 
 /// Makes an expression read the `inputs` of `relation`, to which it adds its columns of the `moved` relations.
 fn read_inputs(expr: &mut Expr, relation: u16, moved: &Set<u16>, inputs: &mut Vec<Expr>) {
-    if let Some(at) = inputs.iter().position(|it| it == expr) {
+    if let Some(at) = inputs.iter().position(|value| value == expr) {
         expr.kind = input(relation, at);
     } else if matches!(expr.kind, ExprKind::Column { relation, .. } if moved.contains(&relation)) {
         inputs.push(expr.clone());
@@ -101,17 +101,18 @@ fn input_order(query: &Query) -> Option<Order> {
 
     let mut orders = query.windows.iter().map(window_order).collect::<Option<Vec<_>>>()?;
     orders.push(result_order(query)?);
-    let longest = orders.iter().max_by_key(|it| it.len())?;
+    let longest = orders.iter().max_by_key(|order| order.len())?;
     let reads_window =
-        longest.iter().any(|(key, _)| key.any(&mut |it| call_of(query, it).is_some()));
-    (!reads_window && orders.iter().all(|it| longest.starts_with(it))).then(|| longest.clone())
+        longest.iter().any(|(key, _)| key.any(&mut |node| call_of(query, node).is_some()));
+    (!reads_window && orders.iter().all(|order| longest.starts_with(order)))
+        .then(|| longest.clone())
 }
 
 fn window_order(window: &Window) -> Option<Order> {
     let keyed = |key: &SortKey| {
         Some((window.order.get(usize::from(key.target))?.clone(), SortKey { target: 0, ..*key }))
     };
-    window.sort.iter().map(keyed).collect::<Option<Order>>().filter(|it| !it.is_empty())
+    window.sort.iter().map(keyed).collect::<Option<Order>>().filter(|order| !order.is_empty())
 }
 
 /// ORDER BY, with the order of its window in place of an ascending rank.
@@ -136,13 +137,16 @@ fn result_order(query: &Query) -> Option<Order> {
 /// The window call whose value an expression is.
 fn call_of<'q>(query: &'q Query, expr: &Expr) -> Option<(&'q Window, &'q WindowCall)> {
     let ExprKind::Column { relation, attnum } = expr.kind else { return None };
-    let window = query.windows.iter().find(|it| it.relation == relation)?;
+    let window = query.windows.iter().find(|window| window.relation == relation)?;
     Some((window, window.calls.get(usize::from(attnum).checked_sub(1)?)?))
 }
 
 /// `None` for an aggregate.
 fn function_of(call: &WindowCall) -> Option<WindowFunction> {
-    WINDOW_FUNCTIONS.iter().find(|it| it.oid == call.procedure).map(|it| it.function)
+    WINDOW_FUNCTIONS
+        .iter()
+        .find(|function| function.oid == call.procedure)
+        .map(|found| found.function)
 }
 
 fn reads_no_later_row(window: &Window) -> bool {

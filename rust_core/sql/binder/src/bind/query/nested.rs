@@ -3,16 +3,17 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_ir::bound::{DERIVED, Derived, JoinTree, Nested, Query, Rows, Target};
+use phantom_ir::bound::{Derived, JoinTree, Nested, Query, Rows, Target};
+use phantom_parser::words;
 
 use crate::bind::expr::collation;
 use crate::bind::expr::fields::with_fields;
 use crate::bind::routines::bound_names;
-use crate::bind::scope::{Range, RangeColumn, Scope};
-use crate::bind::{Binder, strings_of, words};
+use crate::bind::scope::{RangeColumn, Scope};
+use crate::bind::{Binder, strings_of};
 
 /// A bound query and its result columns.
-pub struct Selected {
+pub struct BoundSelect {
     /// The query.
     pub query: Query,
     /// Its visible columns.
@@ -21,26 +22,19 @@ pub struct Selected {
 
 impl Binder<'_> {
     /// Runs `bind` as a subquery of the current query, whose scope stays visible.
-    pub(in crate::bind) fn inside<T>(
-        &mut self,
-        bind: impl FnOnce(&mut Self) -> Result<T>,
-    ) -> Result<T> {
-        self.outer.push(std::mem::take(&mut self.level));
-        let common = self.common.len();
+    pub(crate) fn inside<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.outer.levels.push(std::mem::take(&mut self.level));
+        let visible_ctes = self.ctes.visible.len();
         let bound = bind(self);
-        self.common.truncate(common);
-        self.level = self.outer.pop().expect("the level was pushed");
+        self.ctes.visible.truncate(visible_ctes);
+        self.level = self.outer.levels.pop().expect("the level was pushed");
         bound
     }
 
     /// Runs `bind` with the aggregates and the restrictions of the outer query at `depth`.
-    pub(in crate::bind) fn at_depth<T>(
-        &mut self,
-        depth: usize,
-        bind: impl FnOnce(&mut Self) -> T,
-    ) -> T {
+    pub(crate) fn at_depth<T>(&mut self, depth: usize, bind: impl FnOnce(&mut Self) -> T) -> T {
         let swap = |binder: &mut Self| {
-            let level = binder.outer.get_mut(depth).expect("the outer level exists");
+            let level = binder.outer.levels.get_mut(depth).expect("the outer level exists");
             std::mem::swap(&mut binder.level.scope, &mut level.scope);
             std::mem::swap(&mut binder.level.aggregates, &mut level.aggregates);
             std::mem::swap(&mut binder.level.no_aggregates_in, &mut level.no_aggregates_in);
@@ -53,7 +47,7 @@ impl Binder<'_> {
     }
 
     /// Binds a SELECT as a subquery. With `settles`, its untyped literals become text.
-    pub fn inner_select(&mut self, node: &Node, settles: bool) -> Result<Selected> {
+    pub fn inner_select(&mut self, node: &Node, settles: bool) -> Result<BoundSelect> {
         match node {
             Node::SelectStmt(select) => self.inside(|binder| binder.select(select, settles)),
             absent => Err(Error::unsupported(words::of(Some(absent)))),
@@ -61,32 +55,24 @@ impl Binder<'_> {
     }
 
     /// Registers a derived relation, and gives it a number.
-    pub(in crate::bind) fn derived(
+    pub(crate) fn derived(
         &mut self,
         name: &str,
         mut rows: Rows,
         mut columns: Vec<RangeColumn>,
     ) -> Derived {
         if let Rows::Calls { of, .. } = &mut rows {
-            collation::clauses::pass_to_columns(self, of, &mut columns);
+            collation::clauses::pass_to_columns(&mut self.collations(), of, &mut columns);
         }
-        let relation = DERIVED + self.next_derived;
-        self.next_derived += 1;
         let types = columns.iter().map(|column| column.ty).collect();
-        let range = Range { name: name.to_owned(), table: None, columns };
-        self.ranges.insert(relation, range);
-        Derived { relation, types, rows }
+        Derived { relation: self.range_table.add_derived(name, columns), types, rows }
     }
 
     /// The query that selects all columns of `rows`, which remain in scope.
-    pub(in crate::bind) fn select_from(
-        &mut self,
-        rows: Rows,
-        columns: Vec<RangeColumn>,
-    ) -> Selected {
+    pub(crate) fn select_from(&mut self, rows: Rows, columns: Vec<RangeColumn>) -> BoundSelect {
         let derived = self.derived("", rows, columns.clone());
         let relation = derived.relation;
-        let range = self.ranges.get(&relation).expect("the relation is in scope");
+        let range = &self.range_table.entries[&relation];
         let targets = (1..).zip(&columns).map(|(attnum, column)| Target {
             expr: range.column(relation, attnum),
             name: column.name.clone(),
@@ -96,7 +82,7 @@ impl Binder<'_> {
         let targets = targets.collect();
         self.level.scope = Scope::of(relation, range, false);
         let query = Query::select(vec![JoinTree::Derived(Box::new(derived))], targets);
-        Selected { query, columns }
+        BoundSelect { query, columns }
     }
 
     /// A subquery of FROM.
@@ -105,8 +91,8 @@ impl Binder<'_> {
         range: &protobuf::RangeSubselect,
     ) -> Result<(JoinTree, Scope)> {
         let node = &*with_fields(range);
-        let Selected { query, columns } = if range.lateral {
-            self.looking_back(|binder| binder.inner_select(node, true))?
+        let BoundSelect { query, columns } = if range.lateral {
+            self.with_lateral_scope(|binder| binder.inner_select(node, true))?
         } else {
             self.inner_select(node, true)?
         };
@@ -115,7 +101,7 @@ impl Binder<'_> {
     }
 
     /// Binds derived rows as a FROM item, renamed by an alias.
-    pub(in crate::bind) fn range_of(
+    pub(crate) fn range_of(
         &mut self,
         rows: Rows,
         mut columns: Vec<RangeColumn>,
@@ -130,14 +116,14 @@ impl Binder<'_> {
         let name = alias.map_or("", |alias| alias.aliasname.as_str());
         let rows = super::populated::checked(self, rows, &columns)?;
         let derived = self.derived(name, rows, columns);
-        let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
+        let range = &self.range_table.entries[&derived.relation];
         let scope = Scope::of(derived.relation, range, true);
         Ok((JoinTree::Derived(Box::new(derived)), scope))
     }
 }
 
 /// Renames the leading columns by a list of column aliases.
-pub(in crate::bind) fn rename(
+pub(crate) fn rename(
     columns: &mut [RangeColumn],
     names: &[protobuf::Node],
     (what, name): (&str, &str),

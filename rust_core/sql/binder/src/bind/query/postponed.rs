@@ -6,13 +6,13 @@
 
 use phantom_base::Result;
 use phantom_ir::bound::{DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows, Target};
+use phantom_statement::SessionUse;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::rows::{arguments_mut, column};
 use super::select::{TARGETS_MAX, too_many_targets};
 use super::volatile_sets::has_volatile_call;
 use crate::bind::Binder;
-use phantom_statement::SessionUse;
 
 /// More rows than any query has; twice this still fits a `bigint`.
 const ALL_ROWS: i64 = i64::MAX / 2;
@@ -24,12 +24,12 @@ impl Binder<'_> {
             query.sort.iter().any(|key| key.target == at) || query.distinct_on.contains(&at)
         };
         // Without a sort, a target sees the settings that earlier ones have changed.
-        let mut may_set = |it: &Expr| SessionUse::of(it) == Some(SessionUse::SetSetting);
+        let mut may_set = |expr: &Expr| SessionUse::of(expr) == Some(SessionUse::SetSetting);
         let keeps_order = query.sort.is_empty()
             && query
                 .targets
                 .iter()
-                .any(|it| it.expr.has_volatile_call() || it.expr.any(&mut may_set));
+                .any(|target| target.expr.has_volatile_call() || target.expr.any(&mut may_set));
         let is_late = |(at, target): (u16, &Target)| {
             (target.expr.may_be_volatile() || keeps_order && target.expr.ty != TypeId::UNKNOWN)
                 && !is_key(at)
@@ -41,8 +41,9 @@ impl Binder<'_> {
         if !late.contains(&true) || !is_arranged || compares_all || query.from.is_empty() {
             return Ok(query);
         }
-        let relation = DERIVED + self.next_derived;
-        let mut inputs: Vec<Expr> = query.targets.iter().map(|it| it.expr.clone()).collect();
+        let relation = DERIVED + self.range_table.next_derived;
+        let mut inputs: Vec<Expr> =
+            query.targets.iter().map(|target| target.expr.clone()).collect();
         let mut targets = std::mem::take(&mut query.targets);
         for (at, (target, is_late)) in targets.iter_mut().zip(late).enumerate() {
             if is_late {
@@ -71,13 +72,13 @@ impl Binder<'_> {
             if target.expr.ty == TypeId::UNKNOWN {
                 inner.expr = Expr::null(TypeId::TEXT);
             } else {
-                target.expr.kind = input(DERIVED + self.next_derived, at);
+                target.expr.kind = input(DERIVED + self.range_table.next_derived, at);
             }
         }
         let columns = inside
             .targets
             .iter()
-            .map(|it| column("?column?", it.expr.ty, it.expr.typmod))
+            .map(|target| column("?column?", target.expr.ty, target.expr.typmod))
             .collect();
         let rows = self.derived("", Rows::Query(Box::new(Nested::of(inside))), columns);
         Ok(Query { offset, ..Query::select(vec![JoinTree::Derived(Box::new(rows))], targets) })
@@ -91,9 +92,8 @@ impl Binder<'_> {
             of(ExprKind::Extreme { greatest, of: vec![value, number(bound)] })
         };
         let skipped = extreme(false, extreme(true, offset, 0), ALL_ROWS);
-        let sum =
-            self.binary_operator("+", extreme(false, limit.clone(), ALL_ROWS), skipped, -1)?;
-        let is_empty = self.binary_operator("<=", limit.clone(), number(0), -1)?;
+        let sum = self.operator_by_name("+", extreme(false, limit.clone(), ALL_ROWS), skipped)?;
+        let is_empty = self.operator_by_name("<=", limit.clone(), number(0))?;
         Ok(of(ExprKind::Case { whens: vec![(is_empty, limit)], otherwise: Some(Box::new(sum)) }))
     }
 }
@@ -107,13 +107,13 @@ pub(super) fn postpone_sets(
     calls: Option<u16>,
 ) -> Result<Query> {
     let is_volatile = !query.distinct
-        && matches!(query.from.as_slice(), [_, .., JoinTree::Derived(it)] if has_volatile_call(it));
+        && matches!(query.from.as_slice(), [_, .., JoinTree::Derived(derived)] if has_volatile_call(derived));
     if calls.is_none() || query.sort.is_empty() || query.distinct_on.is_empty() && !is_volatile {
         return Ok(query);
     }
     let sorted = query.sort.iter().map(|key| key.target);
     let keys: Vec<usize> = sorted.chain(query.distinct_on.clone()).map(usize::from).collect();
-    if keys.iter().any(|at| query.targets[*at].expr.any(&mut |it| is_column_of(it, calls))) {
+    if keys.iter().any(|at| query.targets[*at].expr.any(&mut |node| is_column_of(node, calls))) {
         return Ok(query);
     }
     let Some(JoinTree::Derived(mut expanded)) = query.from.pop() else {
@@ -121,7 +121,7 @@ pub(super) fn postpone_sets(
     };
 
     // The keys keep their positions in the subquery, and the other inputs follow.
-    let relation = DERIVED + binder.next_derived;
+    let relation = DERIVED + binder.range_table.next_derived;
     let mut targets = std::mem::take(&mut query.targets);
     let mut inputs = vec![Expr::null(TypeId::BOOL); targets.len()];
     for (at, target) in targets.iter_mut().enumerate() {
@@ -132,7 +132,7 @@ pub(super) fn postpone_sets(
             read_from(&mut target.expr, relation, calls, &mut inputs);
         }
     }
-    arguments_mut(&mut expanded).for_each(|it| read_from(it, relation, None, &mut inputs));
+    arguments_mut(&mut expanded).for_each(|expr| read_from(expr, relation, None, &mut inputs));
 
     // A second sort would need all calls before LIMIT. Volatile calls keep the order of their input.
     let stops_early = has_volatile_call(&expanded) && query.limit.is_some() && !query.with_ties;
@@ -157,13 +157,13 @@ pub(super) fn postpone_values(
         return Ok(query);
     }
     let query = binder.postpone_volatile(query)?;
-    let mut inputs: Vec<Expr> = query.targets.iter().map(|it| it.expr.clone()).collect();
+    let mut inputs: Vec<Expr> = query.targets.iter().map(|target| target.expr.clone()).collect();
     let mut targets: Vec<Target> = query.visible_targets().cloned().collect();
     for (at, target) in targets.iter_mut().enumerate() {
         if target.expr.ty == TypeId::UNKNOWN {
             inputs[at] = Expr::null(TypeId::TEXT);
         } else {
-            target.expr.kind = input(DERIVED + binder.next_derived, at);
+            target.expr.kind = input(DERIVED + binder.range_table.next_derived, at);
         }
         if as_keys.contains(&(at as u16)) {
             target.expr.uncollate();
@@ -181,8 +181,8 @@ pub(super) fn subquery(
     if inputs.len() > TARGETS_MAX {
         return Err(too_many_targets(TARGETS_MAX));
     }
-    let columns = inputs.iter().map(|it| column("?column?", it.ty, it.typmod)).collect();
-    let target = |expr| Target { expr, name: String::new(), hidden: false, origin: (0, 0) };
+    let columns = inputs.iter().map(|expr| column("?column?", expr.ty, expr.typmod)).collect();
+    let target = Target::of;
     query.targets = inputs.into_iter().map(target).collect();
     let rows = binder.derived("", Rows::Query(Box::new(Nested::of(query))), columns);
     Ok(JoinTree::Derived(Box::new(rows)))

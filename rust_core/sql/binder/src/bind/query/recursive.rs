@@ -12,23 +12,23 @@ use phantom_ir::bound::{Cte, Recursion};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::locking::refuse_locking;
-use super::nested::{Selected, rename};
+use super::nested::{BoundSelect, rename};
 use super::select::refuse_absent_clauses;
 use super::set::Arm;
 use super::traversal::{Traversal, refuse_clauses};
-use super::with::Named;
+use super::with::NamedCte;
 use crate::bind::expr::collation::resolved;
-use crate::bind::expr::domains::{LOST, shared_domain};
 use crate::bind::expr::location_of;
+use crate::bind::query::with::CteScope;
 use crate::bind::scope::RangeColumn;
-use crate::bind::{Binder, inner};
+use crate::bind::{BindContext, Binder, DeclaredType, inner};
 
 /// `42P19`
-pub(in crate::bind) const INVALID_RECURSION: SqlState = SqlState(*b"42P19");
+pub(crate) const INVALID_RECURSION: SqlState = SqlState(*b"42P19");
 
 /// The state of a recursive WITH query while its own body is being bound.
 #[derive(Clone, Copy)]
-pub(in crate::bind) struct Opened {
+pub(crate) struct OpenRecursion {
     /// The reason why a self-reference is invalid at this point, if it is.
     refusal: Option<Refusal>,
     /// The number of self-references so far.
@@ -46,7 +46,7 @@ enum Refusal {
     Within(&'static str),
 }
 
-impl Binder<'_> {
+impl BindContext<'_> {
     /// Sorts the queries of a WITH RECURSIVE so that each follows those that it references.
     ///
     /// # Errors
@@ -58,13 +58,12 @@ impl Binder<'_> {
         if queries.len() == 1 {
             return Ok(queries);
         }
-        let mut left: Vec<_> =
-            queries.into_iter().map(|common| (common, names_in(common))).collect();
+        let mut left: Vec<_> = queries.into_iter().map(|cte| (cte, names_in(cte))).collect();
         let mut ordered = Vec::with_capacity(left.len());
         while let Some((first, _)) = left.first() {
-            let is_free = |(common, named): &(&protobuf::CommonTableExpr, Set<&str>)| {
+            let is_free = |(cte, named): &(&protobuf::CommonTableExpr, Set<&str>)| {
                 let mut others = left.iter().map(|(other, _)| other.ctename.as_str());
-                !others.any(|other| other != common.ctename && named.contains(other))
+                !others.any(|other| other != cte.ctename && named.contains(other))
             };
             let Some(free) = left.iter().position(is_free) else {
                 let message = "mutual recursion between WITH items is not implemented";
@@ -75,34 +74,72 @@ impl Binder<'_> {
         Ok(ordered)
     }
 
+    /// Refuses ORDER BY, LIMIT, OFFSET and locking clauses in a recursive query.
+    fn refuse_arrangement(&self, select: &protobuf::SelectStmt) -> Result<()> {
+        let at = |node| inner(node).map_or(-1, location_of);
+        let (clause, location) = if let Some(first) = select.sort_clause.first() {
+            ("ORDER BY", super::order::sorted_at(inner(Some(first))))
+        } else if select.limit_offset.is_some() {
+            ("OFFSET", at(select.limit_offset.as_deref()))
+        } else if select.limit_count.is_some() {
+            ("LIMIT", at(select.limit_count.as_deref()))
+        } else if select.locking_clause.is_empty() {
+            return Ok(());
+        } else {
+            ("FOR UPDATE/SHARE", -1)
+        };
+        let message = format!("{clause} in a recursive query is not implemented");
+        Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message))
+    }
+
+    /// Rewords the error of a write in WITH RECURSIVE that has failed because it reads itself.
+    pub(super) fn if_recursive(&self, cte: &protobuf::CommonTableExpr, error: Error) -> Error {
+        let name = &cte.ctename;
+        if error.message != format!("relation \"{name}\" does not exist") {
+            return error;
+        }
+        let message =
+            format!("recursive query \"{name}\" must not contain data-modifying statements");
+        self.error(INVALID_RECURSION, cte.location, message)
+    }
+}
+
+impl CteScope {
+    fn open(&mut self, at: usize, refusal: Option<Refusal>) {
+        let opened = self.visible.get_mut(at).and_then(|cte| cte.opened.as_mut());
+        opened.expect("the WITH query is being bound").refusal = refusal;
+    }
+}
+
+impl Binder<'_> {
     /// Binds one query of a WITH RECURSIVE, after the queries of its own nested WITH.
     pub(super) fn maybe_recursive(
         &mut self,
-        common: &protobuf::CommonTableExpr,
+        cte: &protobuf::CommonTableExpr,
         with: &mut Vec<Cte>,
     ) -> Result<()> {
-        let (node, select) = self.common_select(common)?;
-        let (number, at) = (self.next_common, self.common.len());
-        self.next_common += 1;
-        let opened = Opened {
-            refusal: Some(Refusal::Form(common.location)),
+        let (node, select) = self.context.cte_select(cte)?;
+        let (number, at) = (self.range_table.next_cte, self.ctes.visible.len());
+        self.range_table.next_cte += 1;
+        let opened = OpenRecursion {
+            refusal: Some(Refusal::Form(cte.location)),
             references: 0,
             added_columns: 0,
         };
-        let name = common.ctename.clone();
+        let name = cte.ctename.clone();
         let (columns, opened) = (Vec::new(), Some(opened));
-        self.common.push(Named { name, number, columns, has_rows: true, opened });
+        self.ctes.visible.push(NamedCte { name, number, columns, has_rows: true, opened });
         let (selected, recursion) = if select.op() == Operation::SetopUnion {
-            self.inside(|binder| binder.recursive_union(common, select, (at, &mut *with)))?
+            self.inside(|binder| binder.recursive_union(cte, select, (at, &mut *with)))?
         } else {
             (self.inner_select(node, true)?, None)
         };
         if recursion.is_none() {
-            refuse_clauses(self, common)?;
+            refuse_clauses(&self.context, cte)?;
         }
-        self.common.truncate(at);
-        self.name_query(common, number, selected.columns)?;
-        let is_materialized = super::with::is_materialized(common);
+        self.ctes.visible.truncate(at);
+        self.name_query(cte, number, selected.columns)?;
+        let is_materialized = super::with::is_materialized(cte);
         with.push(Cte { number, query: selected.query, recursion, is_materialized });
         Ok(())
     }
@@ -110,56 +147,62 @@ impl Binder<'_> {
     /// Binds a UNION that may reference itself. Without a self-reference it is an ordinary UNION.
     fn recursive_union(
         &mut self,
-        common: &protobuf::CommonTableExpr,
+        cte: &protobuf::CommonTableExpr,
         select: &protobuf::SelectStmt,
         (at, with): (usize, &mut Vec<Cte>),
-    ) -> Result<(Selected, Option<Recursion>)> {
+    ) -> Result<(BoundSelect, Option<Recursion>)> {
         refuse_absent_clauses(select)?;
-        self.open(at, Some(Refusal::Within("a subquery")));
+        self.ctes.open(at, Some(Refusal::Within("a subquery")));
         // The nested WITH queries get their own numbers, and both sides can reference them.
         with.extend(self.with_clause(select.with_clause.as_ref())?);
-        self.open(at, Some(Refusal::Within("its non-recursive term")));
+        self.ctes.open(at, Some(Refusal::Within("its non-recursive term")));
         let left = self.arm(select.larg.as_deref())?;
         let mut shown = left.selected.columns.clone();
         for column in shown.iter_mut().filter(|column| column.ty == TypeId::UNKNOWN) {
             (column.ty, column.typmod) = (TypeId::TEXT, NO_TYPMOD);
         }
         let mut columns = shown.clone();
-        let named = ("WITH query", common.ctename.as_str());
-        self.at(common.location, rename(&mut columns, &common.aliascolnames, named))?;
-        let traversal = Traversal::of(self, common, select, &columns)?;
+        let named = ("WITH query", cte.ctename.as_str());
+        self.at(cte.location, rename(&mut columns, &cte.aliascolnames, named))?;
+        let traversal = Traversal::of(self, cte, select, &columns)?;
         columns.extend(traversal.columns());
         let added_columns = traversal.columns().len();
-        self.common[at].columns = columns;
-        self.common[at].opened = Some(Opened { refusal: None, references: 0, added_columns });
+        self.ctes.visible[at].columns = columns;
+        self.ctes.visible[at].opened =
+            Some(OpenRecursion { refusal: None, references: 0, added_columns });
         let right = self.arm(select.rarg.as_deref())?;
-        let opened = self.common.get(at).and_then(|common| common.opened);
+        let opened = self.ctes.visible.get(at).and_then(|cte| cte.opened);
         if opened.is_none_or(|opened| opened.references == 0) {
             refuse_locking(&select.locking_clause, "is not allowed with UNION/INTERSECT/EXCEPT")?;
             let arm = self.joined(select, left, right)?;
-            let Selected { query, columns } = self.arranged(select, arm.selected, true)?;
+            let BoundSelect { query, columns } = self.arranged(select, arm.selected, true)?;
             let query = super::counts::compute_outside(self, query, &columns)?;
-            return Ok((Selected { query, columns }, None));
+            return Ok((BoundSelect { query, columns }, None));
         }
-        self.refuse_arrangement(select)?;
+        self.context.refuse_arrangement(select)?;
         if !select.all {
             crate::bind::expr::collation::clauses::check_compared("UNION", &shown)?;
         }
-        let (query, right) = self.recursive_sides(&common.ctename, &shown, (left, right))?;
+        let (query, right) = self.recursive_sides(&cte.ctename, &shown, (left, right))?;
 
         // A value that lacks its column's domain can reach any column in a later round.
         let is_violated = shown.iter().zip(&right.selected.columns).any(|(first, next)| {
-            first.domain.is_some_and(|it| it != LOST) && first.domain != next.domain
+            first.declared.domain().is_some() && first.declared != next.declared
         });
         for (column, next) in shown.iter_mut().zip(&right.selected.columns) {
-            column.domain = shared_domain(column.domain, next.domain)
-                .map(|it| if is_violated { LOST } else { it });
-            column.row_type = column.row_type.filter(|it| Some(*it) == next.row_type);
+            column.declared = match column.declared.or(next.declared, self.context.catalog) {
+                DeclaredType::Domain(_) if is_violated => DeclaredType::Mixed,
+                DeclaredType::Row(_) if column.declared != next.declared => DeclaredType::Base,
+                shared => shared,
+            };
         }
         shown.extend(traversal.columns());
         let query = traversal.first_rows(self, query.selected);
-        let next = traversal.next_rows(self, right.selected, self.common[at].number)?;
-        Ok((Selected { query, columns: shown }, Some(Recursion { all: select.all, query: next })))
+        let next = traversal.next_rows(self, right.selected, self.ctes.visible[at].number)?;
+        Ok((
+            BoundSelect { query, columns: shown },
+            Some(Recursion { all: select.all, query: next }),
+        ))
     }
 
     /// Coerces the recursive term to the column types of the non-recursive term.
@@ -178,8 +221,8 @@ impl Binder<'_> {
             let (place, number) = (left.locations.get(at).copied().unwrap_or(-1), at + 1);
             if (wanted.ty, wanted.typmod) != (found.ty, found.typmod) {
                 let (own, overall) = (
-                    self.called_with(wanted.ty, wanted.typmod),
-                    self.called_with(found.ty, found.typmod),
+                    self.resolver().type_name_with_modifier(wanted.ty, wanted.typmod),
+                    self.resolver().type_name_with_modifier(found.ty, found.typmod),
                 );
                 let message = format!(
                     "recursive query \"{name}\" column {number} has type {own} in non-recursive term \
@@ -190,8 +233,8 @@ impl Binder<'_> {
                     .error(sqlstate::DATATYPE_MISMATCH, place, message)
                     .with_hint(hint));
             }
-            if resolved(self, wanted.collation).collator()
-                != resolved(self, found.collation).collator()
+            if resolved(&self.context, wanted.collation).collator()
+                != resolved(&self.context, found.collation).collator()
             {
                 let (own, overall) = (wanted.collation.name(), found.collation.name());
                 let message = format!(
@@ -207,38 +250,16 @@ impl Binder<'_> {
         Ok((left, right))
     }
 
-    /// Refuses ORDER BY, LIMIT, OFFSET and locking clauses in a recursive query.
-    fn refuse_arrangement(&self, select: &protobuf::SelectStmt) -> Result<()> {
-        let at = |node| inner(node).map_or(-1, location_of);
-        let (clause, location) = if let Some(first) = select.sort_clause.first() {
-            ("ORDER BY", super::select::sorted_at(inner(Some(first))))
-        } else if select.limit_offset.is_some() {
-            ("OFFSET", at(select.limit_offset.as_deref()))
-        } else if select.limit_count.is_some() {
-            ("LIMIT", at(select.limit_count.as_deref()))
-        } else if select.locking_clause.is_empty() {
-            return Ok(());
-        } else {
-            ("FOR UPDATE/SHARE", -1)
-        };
-        let message = format!("{clause} in a recursive query is not implemented");
-        Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message))
-    }
-
-    fn open(&mut self, at: usize, refusal: Option<Refusal>) {
-        let opened = self.common.get_mut(at).and_then(|common| common.opened.as_mut());
-        opened.expect("the WITH query is being bound").refusal = refusal;
-    }
-
     /// Binds a part of a query in which enclosing recursive queries may not reference themselves.
     /// With `decides`, `place` overrides the construct named by an enclosing restriction.
-    pub(in crate::bind) fn not_recursive<T>(
+    pub(crate) fn not_recursive<T>(
         &mut self,
         (place, decides): (&'static str, bool),
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let before: Vec<Option<Opened>> = self.common.iter().map(|common| common.opened).collect();
-        for opened in self.common.iter_mut().filter_map(|common| common.opened.as_mut()) {
+        let before: Vec<Option<OpenRecursion>> =
+            self.ctes.visible.iter().map(|cte| cte.opened).collect();
+        for opened in self.ctes.visible.iter_mut().filter_map(|cte| cte.opened.as_mut()) {
             if opened.refusal.is_none()
                 || decides && matches!(opened.refusal, Some(Refusal::Within(_)))
             {
@@ -246,8 +267,8 @@ impl Binder<'_> {
             }
         }
         let bound = bind(self);
-        for (common, before) in self.common.iter_mut().zip(before) {
-            if let (Some(opened), Some(before)) = (&mut common.opened, before) {
+        for (cte, before) in self.ctes.visible.iter_mut().zip(before) {
+            if let (Some(opened), Some(before)) = (&mut cte.opened, before) {
                 opened.refusal = before.refusal;
             }
         }
@@ -259,10 +280,10 @@ impl Binder<'_> {
     /// # Errors
     /// `42P19` for an invalid self-reference.
     pub(super) fn note_recursion(&mut self, at: usize, location: i32) -> Result<bool> {
-        let common = self.common.get_mut(at).expect("the WITH query is in scope");
-        let Some(opened) = &mut common.opened else { return Ok(false) };
+        let cte = self.ctes.visible.get_mut(at).expect("the WITH query is in scope");
+        let Some(opened) = &mut cte.opened else { return Ok(false) };
         opened.references += 1;
-        let name = &common.name;
+        let name = &cte.name;
         let (message, location) = match opened.refusal {
             Some(Refusal::Form(own)) => {
                 let form = "non-recursive-term UNION [ALL] recursive-term";
@@ -283,25 +304,12 @@ impl Binder<'_> {
 }
 
 /// The unqualified relation names in a WITH query.
-fn names_in(common: &protobuf::CommonTableExpr) -> Set<&str> {
-    let Some(query) = inner(common.ctequery.as_deref()) else { return Set::new() };
+fn names_in(cte: &protobuf::CommonTableExpr) -> Set<&str> {
+    let Some(query) = inner(cte.ctequery.as_deref()) else { return Set::new() };
     let nodes = query.nodes().into_iter();
     let names = nodes.filter_map(|(node, ..)| match node {
         NodeRef::RangeVar(range) if range.schemaname.is_empty() => Some(range.relname.as_str()),
         _ => None,
     });
     names.collect()
-}
-
-impl Binder<'_> {
-    /// Rewords the error of a write in WITH RECURSIVE that has failed because it reads itself.
-    pub(super) fn if_recursive(&self, common: &protobuf::CommonTableExpr, error: Error) -> Error {
-        let name = &common.ctename;
-        if error.message != format!("relation \"{name}\" does not exist") {
-            return error;
-        }
-        let message =
-            format!("recursive query \"{name}\" must not contain data-modifying statements");
-        self.error(INVALID_RECURSION, common.location, message)
-    }
 }

@@ -10,28 +10,30 @@ use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_catalog::Collation;
 use phantom_functions::catalog;
 use phantom_ir::bound::{
-    DERIVED, Derived, Expr, ExprKind, JoinTree, Nested, Query, Rows, SetCall, Target, Test,
+    Derived, Expr, ExprKind, JoinTree, Nested, Query, Rows, SetCall, Target, Test,
 };
 use phantom_types::signature::Signature;
 use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
 use super::populated::reads_json;
+use super::rows_from;
 use super::select::{TARGETS_MAX, too_many_targets};
-use super::zipped;
 use crate::bind::calls::CallSite;
 use crate::bind::calls::builtin::{Overload, types_of};
-use crate::bind::expr::domains::{domain_of, is_known, of_built_in, result_domain};
 use crate::bind::expr::location_of;
+use crate::bind::expr::polymorphic::of_built_in;
 use crate::bind::names::column_name;
-use crate::bind::routines::Resolved;
+use crate::bind::routines::ResolvedCall;
 use crate::bind::routines::table_rows::TableRows;
-use crate::bind::scope::{Range, RangeColumn, Scope, Visible};
+use crate::bind::scope::{NamedValue, RangeColumn, Scope};
 use crate::bind::stored::domain_rules::checked_input;
 use crate::bind::stored::nested_domains::may_add_checks;
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{
+    Binder, DeclaredType, QueryLevel, TextSource, TypedExpr, exprs_of, inner, strings_of,
+};
 
 /// The set-returning functions of a select list.
-pub struct Listed {
+pub struct TargetSetCalls {
     relation: u16,
     calls: Vec<SetCall>,
 }
@@ -49,7 +51,7 @@ pub(super) fn is_lateral(node: &protobuf::Node) -> bool {
 }
 
 /// Any overload of the set-returning function that a call names.
-pub(in crate::bind) fn set_named(call: &protobuf::FuncCall) -> Option<&'static Signature> {
+pub(crate) fn set_named(call: &protobuf::FuncCall) -> Option<&'static Signature> {
     let mut words = strings_of(&call.funcname);
     let (name, schema) = (words.pop()?, words.pop().unwrap_or("pg_catalog"));
     catalog::set_procedures_named(name)
@@ -63,21 +65,40 @@ fn is_set(node: &Node) -> bool {
 
 /// Whether the view being expanded calls a function's only column by the function's alias. Earlier
 /// releases gave it that name even if an OUT parameter had another.
-fn is_named_by_alias(binder: &Binder<'_>, alias: &str) -> bool {
-    binder.views.last().and_then(|it| it.view.as_ref()).is_some_and(|view| {
+fn is_named_by_alias(source: &TextSource, alias: &str) -> bool {
+    source.views.last().and_then(|table| table.view.as_ref()).is_some_and(|view| {
         let reference = format!("{0}.{0}", quoted(alias));
         view.text.split([' ', ',', '(', ')', ':', '[']).any(|word| word == reference)
     })
 }
 
-pub(in crate::bind) fn column(name: &str, ty: TypeId, typmod: i32) -> RangeColumn {
+pub(crate) fn column(name: &str, ty: TypeId, typmod: i32) -> RangeColumn {
     let (name, collation) = (name.to_owned(), Collation::Default);
-    RangeColumn { name, ty, typmod, collation, origin: (0, 0), domain: None, row_type: None }
+    RangeColumn { name, ty, typmod, collation, origin: (0, 0), declared: DeclaredType::Base }
+}
+
+impl QueryLevel {
+    /// Whether an expression has an aggregate, itself or in an argument of a set-returning function.
+    pub(super) fn has_aggregate(&self, expr: &Expr) -> bool {
+        expr.any(&mut |expr| match (&expr.kind, &self.listed) {
+            (ExprKind::AggregateRef(_), _) => true,
+            (ExprKind::Column { relation, attnum }, Some(listed))
+                if *relation == listed.relation =>
+            {
+                let mut calls = with_columns(&listed.calls);
+                let call = calls.find(|(_, columns)| columns.contains(&usize::from(*attnum)));
+                call.is_some_and(|(call, _)| {
+                    call.arguments.iter().any(|argument| self.has_aggregate(argument))
+                })
+            }
+            _ => false,
+        })
+    }
 }
 
 impl Binder<'_> {
-    /// Runs `bind` with the preceding FROM items in scope.
-    pub(in crate::bind) fn looking_back<T>(
+    /// Runs `bind` with the preceding FROM items in scope, as LATERAL has them.
+    pub(crate) fn with_lateral_scope<T>(
         &mut self,
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
@@ -93,7 +114,7 @@ impl Binder<'_> {
 
     /// Refuses lateral references that an outer join cannot support, between its sides or to other
     /// FROM items.
-    pub(super) fn check_looking_back(
+    pub(super) fn check_lateral_references(
         &self,
         kind: JoinType,
         left: &JoinTree,
@@ -109,7 +130,9 @@ impl Binder<'_> {
         let reads_left = !right_read.is_disjoint(&left_own);
         if reads_left && kind != JoinType::JoinLeft {
             let table = right_read.intersection(&left_own).next();
-            let name = table.and_then(|table| self.ranges.get(table)).map_or("", |of| &of.name);
+            let name = table
+                .and_then(|table| self.range_table.entries.get(table))
+                .map_or("", |of| &of.name);
             let message = format!("invalid reference to FROM-clause entry for table \"{name}\"");
             return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message).with_detail(
                 "The combining JOIN type must be INNER or LEFT for a LATERAL reference.",
@@ -134,9 +157,9 @@ impl Binder<'_> {
         &mut self,
         range: &protobuf::RangeFunction,
     ) -> Result<(JoinTree, Scope)> {
-        let listed = zipped::functions(self, range)?;
+        let listed = rows_from::functions(self, range)?;
         let [(function, defined)] = listed.as_slice() else {
-            return zipped::bind(self, range, &listed);
+            return rows_from::bind(self, range, &listed);
         };
         if range.alias.is_none() && !range.is_rowsfrom {
             self.note(|notes| notes.unaliased_calls.extend([location_of(function)]));
@@ -144,13 +167,15 @@ impl Binder<'_> {
 
         let around = self.level.no_aggregates_in.replace("functions in FROM");
         let mut table = None;
-        let bound = self.looking_back(|binder| {
+        let bound = self.with_lateral_scope(|binder| {
             if !defined.is_empty() {
                 let (call, columns) = binder.defined_rows(function, defined)?;
-                return Ok(zipped::rows(vec![call], columns, range.ordinality));
+                return Ok(rows_from::rows(vec![call], columns, range.ordinality));
             }
-            let resolved = zipped::resolve(binder, function)?;
-            table = resolved.as_ref().and_then(|it| TableRows::of(binder, it));
+            let resolved = rows_from::resolve(binder, function)?;
+            table = resolved
+                .as_ref()
+                .and_then(|call| TableRows::of(&binder.context, &binder.routines, call));
             binder.rows_of(function, resolved, range.ordinality)
         });
         self.level.no_aggregates_in = around;
@@ -165,9 +190,9 @@ impl Binder<'_> {
             return table.range(self, rows, columns, alias);
         }
         let callee = call.and_then(|call| self.routines.callee(call.procedure));
-        let is_row = !defined.is_empty() || callee.is_some_and(|it| it.is_row);
+        let is_row = !defined.is_empty() || callee.is_some_and(|callee| callee.is_row);
         if let (None, false, [only]) = (call, is_row, columns.as_mut_slice())
-            && is_named_by_alias(self, &alias.aliasname)
+            && is_named_by_alias(&self.source, &alias.aliasname)
         {
             only.name.clear();
         }
@@ -200,15 +225,15 @@ impl Binder<'_> {
     fn rows_of(
         &mut self,
         node: &Node,
-        resolved: Option<Resolved>,
+        resolved: Option<ResolvedCall>,
         counted: bool,
     ) -> Result<(Rows, Vec<RangeColumn>)> {
-        if counted || is_set(node) || matches!(resolved, Some(Resolved::Rows { .. })) {
-            let (call, columns) = zipped::as_set(self, node, resolved)?;
-            return Ok(zipped::rows(vec![call], columns, counted));
+        if counted || is_set(node) || matches!(resolved, Some(ResolvedCall::Rows { .. })) {
+            let (call, columns) = rows_from::as_set(self, node, resolved)?;
+            return Ok(rows_from::rows(vec![call], columns, counted));
         }
 
-        let (value, column) = zipped::scalar(self, node, resolved)?;
+        let (value, column) = rows_from::scalar(self, node, resolved)?;
         if !value.reads_columns() && !value.has_subquery() && !value.may_be_volatile() {
             return Ok((Rows::Values(vec![vec![value]]), vec![column]));
         }
@@ -216,12 +241,12 @@ impl Binder<'_> {
         Ok((Rows::Query(Box::new(Nested::of(query))), vec![column]))
     }
 
-    /// Binds a call of a set-returning function. Also returns its column names, with an empty one
-    /// for the function's own name.
-    pub(in crate::bind) fn set_call(
+    /// Binds a call of a set-returning function. Also returns its columns. One that is named after the function
+    /// has an empty name.
+    pub(crate) fn set_call(
         &mut self,
         call: &protobuf::FuncCall,
-    ) -> Result<(SetCall, Vec<&'static str>)> {
+    ) -> Result<(SetCall, Vec<RangeColumn>)> {
         let (words, location) = (strings_of(&call.funcname), call.location);
         let name = words.last().copied().unwrap_or_default();
         if call.agg_star || call.agg_distinct || call.agg_filter.is_some() || call.over.is_some() {
@@ -229,55 +254,70 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::WRONG_OBJECT_TYPE, location, message));
         }
         let arguments = self.arguments(name, call)?;
-        let site = CallSite::of(self, call)?;
+        let site = CallSite::of(&self.context, call)?;
         let supported = catalog::set_procedures_named(name);
-        let overload = Overload::choose(self, &site, &types_of(&arguments), supported)?;
+        let overload = Overload::choose(self.resolver(), &site, &types_of(&arguments), supported)?;
         let row = overload.signature;
-        let columns = row.columns.iter().map(|(_, ty)| overload.concrete(*ty)).collect();
-        let columns = self.at(location, columns)?;
-        let mut coerced = overload.bind(self, arguments, location)?;
-        self.assign_each(&mut coerced)?;
-        let names = row.columns.iter().map(|(name, _)| *name).collect();
-        Ok((SetCall { procedure: row.oid, arguments: coerced, types: columns }, names))
+        let types = row.columns.iter().map(|(_, ty)| overload.concrete(*ty)).collect();
+        let types: Vec<_> = self.at(location, types)?;
+        let arguments = overload.bind(self, arguments, location)?;
+
+        let result_column = |((name, _), ty): (&(&str, _), &TypeId)| RangeColumn {
+            declared: match arguments.first() {
+                // The rows that are populated from JSON are checked against the domain of the base row.
+                Some(base) if row.name.ends_with("populate_recordset") && may_add_checks(self) => {
+                    base.declared
+                }
+                _ => of_built_in(self.context.catalog, row.oid, &arguments, *ty),
+            },
+            ..column(name, *ty, NO_TYPMOD)
+        };
+        let columns = row.columns.iter().zip(&types).map(result_column).collect();
+        let mut arguments = exprs_of(arguments);
+        self.collations().assign_each(&mut arguments)?;
+        Ok((SetCall { procedure: row.oid, arguments, types }, columns))
     }
 
     /// Binds a set-returning function in a select list. `field` selects one of several result
     /// columns.
-    pub(in crate::bind) fn listed_call(
+    pub(crate) fn listed_call(
         &mut self,
         call: &protobuf::FuncCall,
         field: Option<usize>,
-    ) -> Result<Expr> {
+    ) -> Result<TypedExpr> {
         self.check_set_allowed(call)?;
-        let (call_of, names) = self.without_sets("each other", |binder| binder.set_call(call))?;
-        if field.is_none() && names.len() > 1 {
-            let fields = names.into_iter().enumerate().map(|(at, name)| {
-                Ok(Visible {
-                    name: name.to_owned(),
-                    value: self.list_call(call, call_of.clone(), at)?,
+        let (call_of, columns) = self.without_sets("each other", |binder| binder.set_call(call))?;
+        if field.is_none() && columns.len() > 1 {
+            let fields = columns.into_iter().enumerate().map(|(at, column)| {
+                Ok(NamedValue {
+                    name: column.name,
+                    value: self.list_call(call, call_of.clone(), at)?.into(),
                 })
             });
-            let fields: Vec<Visible> = fields.collect::<Result<_>>()?;
+            let fields: Vec<NamedValue> = fields.collect::<Result<_>>()?;
             // The first column is NULL only once the function has no more rows.
-            let is_exhausted = fields[0].value.clone().is(Test::Null);
+            let is_exhausted = fields[0].value.expr.clone().is(Test::Null);
             let has_row = is_exhausted.is(Test::False);
-            return Ok(crate::bind::expr::composites::named_row(fields).only_if(has_row));
+            return Ok(crate::bind::expr::composites::named_row(fields).only_if(has_row).into());
         }
-        if field.is_none() && names.is_empty() {
+        if field.is_none() && columns.is_empty() {
             return Err(self.unsupported(call.location, "a row value"));
         }
         let mut arguments = call_of.arguments.clone();
         let needs_check = reads_json(&call_of) && may_add_checks(self);
-        let mut value = self.list_call(call, call_of, field.unwrap_or(0))?;
+        let field = field.unwrap_or(0);
+        let mut value =
+            TypedExpr::new(self.list_call(call, call_of, field)?, columns[field].declared);
         if needs_check {
-            let domain = arguments.first().and_then(|base| domain_of(self, base));
-            value = checked_input(self, value, domain.filter(|it| is_known(*it)))?;
+            value = checked_input(self, value)?;
         }
-        Ok(crate::bind::expr::collation::inherit(self, value, &mut arguments))
+        Ok(value.map(|value| {
+            crate::bind::expr::collation::inherit(&mut self.collations(), value, &mut arguments)
+        }))
     }
 
     /// Refuses a set-returning function outside a select list.
-    pub(in crate::bind) fn check_set_allowed(&self, call: &protobuf::FuncCall) -> Result<()> {
+    pub(crate) fn check_set_allowed(&self, call: &protobuf::FuncCall) -> Result<()> {
         if self.level.inside_aggregate {
             let message = "aggregate function calls cannot contain set-returning function calls";
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, message));
@@ -290,31 +330,24 @@ impl Binder<'_> {
     }
 
     /// Adds a bound call to those of the select list, and returns one of its columns.
-    pub(in crate::bind) fn list_call(
+    pub(crate) fn list_call(
         &mut self,
         call: &protobuf::FuncCall,
         call_of: SetCall,
         field: usize,
     ) -> Result<Expr> {
         let ty = *call_of.types.get(field).expect("overloads have the same columns");
-        let carried = of_built_in(self, call_of.procedure, &call_of.arguments);
-        let row_type =
-            crate::bind::described::row_type_of_call(self, call_of.procedure, &call_of.arguments);
 
         // All set-returning calls of a select list form one derived relation.
         if self.level.listed.is_none() {
-            let relation = DERIVED + self.next_derived;
-            self.next_derived += 1;
-            let range = Range { name: String::new(), table: None, columns: Vec::new() };
-            self.ranges.insert(relation, range);
-            self.level.listed = Some(Listed { relation, calls: Vec::new() });
+            let relation = self.range_table.add_derived("", Vec::new());
+            self.level.listed = Some(TargetSetCalls { relation, calls: Vec::new() });
         }
         let listed = self.level.listed.as_mut().expect("the list exists");
         let relation = listed.relation;
 
-        let mut is_listed =
-            |it: &Expr| matches!(it.kind, ExprKind::Column { relation: of, .. } if of == relation);
-        if call_of.arguments.iter().any(|it| it.any(&mut is_listed)) {
+        let mut is_listed = |expr: &Expr| matches!(expr.kind, ExprKind::Column { relation: of, .. } if of == relation);
+        if call_of.arguments.iter().any(|argument| argument.any(&mut is_listed)) {
             return Err(self.unsupported(
                 call.location,
                 "a set-returning function as the argument of another",
@@ -327,17 +360,9 @@ impl Binder<'_> {
         let at = before.map(|call| call.types.len()).sum::<usize>() + field;
         if known.is_none() {
             let name = strings_of(&call.funcname).last().copied().unwrap_or_default();
-            let range = self.ranges.get_mut(&relation).expect("the relation is in scope");
-            let callee = self.routines.callee(call_of.procedure);
-            for (at, ty) in call_of.types.iter().enumerate() {
-                let domain =
-                    callee.and_then(|it| result_domain(self.context.catalog, it, at)).or(carried);
-                range.columns.push(RangeColumn {
-                    domain,
-                    row_type,
-                    ..column(name, *ty, NO_TYPMOD)
-                });
-            }
+            let range =
+                self.range_table.entries.get_mut(&relation).expect("the relation is in scope");
+            range.columns.extend(call_of.types.iter().map(|ty| column(name, *ty, NO_TYPMOD)));
             listed.calls.push(call_of);
         }
 
@@ -363,26 +388,15 @@ impl Binder<'_> {
 
     /// Takes the select list's set-returning functions, as a relation to join with FROM.
     pub(super) fn take_listed(&mut self) -> Option<Derived> {
-        let Listed { relation, mut calls } = self.level.listed.take()?;
-        crate::bind::expr::collation::clauses::pass_to_columns(self, &mut calls, &mut []);
+        let TargetSetCalls { relation, mut calls } = self.level.listed.take()?;
+        crate::bind::expr::collation::clauses::pass_to_columns(
+            &mut self.collations(),
+            &mut calls,
+            &mut [],
+        );
         let types = calls.iter().flat_map(|call| call.types.iter().copied()).collect();
         let rows = Rows::Calls { of: calls, counted: false };
         Some(Derived { relation, types, rows })
-    }
-
-    /// Whether an expression has an aggregate, itself or in an argument of a set-returning function.
-    pub(super) fn has_aggregate(&self, expr: &Expr) -> bool {
-        expr.any(&mut |expr| match (&expr.kind, &self.level.listed) {
-            (ExprKind::AggregateRef(_), _) => true,
-            (ExprKind::Column { relation, attnum }, Some(listed))
-                if *relation == listed.relation =>
-            {
-                let mut calls = with_columns(&listed.calls);
-                let call = calls.find(|(_, columns)| columns.contains(&usize::from(*attnum)));
-                call.is_some_and(|(call, _)| call.arguments.iter().any(|it| self.has_aggregate(it)))
-            }
-            _ => false,
-        })
     }
 
     /// Makes a relation of those `listed` functions that some expressions use, and points the expressions at it.
@@ -415,7 +429,12 @@ impl Binder<'_> {
             return None;
         }
         let moved: Map<usize, u16> = columns.into_iter().flatten().zip(1..).collect();
-        let all = &self.ranges.get(&listed.relation).expect("the relation is in scope").columns;
+        let all = &self
+            .range_table
+            .entries
+            .get(&listed.relation)
+            .expect("the relation is in scope")
+            .columns;
         let columns = moved.keys().filter_map(|at| all.get(at - 1)).cloned().collect();
         let rows = Rows::Calls { of: of.into_iter().cloned().collect(), counted: false };
         let derived = self.derived("", rows, columns);
@@ -446,10 +465,11 @@ impl Binder<'_> {
         let aggregates = aggregates.map(|(at, of)| (ExprKind::AggregateRef(at), of.ty));
         let target = |(kind, ty)| {
             let expr = Expr { kind, ty, typmod: NO_TYPMOD };
-            Target { expr, name: String::new(), hidden: false, origin: (0, 0) }
+            Target::of(expr)
         };
         let targets: Vec<Target> = keys.chain(aggregates).map(target).collect();
-        let columns = targets.iter().map(|it| column("?column?", it.expr.ty, NO_TYPMOD)).collect();
+        let columns =
+            targets.iter().map(|target| column("?column?", target.expr.ty, NO_TYPMOD)).collect();
         let groups = Query {
             filter: query.filter.take(),
             grouping: Some(grouping),
@@ -480,7 +500,9 @@ pub(super) fn refuse_repeated_subqueries(
     per_group: Option<&Derived>,
 ) -> Result<()> {
     let with_subqueries = |derived: Option<&Derived>| -> Set<u32> {
-        let Some(Rows::Calls { of, .. }) = derived.map(|it| &it.rows) else { return Set::new() };
+        let Some(Rows::Calls { of, .. }) = derived.map(|derived| &derived.rows) else {
+            return Set::new();
+        };
         let calls = of.iter().filter(|call| call.arguments.iter().any(Expr::has_subquery));
         calls.map(|call| call.procedure).collect()
     };
@@ -503,7 +525,7 @@ pub(super) fn arguments_mut(derived: &mut Derived) -> impl Iterator<Item = &mut 
 }
 
 /// Replaces each part of an expression for which `new` returns another.
-pub(in crate::bind) fn rewrite(expr: &mut Expr, new: &dyn Fn(&ExprKind) -> Option<ExprKind>) {
+pub(crate) fn rewrite(expr: &mut Expr, new: &dyn Fn(&ExprKind) -> Option<ExprKind>) {
     match new(&expr.kind) {
         Some(kind) => expr.kind = kind,
         None => expr.for_each_operand_mut(&mut |operand| rewrite(operand, new)),

@@ -7,10 +7,11 @@ use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_catalog::NO_COLOCATION;
 use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind, JoinTree, Nested, Query, ROW_KEY, Rows, Target};
+use phantom_types::postgres::CastContext;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use crate::bind::calls::builtin::call_by_name;
-use crate::bind::expr::coerce::{Context, can_coerce};
+use crate::bind::expr::coerce::can_coerce;
 use crate::bind::expr::location_of;
 use crate::bind::scope::{RangeColumn, Scope};
 use crate::bind::{Binder, inner, strings_of};
@@ -35,7 +36,7 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
         };
         let mut arguments = self.sample_arguments(sample)?;
-        let range = self.ranges.get(&relation).expect("the relation is in scope");
+        let range = &self.range_table.entries[&relation];
         // The primary key identifies a row, or else its hidden key does.
         if sample.repeatable.is_some() && table.primary_key.is_empty() {
             arguments.push(Expr::column(relation, ROW_KEY, TypeId::BYTEA));
@@ -44,7 +45,7 @@ impl Binder<'_> {
         let current = self.table_of(relation);
         let (mut targets, mut columns) = (Vec::new(), Vec::<RangeColumn>::new());
         for ((attnum, column), _) in
-            (1..).zip(&range.columns).zip(&current.columns).filter(|(_, it)| !it.is_dropped)
+            (1..).zip(&range.columns).zip(&current.columns).filter(|(_, column)| !column.is_dropped)
         {
             let expr = range.column(relation, attnum);
             if sample.repeatable.is_some() && table.primary_key.contains(&attnum) {
@@ -59,22 +60,24 @@ impl Binder<'_> {
             columns.push(column.clone());
         }
         arguments.push(Expr::null(TypeId::INT4));
-        self.note(|notes| notes.fixed_names.extend(item.columns.iter().map(|it| it.name.clone())));
+        self.note(|notes| {
+            notes.fixed_names.extend(item.columns.iter().map(|column| column.name.clone()));
+        });
         let filter = Some(Expr::condition(ExprKind::Call(catalog::IS_SAMPLED, arguments)));
-        let numbers = (1..).zip(&current.columns).filter(|(_, it)| !it.is_dropped);
+        let numbers = (1..).zip(&current.columns).filter(|(_, column)| !column.is_dropped);
         let query = Query { filter, ..Query::select(vec![tree], targets) };
         let derived = self.derived(&item.name, Rows::Query(Box::new(Nested::of(query))), columns);
         for (shown, (attnum, _)) in (1..).zip(numbers) {
             self.seen.columns.sampled.insert((derived.relation, shown), (relation, attnum));
         }
-        let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
+        let range = &self.range_table.entries[&derived.relation];
         let mut sampled = Scope::of(derived.relation, range, item.aliased);
         sampled.set_row_type(table.oid, item.columns.len());
-        sampled.items.iter_mut().for_each(|it| it.schema.clone_from(&item.schema));
+        sampled.items.iter_mut().for_each(|other| other.schema.clone_from(&item.schema));
         Ok((JoinTree::Derived(Box::new(derived)), sampled))
     }
 
-    /// The percentage and the seed. Without REPEATABLE, each row draws its own seed.
+    /// The percentage and the seed. Without REPEATABLE, each row gets a random seed.
     fn sample_arguments(&mut self, sample: &protobuf::RangeTableSample) -> Result<Vec<Expr>> {
         let words = strings_of(&sample.method);
         let (["system" | "bernoulli"] | ["pg_catalog", "system" | "bernoulli"]) = words[..] else {
@@ -100,17 +103,17 @@ impl Binder<'_> {
         let value = self.child(Some(node));
         self.level.no_aggregates_in = around;
         let value = value?;
-        if !can_coerce(value.ty, ty, Context::Assignment) {
+        if !can_coerce(value.ty, ty, CastContext::Assignment) {
             let (wanted, found) = (self.type_name(ty), self.type_name(value.ty));
             let message = format!("argument of {clause} must be type {wanted}, not type {found}");
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
         }
         if value.may_be_volatile() {
-            return Err(self.located(
+            return Err(self.context.located(
                 location,
                 Error::unsupported(format!("a volatile function in {clause}")),
             ));
         }
-        self.coerce(value, ty, NO_TYPMOD, Context::Assignment, location)
+        self.coerce(value.expr, ty, NO_TYPMOD, CastContext::Assignment, location)
     }
 }

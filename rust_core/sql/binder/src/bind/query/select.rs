@@ -8,35 +8,107 @@ use phantom_catalog::Collation;
 use phantom_ir::bound::{
     Derived, Expr, ExprKind, Grouping, JoinTree, Query, SortKey, Target, Window,
 };
+use phantom_parser::words;
+use phantom_statement::ResultColumn;
+use phantom_statement::routine::LOST;
 use phantom_types::{TypeId, codec};
 
 use super::counts;
-use super::grouping::Keys;
+use super::grouping::GroupKeys;
 use super::grouping_sets::{GroupBy, is_grouping_call, target_as_key};
 use super::locking::refuse_locking;
-use super::nested::Selected;
-use super::order::order_of;
+use super::nested::BoundSelect;
+use super::order::sorted_at;
 use super::postponed::postpone_values;
 use super::rows::{arguments_mut, refuse_repeated_subqueries};
 use super::set_ends::place_sets;
 use crate::bind::expr::collation::clauses;
-use crate::bind::expr::domains::domain_of;
 use crate::bind::expr::fields::row_of;
 use crate::bind::expr::location_of;
 use crate::bind::names::{column_name, qualified};
 use crate::bind::routines::{bound_names, stars};
-use crate::bind::scope::Item;
-use crate::bind::scope::{RangeColumn, Visible};
-use crate::bind::{Binder, Bound, BoundStatement, inner, string_of, strings_of, words};
-use phantom_statement::ResultColumn;
+use crate::bind::scope::{FromItem, NamedValue, RangeColumn};
+use crate::bind::{
+    BindContext, Binder, Bound, BoundStatement, DeclaredType, RangeTable, inner, string_of,
+    strings_of,
+};
 
 /// The maximum length of a target list, which is the row codec's column limit.
 pub(super) const TARGETS_MAX: usize = codec::row::COLUMNS_MAX;
 /// PostgreSQL's limit on targets and GROUP BY keys together.
-pub(in crate::bind) const GROUPED_MAX: usize = 1_664;
+pub(crate) const GROUPED_MAX: usize = 1_664;
+
+/// A select list or RETURNING.
+#[derive(Default)]
+pub(crate) struct TargetList {
+    pub targets: Vec<Target>,
+    /// The declared type of each visible target.
+    pub declared: Vec<DeclaredType>,
+}
+
+impl RangeTable {
+    #[inline(never)]
+    fn add_target(&self, list: &mut TargetList, NamedValue { name, value }: NamedValue) {
+        list.declared.push(value.declared);
+        list.targets.push(Target {
+            origin: self.origin(&value),
+            expr: value.expr,
+            name,
+            hidden: false,
+        });
+    }
+
+    fn origin(&self, expr: &Expr) -> (u32, u16) {
+        match expr.kind {
+            ExprKind::Column { relation, attnum } => {
+                self.column(relation, attnum).map_or((0, 0), |column| column.origin)
+            }
+            _ => (0, 0),
+        }
+    }
+}
+
+impl BindContext<'_> {
+    pub(super) fn output_position(
+        &self,
+        node: &Node,
+        clause: &str,
+        targets: &[Target],
+    ) -> Result<Option<usize>> {
+        let Node::AConst(constant) = node else { return Ok(None) };
+        let position = match &constant.val {
+            Some(Val::Ival(value)) => i64::from(value.ival),
+            None if !constant.isnull => 0,
+            _ => {
+                let message = format!("non-integer constant in {clause}");
+                return Err(self.error(sqlstate::SYNTAX_ERROR, constant.location, message));
+            }
+        };
+        let visible = targets.iter().filter(|target| !target.hidden).count();
+        let at = usize::try_from(position - 1).ok().filter(|at| *at < visible);
+        at.map(Some).ok_or_else(|| {
+            let message = format!("{clause} position {position} is not in select list");
+            self.error(sqlstate::INVALID_COLUMN_REFERENCE, constant.location, message)
+        })
+    }
+
+    /// Refuses types that cannot be compared: `json`, where different texts can mean the same
+    /// value, and `void`.
+    pub(crate) fn comparable(&self, ty: TypeId, what: &str, location: i32) -> Result<()> {
+        if ty.has_order() || what == "equality" && ty.has_equality() {
+            return Ok(());
+        }
+        let message = format!("could not identify an {what} operator for type {}", ty.sql_name());
+        let error = self.error(sqlstate::UNDEFINED_FUNCTION, location, message);
+        Err(match what {
+            "ordering" => error.with_hint("Use an explicit ordering operator or modify the query."),
+            _ => error,
+        })
+    }
+}
 
 impl Binder<'_> {
-    pub(in crate::bind) fn select_statement(
+    pub(crate) fn select_statement(
         &mut self,
         select: &protobuf::SelectStmt,
     ) -> Result<BoundStatement> {
@@ -45,21 +117,21 @@ impl Binder<'_> {
     }
 
     /// Completes a query as the top level of the statement.
-    pub(in crate::bind) fn outermost(
+    pub(crate) fn outermost(
         &mut self,
-        Selected { mut query, columns }: Selected,
+        BoundSelect { mut query, columns }: BoundSelect,
     ) -> BoundStatement {
         self.connect(&query);
-        query.relations = std::mem::take(&mut self.relations);
+        query.relations = std::mem::take(&mut self.range_table.tables);
         (Bound::Query(Box::new(query)), columns.into_iter().map(result_column).collect())
     }
 
     /// Binds a SELECT at any level. With `settles`, its untyped literals become text.
-    pub(in crate::bind) fn select(
+    pub(crate) fn select(
         &mut self,
         select: &protobuf::SelectStmt,
         settles: bool,
-    ) -> Result<Selected> {
+    ) -> Result<BoundSelect> {
         refuse_absent_clauses(select)?;
         let with = self.with_clause(select.with_clause.as_ref())?;
         let is_set = words::set_operation(select.op()).is_some();
@@ -68,14 +140,15 @@ impl Binder<'_> {
         } else {
             self.plain_select(select, settles)
         };
-        let Selected { query, columns } = selected?;
+        let BoundSelect { query, columns } = selected?;
         let mut query = counts::compute_outside(self, query, &columns)?;
         query.with = with;
-        Ok(Selected { query, columns })
+        Ok(BoundSelect { query, columns })
     }
 
     /// Binds a set operation or VALUES, with its ORDER BY, LIMIT and OFFSET.
-    fn select_rows(&mut self, select: &protobuf::SelectStmt, is_set: bool) -> Result<Selected> {
+    #[inline(never)]
+    fn select_rows(&mut self, select: &protobuf::SelectStmt, is_set: bool) -> Result<BoundSelect> {
         let why = if is_set {
             "is not allowed with UNION/INTERSECT/EXCEPT"
         } else {
@@ -90,10 +163,10 @@ impl Binder<'_> {
     pub(super) fn arranged(
         &mut self,
         select: &protobuf::SelectStmt,
-        selected: Selected,
+        selected: BoundSelect,
         is_set: bool,
-    ) -> Result<Selected> {
-        let Selected { mut query, columns } = selected;
+    ) -> Result<BoundSelect> {
+        let BoundSelect { mut query, columns } = selected;
         for item in &select.sort_clause {
             let before = query.targets.len();
             let item = std::slice::from_ref(item);
@@ -109,22 +182,27 @@ impl Binder<'_> {
         }
         query.offset = self.limit(select.limit_offset.as_deref(), "OFFSET")?;
         (query.limit, query.with_ties) = self.limit_clause(select)?;
-        let collations = self.assign_targets(&mut query.targets, (&query.sort, false), &mut [])?;
-        clauses::adapt_order(self, &mut query, &collations)?;
-        self.assign_each(query.offset.iter_mut().chain(&mut query.limit))?;
-        Ok(Selected { query, columns })
+        let collations =
+            self.collations().assign_targets(&mut query.targets, (&query.sort, false), &mut [])?;
+        clauses::adapt_order(&self.context, &mut self.range_table, &mut query, &collations)?;
+        self.collations().assign_each(query.offset.iter_mut().chain(&mut query.limit))?;
+        Ok(BoundSelect { query, columns })
     }
 
-    fn plain_select(&mut self, select: &protobuf::SelectStmt, settles: bool) -> Result<Selected> {
+    fn plain_select(
+        &mut self,
+        select: &protobuf::SelectStmt,
+        settles: bool,
+    ) -> Result<BoundSelect> {
         // Bind the clauses in PostgreSQL's order, which determines the types of parameters.
         let mut from = self.bind_from(&select.from_clause)?;
         self.level.no_sets_in = None;
         self.window_clause(&select.window_clause)?;
-        let mut targets = self.target_list(&select.target_list)?;
+        let TargetList { mut targets, declared } = self.target_list(&select.target_list)?;
         let filter = inner(select.where_clause.as_deref());
-        let mut filter = filter.map(|it| self.condition(it, "WHERE", "WHERE")).transpose()?;
+        let mut filter = filter.map(|node| self.condition(node, "WHERE", "WHERE")).transpose()?;
         let having = inner(select.having_clause.as_deref());
-        let mut having = having.map(|it| self.condition(it, "HAVING", "")).transpose()?;
+        let mut having = having.map(|node| self.condition(node, "HAVING", "")).transpose()?;
         let distinct = !select.distinct_clause.is_empty();
         let is_on = select.distinct_clause.iter().any(|node| node.node.is_some());
         let mut sort = Vec::new();
@@ -138,7 +216,9 @@ impl Binder<'_> {
                 "combining a set-returning function with a window function",
             ));
         }
-        listed.iter().try_for_each(|it| super::volatile_sets::check_repeats(it, &targets))?;
+        listed
+            .iter()
+            .try_for_each(|derived| super::volatile_sets::check_repeats(derived, &targets))?;
         let mut offset = self.limit(select.limit_offset.as_deref(), "OFFSET")?;
         let (mut limit, with_ties) = self.limit_clause(select)?;
 
@@ -153,15 +233,16 @@ impl Binder<'_> {
         let key = |target: &u16| SortKey { target: *target, descending: false, nulls_first: false };
         let compared: Vec<SortKey> =
             sort.iter().copied().chain(distinct_on.iter().map(key)).collect();
+        let mut pass = self.collations();
         let collations =
-            self.assign_targets(&mut targets, (&compared, distinct && !is_on), &mut group.keys)?;
-        self.assign_joins(&mut from)?;
+            pass.assign_targets(&mut targets, (&compared, distinct && !is_on), &mut group.keys)?;
+        pass.assign_joins(&mut from)?;
         let mut windows = std::mem::take(&mut self.level.windows);
-        self.assign_each(windows.iter_mut().flat_map(Window::operands_mut))?;
+        self.collations().assign_each(windows.iter_mut().flat_map(Window::operands_mut))?;
         let conditions = filter.iter_mut().chain(&mut having);
-        self.assign_each(conditions.chain(&mut offset).chain(&mut limit))?;
+        self.collations().assign_each(conditions.chain(&mut offset).chain(&mut limit))?;
 
-        let columns = self.shown_columns(&targets, &collations);
+        let columns = self.shown_columns(&targets, &declared, &collations);
         let mut query = Query {
             filter,
             windows,
@@ -173,66 +254,63 @@ impl Binder<'_> {
             with_ties,
             ..Query::select(from, targets)
         };
-        let as_keys = clauses::adapt_order(self, &mut query, &collations)?;
+        let as_keys =
+            clauses::adapt_order(&self.context, &mut self.range_table, &mut query, &collations)?;
 
+        let query = self.grouped(select, query, (group, having), listed)?;
+        Ok(BoundSelect { query: postpone_values(self, query, &as_keys)?, columns })
+    }
+
+    /// Adds the grouping, the locking clauses and the `listed` set-returning calls to a query.
+    #[inline(never)]
+    fn grouped(
+        &mut self,
+        select: &protobuf::SelectStmt,
+        mut query: Query,
+        (group, having): (GroupBy, Option<Expr>),
+        listed: Option<Derived>,
+    ) -> Result<Query> {
         // Without grouping, the set-returning calls of the select list become a FROM item.
         let calls = if !group.is_present && self.level.aggregates.is_empty() && having.is_none() {
-            let calls = listed.as_ref().map(|it| it.relation);
+            let calls = listed.as_ref().map(|derived| derived.relation);
             query.from.extend(listed.map(|listed| JoinTree::Derived(Box::new(listed))));
             self.locking_clauses(&select.locking_clause, &mut query)?;
             calls
         } else {
             let per_group = self.group(&mut query, (&group, having), listed.as_ref())?;
-            let calls = per_group.as_ref().map(|it| it.relation);
+            let calls = per_group.as_ref().map(|derived| derived.relation);
             self.locking_clauses(&select.locking_clause, &mut query)?;
             let is_plain = calls.is_none() && group.keys_of_all_sets().count() == group.keys.len();
-            clauses::adapt_groups(self, &mut query, is_plain)?;
+            clauses::adapt_groups(&mut self.collations(), &mut query, is_plain)?;
             query = self.above_groups(query, group, per_group)?;
             calls
         };
-        self.filtered_lists.extend(calls.filter(|_| query.filter.iter().any(Expr::is_volatile)));
-        let query = place_sets(self, query, calls)?;
-        Ok(Selected { query: postpone_values(self, query, &as_keys)?, columns })
+        self.range_table
+            .filtered_lists
+            .extend(calls.filter(|_| query.filter.iter().any(Expr::is_volatile)));
+        place_sets(self, query, calls)
     }
 
     /// Binds a select list or RETURNING, expanding stars and naming the columns. A later clause may
     /// still type an untyped target, so the caller must call `settle_targets`.
-    pub(in crate::bind) fn target_list(&mut self, list: &[protobuf::Node]) -> Result<Vec<Target>> {
-        let mut targets = Vec::with_capacity(list.len());
-        for item in list {
+    pub(crate) fn target_list(&mut self, items: &[protobuf::Node]) -> Result<TargetList> {
+        let mut list = TargetList {
+            targets: Vec::with_capacity(items.len()),
+            declared: Vec::with_capacity(items.len()),
+        };
+        for item in items {
             let Some(Node::ResTarget(item)) = inner(Some(item)) else {
                 return Err(Error::unsupported(words::of(inner(Some(item)))));
             };
             let value = inner(item.val.as_deref()).expect("a target has a value");
 
             // The forms of `*` expand to several targets.
-            let first = targets.len();
-            if let Node::ColumnRef(column) = value
-                && matches!(
-                    column.fields.last().and_then(|f| f.node.as_ref()),
-                    Some(Node::AStar(_))
-                )
-            {
-                self.star(column, &mut targets)?;
-                stars::note(self, item.location, &targets[first..]);
-                continue;
-            }
-            if let Some(fields) = self.expanded_row(value) {
-                for field in fields.iter().filter_map(|field| inner(Some(field))) {
-                    let (expr, name) = (self.expr(field)?, column_name(field));
-                    targets.push(Target { origin: self.origin(&expr), expr, name, hidden: false });
+            if let Some(fields) = self.expanded_star(value)? {
+                let first = list.targets.len();
+                for field in fields {
+                    self.range_table.add_target(&mut list, field);
                 }
-                stars::note(self, item.location, &targets[first..]);
-                continue;
-            }
-            if let Some(fields) = self.starred_fields(value)? {
-                targets.extend(fields.into_iter().map(|Visible { name, value }| Target {
-                    origin: self.origin(&value),
-                    expr: value,
-                    name,
-                    hidden: false,
-                }));
-                stars::note(self, item.location, &targets[first..]);
+                stars::note(self, item.location, &list.targets[first..]);
                 continue;
             }
 
@@ -242,21 +320,38 @@ impl Binder<'_> {
             if item.name.is_empty() {
                 self.note(|notes| notes.unnamed_targets.push((item.location, name.clone())));
             }
-            let origin = self.origin(&bound);
-            targets.push(Target { expr: bound, name, hidden: false, origin });
+            self.range_table.add_target(&mut list, NamedValue { name, value: bound });
         }
 
-        if targets.len() > TARGETS_MAX {
+        if list.targets.len() > TARGETS_MAX {
             return Err(too_many_targets(TARGETS_MAX));
         }
-        Ok(targets)
+        Ok(list)
+    }
+
+    /// The values of `*`, `table.*` or `(row).*`; `None` for any other target.
+    #[inline(never)]
+    fn expanded_star(&mut self, value: &Node) -> Result<Option<Vec<NamedValue>>> {
+        if let Node::ColumnRef(column) = value
+            && matches!(inner(column.fields.last()), Some(Node::AStar(_)))
+        {
+            return self.star(column).map(Some);
+        }
+        let Some(references) = self.expanded_row(value) else { return self.starred_fields(value) };
+        let field = |node| Ok(NamedValue { value: self.expr(node)?, name: column_name(node) });
+        references
+            .iter()
+            .filter_map(|node| inner(Some(node)))
+            .map(field)
+            .collect::<Result<_>>()
+            .map(Some)
     }
 
     /// Coerces the targets that are still untyped to text.
     ///
     /// # Errors
     /// `42P08` for a parameter that has got another type since it was bound.
-    pub(in crate::bind) fn settle_targets(&mut self, targets: &mut [Target]) -> Result<()> {
+    pub(crate) fn settle_targets(&mut self, targets: &mut [Target]) -> Result<()> {
         targets.iter_mut().try_for_each(|target| self.settle_target(target))
     }
 
@@ -267,19 +362,8 @@ impl Binder<'_> {
         Ok(())
     }
 
-    fn origin(&self, expr: &Expr) -> (u32, u16) {
-        match expr.kind {
-            ExprKind::Column { relation, attnum } => {
-                let columns = self.ranges.get(&relation).map(|range| &range.columns);
-                let column = columns.and_then(|columns| columns.get(usize::from(attnum) - 1));
-                column.map_or((0, 0), |column| column.origin)
-            }
-            _ => (0, 0),
-        }
-    }
-
     /// `*` and `table.*`.
-    fn star(&mut self, column: &protobuf::ColumnRef, targets: &mut Vec<Target>) -> Result<()> {
+    fn star(&mut self, column: &protobuf::ColumnRef) -> Result<Vec<NamedValue>> {
         let qualifier = strings_of(&column.fields);
         let mut columns = if qualifier.is_empty() {
             if self.level.scope.items.is_empty() {
@@ -288,122 +372,61 @@ impl Binder<'_> {
             }
             self.level.scope.visible.clone()
         } else {
-            let item = qualified(&qualifier, self.database())
+            let item = qualified(&qualifier, self.context.database())
                 .and_then(|(schema, table)| self.qualified_item(schema, table));
             self.at(column.location, item)?.columns.clone()
         };
-        columns.retain(|it| !self.unstarred.contains(&it.value));
+        columns.retain(|column| !self.ctes.unstarred.contains(&column.value.expr));
         self.note_star(column, &columns);
-        for Visible { name, value: expr } in columns {
-            let is_its_function =
-                |it: &Item| it.is_scalar && it.columns.iter().any(|it| it.value == expr);
+        for NamedValue { name, value: expr } in &columns {
+            let is_its_function = |item: &FromItem| {
+                item.is_scalar && item.columns.iter().any(|column| column.value.expr == expr.expr)
+            };
             if expr.ty == TypeId::RECORD
-                && self.scopes().flat_map(|it| &it.items).any(is_its_function)
+                && self.scopes().flat_map(|scope| &scope.items).any(is_its_function)
             {
                 return Err(
                     self.unsupported(column.location, "expanding a function's anonymous records")
                 );
             }
-            if row_of(&name).is_some() {
+            if row_of(name).is_some() {
                 return Err(self.unsupported(column.location, "a row value"));
             }
-            self.note_use(&expr, column.location);
-            let origin = self.origin(&expr);
-            targets.push(Target { expr, name, hidden: false, origin });
+            self.note_use(expr, column.location);
         }
-        Ok(())
+        Ok(columns)
     }
 
-    /// The result columns of the visible targets, with these collations.
-    pub(in crate::bind) fn shown_columns(
+    /// The result columns of the visible targets, with these declared types and collations.
+    pub(crate) fn shown_columns(
         &self,
         targets: &[Target],
+        declared: &[DeclaredType],
         collations: &[Collation],
     ) -> Vec<RangeColumn> {
-        let visible = targets.iter().zip(collations).filter(|(target, _)| !target.hidden);
-        let column = |(target, collation): (&Target, &Collation)| RangeColumn {
-            name: target.name.clone(),
-            ty: target.expr.ty,
-            typmod: target.expr.typmod,
-            collation: clauses::of_fields(self, &target.expr)
-                .filter(|_| target.expr.ty.element().unwrap_or(target.expr.ty) == TypeId::RECORD)
-                .unwrap_or(*collation),
-            origin: target.origin,
-            domain: domain_of(self, &target.expr),
-            row_type: crate::bind::described::row_type_of(self, &target.expr),
-        };
+        let visible = targets.iter().zip(collations).zip(declared);
+        let column =
+            |((target, collation), declared): ((&Target, &Collation), &DeclaredType)| RangeColumn {
+                name: target.name.clone(),
+                ty: target.expr.ty,
+                typmod: target.expr.typmod,
+                collation: clauses::of_fields(&self.context, &self.range_table, &target.expr)
+                    .filter(|_| {
+                        target.expr.ty.element().unwrap_or(target.expr.ty) == TypeId::RECORD
+                    })
+                    .unwrap_or(*collation),
+                origin: target.origin,
+                declared: *declared,
+            };
         visible.map(column).collect()
     }
 
-    fn sort_clause(
-        &mut self,
-        clause: &[protobuf::Node],
-        distinct: bool,
-        targets: &mut Vec<Target>,
-        sort: &mut Vec<SortKey>,
-    ) -> Result<()> {
-        for item in clause {
-            let Some(Node::SortBy(by)) = inner(Some(item)) else {
-                return Err(Error::unsupported(words::of(inner(Some(item)))));
-            };
-            let node = inner(by.node.as_deref()).expect("ORDER BY has an expression");
-            let at = self.sort_target(node, ("ORDER BY", distinct), targets)?;
-            let ty = targets.get(at).map_or(TypeId::TEXT, |target| target.expr.ty);
-            self.comparable(ty, "ordering", location_of(node))?;
-            let key = order_of(by, u16::try_from(at).expect("TARGETS_MAX fits"));
-            let key = self.at(by.location, key)?;
-            if !sort.iter().any(|known| known.target == key.target) {
-                sort.push(key);
-            }
-        }
-        Ok(())
-    }
-
-    /// The target that an item of ORDER BY or DISTINCT ON means: an output name, a position, or an
-    /// expression that is added as a hidden target where no target equals it.
-    pub(super) fn sort_target(
-        &mut self,
+    pub(super) fn output_name(
+        &self,
         node: &Node,
-        (clause, distinct): (&str, bool),
-        targets: &mut Vec<Target>,
-    ) -> Result<usize> {
-        // Look for an existing target by name, then by position, then by expression.
-        let mut found = self.output_name(node, clause, targets)?;
-        if found.is_none() {
-            found = self.output_position(node, clause, targets)?;
-        }
-        let mut bound = None;
-        if found.is_none() {
-            self.level.may_repeat_target = true;
-            let expr = self.expr(node);
-            self.level.may_repeat_target = false;
-            let expr = expr?;
-            found = targets.iter().position(|target| is_same(&target.expr, &expr));
-            bound = Some(expr);
-        }
-        if let Some(at) = found {
-            self.settle_target(targets.get_mut(at).expect("the target exists"))?;
-            return Ok(at);
-        }
-
-        // Add a hidden target. DISTINCT cannot have one, since it would change the duplicates.
-        let bound = bound.expect("a new target has been bound");
-        let bound = self.settle(bound, location_of(node))?;
-        if distinct {
-            return Err(self.error(
-                sqlstate::INVALID_COLUMN_REFERENCE,
-                location_of(node),
-                "for SELECT DISTINCT, ORDER BY expressions must appear in select list",
-            ));
-        }
-        if targets.len() >= TARGETS_MAX {
-            return Err(too_many_targets(TARGETS_MAX));
-        }
-        targets.push(Target { expr: bound, name: String::new(), hidden: true, origin: (0, 0) });
-        Ok(targets.len() - 1)
-    }
-
-    fn output_name(&self, node: &Node, clause: &str, targets: &[Target]) -> Result<Option<usize>> {
+        clause: &str,
+        targets: &[Target],
+    ) -> Result<Option<usize>> {
         let Node::ColumnRef(column) = node else { return Ok(None) };
         let [field] = column.fields.as_slice() else { return Ok(None) };
         let Some(name) = string_of(field) else { return Ok(None) };
@@ -427,40 +450,17 @@ impl Binder<'_> {
         Ok(found)
     }
 
-    fn output_position(
-        &self,
-        node: &Node,
-        clause: &str,
-        targets: &[Target],
-    ) -> Result<Option<usize>> {
-        let Node::AConst(constant) = node else { return Ok(None) };
-        let position = match &constant.val {
-            Some(Val::Ival(value)) => i64::from(value.ival),
-            None if !constant.isnull => 0,
-            _ => {
-                let message = format!("non-integer constant in {clause}");
-                return Err(self.error(sqlstate::SYNTAX_ERROR, constant.location, message));
-            }
-        };
-        let visible = targets.iter().filter(|target| !target.hidden).count();
-        let at = usize::try_from(position - 1).ok().filter(|at| *at < visible);
-        at.map(Some).ok_or_else(|| {
-            let message = format!("{clause} position {position} is not in select list");
-            self.error(sqlstate::INVALID_COLUMN_REFERENCE, constant.location, message)
-        })
-    }
-
     /// Binds an expression of GROUP BY.
     pub(super) fn group_item(&mut self, node: &Node, targets: &mut [Target]) -> Result<Expr> {
         let key = self.group_key(node, targets)?;
-        self.comparable(key.ty, "equality", location_of(node))?;
+        self.context.comparable(key.ty, "equality", location_of(node))?;
         let mut is_window = |expr: &Expr| match expr.kind {
             ExprKind::Column { relation, .. } => {
                 self.level.windows.iter().any(|window| window.relation == relation)
             }
             _ => false,
         };
-        let (code, what) = if self.has_aggregate(&key) {
+        let (code, what) = if self.level.has_aggregate(&key) {
             (sqlstate::GROUPING_ERROR, "aggregate functions")
         } else if key.any(&mut is_grouping_call) {
             (sqlstate::GROUPING_ERROR, "grouping operations")
@@ -488,7 +488,7 @@ impl Binder<'_> {
             },
             _ => false,
         };
-        let output = match self.output_position(node, "GROUP BY", targets) {
+        let output = match self.context.output_position(node, "GROUP BY", targets) {
             Ok(Some(at)) => Some(at),
             Ok(None) if !is_input => self.output_name(node, "GROUP BY", targets)?,
             Ok(None) => None,
@@ -497,25 +497,11 @@ impl Binder<'_> {
         if let Some(at) = output {
             return target_as_key(self, targets, at);
         }
-        let bound = self.expr(node)?;
+        let bound = self.expr(node)?.expr;
         if let Some(at) = targets.iter().position(|target| is_same(&target.expr, &bound)) {
             return target_as_key(self, targets, at);
         }
         self.settle(bound, location_of(node))
-    }
-
-    /// Refuses types that cannot be compared: `json`, where different texts can mean the same
-    /// value, and `void`.
-    pub(in crate::bind) fn comparable(&self, ty: TypeId, what: &str, location: i32) -> Result<()> {
-        if ty.has_order() || what == "equality" && ty.has_equality() {
-            return Ok(());
-        }
-        let message = format!("could not identify an {what} operator for type {}", ty.sql_name());
-        let error = self.error(sqlstate::UNDEFINED_FUNCTION, location, message);
-        Err(match what {
-            "ordering" => error.with_hint("Use an explicit ordering operator or modify the query."),
-            _ => error,
-        })
     }
 
     /// Adds the grouping to a query, and rewrites its targets as expressions over groups.
@@ -529,7 +515,7 @@ impl Binder<'_> {
         listed: Option<&Derived>,
     ) -> Result<Option<Derived>> {
         let Query { targets, windows, .. } = query;
-        let mut keys: Keys = self.grouping_keys(group);
+        let mut keys: GroupKeys = self.grouping_keys(group);
 
         // Targets, windows and HAVING are evaluated after grouping.
         for target in targets.iter_mut() {
@@ -554,7 +540,9 @@ impl Binder<'_> {
         let per_row = listed.and_then(|all| self.used_calls(all, keys.exprs.iter_mut()));
         refuse_repeated_subqueries(per_row.as_ref(), per_group.as_ref())?;
         let is_filtered = query.filter.iter().any(Expr::is_volatile);
-        self.filtered_lists.extend(per_row.iter().filter(|_| is_filtered).map(|it| it.relation));
+        self.range_table
+            .filtered_lists
+            .extend(per_row.iter().filter(|_| is_filtered).map(|derived| derived.relation));
         query.from.extend(per_row.map(|calls| JoinTree::Derived(Box::new(calls))));
 
         let aggregates = std::mem::take(&mut self.level.aggregates);
@@ -585,9 +573,9 @@ impl Binder<'_> {
         self.level.no_aggregates_in = Some(clause);
         let bound = self.expr(node);
         self.level.no_aggregates_in = None;
-        let mut bound = bound?;
+        let mut bound = bound?.expr;
         self.routines.make_distinct(&mut bound);
-        let mut is_own = |it: &Expr| match it.kind {
+        let mut is_own = |expr: &Expr| match expr.kind {
             ExprKind::Column { relation, .. } => self.level.scope.relations.contains(&relation),
             _ => false,
         };
@@ -602,8 +590,11 @@ impl Binder<'_> {
 pub(super) fn result_column(column: RangeColumn) -> ResultColumn {
     ResultColumn {
         collation: column.collation,
-        domain: column.domain,
-        row_type: column.row_type,
+        domain: column
+            .declared
+            .domain()
+            .or((column.declared == DeclaredType::Mixed).then_some(LOST)),
+        row_type: column.declared.table(),
         described: None,
         name: column.name,
         table: column.origin.0,
@@ -613,22 +604,14 @@ pub(super) fn result_column(column: RangeColumn) -> ResultColumn {
     }
 }
 
-/// The position of an ORDER BY item in the text.
-pub(super) fn sorted_at(node: Option<&Node>) -> i32 {
-    match node {
-        Some(Node::SortBy(by)) => inner(by.node.as_deref()).map_or(-1, location_of),
-        _ => -1,
-    }
-}
-
-pub(in crate::bind) fn too_many_targets(entries_max: usize) -> Error {
+pub(crate) fn too_many_targets(entries_max: usize) -> Error {
     let message = format!("target lists can have at most {entries_max} entries");
     Error::new(sqlstate::TOO_MANY_COLUMNS, message)
 }
 
 /// Whether two expressions are equal, ignoring the text position that untyped ones keep in
 /// `typmod`.
-fn is_same(a: &Expr, b: &Expr) -> bool {
+pub(super) fn is_same(a: &Expr, b: &Expr) -> bool {
     let are_unknown = a.ty == TypeId::UNKNOWN && b.ty == TypeId::UNKNOWN;
     match (&a.kind, &b.kind) {
         (ExprKind::Collate(a, of_a), ExprKind::Collate(b, of_b)) => a == b && is_same(of_a, of_b),

@@ -8,14 +8,14 @@ use phantom_ir::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, Target};
 use phantom_types::{Datum, NO_TYPMOD, Right, TypeId, is_temporary};
 
 use crate::bind::scope::{RangeColumn, Scope};
-use crate::bind::{Binder, view};
+use crate::bind::{Binder, DeclaredType, view};
 
 /// Binds a sequence in FROM, as one row with its current state.
-pub(in crate::bind) fn range_sequence(
+pub(crate) fn range_sequence(
     binder: &mut Binder<'_>,
     range: &protobuf::RangeVar,
 ) -> Result<Option<(JoinTree, Scope)>> {
-    let found = binder.relation(&range.schemaname, &range.relname);
+    let found = binder.resolver().relation(&range.schemaname, &range.relname);
     let Some(found) = found.filter(|table| table.sequence.is_some()) else { return Ok(None) };
     view::record_read(binder, range, &found);
     let oid = Expr::constant(Datum::Registered(TypeId::REGCLASS, found.oid), TypeId::REGCLASS);
@@ -36,8 +36,7 @@ pub(in crate::bind) fn range_sequence(
             typmod: NO_TYPMOD,
             collation: Collation::Default,
             origin,
-            domain: None,
-            row_type: None,
+            declared: DeclaredType::Base,
         });
         targets.push(Target { expr, name: name.to_owned(), hidden: false, origin });
     }
@@ -52,9 +51,10 @@ pub(in crate::bind) fn range_sequence(
 /// Supplies `pg_sequences.last_value`, if `scope` is that view's. The catalog does not store
 /// sequence positions, so a statement that uses the column fetches each one that its role may
 /// see.
-pub(in crate::bind) fn show_last_values(binder: &mut Binder<'_>, scope: &mut Scope) -> Result<()> {
+pub(crate) fn show_last_values(binder: &mut Binder<'_>, scope: &mut Scope) -> Result<()> {
     let is_it = |table: &Table| table.schema == "pg_catalog" && table.name == "pg_sequences";
-    let Some(item) = scope.items.first_mut().filter(|it| it.table.as_deref().is_some_and(is_it))
+    let Some(item) =
+        scope.items.first_mut().filter(|item| item.table.as_deref().is_some_and(is_it))
     else {
         return Ok(());
     };
@@ -64,10 +64,11 @@ pub(in crate::bind) fn show_last_values(binder: &mut Binder<'_>, scope: &mut Sco
     // Inside a view, the privileges of its owner apply.
     let catalog = binder.context.catalog;
     let role = binder
+        .source
         .views
         .last()
         .map(|view| view.access.owner)
-        .or(catalog.role(binder.context.role).map(|it| it.oid));
+        .or(catalog.role(binder.context.role).map(|role| role.oid));
     let may_see = |table: &&Arc<Table>| {
         let rights = |role| catalog.rights_of(role, &catalog.access_of(table), rights_to(table));
         table.sequence.is_some()
@@ -82,7 +83,7 @@ pub(in crate::bind) fn show_last_values(binder: &mut Binder<'_>, scope: &mut Sco
         let mut conditions = Vec::new();
         for (column, text) in [(&*name, &sequence.name), (&*schema, &sequence.schema)] {
             let text = Expr::constant(Datum::text(text), TypeId::NAME);
-            conditions.push(binder.binary_operator("=", column.value.clone(), text, -1)?);
+            conditions.push(binder.operator_by_name("=", column.value.expr.clone(), text)?);
         }
         let oid =
             Expr::constant(Datum::Registered(TypeId::REGCLASS, sequence.oid), TypeId::REGCLASS);
@@ -93,9 +94,10 @@ pub(in crate::bind) fn show_last_values(binder: &mut Binder<'_>, scope: &mut Sco
 
     if !whens.is_empty() {
         last.value = of(
-            ExprKind::Case { whens, otherwise: Some(Box::new(last.value.clone())) },
+            ExprKind::Case { whens, otherwise: Some(Box::new(last.value.expr.clone())) },
             TypeId::INT8,
-        );
+        )
+        .into();
         scope.visible.clone_from(&item.columns);
     }
     Ok(())

@@ -6,24 +6,22 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SetOperation as Operation};
 use phantom_base::{Result, sqlstate};
 use phantom_ir::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, SetOperation};
+use phantom_parser::words;
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use super::nested::Selected;
-use crate::bind::described::{check_row_types, common_table};
+use super::nested::BoundSelect;
 use crate::bind::dml::insert::queries_of;
-use crate::bind::expr::coerce::Context;
-use crate::bind::expr::collation::{self, clauses};
+use crate::bind::expr::collation::clauses;
 use crate::bind::expr::domain_arrays::{DomainArray, convert_alternatives};
-use crate::bind::expr::domains::common_domain;
-use crate::bind::expr::domains::shared_domain;
-use crate::bind::expr::location_of;
+use crate::bind::expr::{collation, location_of};
 use crate::bind::scope::RangeColumn;
-use crate::bind::{Binder, inner, words};
+use crate::bind::typed::has_records;
+use crate::bind::{Binder, DeclaredType, TypedExpr, inner};
 
 /// One side of a set operation.
-pub(in crate::bind) struct Arm {
+pub(crate) struct Arm {
     /// The query.
-    pub selected: Selected,
+    pub selected: BoundSelect,
     /// The position of each column in the text.
     pub locations: Vec<i32>,
 }
@@ -31,13 +29,13 @@ pub(in crate::bind) struct Arm {
 impl Arm {
     /// Whether a column ends in COLLATE.
     fn has_collate(&self, at: usize) -> bool {
-        matches!(&self.selected.query.targets[at].expr.kind, ExprKind::Collate(it, _) if it.location.is_some())
+        matches!(&self.selected.query.targets[at].expr.kind, ExprKind::Collate(collate, _) if collate.location.is_some())
     }
 }
 
 impl Binder<'_> {
     /// Binds a set operation, as a query that selects from it.
-    pub(super) fn set_query(&mut self, select: &protobuf::SelectStmt) -> Result<Selected> {
+    pub(super) fn set_query(&mut self, select: &protobuf::SelectStmt) -> Result<BoundSelect> {
         self.set_operation(select).map(|arm| arm.selected)
     }
 
@@ -67,7 +65,7 @@ impl Binder<'_> {
     }
 
     /// Combines the two sides of a set operation.
-    pub(in crate::bind) fn joined(
+    pub(crate) fn joined(
         &mut self,
         select: &protobuf::SelectStmt,
         mut left: Arm,
@@ -112,26 +110,26 @@ impl Binder<'_> {
             let shape = |arm: &Arm| {
                 let column = arm.selected.columns.get(at).expect("the arms are equally wide");
                 let value = Expr { typmod: column.typmod, ..Expr::null(column.ty) };
-                (value, arm.locations.get(at).copied().unwrap_or(-1))
+                (
+                    TypedExpr::new(value, column.declared),
+                    arm.locations.get(at).copied().unwrap_or(-1),
+                )
             };
             let (of_left, of_right) = (shape(left), shape(right));
-            let rows = [(&*left, of_left.1), (&*right, of_right.1)].map(|(arm, location)| {
-                let column = &arm.selected.columns[at];
-                let table = column.row_type.filter(|_| column.ty == TypeId::RECORD);
-                (table.or(column.ty.is_composite().then_some(column.ty.0)), location)
-            });
-            check_row_types(self, rows, name)?;
-            let ty =
-                self.common_type(&[(&of_left.0, of_left.1), (&of_right.0, of_right.1)], name)?;
-            let first = if of_left.0.ty == ty { &*left } else { &*right };
-            let array = DomainArray::in_statement(self, first.selected.columns[at].domain)
-                .filter(|it| it.ty == ty);
+
+            let ty = self
+                .resolver()
+                .common_type(&[(&of_left.0, of_left.1), (&of_right.0, of_right.1)], name)?;
+            let first = if of_left.0.ty == ty { &of_left.0 } else { &of_right.0 };
+            let array =
+                DomainArray::in_statement(self, first.declared).filter(|array| array.ty == ty);
             self.coerce_column(left, at, ty, array)?;
             self.coerce_column(right, at, ty, array)?;
-            if of_left.0.ty == TypeId::UNKNOWN {
-                left.selected.columns[at].row_type = right.selected.columns[at].row_type;
-            } else if of_right.0.ty == TypeId::UNKNOWN {
-                right.selected.columns[at].row_type = left.selected.columns[at].row_type;
+            // An untyped NULL takes the row type of the other side.
+            if of_left.0.ty == TypeId::UNKNOWN && has_records(ty) {
+                left.selected.columns[at].declared = of_right.0.declared;
+            } else if of_right.0.ty == TypeId::UNKNOWN && has_records(ty) {
+                right.selected.columns[at].declared = of_left.0.declared;
             }
         }
 
@@ -139,9 +137,7 @@ impl Binder<'_> {
         let mut columns = left.selected.columns.clone();
         for (at, (column, other)) in columns.iter_mut().zip(&right.selected.columns).enumerate() {
             column.origin = (0, 0);
-            column.domain = shared_domain(column.domain, other.domain);
-            let tables = column.row_type.zip(other.row_type).map(<[u32; 2]>::from);
-            column.row_type = tables.and_then(|it| common_table(self.context.catalog, &it));
+            column.declared = column.declared.or(other.declared, self.context.catalog);
             if column.typmod != other.typmod {
                 column.typmod = NO_TYPMOD;
             }
@@ -193,7 +189,7 @@ impl Binder<'_> {
         array: Option<DomainArray<'_>>,
     ) -> Result<()> {
         let column = arm.selected.columns.get_mut(at).expect("the column is in range");
-        let array = array.filter(|it| column.domain != Some(it.tracked()));
+        let array = array.filter(|array| column.declared != array.declared());
         if column.ty == ty && array.is_none() {
             return Ok(());
         }
@@ -210,19 +206,19 @@ impl Binder<'_> {
         let value = std::mem::replace(&mut target.expr, Expr::null(ty));
         let location = arm.locations.get(at).copied().unwrap_or(-1);
         target.expr = match array {
-            Some(array) => array.cast(self, value, true)?,
-            None => self.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?,
+            Some(array) => array.cast(self, value, true)?.expr,
+            None => self.cast_implicitly(value, ty, location)?,
         };
         let column = arm.selected.columns.get_mut(at).expect("the column exists");
         (column.ty, column.typmod) = (ty, target.expr.typmod);
-        column.domain = array.map(DomainArray::tracked).or(column.domain);
+        column.declared = array.map_or(column.declared, DomainArray::declared);
         Ok(())
     }
 
     /// VALUES as a query of its own.
-    pub(super) fn values_query(&mut self, select: &protobuf::SelectStmt) -> Result<Selected> {
+    pub(super) fn values_query(&mut self, select: &protobuf::SelectStmt) -> Result<BoundSelect> {
         // Bind all rows first: a column's type depends on every row.
-        let mut rows: Vec<Vec<(Expr, i32)>> = Vec::with_capacity(select.values_lists.len());
+        let mut rows: Vec<Vec<(TypedExpr, i32)>> = Vec::with_capacity(select.values_lists.len());
         for list in &select.values_lists {
             let Some(Node::List(list)) = inner(Some(list)) else {
                 return Err(self.unsupported(-1, words::of(inner(Some(list)))));
@@ -246,16 +242,16 @@ impl Binder<'_> {
         let width = rows.first().map_or(0, Vec::len);
         let mut columns = Vec::with_capacity(width);
         for at in 0..width {
-            let of_column: Vec<(&Expr, i32)> =
+            let of_column: Vec<(&TypedExpr, i32)> =
                 rows.iter().filter_map(|row| row.get(at)).map(|(value, at)| (value, *at)).collect();
-            let ty = self.common_type(&of_column, "VALUES")?;
+            let ty = self.resolver().common_type(&of_column, "VALUES")?;
             convert_alternatives(self, ty, rows.iter_mut().map(|row| &mut row[at].0))?;
-            let domain = common_domain(self, rows.iter().map(|row| &row[at].0));
+
             let mut typmod = None;
             for row in &mut rows {
                 let (value, location) = row.get_mut(at).expect("rows are equally long");
-                let given = std::mem::replace(value, Expr::null(ty));
-                *value = self.coerce(given, ty, NO_TYPMOD, Context::Implicit, *location)?;
+                let given = std::mem::replace(value, Expr::null(ty).into());
+                *value = self.coerce_operand(given, ty, *location)?;
                 let same = typmod.is_none_or(|typmod| typmod == value.typmod);
                 typmod = Some(if same { value.typmod } else { NO_TYPMOD });
             }
@@ -263,19 +259,23 @@ impl Binder<'_> {
                 name: format!("column{}", at + 1),
                 ty,
                 typmod: typmod.unwrap_or(NO_TYPMOD),
-                collation: collation::common(self, rows.iter_mut().map(|row| &mut row[at].0))?,
+                collation: collation::common(
+                    &mut self.collations(),
+                    rows.iter_mut().map(|row| &mut row[at].0.expr),
+                )?,
                 origin: (0, 0),
-                domain,
-                row_type: crate::bind::described::common_row_type(
-                    self,
+                declared: DeclaredType::common(
+                    self.context.catalog,
                     rows.iter().map(|row| &row[at].0),
                 ),
             });
         }
 
         // Rows with subqueries must run as queries.
-        let rows: Vec<Vec<Expr>> =
-            rows.into_iter().map(|row| row.into_iter().map(|(value, _)| value).collect()).collect();
+        let rows: Vec<Vec<Expr>> = rows
+            .into_iter()
+            .map(|row| row.into_iter().map(|(value, _)| value.expr).collect())
+            .collect();
 
         let has_queries = rows.iter().flatten().any(Expr::has_subquery);
         let rows = if has_queries { queries_of(rows) } else { Rows::Values(rows) };
@@ -284,7 +284,7 @@ impl Binder<'_> {
 }
 
 /// The positions of a list's items in the text.
-pub(in crate::bind) fn places(nodes: &[protobuf::Node]) -> Vec<i32> {
+pub(crate) fn places(nodes: &[protobuf::Node]) -> Vec<i32> {
     let place = |node: &protobuf::Node| match inner(Some(node)) {
         Some(Node::ResTarget(target)) => inner(target.val.as_deref()).map_or(-1, location_of),
         Some(node) => location_of(node),
@@ -325,7 +325,7 @@ fn expanded_values<'l>(
     list: &'l protobuf::List,
 ) -> Result<Cow<'l, [protobuf::Node]>> {
     let columns = |item: &protobuf::Node| binder.expanded_row(item.node.as_ref()?);
-    if !binder.views.is_empty() || list.items.iter().all(|it| columns(it).is_none()) {
+    if !binder.source.views.is_empty() || list.items.iter().all(|node| columns(node).is_none()) {
         return Ok(Cow::Borrowed(&list.items));
     }
     if binder.routines.is_printed {
@@ -333,5 +333,9 @@ fn expanded_values<'l>(
             .unsupported(-1, "a star in the VALUES of a stored query")
             .with_hint("List the columns."));
     }
-    Ok(list.items.iter().flat_map(|it| columns(it).unwrap_or_else(|| vec![it.clone()])).collect())
+    Ok(list
+        .items
+        .iter()
+        .flat_map(|node| columns(node).unwrap_or_else(|| vec![node.clone()]))
+        .collect())
 }

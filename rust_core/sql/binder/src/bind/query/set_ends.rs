@@ -9,8 +9,9 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::postponed::{input, is_column_of, postpone_sets, subquery};
 use super::rows::column;
-use crate::bind::Binder;
+use crate::bind::routines::Routines;
 use crate::bind::routines::lazy_sets::{has_effect, has_expr};
+use crate::bind::{BindContext, Binder};
 
 /// Completes a query whose select list may have sets. `calls` is their relation, the last in FROM.
 pub(super) fn place_sets(
@@ -25,10 +26,15 @@ pub(super) fn place_sets(
 
 /// Adds the further row, if it could have an effect. Returns the column that marks it.
 fn add_end_row(binder: &mut Binder<'_>, query: &mut Query, calls: Option<u16>) -> Option<Expr> {
-    let relation = calls.filter(|_| has_effect_beside(binder, query, calls))?;
+    let relation =
+        calls.filter(|_| has_effect_beside(&binder.context, &binder.routines, query, calls))?;
     let Some(JoinTree::Derived(listed)) = query.from.last_mut() else { return None };
     let Rows::Calls { of, .. } = &mut listed.rows else { return None };
-    binder.ranges.get_mut(&relation)?.columns.push(column("", TypeId::BOOL, NO_TYPMOD));
+    binder.range_table.entries.get_mut(&relation)?.columns.push(column(
+        "",
+        TypeId::BOOL,
+        NO_TYPMOD,
+    ));
     of.push(SetCall::end_row());
     listed.types.push(TypeId::BOOL);
     Some(Expr::column(relation, listed.types.len() as u16, TypeId::BOOL))
@@ -36,22 +42,30 @@ fn add_end_row(binder: &mut Binder<'_>, query: &mut Query, calls: Option<u16>) -
 
 /// Whether PostgreSQL computes a target with an effect in the same step as the sets. It does so later if an expression
 /// uses a set, or if it sorts the sets' results.
-fn has_effect_beside(binder: &Binder<'_>, query: &Query, calls: Option<u16>) -> bool {
-    let mut is_set = |it: &Expr| is_column_of(it, calls);
+fn has_effect_beside(
+    context: &BindContext<'_>,
+    routines: &Routines,
+    query: &Query,
+    calls: Option<u16>,
+) -> bool {
+    let mut is_set = |expr: &Expr| is_column_of(expr, calls);
     let targets = &query.targets;
     let is_sorted = query.sort.iter().any(|key| is_set(&targets[usize::from(key.target)].expr));
-    if is_sorted || targets.iter().any(|it| !is_set(&it.expr) && it.expr.any(&mut is_set)) {
+    if is_sorted
+        || targets.iter().any(|target| !is_set(&target.expr) && target.expr.any(&mut is_set))
+    {
         return false;
     }
 
     // A subquery without outer references runs once anyway.
     let mut is_effect = |expr: &Expr| match &expr.kind {
-        ExprKind::Subquery(it) => {
-            !it.nested.outer.is_empty() && has_expr(&it.nested.query, &|it| has_effect(binder, it))
+        ExprKind::Subquery(subquery) => {
+            !subquery.nested.outer.is_empty()
+                && has_expr(&subquery.nested.query, &|expr| has_effect(context, routines, expr))
         }
-        _ => has_effect(binder, expr),
+        _ => has_effect(context, routines, expr),
     };
-    targets.iter().any(|it| it.expr.any(&mut is_effect))
+    targets.iter().any(|target| target.expr.any(&mut is_effect))
 }
 
 /// Wraps a query, so that the rows with a `mark` are discarded once their targets are computed.
@@ -61,10 +75,10 @@ fn discard_end_rows(
     mark: Option<Expr>,
 ) -> Result<Query> {
     let Some(mark) = mark else { return Ok(query) };
-    let relation = DERIVED + binder.next_derived;
+    let relation = DERIVED + binder.range_table.next_derived;
     let mut inputs = Vec::new();
     // A literal stays outside, where INSERT can still give it a type.
-    for target in query.targets.iter_mut().filter(|it| it.expr.ty != TypeId::UNKNOWN) {
+    for target in query.targets.iter_mut().filter(|target| target.expr.ty != TypeId::UNKNOWN) {
         inputs.push(target.expr.clone());
         target.expr.kind = input(relation, inputs.len() - 1);
     }

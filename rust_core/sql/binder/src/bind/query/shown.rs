@@ -4,13 +4,13 @@
 use pg_query::protobuf;
 use phantom_base::Result;
 use phantom_catalog::Collation;
-use phantom_ir::bound::{Expr, ExprKind, JoinTree, Rows};
-use phantom_types::{Array, Column, Datum, NO_TYPMOD, TypeId};
-
-use crate::bind::Binder;
-use crate::bind::scope::{RangeColumn, Scope};
+use phantom_ir::bound::{Expr, JoinTree, Rows};
 use phantom_settings::{description, facts};
 use phantom_statement::RAW;
+use phantom_types::{Array, Column, Datum, NO_TYPMOD, TypeId};
+
+use crate::bind::scope::{RangeColumn, Scope};
+use crate::bind::{Binder, DeclaredType};
 
 const COLUMNS: [(&str, TypeId); 17] = [
     ("name", TypeId::TEXT),
@@ -76,7 +76,7 @@ impl Binder<'_> {
             let row = values.into_iter().zip(COLUMNS).map(|(value, (name, ty))| match name {
                 "setting" => {
                     let of = vec![Expr::constant(text(of.name), TypeId::TEXT)];
-                    Expr { kind: ExprKind::Call(RAW, of), ty, typmod: NO_TYPMOD }
+                    Expr::call(RAW, of, ty)
                 }
                 _ => Expr::constant(value, ty),
             });
@@ -90,8 +90,7 @@ impl Binder<'_> {
             typmod: NO_TYPMOD,
             collation: Collation::Default,
             origin: (0, 0),
-            domain: None,
-            row_type: None,
+            declared: DeclaredType::Base,
         });
         let alias = range.alias.clone().unwrap_or_else(|| protobuf::Alias {
             aliasname: range.relname.clone(),

@@ -7,18 +7,18 @@ use pg_query::protobuf::{self, CommonTableExpr, CteCycleClause, SelectStmt};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_functions::catalog::ROW_FIELD;
 use phantom_ir::bound::{Expr, ExprKind, Nested, Query, Rows, Target, Test};
+use phantom_parser::words;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
-use super::nested::Selected;
+use super::nested::BoundSelect;
 use super::rows::column;
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::array::of_elements;
-use crate::bind::expr::coerce::Context;
 use crate::bind::expr::collation::has_own_order;
 use crate::bind::expr::composites::named_row;
-use crate::bind::expr::location_of;
-use crate::bind::scope::{RangeColumn, Visible};
-use crate::bind::{Binder, inner, strings_of, words};
+use crate::bind::expr::{int4, location_of, text};
+use crate::bind::scope::{NamedValue, RangeColumn};
+use crate::bind::{BindContext, Binder, inner, strings_of};
 
 /// The first field of a breadth-first order.
 const DEPTH: &str = "*DEPTH*";
@@ -46,16 +46,16 @@ struct AddedColumn {
 #[derive(Default)]
 pub(super) struct Traversal(Vec<AddedColumn>);
 
-fn has_clauses(common: &CommonTableExpr) -> bool {
-    common.search_clause.is_some() || common.cycle_clause.is_some()
+fn has_clauses(cte: &CommonTableExpr) -> bool {
+    cte.search_clause.is_some() || cte.cycle_clause.is_some()
 }
 
 /// Refuses the clauses for a query that does not read itself.
-pub(super) fn refuse_clauses(binder: &Binder<'_>, common: &CommonTableExpr) -> Result<()> {
-    if has_clauses(common) {
-        return Err(binder.error(
+pub(super) fn refuse_clauses(context: &BindContext<'_>, cte: &CommonTableExpr) -> Result<()> {
+    if has_clauses(cte) {
+        return Err(context.error(
             sqlstate::SYNTAX_ERROR,
-            common.location,
+            cte.location,
             "WITH query is not recursive",
         ));
     }
@@ -66,27 +66,31 @@ impl Traversal {
     /// Binds the clauses of a UNION with these columns.
     pub fn of(
         binder: &mut Binder<'_>,
-        common: &CommonTableExpr,
+        cte: &CommonTableExpr,
         union: &SelectStmt,
         columns: &[RangeColumn],
     ) -> Result<Self> {
         let mut all = Self::default();
-        if !has_clauses(common) {
+        if !has_clauses(cte) {
             return Ok(all);
         }
         check_sides(union)?;
 
-        if let Some(search) = &common.search_clause {
-            let keys = binder
-                .at(search.location, keys(binder, "search", &search.search_col_list, columns))?;
+        if let Some(search) = &cte.search_clause {
+            let keys = binder.at(
+                search.location,
+                keys(&binder.context, "search", &search.search_col_list, columns),
+            )?;
             let content = if search.search_breadth_first { Content::Level } else { Content::Path };
             let added =
                 AddedColumn::new("search sequence", &search.search_seq_column, keys, content);
             binder.at(search.location, all.add(added, columns))?;
         }
-        if let Some(cycle) = &common.cycle_clause {
-            let keys =
-                binder.at(cycle.location, keys(binder, "cycle", &cycle.cycle_col_list, columns))?;
+        if let Some(cycle) = &cte.cycle_clause {
+            let keys = binder.at(
+                cycle.location,
+                keys(&binder.context, "cycle", &cycle.cycle_col_list, columns),
+            )?;
             let mark = AddedColumn::new(
                 "cycle mark",
                 &cycle.cycle_mark_column,
@@ -103,9 +107,9 @@ impl Traversal {
 
     fn add(&mut self, added: AddedColumn, columns: &[RangeColumn]) -> Result<()> {
         let AddedColumn { role, column: RangeColumn { name, .. }, .. } = &added;
-        let message = if columns.iter().any(|it| it.name == *name) {
+        let message = if columns.iter().any(|column| column.name == *name) {
             format!("{role} column name \"{name}\" already used in WITH query column list")
-        } else if let Some(other) = self.0.iter().find(|it| it.column.name == *name) {
+        } else if let Some(other) = self.0.iter().find(|column| column.column.name == *name) {
             format!("{} column name and {role} column name are the same", other.role)
         } else {
             self.0.push(added);
@@ -115,11 +119,11 @@ impl Traversal {
     }
 
     pub fn columns(&self) -> impl ExactSizeIterator<Item = RangeColumn> {
-        self.0.iter().map(|it| it.column.clone())
+        self.0.iter().map(|column| column.column.clone())
     }
 
     /// Adds the columns to the side that starts the recursion.
-    pub fn first_rows(&self, binder: &mut Binder<'_>, side: Selected) -> Query {
+    pub fn first_rows(&self, binder: &mut Binder<'_>, side: BoundSelect) -> Query {
         if self.0.is_empty() {
             return side.query;
         }
@@ -139,7 +143,7 @@ impl Traversal {
     pub fn next_rows(
         &self,
         binder: &mut Binder<'_>,
-        mut side: Selected,
+        mut side: BoundSelect,
         number: u16,
     ) -> Result<Query> {
         if self.0.is_empty() {
@@ -161,13 +165,13 @@ impl Traversal {
                     call_by_name(binder, "array_append", vec![old, added.row(&query, None)], -1)?
                 }
                 Content::Level => {
-                    let first = Expr::constant(Datum::Int4(0), TypeId::INT4);
-                    let name = Expr::constant(Datum::text(DEPTH), TypeId::TEXT);
+                    let first = int4(0);
+                    let name = text(DEPTH);
                     let old = Expr::call(ROW_FIELD, vec![old, first, name], TypeId::INT8);
-                    added.row(&query, Some(binder.binary_operator("+", old, depth(1), -1)?))
+                    added.row(&query, Some(binder.operator_by_name("+", old, depth(1))?))
                 }
                 Content::Mark { if_cycle, otherwise } => {
-                    query.filter = Some(binder.binary_operator("<>", old, if_cycle.clone(), -1)?);
+                    query.filter = Some(binder.operator_by_name("<>", old, if_cycle.clone())?);
                     let searched = vec![previous[at + 1].expr.clone(), added.row(&query, None)];
                     let place = call_by_name(binder, "array_position", searched, -1)?;
                     let whens = vec![(place.is(Test::Null), otherwise.clone())];
@@ -194,10 +198,10 @@ impl AddedColumn {
 
     /// The keys of a query's row as one value.
     fn row(&self, query: &Query, depth: Option<Expr>) -> Expr {
-        let depth = depth.map(|value| Visible { name: DEPTH.to_owned(), value });
-        let keys = self.keys.iter().map(|(at, name)| Visible {
+        let depth = depth.map(|value| NamedValue { name: DEPTH.to_owned(), value: value.into() });
+        let keys = self.keys.iter().map(|(at, name)| NamedValue {
             name: name.clone(),
-            value: query.targets[*at].expr.clone(),
+            value: query.targets[*at].expr.clone().into(),
         });
         named_row(depth.into_iter().chain(keys).collect())
     }
@@ -207,7 +211,7 @@ fn depth(levels: i64) -> Expr {
     Expr::constant(Datum::Int8(levels), TypeId::INT8)
 }
 
-fn around(binder: &mut Binder<'_>, side: Selected) -> Query {
+fn around(binder: &mut Binder<'_>, side: BoundSelect) -> Query {
     binder.select_from(Rows::Query(Box::new(Nested::of(side.query))), side.columns).query
 }
 
@@ -217,7 +221,7 @@ fn check_sides(union: &SelectStmt) -> Result<()> {
         ("right", &union.rarg, sqlstate::SYNTAX_ERROR),
     ];
     for (name, side, code) in sides {
-        if side.as_ref().is_some_and(|it| words::set_operation(it.op()).is_some()) {
+        if side.as_ref().is_some_and(|select| words::set_operation(select.op()).is_some()) {
             let message = format!(
                 "with a SEARCH or CYCLE clause, the {name} side of the UNION must be a SELECT"
             );
@@ -229,24 +233,24 @@ fn check_sides(union: &SelectStmt) -> Result<()> {
 
 /// The FROM item by which the recursive side reads the rows of the previous round.
 fn working_relation(side: &Query, number: u16) -> Result<u16> {
-    if side.distinct || side.grouping.is_some() || side.targets.iter().any(|it| it.hidden) {
+    if side.distinct || side.grouping.is_some() || side.targets.iter().any(|target| target.hidden) {
         return Err(Error::unsupported("SEARCH or CYCLE with a grouped or sorted recursive term"));
     }
-    let found = side.derived().find(|it| it.rows == Rows::Cte(number));
-    found.map(|it| it.relation).ok_or_else(|| {
+    let found = side.derived().find(|derived| derived.rows == Rows::Cte(number));
+    found.map(|derived| derived.relation).ok_or_else(|| {
         Error::unsupported("SEARCH or CYCLE with the recursive reference in a subquery")
     })
 }
 
 fn keys(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     clause: &str,
     names: &[protobuf::Node],
     columns: &[RangeColumn],
 ) -> Result<Vec<(usize, String)>> {
     let mut keys: Vec<(usize, String)> = Vec::new();
     for name in strings_of(names) {
-        let Some(at) = columns.iter().position(|it| it.name == name) else {
+        let Some(at) = columns.iter().position(|column| column.name == name) else {
             let message = format!("{clause} column \"{name}\" not in WITH query column list");
             return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         };
@@ -254,7 +258,7 @@ fn keys(
             let message = format!("{clause} column \"{name}\" specified more than once");
             return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
-        if has_own_order(binder.context.catalog, columns[at].collation) {
+        if has_own_order(context.catalog, columns[at].collation) {
             return Err(Error::unsupported(format!(
                 "a {clause} column with a collation of its own"
             )));
@@ -266,13 +270,13 @@ fn keys(
 
 fn mark(binder: &mut Binder<'_>, cycle: &CteCycleClause) -> Result<Content> {
     let nodes = [cycle.cycle_mark_value.as_deref(), cycle.cycle_mark_default.as_deref()];
-    let [first, second] = nodes.map(|it| inner(it).map_or(-1, location_of));
+    let [first, second] = nodes.map(|node| inner(node).map_or(-1, location_of));
     let if_cycle = binder.child(nodes[0])?;
     let otherwise = binder.child(nodes[1])?;
-    let ty = binder.common_type(&[(&if_cycle, first), (&otherwise, second)], "CYCLE")?;
-    binder.comparable(ty, "equality", -1)?;
+    let ty = binder.resolver().common_type(&[(&if_cycle, first), (&otherwise, second)], "CYCLE")?;
+    binder.context.comparable(ty, "equality", -1)?;
     Ok(Content::Mark {
-        if_cycle: binder.coerce(if_cycle, ty, NO_TYPMOD, Context::Implicit, first)?,
-        otherwise: binder.coerce(otherwise, ty, NO_TYPMOD, Context::Implicit, second)?,
+        if_cycle: binder.cast_implicitly(if_cycle.expr, ty, first)?,
+        otherwise: binder.cast_implicitly(otherwise.expr, ty, second)?,
     })
 }

@@ -1,11 +1,13 @@
 //! The functions behind PostgreSQL's system views. Here each is a query of its view.
 
-use pg_query::protobuf::{self, node::Node};
+use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
 use phantom_base::Result;
 use phantom_ir::bound::JoinTree;
 
 use crate::bind::scope::Scope;
-use crate::bind::{Binder, Origin, inner, strings_of};
+use crate::bind::stored::constants::TextOrigin;
+use crate::bind::{Binder, inner, strings_of};
 
 /// The view and the columns of a function.
 fn source(function: &str) -> Option<(&'static str, &'static str)> {
@@ -35,14 +37,14 @@ pub(super) fn bind(
     let Some(Node::FuncCall(call)) = inner(list.items.first()) else { return Ok(None) };
     let ([name] | ["pg_catalog", name]) = strings_of(&call.funcname)[..] else { return Ok(None) };
     let is_plain = call.args.is_empty() && !range.ordinality && range.coldeflist.is_empty();
-    let is_stored = matches!(binder.origin, Origin::Definition(_));
+    let is_stored = matches!(binder.source.origin, TextOrigin::Definition(_));
     let Some((view, columns)) = source(name).filter(|_| is_plain && !is_stored) else {
         return Ok(None);
     };
 
     let node = phantom_parser::parse(&format!("SELECT {columns} FROM pg_catalog.{view}"))?
         .pop()
-        .map(|it| it.node);
+        .map(|statement| statement.node);
     let unnamed = protobuf::Alias { aliasname: name.to_owned(), colnames: Vec::new() };
     let query = protobuf::RangeSubselect {
         lateral: false,

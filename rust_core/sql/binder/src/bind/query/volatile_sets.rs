@@ -11,10 +11,11 @@ use phantom_ir::bound::{
     DERIVED, Derived, Expr, ExprKind, JoinKind, JoinTree, Query, Rows, SetCall, Target, Test,
     is_volatile_call,
 };
-use phantom_types::{Datum, TypeId};
+use phantom_types::TypeId;
 
 use super::rows::with_columns;
-use crate::bind::Binder;
+use crate::bind::RangeTable;
+use crate::bind::expr::int4;
 use crate::bind::rewrite::items;
 
 /// The OID of `generate_series(int4, int4)`.
@@ -29,13 +30,13 @@ const BOOL_TO_INT4: u32 = 2558;
 pub(super) fn check_repeats(listed: &Derived, targets: &[Target]) -> Result<()> {
     let Rows::Calls { of, .. } = &listed.rows else { return Ok(()) };
     let volatile: Vec<_> = with_columns(of).filter(|(call, _)| is_volatile(call)).collect();
-    let mut is_drawn = |expr: &Expr| {
+    let mut is_volatile_call = |expr: &Expr| {
         matches!(expr.kind, ExprKind::Column { relation, attnum } if relation == listed.relation
             && volatile.iter().any(|(_, columns)| columns.contains(&usize::from(attnum))))
     };
-    let shown = targets.iter().filter(|it| !it.hidden).map(|it| &it.expr);
-    let drawn: Vec<&Expr> = shown.filter(|it| it.any(&mut is_drawn)).collect();
-    if (1..drawn.len()).any(|at| drawn[..at].contains(&drawn[at])) {
+    let shown = targets.iter().filter(|target| !target.hidden).map(|target| &target.expr);
+    let volatile: Vec<&Expr> = shown.filter(|expr| expr.any(&mut is_volatile_call)).collect();
+    if (1..volatile.len()).any(|at| volatile[..at].contains(&volatile[at])) {
         let error =
             Error::unsupported("the same volatile set-returning call twice in a select list");
         return Err(error.with_hint("Call the functions in ROWS FROM."));
@@ -47,23 +48,23 @@ pub(super) fn check_repeats(listed: &Derived, targets: &[Target]) -> Result<()> 
 ///
 /// # Errors
 /// `0A000` if the input has no column.
-pub(in crate::bind) fn tie_to_rows(
-    binder: &mut Binder<'_>,
+pub(crate) fn tie_to_rows(
+    range_table: &mut RangeTable,
     query: &mut Query,
     tables: &[Arc<Table>],
 ) -> Result<()> {
     let mut result = Ok(());
     query.for_each_query_mut(&mut |inside| {
         if result.is_ok() {
-            result = tie_to_rows(binder, inside, tables);
+            result = tie_to_rows(range_table, inside, tables);
         }
     });
     result?;
-    let lists = query.derived().filter(|it| follows_rows(binder, it));
-    let tied: Set<u16> = lists.map(|it| it.relation).collect();
-    let is_filtered = tied.iter().any(|it| binder.filtered_lists.contains(it));
+    let lists = query.derived().filter(|derived| follows_rows(range_table, derived));
+    let tied: Set<u16> = lists.map(|derived| derived.relation).collect();
+    let is_filtered = tied.iter().any(|relation| range_table.filtered_lists.contains(relation));
     if is_filtered {
-        add_input_row(binder, query);
+        add_input_row(range_table, query);
     }
     if tied.is_empty() {
         return Ok(());
@@ -83,7 +84,8 @@ pub(in crate::bind) fn tie_to_rows(
     if inputs.is_empty() {
         return Ok(());
     }
-    let mut columns: Vec<Expr> = inputs.iter().filter_map(|it| any_column(it, tables)).collect();
+    let mut columns: Vec<Expr> =
+        inputs.iter().filter_map(|tree| any_column(tree, tables)).collect();
     if columns.is_empty() || is_filtered && columns.len() < inputs.len() {
         return Err(without_columns());
     }
@@ -120,15 +122,15 @@ fn tie_conditions(query: &mut Query, columns: &[Expr]) {
 }
 
 /// Gives one input row to calls that are a query's only source, so that a volatile condition decides before they run.
-fn add_input_row(binder: &mut Binder<'_>, query: &mut Query) {
+fn add_input_row(range_table: &mut RangeTable, query: &mut Query) {
     let [tree] = query.from.as_mut_slice() else { return };
     let source = only_source(tree);
     if !matches!(source, JoinTree::Derived(_)) {
         return;
     }
 
-    let relation = DERIVED + binder.next_derived;
-    binder.next_derived += 1;
+    let relation = DERIVED + range_table.next_derived;
+    range_table.next_derived += 1;
     let rows = Rows::Values(vec![vec![Expr::null(TypeId::BOOL)]]);
     let row = JoinTree::Derived(Box::new(Derived { relation, types: vec![TypeId::BOOL], rows }));
     let (left, right) = (Box::new(row), Box::new(source.clone()));
@@ -155,16 +157,17 @@ fn is_volatile(call: &SetCall) -> bool {
 }
 
 /// Whether a FROM item has the calls of a select list, which have no name, and one of them or its WHERE is volatile.
-fn follows_rows(binder: &Binder<'_>, derived: &Derived) -> bool {
-    binder.filtered_lists.contains(&derived.relation)
+fn follows_rows(range_table: &RangeTable, derived: &Derived) -> bool {
+    range_table.filtered_lists.contains(&derived.relation)
         || has_volatile_call(derived)
-            && binder.ranges.get(&derived.relation).is_some_and(|it| it.name.is_empty())
+            && range_table.entries.get(&derived.relation).is_some_and(|entry| entry.name.is_empty())
 }
 
 /// Removes the `tied` calls from the left side of a join.
 fn take_list(tied: &Set<u16>, tree: &mut JoinTree) -> Option<JoinTree> {
     let JoinTree::Join { kind, left, right, on } = tree else { return None };
-    let is_list = matches!(right.as_ref(), JoinTree::Derived(it) if tied.contains(&it.relation));
+    let is_list =
+        matches!(right.as_ref(), JoinTree::Derived(derived) if tied.contains(&derived.relation));
     match kind {
         JoinKind::Inner if is_list && on.is_none() => {
             let (rest, list) = (JoinTree::clone(left), JoinTree::clone(right));
@@ -194,7 +197,7 @@ fn any_column(item: &JoinTree, tables: &[Arc<Table>]) -> Option<Expr> {
     match item {
         JoinTree::Relation(relation) => {
             let mut columns = (1..).zip(&tables.get(usize::from(*relation))?.columns);
-            let (attnum, column) = columns.find(|(_, it)| !it.is_dropped)?;
+            let (attnum, column) = columns.find(|(_, column)| !column.is_dropped)?;
             Some(Expr::column(*relation, attnum, column.ty))
         }
         JoinTree::Derived(derived) => {
@@ -206,13 +209,13 @@ fn any_column(item: &JoinTree, tables: &[Arc<Table>]) -> Option<Expr> {
 
 /// A true condition that reads some columns: `(a IS NULL AND b IS NULL) IS NULL IS FALSE`.
 fn always(columns: &[Expr]) -> Expr {
-    let tests = columns.iter().map(|it| it.clone().is(Test::Null)).collect();
+    let tests = columns.iter().map(|expr| expr.clone().is(Test::Null)).collect();
     Expr::all(tests).expect("there is a column").is(Test::Null).is(Test::False)
 }
 
 /// `generate_series(2, true::int)`, where that truth reads some columns.
 fn no_rows(columns: &[Expr]) -> SetCall {
-    let start = Expr::constant(Datum::Int4(2), TypeId::INT4);
+    let start = int4(2);
     let stop = Expr::call(BOOL_TO_INT4, vec![always(columns)], TypeId::INT4);
     SetCall { procedure: SERIES, arguments: vec![start, stop], types: vec![TypeId::INT4] }
 }

@@ -46,9 +46,11 @@ impl Binder<'_> {
         table: &Arc<Table>,
         row: (&Table, u16),
     ) -> Result<Vec<Expr>> {
-        let (values, keys) =
-            (columns_as((table, 0), row), table.partitioning.iter().flat_map(|it| &it.keys));
-        let keys = keys.map(|key| match key.column().and_then(|it| values.get(&(0, it))) {
+        let (values, keys) = (
+            columns_as((table, 0), row),
+            table.partitioning.iter().flat_map(|partitioning| &partitioning.keys),
+        );
+        let keys = keys.map(|key| match key.column().and_then(|attnum| values.get(&(0, attnum))) {
             Some(column) => Ok(column.clone()),
             None => Ok(substituted(
                 formulas::bound_formula(self, table, &key.formula, KEY_CLAUSE)?,
@@ -59,7 +61,7 @@ impl Binder<'_> {
     }
 
     /// The condition that relation 0, a row of a partition, lies within its bound and those of its ancestors.
-    pub(in crate::bind) fn partition_bound(&mut self, table: &Table) -> Result<Option<Expr>> {
+    pub(crate) fn partition_bound(&mut self, table: &Table) -> Result<Option<Expr>> {
         let (catalog, mut child, mut all) = (self.context.catalog, table.oid, Vec::new());
         for parent in catalog.ancestors(table) {
             let keys = self.partition_key(parent, (table, 0))?;
@@ -70,15 +72,13 @@ impl Binder<'_> {
     }
 
     /// The OID of the partition under `table` that holds relation 0, a row of `root`.
-    pub(in crate::bind) fn partition_route(
-        &mut self,
-        table: &Arc<Table>,
-        root: &Table,
-    ) -> Result<Expr> {
+    pub(crate) fn partition_route(&mut self, table: &Arc<Table>, root: &Table) -> Result<Expr> {
         let (catalog, keys) = (self.context.catalog, self.partition_key(table, (root, 0))?);
         let (map, mut whens) =
             (PartitionMap::of(catalog, table).expect("the table is partitioned"), Vec::new());
-        for child in catalog.partitions(table).into_iter().filter(|it| it.partitioning.is_some()) {
+        for child in
+            catalog.partitions(table).into_iter().filter(|table| table.partitioning.is_some())
+        {
             whens.push((
                 belongs_to(child.oid, &map, keys.clone()),
                 self.partition_route(child, root)?,

@@ -16,7 +16,7 @@ use phantom_ir::bound::{
 use phantom_optimizer::simplify::{Values, replace, replace_in};
 
 use super::Binder;
-use super::scope::Range;
+use super::scope::RangeEntry;
 
 /// Visits the queries directly inside a query, until one fails.
 pub(super) fn try_inside(
@@ -46,8 +46,9 @@ pub(super) fn items(from: &mut [JoinTree]) -> Vec<&mut JoinTree> {
 
 /// The tables in a query's own FROM.
 fn tables_in_from(query: &mut Query) -> Vec<u16> {
-    let number =
-        |it: &mut JoinTree| if let JoinTree::Relation(number) = it { Some(*number) } else { None };
+    let number = |tree: &mut JoinTree| {
+        if let JoinTree::Relation(number) = tree { Some(*number) } else { None }
+    };
     items(&mut query.from).into_iter().rev().filter_map(number).collect()
 }
 
@@ -55,7 +56,7 @@ fn tables_in_from(query: &mut Query) -> Vec<u16> {
 fn conditions_on(query: &Query, relation: u16) -> Vec<Expr> {
     let has_it = |tree: &JoinTree| tree.relations().0.contains(&relation);
     let (mut found, mut tree) =
-        (Expr::split_all(query.filter.clone()), query.from.iter().find(|it| has_it(it)));
+        (Expr::split_all(query.filter.clone()), query.from.iter().find(|tree| has_it(tree)));
     while let Some(JoinTree::Join { kind, left, right, on }) = tree {
         let is_left = has_it(left);
         match kind {
@@ -71,21 +72,23 @@ fn conditions_on(query: &Query, relation: u16) -> Vec<Expr> {
 
 /// Runs `change` on a query without its checks and generated columns, whose relation 0 is the new row.
 fn without_rules(query: &mut Query, change: impl FnOnce(&mut Query)) {
-    let take = |it: &mut Query| (std::mem::take(&mut it.checks), std::mem::take(&mut it.generated));
+    let take = |query: &mut Query| {
+        (std::mem::take(&mut query.checks), std::mem::take(&mut query.generated))
+    };
     let (own, of_with) =
-        (take(query), query.with.iter_mut().map(|it| take(&mut it.query)).collect::<Vec<_>>());
+        (take(query), query.with.iter_mut().map(|cte| take(&mut cte.query)).collect::<Vec<_>>());
     change(query);
     (query.checks, query.generated) = own;
-    for (common, rules) in query.with.iter_mut().zip(of_with) {
-        (common.query.checks, common.query.generated) = rules;
+    for (cte, rules) in query.with.iter_mut().zip(of_with) {
+        (cte.query.checks, cte.query.generated) = rules;
     }
 }
 
 /// Replaces a table in FROM with another item, and its columns with `values`.
 fn replace_item(query: &mut Query, relation: u16, item: JoinTree, values: &Values) {
-    without_rules(query, |it| replace_in(it, values));
+    without_rules(query, |query| replace_in(query, values));
     if let Some(place) =
-        items(&mut query.from).into_iter().find(|it| **it == JoinTree::Relation(relation))
+        items(&mut query.from).into_iter().find(|tree| **tree == JoinTree::Relation(relation))
     {
         *place = item;
     }
@@ -103,11 +106,11 @@ fn select(from: JoinTree, values: impl IntoIterator<Item = Expr>, filter: Option
 
 fn add_columns(query: &Query, of: u16, found: &mut Map<u16, Expr>) {
     query.for_each_expr(&mut |expr| {
-        expr.any(&mut |it| {
-            if let ExprKind::Column { relation, attnum } = it.kind
+        expr.any(&mut |node| {
+            if let ExprKind::Column { relation, attnum } = node.kind
                 && relation == of
             {
-                found.entry(attnum).or_insert_with(|| it.clone());
+                found.entry(attnum).or_insert_with(|| node.clone());
             }
             false
         });
@@ -119,11 +122,11 @@ fn add_columns(query: &Query, of: u16, found: &mut Map<u16, Expr>) {
 fn derive_item(
     binder: &mut Binder<'_>,
     query: &mut Query,
-    (relation, range): (u16, &Range),
+    (relation, range): (u16, &RangeEntry),
     rows: impl FnOnce(Vec<Expr>) -> Rows,
 ) {
     let mut read = Map::new();
-    without_rules(query, |it| add_columns(it, relation, &mut read));
+    without_rules(query, |query| add_columns(query, relation, &mut read));
     let columns = read
         .keys()
         .filter_map(|attnum| range.columns.get(usize::from(*attnum) - 1).cloned())
@@ -133,7 +136,7 @@ fn derive_item(
     };
     let mut exprs: Vec<Expr> = read.keys().map(column).collect();
     exprs.extend(exprs.is_empty().then(|| Expr::truth(true)));
-    let types = exprs.iter().map(|it| it.ty).collect();
+    let types = exprs.iter().map(|expr| expr.ty).collect();
     let derived = Derived { types, ..binder.derived(&range.name, rows(exprs), columns) };
     let moved = |attnum| ExprKind::Column { relation: derived.relation, attnum };
     let values = read

@@ -29,7 +29,7 @@ use super::{
 };
 use crate::bind::expr::collation;
 use crate::bind::routines::{for_all_nodes, for_all_queries};
-use crate::bind::scope::Range;
+use crate::bind::scope::RangeEntry;
 use crate::bind::stored::{checks, generation};
 use crate::bind::{Binder, constraints};
 
@@ -58,16 +58,13 @@ struct Receivers {
 }
 
 /// Replaces each `tableoid` of a partitioned table (`Item::table_oid`) with the partition of the row.
-pub(in crate::bind) fn resolve_table_oids(
-    binder: &mut Binder<'_>,
-    query: &mut Query,
-) -> Result<()> {
+pub(crate) fn resolve_table_oids(binder: &mut Binder<'_>, query: &mut Query) -> Result<()> {
     let (catalog, mut result) = (binder.context.catalog, Ok(()));
     if !query
         .relations
         .iter()
-        .filter_map(|it| catalog.table_by_oid(it.table))
-        .any(|it| it.partitioning.is_some())
+        .filter_map(|relation| catalog.table_by_oid(relation.table))
+        .any(|table| table.partitioning.is_some())
     {
         return result;
     }
@@ -87,17 +84,19 @@ pub(in crate::bind) fn resolve_table_oids(
 }
 
 /// Expands the partitioned tables of a statement.
-pub(in crate::bind) fn expand(
+pub(crate) fn expand(
     binder: &mut Binder<'_>,
     query: &mut Query,
     selection: &Selection,
 ) -> Result<()> {
-    let mut tables =
-        query.relations.iter().filter_map(|it| binder.context.catalog.table_by_oid(it.table));
-    if !tables.any(|it| it.partitioning.is_some() || it.has_children()) {
+    let mut tables = query
+        .relations
+        .iter()
+        .filter_map(|relation| binder.context.catalog.table_by_oid(relation.table));
+    if !tables.any(|table| table.partitioning.is_some() || table.has_children()) {
         return Ok(());
     }
-    binder.relations = std::mem::take(&mut query.relations);
+    binder.range_table.tables = std::mem::take(&mut query.relations);
     let mut expander = Expander {
         binder,
         selection,
@@ -107,13 +106,13 @@ pub(in crate::bind) fn expand(
     expander.reads(query, true)?;
     expander.move_locks(query);
     let mut copies = Vec::new();
-    for common in &mut query.with {
-        copies.extend(expander.write(&mut common.query)?);
+    for cte in &mut query.with {
+        copies.extend(expander.write(&mut cte.query)?);
     }
     copies.extend(expander.write(query)?);
     query.with.extend(copies);
     binder.connect(query);
-    query.relations = std::mem::take(&mut binder.relations);
+    query.relations = std::mem::take(&mut binder.range_table.tables);
     collation::strip(query);
     Ok(())
 }
@@ -128,8 +127,9 @@ struct Expander<'b, 'a> {
 
 impl Expander<'_, '_> {
     fn partitioned(&self, relation: u16) -> Option<Arc<Table>> {
-        Some(self.binder.table_of(relation)).filter(|it| {
-            (it.partitioning.is_some() || it.has_children()) && !self.binder.is_maintained(relation)
+        Some(self.binder.table_of(relation)).filter(|table| {
+            (table.partitioning.is_some() || table.has_children())
+                && !self.binder.context.is_maintained(relation)
         })
     }
 
@@ -139,15 +139,18 @@ impl Expander<'_, '_> {
         if replaces && self.binder.table_of(of).oid == leaf.oid {
             return Ok(of);
         }
-        let last = self.binder.relations.len();
+        let last = self.binder.range_table.tables.len();
         if last >= PARTITIONS_MAX {
             let message = format!("a query can use at most {PARTITIONS_MAX} tables and partitions");
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        self.binder.relations.push(Relation { table: leaf.oid, version: leaf.version });
+        self.binder.range_table.tables.push(Relation { table: leaf.oid, version: leaf.version });
         let relation = if replaces { of } else { last as u16 };
-        self.binder.relations.swap(relation.into(), last);
-        self.binder.ranges.insert(relation, Range::of_table(&leaf.name, Arc::clone(leaf)));
+        self.binder.range_table.tables.swap(relation.into(), last);
+        self.binder
+            .range_table
+            .entries
+            .insert(relation, RangeEntry::of_table(&leaf.name, Arc::clone(leaf)));
         self.partitions.entry(of).or_default().push(relation);
         Ok(relation)
     }
@@ -155,12 +158,12 @@ impl Expander<'_, '_> {
     /// The partitions in which a query may find the rows of one of its relations.
     fn scanned(&mut self, query: &Query, table: &Arc<Table>, relation: u16) -> Result<Vec<Leaf>> {
         if table.has_children() {
-            let is_only = self.binder.named_with_only.contains(&relation)
+            let is_only = self.binder.range_table.named_with_only.contains(&relation)
                 || matches!(query.command, Command::Insert(_)) && relation == query.target;
             let family = self.binder.context.catalog.family(table).into_iter();
             return Ok(family
-                .filter(|it| !is_only || it.oid == table.oid)
-                .map(|it| (Arc::clone(it), Vec::new()))
+                .filter(|other| !is_only || other.oid == table.oid)
+                .map(|table| (Arc::clone(table), Vec::new()))
                 .collect());
         }
         let joined =
@@ -186,22 +189,25 @@ impl Expander<'_, '_> {
         if search.conditions.contains(&Expr::truth(false)) {
             return Ok(Vec::new());
         }
-        constraints::connect_table(self.binder, table);
+        constraints::connect_table(&mut self.binder.range_table, table);
 
         // Constants prune now.
         let key = self.binder.partition_key(table, search.row)?.remove(0);
         let is_fixed = |value: &Expr| {
-            let mut is_joined = |it: &Expr| matches!(&it.kind, ExprKind::Column { relation, .. } if search.joined.contains(relation));
+            let mut is_joined = |expr: &Expr| matches!(&expr.kind, ExprKind::Column { relation, .. } if search.joined.contains(relation));
             !(value.may_be_volatile() || value.has_subquery() || value.any(&mut is_joined))
         };
-        let mut tests: Vec<_> =
-            search.conditions.iter().filter_map(|it| map.test(it, &key, &is_fixed)).collect();
-        let passed = KeyTest::All(tests.clone()).partitions(&map, &|it| self.constant(it));
+        let mut tests: Vec<_> = search
+            .conditions
+            .iter()
+            .filter_map(|condition| map.test(condition, &key, &is_fixed))
+            .collect();
+        let passed = KeyTest::All(tests.clone()).partitions(&map, &|expr| self.constant(expr));
         let is_needed = |child: &&Arc<Table>| {
             child.oid != table.oid
-                && passed.as_ref().is_none_or(|it| it.contains(&child.oid))
+                && passed.as_ref().is_none_or(|oids| oids.contains(&child.oid))
                 && (child.partitioning.is_some()
-                    || search.selected.is_none_or(|it| it.contains(&child.oid)))
+                    || search.selected.is_none_or(|oids| oids.contains(&child.oid)))
         };
 
         // The undecided tests go with each leaf.
@@ -210,7 +216,7 @@ impl Expander<'_, '_> {
         for (oid, edges) in map.edges() {
             let Some(child) = catalog.table_by_oid(oid).filter(is_needed) else { continue };
             for (leaf, mut gates) in self.leaves(child, search)? {
-                gates.extend(tests.iter().map(|it| it.gate(&edges)));
+                gates.extend(tests.iter().map(|test| test.gate(&edges)));
                 found.push((leaf, gates));
             }
         }
@@ -222,7 +228,7 @@ impl Expander<'_, '_> {
         // Each partition skips its locked rows itself, so it may get the query's limit.
         let mut set_aside = Map::new();
         for_all_queries(statement, &mut |query| {
-            if query.locks.iter().any(|it| self.partitions.contains_key(&it.relation)) {
+            if query.locks.iter().any(|lock| self.partitions.contains_key(&lock.relation)) {
                 query.number = set_aside.len() as u32 + 1;
                 set_aside.insert(query.number, std::mem::take(&mut query.locks));
             }
@@ -243,10 +249,11 @@ impl Expander<'_, '_> {
             if let Some(limit) = limits.remove(&query.number) {
                 query.limit = limit;
             }
-            query.locks.extend(query.only_table().and_then(|it| of_arms.remove(&it)));
+            query.locks.extend(query.only_table().and_then(|relation| of_arms.remove(&relation)));
             for lock in set_aside.get(&std::mem::take(&mut query.number)).into_iter().flatten() {
                 let partitions = self.partitions.get(&lock.relation).into_iter().flatten();
-                let first = partitions.copied().find(|it| !query.tables_behind(*it).is_empty());
+                let first =
+                    partitions.copied().find(|relation| !query.tables_behind(*relation).is_empty());
                 let relation = first.unwrap_or(lock.relation);
                 query.locks.push(RowLock { relation, ..*lock });
                 if query.only_table().is_none() {
@@ -280,12 +287,12 @@ impl Expander<'_, '_> {
 
             // Several partitions become a UNION ALL, and a single one replaces the table.
             if arms.len() > 1 {
-                let range = Range::of_table(&table.name, Arc::clone(&table));
+                let range = RangeEntry::of_table(&table.name, Arc::clone(&table));
                 derive_item(self.binder, query, (relation, &range), |read| {
                     let of = arms.into_iter().map(|(item, values, gates)| {
                         select(
                             item,
-                            read.iter().map(|it| substituted(it.clone(), &values)),
+                            read.iter().map(|expr| substituted(expr.clone(), &values)),
                             Expr::all(gates),
                         )
                     });
@@ -355,7 +362,7 @@ impl Expander<'_, '_> {
         let selected =
             self.selection.get(&PartitionUse::Receive(write.target)).cloned().or_else(|| {
                 Selector::Routed(routes_of(&write.command, route, self.has_triggers)?)
-                    .select(&|it| self.constant(it))
+                    .select(&|expr| self.constant(expr))
             });
         let search = Search {
             row: (table, write.target),
@@ -364,7 +371,10 @@ impl Expander<'_, '_> {
             selected: selected.as_ref(),
         };
         let leaves = self.leaves(table, &search)?;
-        Ok(Receivers { take_all_rows: selected.is_some_and(|it| it.len() == leaves.len()), leaves })
+        Ok(Receivers {
+            take_all_rows: selected.is_some_and(|oids| oids.len() == leaves.len()),
+            leaves,
+        })
     }
 
     fn constant(&self, value: &Expr) -> Option<Datum> {
@@ -393,7 +403,7 @@ impl Expander<'_, '_> {
         let mut values = columns_as((table, old), (leaf, new));
         let renumber = |assignments: &mut Vec<(u16, Expr)>| {
             assignments.retain_mut(|(attnum, _)| {
-                leaf.column_like(table, *attnum).map(|it| *attnum = it).is_some()
+                leaf.column_like(table, *attnum).map(|own| *attnum = own).is_some()
             });
             generation::add_affected(assignments, leaf);
         };
@@ -402,15 +412,19 @@ impl Expander<'_, '_> {
                 renumber(assignments);
                 // A child's triggers may also change the columns that its parent lacks.
                 if self.has_triggers && !leaf.triggers.is_empty() {
-                    let own = own_columns(leaf, table).filter(|(_, it)| it.is_writable());
-                    assignments
-                        .extend(own.map(|(attnum, it)| (attnum, Expr::column(new, attnum, it.ty))));
+                    let own = own_columns(leaf, table).filter(|(_, column)| column.is_writable());
+                    assignments.extend(
+                        own.map(|(attnum, column)| (attnum, Expr::column(new, attnum, column.ty))),
+                    );
                     generation::add_affected(assignments, leaf);
                 }
             }
             Command::Insert(insert) => {
-                let places: Vec<_> =
-                    leaf.columns.iter().map(|it| (table.attnum(&it.name), it.ty)).collect();
+                let places: Vec<_> = leaf
+                    .columns
+                    .iter()
+                    .map(|column| (table.attnum(&column.name), column.ty))
+                    .collect();
                 for row in &mut insert.rows {
                     *row = places
                         .iter()
@@ -456,12 +470,12 @@ fn own_columns<'t>(
 ) -> impl Iterator<Item = (u16, &'t Column)> {
     (1..)
         .zip(&child.columns)
-        .filter(|(_, it)| !it.is_dropped && ancestor.attnum(&it.name).is_none())
+        .filter(|(_, column)| !column.is_dropped && ancestor.attnum(&column.name).is_none())
 }
 
 /// The INSERT by which a partition receives the new or moved rows of a write. Its own row is a placeholder.
 fn inserter(write: &Query, table: &Table) -> Query {
-    let rows = vec![table.columns.iter().map(|it| Expr::null(it.ty)).collect()];
+    let rows = vec![table.columns.iter().map(|column| Expr::null(column.ty)).collect()];
     let (insert, targets) = match &write.command {
         Command::Insert(insert) => (Insert { rows, ..insert.clone() }, write.targets.clone()),
         _ => {
@@ -472,8 +486,8 @@ fn inserter(write: &Query, table: &Table) -> Query {
     let mut checks = write.checks.clone();
     if matches!(write.command, Command::Update { .. }) {
         // A moved row must satisfy the policies of UPDATE. Its updater checks it against views.
-        checks.retain(|it| !it.is_of_view());
-        for check in checks.iter_mut().filter(|it| it.event().is_some()) {
+        checks.retain(|check| !check.is_of_view());
+        for check in checks.iter_mut().filter(|check| check.event().is_some()) {
             *check = Checked::on_event(Event::Insert, check.condition.clone());
         }
     }
@@ -488,8 +502,8 @@ fn inserter(write: &Query, table: &Table) -> Query {
 
 /// The indexes of a partition that correspond to a conflict target.
 fn arbiters_of(arbiters: &[u32], table: &Table, leaf: &Table) -> Result<Vec<u32>> {
-    let own = |oid: &u32| match table.indexes.iter().find(|it| it.oid == *oid) {
-        Some(index) => leaf.index_like(table, index).map(|it| it.oid),
+    let own = |oid: &u32| match table.indexes.iter().find(|index| index.oid == *oid) {
+        Some(index) => leaf.index_like(table, index).map(|index| index.oid),
         None => leaf.has_key_like(table).then_some(0),
     };
     arbiters.iter().map(own).collect::<Option<_>>().ok_or_else(|| {

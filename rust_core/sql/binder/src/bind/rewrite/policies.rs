@@ -17,7 +17,7 @@ use phantom_types::TypeId;
 use super::bounds::columns_as;
 use super::{derive_item, select, substituted, tables_in_from, try_inside};
 use crate::bind::expr::collation;
-use crate::bind::scope::{Range, Scope};
+use crate::bind::scope::{RangeEntry, Scope};
 use crate::bind::{Binder, inner, view};
 
 /// The deepest nesting of tables whose policies read each other.
@@ -25,47 +25,49 @@ const NESTED_MAX: usize = 32;
 
 /// Leaves the checks of policies to the writers, if all new rows have the same ones, without subqueries or calls.
 /// The write can then have a point plan.
-pub(in crate::bind) fn merge_plain_checks(query: &mut Query) {
-    for common in &mut query.with {
-        merge_plain_checks(&mut common.query);
+pub(crate) fn merge_plain_checks(query: &mut Query) {
+    for cte in &mut query.with {
+        merge_plain_checks(&mut cte.query);
     }
     let conditions = |event| -> Vec<Expr> {
         query
             .checks
             .iter()
-            .filter(|it| it.event() == Some(event))
-            .map(|it| it.condition.clone())
+            .filter(|check| check.event() == Some(event))
+            .map(|check| check.condition.clone())
             .collect()
     };
     let mut lists = vec![conditions(Event::Insert), conditions(Event::Update)];
-    lists.retain(|it| !it.is_empty());
+    lists.retain(|list| !list.is_empty());
     lists.dedup();
     if let [only] = lists.as_slice()
-        && !only.iter().any(|it| it.has_subquery() || it.has_call())
+        && !only.iter().any(|expr| expr.has_subquery() || expr.has_call())
     {
-        query.checks.retain(|it| it.event().is_none());
+        query.checks.retain(|check| check.event().is_none());
         query.checks.extend(
-            only.iter().map(|it| Checked { name: "policy".to_owned(), condition: it.clone() }),
+            only.iter().map(|expr| Checked { name: "policy".to_owned(), condition: expr.clone() }),
         );
     }
 }
 
 /// Applies policies to a statement. Returns the privileges that the statement and those policies need.
-pub(in crate::bind) fn apply(binder: &mut Binder<'_>, query: &mut Query) -> Result<Vec<Need>> {
+pub(crate) fn apply(binder: &mut Binder<'_>, query: &mut Query) -> Result<Vec<Need>> {
     let (seen, catalog) = (std::mem::take(&mut binder.seen), binder.context.catalog);
-    let mut tables = query.relations.iter().filter_map(|it| catalog.table_by_oid(it.table));
-    if !tables.any(|it| it.security.is_enabled || it.is_materialized() || it.is_in_partition_tree())
-    {
+    let mut tables =
+        query.relations.iter().filter_map(|relation| catalog.table_by_oid(relation.table));
+    if !tables.any(|table| {
+        table.security.is_enabled || table.is_materialized() || table.is_in_partition_tree()
+    }) {
         return Ok(needs::of(query, seen, catalog));
     }
     let (owners, compared) = (seen.owners.clone(), seen.compared.clone());
     let unread = seen.unread.clone();
     let needs = needs::of(query, seen, catalog);
-    binder.relations = std::mem::take(&mut query.relations);
+    binder.range_table.tables = std::mem::take(&mut query.relations);
     let mut applier =
         Applier { binder, owners, compared, unread, locked: Set::new(), active: Vec::new(), needs };
     applier.query(query)?;
-    query.relations = std::mem::take(&mut applier.binder.relations);
+    query.relations = std::mem::take(&mut applier.binder.range_table.tables);
     collation::strip(query);
     Ok(applier.needs)
 }
@@ -98,10 +100,11 @@ type Requirement<'t> = (Option<&'t str>, Vec<&'t PolicyCondition>);
 impl Restricted {
     /// An expression that reads the table, and so keeps a condition without columns at its scan.
     fn witness(&self) -> Option<Expr> {
-        let first = (1..).zip(&self.table.columns).find(|(_, it)| !it.is_dropped).map(|(at, _)| at);
+        let first =
+            (1..).zip(&self.table.columns).find(|(_, column)| !column.is_dropped).map(|(at, _)| at);
         let attnum = self.table.primary_key.first().copied().or(first)?;
         Some(
-            Range::of_table("", Arc::clone(&self.table))
+            RangeEntry::of_table("", Arc::clone(&self.table))
                 .column(self.relation, attnum)
                 .is(Test::Null),
         )
@@ -110,14 +113,14 @@ impl Restricted {
     /// The marked condition, and copies of its comparisons of a column with a value, for keys and shards.
     fn filter(&self, visible: Expr) -> Vec<Expr> {
         let is_fixed =
-            |it: &Expr| !it.reads_columns() && !it.is_volatile() && !it.has_volatile_call();
+            |expr: &Expr| !expr.reads_columns() && !expr.is_volatile() && !expr.has_volatile_call();
         let mut copies = Expr::split_all(Some(visible.clone()));
-        copies.retain(|it| {
+        copies.retain(|expr| {
             let mut varying = Vec::new();
-            it.for_each_operand(&mut |operand| {
+            expr.for_each_operand(&mut |operand| {
                 varying.extend((!is_fixed(operand)).then_some(operand));
             });
-            it.is_leakproof()
+            expr.is_leakproof()
                 && matches!(varying[..], [column] if column.size() <= 2 && !column.may_be_volatile())
         });
         [vec![self.marked(visible)], copies].concat()
@@ -138,7 +141,8 @@ impl Applier<'_, '_> {
     }
 
     fn query(&mut self, query: &mut Query) -> Result<()> {
-        self.locked.extend(query.locks.iter().filter(|_| !query.is_merge()).map(|it| it.relation));
+        self.locked
+            .extend(query.locks.iter().filter(|_| !query.is_merge()).map(|lock| lock.relation));
         try_inside(query, &mut |inside| self.query(inside))?;
         let is_write =
             matches!(query.command, Command::Insert(_) | Command::Update { .. } | Command::Delete);
@@ -152,14 +156,14 @@ impl Applier<'_, '_> {
 
     /// The relation with its role, if policies apply to it.
     fn restricted(&mut self, relation: u16) -> Result<Option<Restricted>> {
-        let (table, context) = (self.table(relation), self.binder.context);
+        let (table, context) = (self.table(relation), *self.binder.context);
         // Memberships and BYPASSRLS decide the plan, even that of an exempt role.
         self.binder.dependencies.follows_catalog |= table.security.is_enabled;
-        let current = || context.catalog.role(context.role).map_or(u32::MAX, |it| it.oid);
+        let current = || context.catalog.role(context.role).map_or(u32::MAX, |role| role.oid);
         let role = self.owners.get(&relation).copied().unwrap_or_else(current);
         let is_owner = || context.catalog.acts_for(role, table.access.owner);
         if !context.catalog.is_restricted(&table, role)
-            || self.binder.is_maintained(relation)
+            || self.binder.context.is_maintained(relation)
             || relation == 0 && self.binder.routines.is_action && is_owner()
         {
             return Ok(None);
@@ -180,17 +184,27 @@ impl Applier<'_, '_> {
     fn read(&mut self, query: &mut Query, relation: u16) -> Result<()> {
         let (table, is_locked) = (self.table(relation), self.locked.contains(&relation));
         check_readable(&table, is_locked)?;
-        if self.binder.exemptions.as_ref().is_some_and(|it| it.emptied == Some(table.oid)) {
+        if self
+            .binder
+            .context
+            .exemptions
+            .as_ref()
+            .is_some_and(|exemptions| exemptions.emptied == Some(table.oid))
+        {
             return Err(emptied_table_error(&table.name));
         }
         let filter = if table.partitioning.is_some()
-            && self.binder.named_with_only.contains(&relation)
+            && self.binder.range_table.named_with_only.contains(&relation)
         {
             vec![Expr::truth(false)]
-        } else if self.binder.is_maintained(relation)
-            && self.binder.exemptions.as_ref().is_some_and(|step| step.reads_misplaced)
+        } else if self.binder.context.is_maintained(relation)
+            && self.binder.context.exemptions.as_ref().is_some_and(|step| step.reads_misplaced)
         {
-            self.binder.partition_bound(&table)?.map(|it| it.is(Test::False)).into_iter().collect()
+            self.binder
+                .partition_bound(&table)?
+                .map(|expr| expr.is(Test::False))
+                .into_iter()
+                .collect()
         } else if let Some(of) =
             self.restricted(relation)?.filter(|_| !self.unread.contains(&relation))
         {
@@ -200,7 +214,7 @@ impl Applier<'_, '_> {
         } else {
             return Ok(());
         };
-        let range = self.binder.ranges[&relation].clone();
+        let range = self.binder.range_table.entries[&relation].clone();
 
         derive_item(self.binder, query, (relation, &range), |values| {
             let rows = select(JoinTree::Relation(relation), values, Expr::all(filter));
@@ -211,12 +225,12 @@ impl Applier<'_, '_> {
 
     fn write(&mut self, query: &mut Query) -> Result<()> {
         let (table, target) = (self.table(query.target), query.target);
-        if table.is_materialized() && self.binder.step_kind() != Some(StepKind::Refresh) {
+        if table.is_materialized() && self.binder.context.step_kind() != Some(StepKind::Refresh) {
             let message = format!("cannot change materialized view \"{}\"", table.name);
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
         if table.partitioning.is_some()
-            && self.binder.named_with_only.contains(&target)
+            && self.binder.range_table.named_with_only.contains(&target)
             && !matches!(query.command, Command::Insert(_))
         {
             query.filter = Some(Expr::truth(false));
@@ -267,11 +281,11 @@ impl Applier<'_, '_> {
         let visible = self.visible(of, commands)?;
         let mut own = Expr::split_all(query.filter.take());
         // A volatile policy must run once for a row, so the conditions that could reveal the row follow it in one CASE.
-        let follows = |it: &mut Expr| {
+        let follows = |expr: &mut Expr| {
             visible.is_volatile()
-                && !it.is_leakproof()
-                && !it.has_subquery()
-                && !reads(it, |relation| relation != of.relation)
+                && !expr.is_leakproof()
+                && !expr.has_subquery()
+                && !reads(expr, |relation| relation != of.relation)
         };
         let following = Expr::all(own.extract_if(.., follows).collect());
         let mut filter = of.filter(visible.clone());
@@ -280,9 +294,9 @@ impl Applier<'_, '_> {
         }
 
         // A scan may check such a policy last, so each expression that could reveal a row checks it again.
-        let guard = |it: &mut Expr| {
-            if !it.is_leakproof() && reads(it, |relation| relation == of.relation) {
-                *it = it.clone().only_if(of.marked(visible.clone()));
+        let guard = |expr: &mut Expr| {
+            if !expr.is_leakproof() && reads(expr, |relation| relation == of.relation) {
+                *expr = expr.clone().only_if(of.marked(visible.clone()));
             }
         };
         if visible.has_subquery() || visible.may_be_volatile() {
@@ -307,22 +321,23 @@ impl Applier<'_, '_> {
                 .security
                 .policies
                 .iter()
-                .filter(|it| it.applies(command, of.role, self.binder.context.catalog));
+                .filter(|policy| policy.applies(command, of.role, self.binder.context.catalog));
 
             // New rows use WITH CHECK if the policy has one, and otherwise USING.
-            let condition = |it: &'t Policy| {
-                it.check
+            let condition = |policy: &'t Policy| {
+                policy
+                    .check
                     .as_ref()
                     .filter(|_| is_new && *command != Policy::SELECT)
-                    .or(it.using.as_ref())
+                    .or(policy.using.as_ref())
             };
 
             // Any one permissive policy must hold, and every restrictive one. PostgreSQL tries the former from the last name on.
             let (permissive, restrictive): (Vec<_>, Vec<_>) =
-                policies.partition(|it| it.is_permissive);
+                policies.partition(|policy| policy.is_permissive);
             let named = restrictive
                 .into_iter()
-                .filter_map(|it| Some((Some(it.name.as_str()), vec![condition(it)?])));
+                .filter_map(|policy| Some((Some(policy.name.as_str()), vec![condition(policy)?])));
             for requirement in
                 [(None, permissive.into_iter().rev().filter_map(condition).collect())]
                     .into_iter()
@@ -338,8 +353,10 @@ impl Applier<'_, '_> {
 
     /// The condition under which some commands see a row.
     fn visible(&mut self, of: &Restricted, commands: &[&str]) -> Result<Expr> {
-        let all =
-            self.requirements(of, commands, false).into_iter().map(|(_, it)| self.any_of(of, &it));
+        let all = self
+            .requirements(of, commands, false)
+            .into_iter()
+            .map(|(_, conditions)| self.any_of(of, &conditions));
         Ok(Expr::all(all.collect::<Result<_>>()?).expect("a command has a requirement"))
     }
 
@@ -350,9 +367,9 @@ impl Applier<'_, '_> {
         commands: &[&str],
         existing: Option<&str>,
     ) -> Result<Vec<Expr>> {
-        let (row, clause) = existing.map_or(("new", ""), |it| (it, " (USING expression)"));
+        let (row, clause) = existing.map_or(("new", ""), |row| (row, " (USING expression)"));
         let all = self.requirements(of, commands, existing.is_none()).into_iter().map(|(name, conditions)| {
-            let (name, table) = (name.map_or_else(String::new, |it| format!(" \"{it}\"")), &of.table.name);
+            let (name, table) = (name.map_or_else(String::new, |name| format!(" \"{name}\"")), &of.table.name);
             let message = format!("{row} row violates row-level security policy{name}{clause} for table \"{table}\"");
             Ok(self.any_of(of, &conditions)?.or_fail(sqlstate::INSUFFICIENT_PRIVILEGE, &message, of.witness()))
         });
@@ -360,8 +377,9 @@ impl Applier<'_, '_> {
     }
 
     fn any_of(&mut self, of: &Restricted, conditions: &[&PolicyCondition]) -> Result<Expr> {
-        let bound =
-            conditions.iter().map(|it| self.condition(of, it).map_err(|it| it.with_position(0)));
+        let bound = conditions
+            .iter()
+            .map(|condition| self.condition(of, condition).map_err(|error| error.with_position(0)));
         let mut bound = bound.collect::<Result<Vec<_>>>()?;
         if bound.len() > 1 {
             return Ok(Expr::condition(ExprKind::Or(bound)));
@@ -372,7 +390,8 @@ impl Applier<'_, '_> {
     /// Binds a stored condition, and applies policies to the tables that it reads.
     fn condition(&mut self, of: &Restricted, stored: &PolicyCondition) -> Result<Expr> {
         // The condition is stored as the WHERE clause of a query on the table.
-        let parsed = phantom_parser::parse(&stored.query.text)?.pop().map(|it| it.node);
+        let parsed =
+            phantom_parser::parse(&stored.query.text)?.pop().map(|statement| statement.node);
         let (Some(Node::SelectStmt(parsed)), Some(named)) = (parsed, stored.query.tables.first())
         else {
             return Err(Error::internal("a policy has no query"));
@@ -382,13 +401,18 @@ impl Applier<'_, '_> {
 
         // Bind it like a view, isolated from the statement's scope.
         let bound = self.binder.isolated(None, |binder| {
-            binder.views.push(Arc::new(stored.as_view(&of.table, of.role)));
-            let table = view::table_at_creation(binder, &named.schema, &named.name)
-                .expect("the query reads the policy's table");
+            binder.source.views.push(Arc::new(stored.as_view(&of.table, of.role)));
+            let table = view::table_at_creation(
+                &binder.context,
+                &binder.source,
+                &named.schema,
+                &named.name,
+            )
+            .expect("the query reads the policy's table");
             binder.level.scope =
-                Scope::of(of.relation, &Range::of_table(&named.name, table), false);
+                Scope::of(of.relation, &RangeEntry::of_table(&named.name, table), false);
             let mut bound = binder.condition(node, "POLICY", "policy expressions")?;
-            binder.assign_each([&mut bound]).map(|()| bound)
+            binder.collations().assign_each([&mut bound]).map(|()| bound)
         })?;
 
         // Its subqueries may lead back to this table's policies.
@@ -402,7 +426,7 @@ impl Applier<'_, '_> {
 
         // Record the privileges that it needs, and apply the policies of the tables that it reads.
         let (seen, relations) =
-            (std::mem::take(&mut self.binder.seen), self.binder.relations.clone());
+            (std::mem::take(&mut self.binder.seen), self.binder.range_table.tables.clone());
         let mut query =
             Query { filter: Some(bound), relations, ..Query::select(Vec::new(), Vec::new()) };
         self.owners.extend(seen.owners.clone());
@@ -414,8 +438,10 @@ impl Applier<'_, '_> {
     }
 }
 
-pub(in crate::bind) fn reads(expr: &Expr, is_meant: impl Fn(u16) -> bool) -> bool {
-    expr.any(&mut |it| matches!(it.kind, ExprKind::Column { relation, .. } if is_meant(relation)))
+pub(crate) fn reads(expr: &Expr, is_meant: impl Fn(u16) -> bool) -> bool {
+    expr.any(
+        &mut |node| matches!(node.kind, ExprKind::Column { relation, .. } if is_meant(relation)),
+    )
 }
 
 /// Refuses to read a materialized view without rows, or to lock the rows of any.

@@ -21,7 +21,7 @@ const ROUTED_ROWS_MAX: usize = 64;
 
 /// The statement's choice, if its executions may need different partitions. All tables that they may use are then
 /// added to its relations.
-pub(in crate::bind) fn choice_of(
+pub(crate) fn choice_of(
     binder: &mut Binder<'_>,
     query: &mut Query,
 ) -> Result<Option<PartitionChoice>> {
@@ -29,12 +29,15 @@ pub(in crate::bind) fn choice_of(
     let tables: Vec<_> = query
         .relations
         .iter()
-        .map(|it| catalog.table_by_oid(it.table).filter(|it| it.partitioning.is_some()))
+        .map(|relation| {
+            catalog.table_by_oid(relation.table).filter(|table| table.partitioning.is_some())
+        })
         .collect();
-    let mut all = query.relations.iter().filter_map(|it| catalog.table_by_oid(it.table));
+    let mut all =
+        query.relations.iter().filter_map(|relation| catalog.table_by_oid(relation.table));
     if tables.iter().all(Option::is_none)
-        || all.any(|it| it.has_children())
-        || binder.step_kind().is_some()
+        || all.any(|table| table.has_children())
+        || binder.context.step_kind().is_some()
         || changes_settings(query)
     {
         return Ok(None);
@@ -56,43 +59,45 @@ pub(in crate::bind) fn choice_of(
     // Add the partitions and, for a write, the tables that their foreign keys reach.
     let counts = QueryCounts {
         relations: query.relations.len(),
-        derived: binder.next_derived,
-        common: binder.next_common,
+        derived: binder.range_table.next_derived,
+        common: binder.range_table.next_cte,
     };
     let mut pending: Vec<_> =
-        tables.into_iter().flatten().flat_map(|it| catalog.partition_tree(it)).collect();
+        tables.into_iter().flatten().flat_map(|table| catalog.partition_tree(table)).collect();
     let mut visited = Set::new();
     let mut parents = Set::new();
     while let Some(table) = pending.pop() {
         if visited.insert(table.oid) && query.is_write() {
             parents.extend(table.foreign_keys.iter().map(|key| key.parent));
-            pending.extend(table.referenced_by.iter().filter_map(|it| catalog.table_by_oid(*it)));
+            pending.extend(table.referenced_by.iter().filter_map(|oid| catalog.table_by_oid(*oid)));
         }
     }
-    let added = visited.union(&parents).filter_map(|it| catalog.table_by_oid(*it));
-    query.relations.extend(added.map(|it| Relation { table: it.oid, version: it.version }));
+    let added = visited.union(&parents).filter_map(|oid| catalog.table_by_oid(*oid));
+    query
+        .relations
+        .extend(added.map(|table| Relation { table: table.oid, version: table.version }));
     Ok(Some(PartitionChoice::new(selectors, counts)))
 }
 
 /// Whether stable values may change between the choice and the run.
 fn changes_settings(query: &mut Query) -> bool {
     let mut found = false;
-    for_all_nodes(query, &mut |it| found |= SessionUse::of(it) == Some(SessionUse::SetSetting));
+    for_all_nodes(query, &mut |expr| found |= SessionUse::of(expr) == Some(SessionUse::SetSetting));
     found
 }
 
 /// Whether triggers may change the rows that a statement writes.
 pub(super) fn has_row_triggers(statement: &Query) -> bool {
     !statement.triggers.is_empty()
-        || statement.calls.as_ref().is_some_and(|it| !it.before_rows.is_empty())
+        || statement.calls.as_ref().is_some_and(|calls| !calls.before_rows.is_empty())
 }
 
 /// Whether a value can be computed from the parameters alone, before the statement runs.
 fn is_known_first(value: &Expr) -> bool {
-    let mut needs_state = |it: &Expr| {
-        is_asked(it)
-            || is_internal_request(it)
-            || matches!(it.kind, ExprKind::Call(oid, _) if asks_catalog(oid))
+    let mut needs_state = |expr: &Expr| {
+        is_asked(expr)
+            || is_internal_request(expr)
+            || matches!(expr.kind, ExprKind::Call(oid, _) if asks_catalog(oid))
     };
     !(value.reads_columns()
         || value.may_be_volatile()
@@ -116,7 +121,7 @@ pub(super) fn route_of(
     if let Command::Update { assignments } = command {
         let is_assigned = |attnum| assignments.iter().any(|(assigned, _)| *assigned == attnum);
         if !route.any(
-            &mut |it| matches!(it.kind, ExprKind::Column { attnum, .. } if is_assigned(attnum)),
+            &mut |node| matches!(node.kind, ExprKind::Column { attnum, .. } if is_assigned(attnum)),
         ) {
             return Ok(None);
         }
@@ -162,8 +167,7 @@ impl Finder<'_, '_> {
             self.selectors.entry(PartitionUse::Scan(relation)).or_default().push(selector);
         }
 
-        let is_large =
-            matches!(&query.command, Command::Insert(it) if it.rows.len() > ROUTED_ROWS_MAX);
+        let is_large = matches!(&query.command, Command::Insert(insert) if insert.rows.len() > ROUTED_ROWS_MAX);
         if let Some(table) = self.tables[usize::from(query.target)].filter(|_| !is_large)
             && let Some(route) = route_of(self.binder, table, &query.command)?
             && let Some(routes) = routes_of(&query.command, &route, self.has_triggers)
@@ -189,7 +193,10 @@ impl Finder<'_, '_> {
         };
         let key = self.binder.partition_key(table, row)?.remove(0);
         let test = KeyTest::All(
-            conditions.iter().filter_map(|it| map.test(it, &key, &is_known_first)).collect(),
+            conditions
+                .iter()
+                .filter_map(|condition| map.test(condition, &key, &is_known_first))
+                .collect(),
         );
 
         let mut children = Map::new();

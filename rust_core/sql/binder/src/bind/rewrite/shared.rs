@@ -20,7 +20,7 @@ struct Sharing<'b, 'a> {
     with: Vec<Cte>,
 }
 
-pub(in crate::bind) fn all_columns(derived: Derived) -> Query {
+pub(crate) fn all_columns(derived: Derived) -> Query {
     let relation = derived.relation;
     let column =
         |(attnum, ty)| Expr { kind: ExprKind::Column { relation, attnum }, ty, typmod: NO_TYPMOD };
@@ -29,9 +29,9 @@ pub(in crate::bind) fn all_columns(derived: Derived) -> Query {
 }
 
 impl Sharing<'_, '_> {
-    fn common(&mut self, query: Query) -> Rows {
-        let number = self.binder.next_common;
-        self.binder.next_common += 1;
+    fn cte(&mut self, query: Query) -> Rows {
+        let number = self.binder.range_table.next_cte;
+        self.binder.range_table.next_cte += 1;
         self.with.push(Cte::new(number, query));
         Rows::Cte(number)
     }
@@ -44,7 +44,7 @@ impl Sharing<'_, '_> {
             {
                 let whole = Nested::of(all_columns(Derived::clone(derived)));
                 if whole.outer.is_empty() {
-                    derived.rows = self.common(whole.query);
+                    derived.rows = self.cte(whole.query);
                 }
             }
         }
@@ -56,7 +56,7 @@ impl Sharing<'_, '_> {
         let ExprKind::Subquery(subquery) = &mut expr.kind else { return };
         let Nested { query, outer } = &mut subquery.nested;
         if subquery.kind == SubqueryKind::Scalar && outer.is_empty() {
-            let rows = self.common(query.clone());
+            let rows = self.cte(query.clone());
             *query = all_columns(Derived {
                 types: vec![expr.ty],
                 ..self.binder.derived("", rows, Vec::new())

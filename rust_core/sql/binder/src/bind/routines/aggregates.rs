@@ -1,16 +1,15 @@
 //! Calls of users' aggregates, which become calls of their bodies with an `array_agg` of the arguments.
 
-use pg_query::protobuf::{self, FuncCall, node::Node};
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, FuncCall};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_catalog::{Declared, Mode, Parameter, Routine};
 use phantom_ir::bound::Expr;
+use phantom_statement::routine::{Callee, Shape};
 use phantom_types::{KEPT_SCHEMA, TypeId};
 
-use super::rows::wrapped;
-use crate::bind::Binder;
-use crate::bind::expr::domains::domain_of;
-use phantom_statement::routine::{Callee, Shape};
+use crate::bind::{Binder, TypedExpr, word, wrapped};
 
 /// An aggregate with the two further parameters of its body: the state, and the array.
 pub(super) fn with_body_parameters(routine: &Routine) -> Option<Arc<Routine>> {
@@ -20,17 +19,14 @@ pub(super) fn with_body_parameters(routine: &Routine) -> Option<Arc<Routine>> {
         mode: Mode::In,
         declared: if ty.is_pseudo() { Declared::Polymorphic(ty.0) } else { Declared::Scalar(ty) },
         default: Some(
-            default.map_or("NULL".to_owned(), |it| format!("'{}'", it.replace('\'', "''"))),
+            default
+                .map_or("NULL".to_owned(), |default| format!("'{}'", default.replace('\'', "''"))),
         ),
     };
     let mut routine = routine.clone();
     routine.parameters.push(parameter(TypeId(clauses.state_type), clauses.initial.as_ref()));
     routine.parameters.push(parameter(TypeId::TEXT, None));
     Some(Arc::new(routine))
-}
-
-fn word(text: &str) -> protobuf::Node {
-    wrapped(Node::String(protobuf::String { sval: text.to_owned() }))
 }
 
 fn cast(value: &protobuf::Node, ty: TypeId) -> protobuf::Node {
@@ -53,7 +49,7 @@ pub(super) fn collect_arguments(
     call: &FuncCall,
     given: &[TypeId],
     callee: &Callee,
-    arguments: &mut [Expr],
+    arguments: &mut [TypedExpr],
 ) -> Result<Arc<Callee>> {
     let [own @ .., _state, array] = arguments else {
         unreachable!("the body has two more parameters")
@@ -61,10 +57,10 @@ pub(super) fn collect_arguments(
     let mut values = Vec::with_capacity(own.len());
     for ((argument, node), ty) in own.iter_mut().zip(&call.args).zip(given) {
         // A literal may have taken the domain of another argument.
-        let domain = domain_of(binder, argument).filter(|_| *ty == TypeId::UNKNOWN);
+        let domain = argument.declared.domain().filter(|_| *ty == TypeId::UNKNOWN);
         let wanted = domain.map_or(argument.ty, TypeId);
         values.push(if wanted == *ty { node.clone() } else { cast(node, wanted) });
-        *argument = Expr::null(argument.ty);
+        *argument = Expr::null(argument.ty).into();
     }
 
     // Arrays of different lengths can only be collected inside records.
@@ -86,7 +82,7 @@ pub(super) fn collect_arguments(
         && *ty != own[0].ty
         && let Some(Node::SortBy(by)) = &mut order.node
     {
-        by.node = by.node.as_deref().map(|it| Box::new(cast(it, own[0].ty)));
+        by.node = by.node.as_deref().map(|node| Box::new(cast(node, own[0].ty)));
     }
 
     let funcname = vec![word("pg_catalog"), word("array_agg")];

@@ -8,15 +8,15 @@ use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Set};
 use phantom_catalog::system::numbers::constraint_of;
 use phantom_catalog::{ForeignKey, Referential, Table};
+use phantom_statement::routine::Callee;
+use phantom_statement::routine::staged::{Event, KeyAction};
+use phantom_statement::schema::foreign_keys::due;
 use phantom_types::always_quoted;
 use phantom_types::codec::comparison::KeySupport;
 
 use super::key_defaults::{check_distinguishable, computed_columns};
-use super::triggers::{Change, add_change};
-use crate::bind::Context;
-use phantom_statement::routine::Callee;
-use phantom_statement::routine::staged::{Event, KeyAction};
-use phantom_statement::schema::foreign_keys::due;
+use super::triggers::{TableChange, add_change};
+use crate::bind::SessionContext;
 
 /// A foreign key whose actions a statement may cause.
 struct ActingKey<'c> {
@@ -29,8 +29,8 @@ struct ActingKey<'c> {
 
 /// Adds the changes that follow from `changes`. Returns the actions that the session must perform.
 pub(super) fn add_cascades(
-    changes: &mut Vec<Change>,
-    context: Context<'_>,
+    changes: &mut Vec<TableChange>,
+    context: SessionContext<'_>,
 ) -> Result<Vec<KeyAction>> {
     let catalog = context.catalog;
     let mut acting: Map<u32, ActingKey<'_>> = Map::new();
@@ -44,11 +44,11 @@ pub(super) fn add_cascades(
                 continue;
             }
             let assigned = key.columns_set(is_delete).iter().copied().collect();
-            let all = Change { is_cascade: true, ..Change::new(root, event, assigned) }
+            let all = TableChange { is_cascade: true, ..TableChange::new(root, event, assigned) }
                 .with_partitions(context);
-            let needs_session = |it: &Change| {
-                it.watched(context).before_rows().next().is_some()
-                    || !it.is_named && it.may_move_rows(context)
+            let needs_session = |change: &TableChange| {
+                change.watched(context).before_rows().next().is_some()
+                    || !change.is_named && change.may_move_rows(context)
             };
             let unseen = ActingKey { table: root, key, causes: Set::new(), needs_session: false };
             let found = acting.entry(key.oid).or_insert(unseen);
@@ -79,14 +79,14 @@ pub(super) fn add_cascades(
 
 /// The foreign keys that act on a change of their parent, each with its table and its own change.
 fn actions_after<'c>(
-    parent: &Change,
-    context: Context<'c>,
+    parent: &TableChange,
+    context: SessionContext<'c>,
 ) -> Vec<(&'c Arc<Table>, &'c ForeignKey, Event)> {
     let is_delete = parent.event == Event::Delete;
     let changed = parent.changed_columns(context);
     let mut found = Vec::new();
     for child in
-        parent.table.referenced_by.iter().filter_map(|it| context.catalog.table_by_oid(*it))
+        parent.table.referenced_by.iter().filter_map(|oid| context.catalog.table_by_oid(*oid))
     {
         for key in child
             .foreign_keys
@@ -99,7 +99,7 @@ fn actions_after<'c>(
                 Referential::Cascade if is_delete => Event::Delete,
                 _ => Event::Update,
             };
-            if is_delete || key.parent_columns.iter().any(|it| changed.contains(it)) {
+            if is_delete || key.parent_columns.iter().any(|attnum| changed.contains(attnum)) {
                 found.push((child, key, event));
             }
         }
@@ -108,9 +108,14 @@ fn actions_after<'c>(
 }
 
 /// The key of the highest ancestor from which a partition has inherited a foreign key, or else that key itself.
-fn origin<'c>(table: &'c Arc<Table>, key: &'c ForeignKey, context: Context<'c>) -> &'c ForeignKey {
+fn origin<'c>(
+    table: &'c Arc<Table>,
+    key: &'c ForeignKey,
+    context: SessionContext<'c>,
+) -> &'c ForeignKey {
     let copy_in = |ancestor: &'c Arc<Table>| {
-        let columns = || key.columns.iter().filter_map(|it| ancestor.column_like(table, *it));
+        let columns =
+            || key.columns.iter().filter_map(|column| ancestor.column_like(table, *column));
         let is_same = |other: &&ForeignKey| {
             (other.parent, other.on_update, other.on_delete)
                 == (key.parent, key.on_update, key.on_delete)
@@ -127,13 +132,13 @@ fn key_action(
     table: &Arc<Table>,
     key: &ForeignKey,
     root: &ActingKey<'_>,
-    context: Context<'_>,
+    context: SessionContext<'_>,
 ) -> KeyAction {
     let names: Vec<String> = key
         .columns
         .iter()
-        .filter_map(|it| table.column(*it))
-        .map(|it| always_quoted(&it.name))
+        .filter_map(|column| table.column(*column))
+        .map(|column| always_quoted(&column.name))
         .collect();
 
     // All statements find their rows by the old values of the key.
@@ -146,11 +151,12 @@ fn key_action(
     let filter: Vec<String> =
         names.iter().map(|name| format!("child.{name} = old.{name}")).collect();
     // A key of an earlier release tells apart `tsquery` values that `=` does not.
-    let columns = key.columns.iter().filter_map(|it| table.column(*it)).zip(&names);
-    let inexact = columns
-        .filter(|(it, _)| KeySupport::of(it.ty, &context.eval.format.names) == KeySupport::Nothing);
-    let filter = inexact.fold(filter.join(" AND "), |filter, (_, it)| {
-        format!("{filter} AND child.{it}::pg_catalog.text = old.{it}::pg_catalog.text")
+    let columns = key.columns.iter().filter_map(|column| table.column(*column)).zip(&names);
+    let inexact = columns.filter(|(column, _)| {
+        KeySupport::of(column.ty, &context.eval.format.names) == KeySupport::Nothing
+    });
+    let filter = inexact.fold(filter.join(" AND "), |filter, (_, name)| {
+        format!("{filter} AND child.{name}::pg_catalog.text = old.{name}::pg_catalog.text")
     });
     let updating = |defaults: &[u16]| {
         let assignment = |(column, name): (&u16, &String)| {
@@ -187,9 +193,13 @@ fn key_action(
 }
 
 /// The checks of the foreign keys to and from changed tables, as in `Staged::late_checks`.
-pub(super) fn late_checks(changes: &[Change], context: Context<'_>) -> Map<u32, Arc<Callee>> {
-    let children =
-        changes.iter().flat_map(|it| it.table.referenced_by.iter().chain([&it.table.oid]));
+pub(super) fn late_checks(
+    changes: &[TableChange],
+    context: SessionContext<'_>,
+) -> Map<u32, Arc<Callee>> {
+    let children = changes
+        .iter()
+        .flat_map(|change| change.table.referenced_by.iter().chain([&change.table.oid]));
     let children: Set<u32> = children.copied().collect();
     let mut checks = Map::new();
     for child in children.into_iter().filter_map(|oid| context.catalog.table_by_oid(oid)) {

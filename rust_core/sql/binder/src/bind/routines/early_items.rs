@@ -20,8 +20,8 @@ pub(super) fn start_first(binder: &mut Binder<'_>, statement: &mut Query) {
     }
     let mut early = Set::new();
     for_all_queries(statement, &mut |query| {
-        let plain = query.with.iter().filter(|it| it.recursion.is_none());
-        early.extend(plain.filter(|it| is_row_of_calls(&it.query)).map(|it| it.number));
+        let plain = query.with.iter().filter(|cte| cte.recursion.is_none());
+        early.extend(plain.filter(|cte| is_row_of_calls(&cte.query)).map(|cte| cte.number));
         if !matches!(query.from[..], [JoinTree::Join { .. }] | [_, _, ..]) {
             return;
         }
@@ -33,8 +33,8 @@ pub(super) fn start_first(binder: &mut Binder<'_>, statement: &mut Query) {
                 && nested.outer.is_empty()
                 && is_row_of_calls(&nested.query)
             {
-                let number = binder.next_common;
-                binder.next_common += 1;
+                let number = binder.range_table.next_cte;
+                binder.range_table.next_cte += 1;
                 early.insert(number);
                 query.with.push(Cte::new(number, nested.query.clone()));
                 item.rows = Rows::Cte(number);
@@ -72,7 +72,8 @@ fn has_row(binder: &mut Binder<'_>, item: &Derived) -> Expr {
     let columns = item.types.iter().map(|ty| column("", *ty, -1)).collect();
     let reader = JoinTree::Derived(Box::new(binder.derived("", item.rows.clone(), columns)));
     let nested = Nested::of(Query::select(vec![reader], vec![Target::of(Expr::truth(true))]));
-    let subquery = Subquery { number: binder.next_subquery, kind: SubqueryKind::Scalar, nested };
-    binder.next_subquery += 1;
+    let subquery =
+        Subquery { number: binder.range_table.next_subquery, kind: SubqueryKind::Scalar, nested };
+    binder.range_table.next_subquery += 1;
     Expr::condition(ExprKind::Subquery(Box::new(subquery)))
 }

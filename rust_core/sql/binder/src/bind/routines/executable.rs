@@ -8,8 +8,8 @@ use phantom_statement::routine::{Callee, Shape};
 use phantom_types::signature::Volatility;
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use crate::bind::Binder;
 use crate::bind::stored::checks;
+use crate::bind::{Binder, TypedExpr, exprs_of};
 
 /// A call as an expression that the executor can evaluate; `None` if the session should run it.
 ///
@@ -19,23 +19,26 @@ pub(super) fn executable_call(
     binder: &mut Binder<'_>,
     name: &[&str],
     callee: &Arc<Callee>,
-    arguments: &[Expr],
+    arguments: &[TypedExpr],
 ) -> Result<Option<Expr>> {
     let routine = callee.routine().expect("a call names a routine");
     if binder.routines.is_printed {
-        let kind = ExprKind::Pure(Arc::new(super::pure::empty(routine)), arguments.to_vec());
+        let kind =
+            ExprKind::Pure(Arc::new(super::pure::empty(routine)), exprs_of(arguments.to_vec()));
         return Ok(Some(Expr { kind, ty: callee.columns[0].ty, typmod: NO_TYPMOD }));
     }
     let is_immutable = routine.volatility == Volatility::Immutable;
-    let clause = binder.level.no_aggregates_in.filter(|_| binder.is_kept());
-    let is_stored = clause.is_some_and(|it| it != checks::WHERE);
+    let clause = binder.level.no_aggregates_in.filter(|_| binder.level.is_table_expression());
+    let is_stored = clause.is_some_and(|clause| clause != checks::WHERE);
     if is_stored && !is_immutable {
         // Otherwise the caller refuses it, in the words of its clause.
         return Ok(super::zones::immutable_by_body(binder, callee, arguments));
     }
     // The only column of a body in SQL may be the result, or its only field.
     let result = binder.context.catalog.user_type_by_oid(callee.columns[0].ty.0);
-    if clause.is_none() && result.is_some_and(|it| it.ty().is_composite() && it.columns.len() == 1)
+    if clause.is_none()
+        && result
+            .is_some_and(|user_type| user_type.ty().is_composite() && user_type.columns.len() == 1)
     {
         return Ok(None);
     }
@@ -44,10 +47,10 @@ pub(super) fn executable_call(
     }
     // The session reports better errors, so it runs the calls that a statement makes only once.
     let is_repeated = clause.is_some()
-        || binder.is_default()
+        || binder.level.is_default()
         || !binder.routines.inlining.is_empty()
-        || arguments.iter().any(Expr::reads_columns);
-    let is_scalar = callee.parameters.iter().all(|it| matches!(it, Shape::Scalar(..)));
+        || arguments.iter().any(|argument| argument.reads_columns());
+    let is_scalar = callee.parameters.iter().all(|shape| matches!(shape, Shape::Scalar(..)));
     let may_be_pure = is_repeated && is_scalar && callee.columns[0].ty != TypeId::VOID;
     let mut found = None;
     if may_be_pure && is_immutable {
@@ -71,9 +74,9 @@ pub(super) fn executable_call(
 
 /// Records the privilege for a call. In the body of an aggregate, its owner needs it.
 pub(super) fn require_execute(binder: &mut Binder<'_>, routine: u32) {
-    if let by @ Some(_) = binder.variables().and_then(|it| it.aggregate_owner) {
+    if let by @ Some(_) = binder.variables().and_then(|variables| variables.aggregate_owner) {
         binder.seen.others.push(Need { by, ..Need::execute(routine) });
-    } else if !binder.is_kept() {
+    } else if !binder.level.is_table_expression() {
         // The expressions of a table are bound for every statement, also for those that only read it.
         binder.seen.routines.insert(routine);
     }

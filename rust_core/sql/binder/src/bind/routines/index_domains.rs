@@ -30,11 +30,14 @@ pub fn check_retyped_indexes(
     retyped: &[u16],
 ) -> Result<()> {
     let has_domain = |attnum: u16| {
-        retyped.contains(&attnum) && table.column(attnum).is_some_and(|it| it.domain.is_some())
+        retyped.contains(&attnum)
+            && table.column(attnum).is_some_and(|column| column.domain.is_some())
     };
     for index in &table.indexes {
-        let keys = index.expressions.iter().map(|it| (&it.formula, EXPRESSIONS));
-        for (formula, clause) in keys.chain(index.condition.iter().map(|it| (it, PREDICATES))) {
+        let keys = index.expressions.iter().map(|key| (&key.formula, EXPRESSIONS));
+        for (formula, clause) in
+            keys.chain(index.condition.iter().map(|formula| (formula, PREDICATES)))
+        {
             if formula.columns().into_iter().any(has_domain)
                 && let (_, Some(refusal)) = bound_with_refusal(binder, table, formula, clause)?
             {
@@ -60,15 +63,12 @@ fn bound_with_refusal(
 }
 
 /// The checks of a table's new rows: one for each unique index or exclusion constraint that ignores a domain.
-pub(in crate::bind) fn key_checks(
-    binder: &mut Binder<'_>,
-    table: &Arc<Table>,
-) -> Result<Vec<Checked>> {
+pub(crate) fn key_checks(binder: &mut Binder<'_>, table: &Arc<Table>) -> Result<Vec<Checked>> {
     let mut all = Vec::new();
     for index in &table.indexes {
         let is_enforced =
             index.is_unique || index.deferrable.is_some() || index.exclusion.is_some();
-        if binder.tracks_domains
+        if binder.context.catalog.has_domains()
             && is_enforced
             && let Some(differs) = key_differs(binder, table, index, differs_with_domains)?
         {
@@ -79,7 +79,7 @@ pub(in crate::bind) fn key_checks(
 }
 
 /// The checks of the new rows of an INSERT with ON CONFLICT: one for each index to which the writer could give another key.
-pub(in crate::bind) fn conflict_checks(
+pub(crate) fn conflict_checks(
     binder: &mut Binder<'_>,
     table: &Arc<Table>,
     command: &Command,
@@ -91,7 +91,7 @@ pub(in crate::bind) fn conflict_checks(
     {
         return Ok(all);
     }
-    for index in table.indexes.iter().filter(|it| it.is_unique || it.exclusion.is_some()) {
+    for index in table.indexes.iter().filter(|index| index.is_unique || index.exclusion.is_some()) {
         if (insert.arbiters.is_empty() || insert.arbiters.contains(&index.oid))
             && let Some(differs) = key_differs(binder, table, index, differs_for_writer)?
         {

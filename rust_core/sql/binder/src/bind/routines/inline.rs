@@ -11,29 +11,29 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SubLinkType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_catalog::Routine;
+use phantom_catalog::{Declared, Routine};
 use phantom_ir::bound::{Branching, DERIVED, Expr, ExprKind};
 use phantom_memory::Meter;
-use phantom_optimizer::simplify::fold;
-use phantom_optimizer::simplify::fold::is_repeatable;
+use phantom_optimizer::simplify::fold::{self, is_repeatable};
 use phantom_statement::internal_requests::is_internal_request;
 use phantom_statement::is_asked;
 use phantom_statement::routine::program::{Op, Query, Sql, Target};
 use phantom_statement::routine::{Callee, Loaded, Shape};
 use phantom_statement::schema::StepKind;
+use phantom_types::postgres::CastContext;
 use phantom_types::signature::Volatility;
-use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
+use phantom_types::{EvalContext, NO_TYPMOD, TypeId};
 
 use super::CURRENT_SETTING;
+use super::domains::may_choose_overload;
 use super::nested::only_value;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables, is_true};
-use crate::bind::expr::coerce::Context;
-use crate::bind::expr::domains::{domain_of, may_choose_overload};
 use crate::bind::expr::is_null_test;
 use crate::bind::query::rows::rewrite;
-use crate::bind::stored::constants::Origin;
-use crate::bind::{Binder, inner};
+use crate::bind::scope::NamedValue;
+use crate::bind::stored::constants::TextOrigin;
+use crate::bind::{Binder, DeclaredType, TypedExpr, inner, wrapped};
 
 /// The limits on one body: its length in bytes, the instructions on all its paths, and the nodes of an expression.
 const SOURCE_BYTES_MAX: usize = 4 << 10;
@@ -43,13 +43,13 @@ const NODES_MAX: usize = 1_000;
 /// The casts from `smallint` to `integer` and `bigint`, and from `integer` to `bigint`.
 const WIDENING_CASTS: [u32; 3] = [313, 754, 481];
 
-/// The reason to give up. Nobody sees it.
+/// The error that ends an attempt to inline. No client sees it.
 pub(super) fn too_complex() -> Error {
     Error::unsupported("inlining this routine")
 }
 
-/// The value of a SELECT that has only that.
-pub(in crate::bind) fn expression_of(select: &str) -> Result<Node> {
+/// The only target of a SELECT without other clauses.
+pub(crate) fn expression_of(select: &str) -> Result<Node> {
     match phantom_parser::parse(select)?.as_slice() {
         [phantom_parser::Statement { node: Node::SelectStmt(select), .. }] => {
             only_value(select).cloned().ok_or_else(too_complex)
@@ -61,10 +61,10 @@ pub(in crate::bind) fn expression_of(select: &str) -> Result<Node> {
 /// Whether an expression has a call that the session answers once before a statement, and whose answer may differ
 /// from row to row or inside a trigger.
 pub(super) fn needs_session(expr: &Expr) -> bool {
-    expr.any(&mut |it| {
+    expr.any(&mut |node| {
         let is_setting =
-            matches!(&it.kind, ExprKind::Call(oid, _) if CURRENT_SETTING.contains(oid));
-        is_internal_request(it) || is_asked(it) && (!is_setting || it.reads_columns())
+            matches!(&node.kind, ExprKind::Call(oid, _) if CURRENT_SETTING.contains(oid));
+        is_internal_request(node) || is_asked(node) && (!is_setting || node.reads_columns())
     })
 }
 
@@ -74,36 +74,37 @@ impl Binder<'_> {
     pub(super) fn inlined(
         &mut self,
         callee: &Arc<Callee>,
-        arguments: &[Expr],
+        arguments: &[TypedExpr],
         has_its_path: bool,
     ) -> Option<Expr> {
-        let routine =
-            Arc::clone(callee.routine().filter(|it| has_its_path || it.settings.is_empty())?);
+        let routine = Arc::clone(
+            callee.routine().filter(|routine| has_its_path || routine.settings.is_empty())?,
+        );
         let is_scalar = |shape: &Shape| matches!(shape, Shape::Scalar(..));
-        let is_small = |it: &Expr| is_repeatable(it) && it.size() <= NODES_MAX;
+        let is_small = |value: &TypedExpr| is_repeatable(value) && value.size() <= NODES_MAX;
         let ty = callee.columns.first()?.ty;
         if !callee.parameters.iter().all(is_scalar)
             || !arguments.iter().all(is_small)
             || ty == TypeId::VOID
             // The body would see the domains of the variables that a pure routine passes to it.
-            || self.routines.applies_domains && arguments.iter().any(|it| domain_of(self, it).is_some())
+            || self.routines.applies_domains && arguments.iter().any(|argument| argument.declared != DeclaredType::Base)
         {
             return None;
         }
         let is_aggregated = arguments
             .iter()
-            .any(|it| it.any(&mut |it| matches!(it.kind, ExprKind::AggregateRef(_))));
+            .any(|value| value.any(&mut |node| matches!(node.kind, ExprKind::AggregateRef(_))));
         // A body's reads must not share the exemptions of a step.
-        let is_restricted = self.step_kind().is_some_and(StepKind::covers_all_rows)
-            || self.is_kept()
-            || self.is_default()
+        let is_restricted = self.context.step_kind().is_some_and(StepKind::covers_all_rows)
+            || self.level.is_table_expression()
+            || self.level.is_default()
             || matches!(self.level.no_aggregates_in, Some("LIMIT" | "OFFSET" | "CALL arguments"));
         let may_read =
             routine.volatility != Volatility::Volatile && !is_aggregated && !is_restricted;
 
-        // The body is a query level with aggregates of its own, so the caller's pass as columns.
-        let stand_in = DERIVED + self.next_derived;
-        self.next_derived += u16::from(is_aggregated);
+        // The body is a query level with aggregates of its own, so the caller's aggregates become columns.
+        let stand_in = DERIVED + self.range_table.next_derived;
+        self.range_table.next_derived += u16::from(is_aggregated);
         let as_column = |kind: &ExprKind| match *kind {
             ExprKind::AggregateRef(at) => {
                 Some(ExprKind::Column { relation: stand_in, attnum: at + 1 })
@@ -113,9 +114,9 @@ impl Binder<'_> {
         let mut value = self.try_inlining(callee, |binder, loaded| {
             let mut given = arguments.to_vec();
             for argument in &mut given {
-                rewrite(argument, &as_column);
+                rewrite(&mut argument.expr, &as_column);
             }
-            let body = Symbolic::called_with(loaded, given.iter().cloned());
+            let body = SymbolicBody::called_with(loaded, given.iter().cloned());
             let value = if loaded.is_sql {
                 binder.sql_body(&body, ty)?
             } else {
@@ -123,7 +124,9 @@ impl Binder<'_> {
             };
             // Only a body in SQL may skip an argument's error, as when PostgreSQL inlines it.
             let keeps_errors = loaded.is_sql
-                || given.iter().all(|it| !may_fail(it) || always_evaluates(&value, it));
+                || given
+                    .iter()
+                    .all(|argument| !may_fail(argument) || always_evaluates(&value, argument));
             // Likewise, PostgreSQL folds the constants of a body only if it inlines that.
             let is_folded_there = loaded.is_sql && !routine.is_strict && !value.has_subquery();
             let is_allowed = keeps_errors
@@ -155,8 +158,9 @@ impl Binder<'_> {
         let is_plain = !routine.is_security_definer || routines.definer == Some(routine.oid);
         let fits = routine.source.len() <= SOURCE_BYTES_MAX
             && routines.may_enter(routine.oid)
-            && phantom_parser::check_depth_of([self.text, &routine.source].into_iter()).is_ok();
-        // An inlined body would see the domains of its arguments, and not those of its parameters.
+            && phantom_parser::check_depth_of([self.context.text, &routine.source].into_iter())
+                .is_ok();
+        // An overload may depend on the domain of a parameter, which only the interpreter applies.
         if !is_plain || !fits || may_choose_overload(self.context.catalog, routine) {
             return None;
         }
@@ -166,41 +170,41 @@ impl Binder<'_> {
 
         // Save the binder's state, to restore it if inlining fails.
         let before = (
-            self.relations.len(),
+            self.range_table.tables.len(),
             self.seen.views.len(),
-            self.copied,
+            self.range_table.copied,
             self.dependencies.is_single_use,
         );
         let needed = self.seen.routines.clone();
 
-        // The variables of an inlined body keep the domains of their values, which its calls must not apply.
+        // An inlined body has no variables with domains, so its calls must not apply any.
         let applies_domains = std::mem::take(&mut self.routines.applies_domains);
         let inlined = self
             .load(callee, None)
             .ok()
-            .filter(|it| !it.has_domains())
+            .filter(|loaded| !loaded.has_domains())
             .and_then(|loaded| inline(self, &loaded).ok());
         self.routines.applies_domains = applies_domains;
         self.routines.inlining.pop();
         if inlined.is_none() {
-            self.relations.truncate(before.0);
+            self.range_table.tables.truncate(before.0);
             self.seen.owners.retain(|relation, _| usize::from(*relation) < before.0);
-            self.named_with_only.retain(|relation| usize::from(*relation) < before.0);
+            self.range_table.named_with_only.retain(|relation| usize::from(*relation) < before.0);
             self.seen.views.truncate(before.1);
             self.seen.routines = needed;
-            (self.copied, self.dependencies.is_single_use) = (before.2, before.3);
+            (self.range_table.copied, self.dependencies.is_single_use) = (before.2, before.3);
         }
         inlined
     }
 
     /// The value of a body in SQL that is one SELECT of one column.
-    pub(super) fn sql_body(&mut self, body: &Symbolic<'_>, ty: TypeId) -> Result<Expr> {
+    pub(super) fn sql_body(&mut self, body: &SymbolicBody<'_>, ty: TypeId) -> Result<Expr> {
         let [first, _] = body.loaded.program.code.as_slice() else { return Err(too_complex()) };
         let Op::ReturnQuery { query: Query::Static { sql } } = &first.op else {
             return Err(too_complex());
         };
         let Some(Node::SelectStmt(mut select)) =
-            phantom_parser::parse(&sql.text)?.pop().map(|it| it.node)
+            phantom_parser::parse(&sql.text)?.pop().map(|statement| statement.node)
         else {
             return Err(too_complex());
         };
@@ -212,26 +216,27 @@ impl Binder<'_> {
                 val: Some(Val::Ival(protobuf::Integer { ival: 1 })),
                 ..Default::default()
             };
-            let is_one = |it: &Node| matches!(it, Node::AConst(it) if it.val == one.val);
+            let is_one =
+                |node: &Node| matches!(node, Node::AConst(constant) if constant.val == one.val);
             if !select.locking_clause.is_empty()
                 || !inner(select.limit_count.as_deref()).is_none_or(is_one)
             {
                 return Err(too_complex());
             }
-            select.limit_count = Some(Box::new(protobuf::Node { node: Some(Node::AConst(one)) }));
+            select.limit_count = Some(Box::new(wrapped(Node::AConst(one))));
             select.limit_option = protobuf::LimitOption::Count.into();
             Node::SubLink(Box::new(protobuf::SubLink {
                 sub_link_type: SubLinkType::ExprSublink.into(),
-                subselect: Some(Box::new(protobuf::Node { node: Some(Node::SelectStmt(select)) })),
+                subselect: Some(Box::new(wrapped(Node::SelectStmt(select)))),
                 ..Default::default()
             }))
         };
         let value = self.isolated(Some(body.variables(sql)), |binder| {
             if body.loaded.callee.is_stored() {
-                binder.origin = Origin::Stored;
+                binder.source.origin = TextOrigin::Stored;
             }
             let value = binder.expr(&value)?;
-            binder.coerce(value, ty, NO_TYPMOD, Context::Assignment, -1)
+            binder.coerce(value.expr, ty, NO_TYPMOD, CastContext::Assignment, -1)
         })?;
         // The result of a function has no modifier, and is no reference to a column.
         Ok(Expr { kind: ExprKind::Relabel(Box::new(value)), ty, typmod: NO_TYPMOD })
@@ -258,16 +263,18 @@ pub(super) fn may_fail(expr: &Expr) -> bool {
 /// Whether each evaluation of an expression reaches a part of it.
 pub(super) fn always_evaluates(expr: &Expr, part: &Expr) -> bool {
     let reached = if expr.branching() == Branching::None { usize::MAX } else { 1 };
-    expr == part || expr.operands().into_iter().take(reached).any(|it| always_evaluates(it, part))
+    expr == part
+        || expr.operands().into_iter().take(reached).any(|expr| always_evaluates(expr, part))
 }
 
 /// Makes the value of a STRICT function NULL if an argument is.
-pub(super) fn strict(routine: &Routine, arguments: &[Expr], value: Expr) -> Expr {
+pub(super) fn strict(routine: &Routine, arguments: &[TypedExpr], value: Expr) -> Expr {
     if !routine.is_strict || arguments.is_empty() {
         return value;
     }
-    let lacks =
-        Expr::condition(ExprKind::Or(arguments.iter().cloned().map(is_null_test).collect()));
+    let lacks = Expr::condition(ExprKind::Or(
+        arguments.iter().map(|argument| is_null_test(argument.expr.clone())).collect(),
+    ));
     either(lacks, Expr::null(value.ty), value)
 }
 
@@ -283,7 +290,7 @@ pub(super) fn either(condition: Expr, yes: Expr, no: Expr) -> Expr {
 
 /// A body in PL/pgSQL whose variables hold expressions.
 #[derive(Clone)]
-pub(super) struct Symbolic<'l> {
+pub(super) struct SymbolicBody<'l> {
     pub loaded: &'l Loaded,
     /// The value of each slot.
     pub values: Vec<VariableValue>,
@@ -294,36 +301,41 @@ pub(super) struct Symbolic<'l> {
 /// Stands for a value that must not be read again.
 const SPENT: ExprKind = ExprKind::Previous;
 
-impl<'l> Symbolic<'l> {
+impl<'l> SymbolicBody<'l> {
     /// A body whose variables are all NULL.
     pub fn new(loaded: &'l Loaded) -> Self {
         let null = |shape: &Option<Shape>| match shape {
-            Some(Shape::Scalar(ty, _)) => VariableValue::Scalar(Expr::null(*ty)),
+            Some(Shape::Scalar(ty, _)) => VariableValue::Scalar(Expr::null(*ty).into()),
             Some(Shape::Row(fields)) => VariableValue::Row(RowValue::null(fields)),
             _ => VariableValue::Unassigned,
         };
         let mut values: Vec<VariableValue> = loaded.declared.iter().map(null).collect();
         if let Some(found) = loaded.program.special("found") {
-            values[found] = VariableValue::Scalar(Expr::constant(Datum::Bool(false), TypeId::BOOL));
+            values[found] = VariableValue::Scalar(Expr::truth(false).into());
         }
         Self { loaded, values, budget: std::rc::Rc::new(INSTRUCTIONS_MAX.into()) }
     }
 
-    /// A body whose input parameters have these values.
-    pub fn called_with(loaded: &'l Loaded, arguments: impl Iterator<Item = Expr>) -> Self {
+    /// A body whose input parameters have these values. Only a polymorphic one takes its argument's declared type.
+    pub fn called_with(loaded: &'l Loaded, arguments: impl Iterator<Item = TypedExpr>) -> Self {
         let mut body = Self::new(loaded);
         for (slot, argument) in loaded.inputs.iter().zip(arguments) {
-            body.values[*slot] = VariableValue::Scalar(argument);
+            let parameter =
+                loaded.callee.routine().and_then(|routine| routine.parameters.get(*slot));
+            let is_polymorphic = parameter
+                .is_some_and(|parameter| matches!(parameter.declared, Declared::Polymorphic(_)));
+            body.values[*slot] =
+                VariableValue::Scalar(if is_polymorphic { argument } else { argument.expr.into() });
         }
         body
     }
 
     pub(super) fn variables(&self, sql: &Sql) -> Variables {
-        let readable = |value: &Expr| {
+        let readable = |value: &TypedExpr| {
             if is_repeatable(value) {
                 value.clone()
             } else {
-                Expr { kind: SPENT, ty: value.ty, typmod: value.typmod }
+                Expr { kind: SPENT, ty: value.ty, typmod: value.typmod }.into()
             }
         };
         let held = |held: &VariableValue| match held {
@@ -334,7 +346,10 @@ impl<'l> Symbolic<'l> {
                 values: row
                     .values
                     .iter()
-                    .map(|(name, value)| (name.clone(), readable(value)))
+                    .map(|field| NamedValue {
+                        name: field.name.clone(),
+                        value: readable(&field.value),
+                    })
                     .collect(),
             }),
             VariableValue::Unassigned => VariableValue::Unassigned,
@@ -355,17 +370,19 @@ impl<'l> Symbolic<'l> {
         binder: &mut Binder<'_>,
         sql: &Sql,
         wanted: Option<(TypeId, i32)>,
-    ) -> Result<Expr> {
+    ) -> Result<TypedExpr> {
         let node = &expression_of(&format!("SELECT {}", sql.text))?;
         let value = binder.isolated(Some(self.variables(sql)), |binder| {
             // A bare literal is read when it is converted, which must not depend on the caller's text.
             let value = binder.expr(node)?;
             match wanted {
-                Some((ty, typmod)) => binder.assigned_value(value, ty, typmod),
-                None => binder.settle(value, -1),
+                Some((ty, typmod)) => {
+                    binder.assigned_value(value.expr, ty, typmod).map(TypedExpr::from)
+                }
+                None => binder.settle_typed(value, -1),
             }
         })?;
-        let is_unfit = value.any(&mut |it| it.kind == SPENT)
+        let is_unfit = value.any(&mut |node| node.kind == SPENT)
             || value.has_subquery()
             || value.has_call()
             || needs_session(&value);
@@ -382,7 +399,8 @@ impl<'l> Symbolic<'l> {
         let (wanted, at) = match (&self.loaded.declared[*slot], field) {
             (Some(Shape::Scalar(ty, typmod)), None) => (Some((*ty, *typmod)), None),
             (Some(Shape::Row(fields)), Some(name)) => {
-                let at = fields.iter().position(|it| it.name == *name).ok_or_else(too_complex)?;
+                let at =
+                    fields.iter().position(|field| field.name == *name).ok_or_else(too_complex)?;
                 (Some((fields[at].ty, fields[at].typmod)), Some(at))
             }
             (None, None) if sql.is_some() => (None, None),
@@ -390,18 +408,18 @@ impl<'l> Symbolic<'l> {
         };
         let value = match (sql, wanted) {
             (Some(sql), _) => self.value(binder, sql, wanted)?,
-            (None, wanted) => Expr::null(wanted.ok_or_else(too_complex)?.0),
+            (None, wanted) => Expr::null(wanted.ok_or_else(too_complex)?.0).into(),
         };
         // A value that is only kept in a variable might never be computed, so it must have no effect and no error.
-        let is_kept = at.is_some() && Some(*slot) == self.loaded.program.special("new");
+        let is_field_of_new = at.is_some() && Some(*slot) == self.loaded.program.special("new");
         if !subscripts.is_empty()
             || self.loaded.program.variables[*slot].not_null
-            || !is_kept && may_fail(&value)
+            || !is_field_of_new && may_fail(&value)
         {
             return Err(too_complex());
         }
         match (&mut self.values[*slot], at) {
-            (VariableValue::Row(row), Some(at)) if row.is_present() => row.values[at].1 = value,
+            (VariableValue::Row(row), Some(at)) if row.is_present() => row.values[at].value = value,
             (held, None) => *held = VariableValue::Scalar(value),
             _ => return Err(too_complex()),
         }
@@ -412,14 +430,15 @@ impl<'l> Symbolic<'l> {
     fn returned(&self, binder: &mut Binder<'_>, sql: &Sql) -> Result<Vec<Expr>> {
         let callee = &self.loaded.callee;
         if let ([column], false) = (&*callee.columns, callee.is_row) {
-            return Ok(vec![self.value(binder, sql, Some((column.ty, NO_TYPMOD)))?]);
+            return Ok(vec![self.value(binder, sql, Some((column.ty, NO_TYPMOD)))?.expr]);
         }
         let name = sql.text.trim().to_ascii_lowercase();
-        let slot = self.loaded.program.visible(sql.scope).into_iter().find(|(it, _)| *it == name);
+        let slot =
+            self.loaded.program.visible(sql.scope).into_iter().find(|(known, _)| *known == name);
         let is_special = |slot: &usize| Some(*slot) == self.loaded.program.special(&name);
         match slot.and_then(|(_, slot)| slot).filter(is_special).map(|slot| &self.values[slot]) {
             Some(VariableValue::Row(row)) if row.is_present() => {
-                Ok(row.values.iter().map(|(_, it)| it.clone()).collect())
+                Ok(row.values.iter().map(|field| field.value.expr.clone()).collect())
             }
             _ => Err(too_complex()),
         }
@@ -441,8 +460,8 @@ impl<'l> Symbolic<'l> {
                 Op::Return { value: Some(value) } => return self.returned(binder, value),
                 Op::Branch { condition, when, to } if *to >= at => {
                     let mut condition =
-                        self.value(binder, condition, Some((TypeId::BOOL, NO_TYPMOD)))?;
-                    binder.assign_each([&mut condition])?;
+                        self.value(binder, condition, Some((TypeId::BOOL, NO_TYPMOD)))?.expr;
+                    binder.collations().assign_each([&mut condition])?;
                     fold::fold(&mut condition, binder.context.eval)?;
 
                     // A constant condition selects one branch.

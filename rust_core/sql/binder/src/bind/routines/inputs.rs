@@ -6,15 +6,15 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_ir::bound::{
     Command, Expr, ExprKind, JoinTree, PARAMETERS_MAX, Query, Rows, Target, call_position,
 };
+use phantom_statement::routine::staged::Input;
 use phantom_types::TypeId;
 
 use super::staged::value_part;
 use crate::bind::Binder;
 use crate::bind::rewrite::try_inside;
-use phantom_statement::routine::staged::Input;
 
 /// The inputs of a plan under construction.
-pub(super) struct Hoisting<'b, 'a> {
+pub(super) struct InputHoister<'b, 'a> {
     binder: &'b mut Binder<'a>,
     inputs: Vec<Input>,
     /// The types of the statement's parameters, and then those of the inputs.
@@ -73,7 +73,7 @@ pub(super) fn try_operands(
     result
 }
 
-impl<'b, 'a> Hoisting<'b, 'a> {
+impl<'b, 'a> InputHoister<'b, 'a> {
     pub fn new(binder: &'b mut Binder<'a>, parameters: Vec<TypeId>) -> Self {
         Self { binder, inputs: Vec::new(), parameters, constants: Vec::new() }
     }
@@ -91,7 +91,10 @@ impl<'b, 'a> Hoisting<'b, 'a> {
                 self.store(&mut condition, &guards)?;
                 guards.push(condition);
             }
-            query.targets.iter_mut().try_for_each(|it| self.hoist(&mut it.expr, &mut guards))?;
+            query
+                .targets
+                .iter_mut()
+                .try_for_each(|target| self.hoist(&mut target.expr, &mut guards))?;
             query.filter = Expr::all(guards);
         }
 
@@ -105,8 +108,10 @@ impl<'b, 'a> Hoisting<'b, 'a> {
                 self.inputs.push(input);
                 row.iter_mut().try_for_each(|value| self.make_parameter(value))?;
             }
-            let policies = query.checks.iter_mut().filter(|it| it.event().is_some());
-            policies.map(|it| &mut it.condition).try_for_each(|it| self.hoist_stable(it))?;
+            let policies = query.checks.iter_mut().filter(|check| check.event().is_some());
+            policies
+                .map(|check| &mut check.condition)
+                .try_for_each(|expr| self.hoist_stable(expr))?;
         }
         Ok(())
     }
@@ -124,12 +129,15 @@ impl<'b, 'a> Hoisting<'b, 'a> {
         changes_settings: bool,
         is_reached: bool,
     ) -> Result<()> {
-        let ends = query.windows.iter_mut().flat_map(|it| [&mut it.frame.start, &mut it.frame.end]);
+        let ends = query
+            .windows
+            .iter_mut()
+            .flat_map(|window| [&mut window.frame.start, &mut window.frame.end]);
         let counts = ends
             .filter_map(|end| end.offset_mut())
             .chain(&mut query.offset)
             .chain(&mut query.limit);
-        for count in counts.filter(|it| it.has_call()) {
+        for count in counts.filter(|expr| expr.has_call()) {
             if count.reads_columns() {
                 return Err(Error::unsupported(
                     "a routine with an outer query's column in LIMIT, OFFSET or a window frame",
@@ -151,7 +159,9 @@ impl<'b, 'a> Hoisting<'b, 'a> {
                 Some(Expr { kind: ExprKind::And(of), .. }) => of.as_mut_slice(),
                 filter => filter.as_mut_slice(),
             };
-            for condition in conditions.iter_mut().filter(|it| is_reached || it.reads_columns()) {
+            for condition in
+                conditions.iter_mut().filter(|condition| is_reached || condition.reads_columns())
+            {
                 self.hoist_stable(condition)?;
             }
         }
@@ -177,18 +187,18 @@ impl<'b, 'a> Hoisting<'b, 'a> {
             .take(call.types.len())
             .map(|attnum| ExprKind::Column { relation: derived.relation, attnum });
         let returns_all =
-            is_plain && columns.eq(query.targets.iter().map(|it| it.expr.kind.clone()));
+            is_plain && columns.eq(query.targets.iter().map(|target| target.expr.kind.clone()));
         let Some(callable) = call_position(call.procedure).filter(|_| is_procedure || returns_all)
         else {
             return Ok(None);
         };
-        call.arguments.iter_mut().try_for_each(|it| self.hoist(it, &mut Vec::new()))?;
+        call.arguments.iter_mut().try_for_each(|argument| self.hoist(argument, &mut Vec::new()))?;
         self.input(Some(callable), call.arguments.clone(), &[]).map(Some)
     }
 
     /// Hoists the calls of an expression without columns, which is evaluated if all `guards` are true.
     fn hoist(&mut self, expr: &mut Expr, guards: &mut Vec<Expr>) -> Result<()> {
-        if let Some(last_call) = expr.operands().iter().rposition(|it| it.has_call()) {
+        if let Some(last_call) = expr.operands().iter().rposition(|expr| expr.has_call()) {
             let branching = expr.branching();
             let outer_guards = guards.len();
             let mut position = 0;

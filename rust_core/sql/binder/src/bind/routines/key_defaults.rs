@@ -15,7 +15,7 @@ use crate::bind::stored::parsed;
 
 /// The table whose default SET DEFAULT gives a column, and the column's number there. For a key that a partition has
 /// inherited, that is the table which declares the key.
-pub(in crate::bind) fn declaring_table<'c>(
+pub(crate) fn declaring_table<'c>(
     catalog: &'c CatalogSnapshot,
     table: &'c Arc<Table>,
     column: u16,
@@ -30,16 +30,12 @@ pub(in crate::bind) fn declaring_table<'c>(
 }
 
 /// Whether one of a key's actions is SET DEFAULT.
-pub(in crate::bind) fn sets_default(key: &ForeignKey) -> bool {
+pub(crate) fn sets_default(key: &ForeignKey) -> bool {
     [key.on_delete, key.on_update].contains(&Referential::SetDefault)
 }
 
 /// Whether the default of a referencing column is computed.
-pub(in crate::bind) fn is_computed(
-    catalog: &CatalogSnapshot,
-    table: &Arc<Table>,
-    column: u16,
-) -> bool {
+pub(crate) fn is_computed(catalog: &CatalogSnapshot, table: &Arc<Table>, column: u16) -> bool {
     let (table, column) = declaring_table(catalog, table, column);
     let default = table.column(column).and_then(|column| {
         let of_domain = || catalog.user_type_by_oid(column.domain?)?.base()?.default.as_ref();

@@ -4,21 +4,20 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, TypeName};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
-use phantom_catalog::Collation;
-use phantom_catalog::{Declared, Language, Mode, Routine, Table};
+use phantom_catalog::{Collation, Declared, Language, Mode, Routine, Table};
 use phantom_ir::bound::{Expr, ExprKind};
-use phantom_types::TypeId;
-
-use crate::bind::access::check_usage;
-use crate::bind::expr::collation;
-use crate::bind::expr::domains;
-use crate::bind::names::qualified;
-use crate::bind::stored::{domain_rules, parsed};
-use crate::bind::{Binder, strings_of};
 use phantom_statement::routine::program::{
     Conflict, Instruction, Kind, Op, Program, Query, Variable,
 };
 use phantom_statement::routine::{Callee, Code, Loaded, Shape, fields_of, no_field};
+use phantom_types::TypeId;
+
+use super::domains;
+use crate::bind::access::check_usage;
+use crate::bind::expr::collation;
+use crate::bind::names::qualified;
+use crate::bind::stored::{domain_rules, parsed};
+use crate::bind::{BindContext, Binder, DeclaredType, Resolver, TypedExpr, strings_of, wrapped};
 
 /// The program of a body in SQL: it runs each statement, and returns the rows of the last.
 fn program_of_sql(routine: &Routine, callee: &Callee) -> Result<Program> {
@@ -28,7 +27,7 @@ fn program_of_sql(routine: &Routine, callee: &Callee) -> Result<Program> {
     for parameter in routine.inputs() {
         program.declare(parameter.name.as_deref().unwrap_or_default(), Kind::Parameter);
     }
-    let is_void = !callee.is_row && callee.columns.iter().all(|it| it.ty == TypeId::VOID);
+    let is_void = !callee.is_row && callee.columns.iter().all(|field| field.ty == TypeId::VOID);
     let statements =
         phantom_parser::parse(&routine.source).map_err(|error| error.with_position(0))?;
     for (line, statement) in (1..).zip(&statements) {
@@ -67,7 +66,7 @@ fn discarding(query: Query) -> Op {
 }
 
 /// The stored program of a routine in PL/pgSQL.
-pub(in crate::bind) fn program_of(routine: &Routine) -> Result<Program> {
+pub(crate) fn program_of(routine: &Routine) -> Result<Program> {
     let json = routine.program.as_deref().ok_or_else(|| {
         let message = format!("the body of {} {} has a syntax error", routine.kind(), routine.name);
         Error::new(sqlstate::SYNTAX_ERROR, message)
@@ -76,45 +75,83 @@ pub(in crate::bind) fn program_of(routine: &Routine) -> Result<Program> {
     Program::decode(json)
 }
 
-impl Binder<'_> {
+impl BindContext<'_> {
     /// A routine's signature, without its schema if that is in the search path.
     fn name_in_errors(&self, routine: &Routine) -> String {
-        let signature = routine.signature(self.context.catalog);
-        let is_visible = self.context.settings.path().iter().any(|it| **it == *routine.schema);
+        let signature = routine.signature(self.catalog);
+        let is_visible = self.settings.path().iter().any(|schema| **schema == *routine.schema);
         let prefix = format!("{}.", phantom_types::quoted(&routine.schema));
         signature.strip_prefix(&prefix).filter(|_| is_visible).unwrap_or(&signature).to_owned()
     }
+}
 
+impl Resolver<'_> {
+    /// The table or view whose row type a type name means.
+    pub(crate) fn table_named(self, name: &TypeName) -> Option<Arc<Table>> {
+        let words = strings_of(&name.names);
+        let (schema, relation) = qualified(&words, self.context.database()).ok()?;
+        schema.map_or(Ok(()), |schema| check_usage(self, schema)).ok()?;
+        let is_hidden = |table: &Table| {
+            let mut earlier = self.path().into_iter().take_while(|schema| {
+                *schema != table.schema && !phantom_types::is_temporary(&table.schema)
+            });
+            TypeId::from_name(relation).is_some()
+                || earlier.any(|schema| self.context.catalog.user_type(schema, relation).is_some())
+        };
+        let table = self
+            .relation(schema.unwrap_or_default(), relation)
+            .filter(|table| schema.is_some() || !is_hidden(table));
+        table.filter(|table| name.array_bounds.is_empty() && table.sequence.is_none())
+    }
+
+    fn declared_table(self, names: &[String]) -> Result<Arc<Table>> {
+        if let [.., schema, _] = names {
+            check_usage(self, schema)?;
+        }
+        let word = |name: &String| wrapped(Node::String(protobuf::String { sval: name.clone() }));
+        let name = TypeName { names: names.iter().map(word).collect(), ..TypeName::default() };
+        self.table_named(&name).ok_or_else(|| {
+            let message = format!("relation \"{}\" does not exist", names.join("."));
+            Error::new(sqlstate::UNDEFINED_TABLE, message)
+        })
+    }
+}
+
+impl Binder<'_> {
     /// Loads a callee. `compiled` is the program of a DO.
     pub(super) fn load(&mut self, callee: &Arc<Callee>, compiled: Option<&str>) -> Result<Loaded> {
         let routine = callee.routine();
         if let Some(routine) = routine {
             super::bound_names::check(routine, self.context.catalog)?;
         }
-        let is_sql = routine.is_some_and(|it| it.language == Language::Sql);
+        let is_sql = routine.is_some_and(|routine| routine.language == Language::Sql);
         let (program, name) = match (&callee.code, routine) {
-            (_, Some(it)) if is_sql => (program_of_sql(it, callee)?, it.name.clone()),
-            (_, Some(it)) => (program_of(it)?, self.name_in_errors(it)),
+            (_, Some(routine)) if is_sql => {
+                (program_of_sql(routine, callee)?, routine.name.clone())
+            }
+            (_, Some(routine)) => (program_of(routine)?, self.context.name_in_errors(routine)),
             (Code::Condition(text, _), _) => (program_over_rows(text, true), String::new()),
             (Code::Action(text, _), _) => (program_over_rows(text, false), String::new()),
             _ => (Program::decode(compiled.unwrap_or_default())?, "inline_code_block".to_owned()),
         };
         // A body in SQL has no variables for its outputs.
-        let all = routine.into_iter().flat_map(|it| &it.parameters).zip(&callee.parameters);
-        let parameters: Vec<_> = all.filter(|(it, _)| !is_sql || it.mode.is_input()).collect();
+        let all =
+            routine.into_iter().flat_map(|routine| &routine.parameters).zip(&callee.parameters);
+        let parameters: Vec<_> =
+            all.filter(|(parameter, _)| !is_sql || parameter.mode.is_input()).collect();
         let slots = |is: fn(Mode) -> bool| -> Vec<usize> {
             (0..parameters.len()).filter(|at| is(parameters[*at].0.mode)).collect()
         };
         let mut declared: Vec<Option<Shape>> = Vec::with_capacity(program.variables.len());
         let mut domains =
-            self.domain_casts(callee, parameters.iter().map(|(it, _)| it.declared))?;
+            self.domain_casts(callee, parameters.iter().map(|(parameter, _)| parameter.declared))?;
         for (slot, variable) in program.variables.iter().enumerate() {
             let domain = self.declared_domain(variable, &domains)?;
             domains.extend(domain.map(|cast| (slot, cast)));
             let shape = match (parameters.get(slot), domains.get(&slot)) {
                 (_, Some(cast)) => Ok(Some(Shape::of(cast.ty))),
                 (Some((_, shape)), _) => {
-                    Ok(Some((*shape).clone()).filter(|it| *it != Shape::Unassigned))
+                    Ok(Some((*shape).clone()).filter(|shape| *shape != Shape::Unassigned))
                 }
                 _ => self.declared_shape(variable, &declared, callee),
             };
@@ -124,16 +161,19 @@ impl Binder<'_> {
         if declared.len() < parameters.len() {
             return Err(Error::internal("a routine's program lacks its parameters"));
         }
-        let mut results: Vec<Declared> =
-            routine.into_iter().flat_map(|it| it.outputs()).map(|it| it.declared).collect();
-        results.extend(routine.filter(|_| results.is_empty()).map(|it| it.result));
+        let mut results: Vec<Declared> = routine
+            .into_iter()
+            .flat_map(|routine| routine.outputs())
+            .map(|parameter| parameter.declared)
+            .collect();
+        results.extend(routine.filter(|_| results.is_empty()).map(|routine| routine.result));
         let mut result_domains = self.domain_casts(callee, results.iter().copied())?;
         for (at, result) in results.into_iter().enumerate() {
             if let Declared::Scalar(ty) = result
                 && ty.is_composite()
             {
                 result_domains
-                    .extend(domain_rules::parameter_check(self, ty, None)?.map(|it| (at, it)));
+                    .extend(domain_rules::parameter_check(self, ty, None)?.map(|expr| (at, expr)));
             }
         }
         Ok(Loaded {
@@ -168,7 +208,12 @@ impl Binder<'_> {
             {
                 // A NULL may come from an argument, to which an outer join has added it.
                 let value = Expr { kind: ExprKind::Param(0), ..Expr::null(array.ty) };
-                casts.insert(at, array.cast(self, value, false)?);
+                let TypedExpr { expr, declared } = array.cast(self, value, false)?;
+                casts.extend(
+                    declared
+                        .domain()
+                        .map(|oid| (at, domain_rules::unchecked_cast(self.resolver(), expr, oid))),
+                );
             }
         }
         Ok(casts)
@@ -185,7 +230,7 @@ impl Binder<'_> {
                 .ok()
                 .and_then(|name| domain_rules::domain_named(self, &name)?.domain),
             Kind::ColumnType { names } => names.split_last().and_then(|(name, table)| {
-                let table = self.declared_table(table).ok()?;
+                let table = self.resolver().declared_table(table).ok()?;
                 table.column(table.attnum(name)?)?.domain
             }),
             Kind::VariableType { slot, field: None } => return Ok(earlier.get(slot).cloned()),
@@ -203,21 +248,25 @@ impl Binder<'_> {
     ) -> Result<Option<Shape>> {
         let of_field = |shape: &Shape, record: &str, name: &str| {
             let Shape::Row(fields) = shape else { return Err(no_field(record, name)) };
-            let found = fields.iter().find(|it| it.name == name);
-            found.map(|it| Shape::Scalar(it.ty, it.typmod)).ok_or_else(|| no_field(record, name))
+            let found = fields.iter().find(|field| field.name == name);
+            found
+                .map(|field| Shape::Scalar(field.ty, field.typmod))
+                .ok_or_else(|| no_field(record, name))
         };
         Ok(Some(match &variable.kind {
             Kind::Parameter | Kind::Record | Kind::Inferred => return Ok(None),
             Kind::Cursor => Shape::of(TypeId::REFCURSOR),
             Kind::Special => special_shape(&variable.name, callee),
             Kind::Type { text } => self.shape_named(text)?,
-            Kind::RowType { names } => Shape::Row(fields_of(&*self.declared_table(names)?)),
+            Kind::RowType { names } => {
+                Shape::Row(fields_of(&*self.resolver().declared_table(names)?))
+            }
             Kind::ColumnType { names } => {
                 let (name, table) =
                     names.split_last().ok_or_else(|| Error::internal("no column"))?;
-                let table = self.declared_table(table)?;
+                let table = self.resolver().declared_table(table)?;
                 let column = table.attnum(name).and_then(|attnum| table.column(attnum));
-                column.map(|it| Shape::Scalar(it.ty, it.typmod)).ok_or_else(|| {
+                column.map(|column| Shape::Scalar(column.ty, column.typmod)).ok_or_else(|| {
                     let message = format!("invalid type name \"{}%TYPE\"", names.join("."));
                     Error::new(sqlstate::SYNTAX_ERROR, message)
                 })?
@@ -234,7 +283,7 @@ impl Binder<'_> {
     /// The type that a declaration names: that of a value, or the row type of a table.
     fn shape_named(&mut self, text: &str) -> Result<Shape> {
         let name = type_name_of(text)?;
-        match (self.resolve_type(&name), self.table_named(&name)) {
+        match (self.resolve_type(&name), self.resolver().table_named(&name)) {
             (Ok((ty, _)), _) if ty.is_pseudo() || ty == TypeId::UNKNOWN => {
                 Err(Error::unsupported(format!("a variable of type {}", ty.name())))
             }
@@ -242,38 +291,6 @@ impl Binder<'_> {
             (Err(_), Some(table)) => Ok(Shape::Row(fields_of(&table))),
             (Err(error), None) => Err(error),
         }
-    }
-
-    /// The table or view whose row type a type name means.
-    pub(in crate::bind) fn table_named(&self, name: &TypeName) -> Option<Arc<Table>> {
-        let words = strings_of(&name.names);
-        let (schema, relation) = qualified(&words, self.database()).ok()?;
-        schema.map_or(Ok(()), |it| check_usage(self, it)).ok()?;
-        let is_hidden = |table: &Table| {
-            let mut earlier = self.path().into_iter().take_while(|it| {
-                *it != table.schema && !phantom_types::is_temporary(&table.schema)
-            });
-            TypeId::from_name(relation).is_some()
-                || earlier.any(|it| self.context.catalog.user_type(it, relation).is_some())
-        };
-        let table = self
-            .relation(schema.unwrap_or_default(), relation)
-            .filter(|it| schema.is_some() || !is_hidden(it));
-        table.filter(|it| name.array_bounds.is_empty() && it.sequence.is_none())
-    }
-
-    fn declared_table(&self, names: &[String]) -> Result<Arc<Table>> {
-        if let [.., schema, _] = names {
-            check_usage(self, schema)?;
-        }
-        let word = |name: &String| protobuf::Node {
-            node: Some(Node::String(protobuf::String { sval: name.clone() })),
-        };
-        let name = TypeName { names: names.iter().map(word).collect(), ..TypeName::default() };
-        self.table_named(&name).ok_or_else(|| {
-            let message = format!("relation \"{}\" does not exist", names.join("."));
-            Error::new(sqlstate::UNDEFINED_TABLE, message)
-        })
     }
 }
 
@@ -318,10 +335,16 @@ fn field_checks(
     let mut checks = Map::new();
     for (slot, shape) in declared.iter().enumerate() {
         let fields: Vec<_> = match shape {
-            Some(Shape::Row(fields)) => fields.iter().map(|it| (it.ty, it.domain)).collect(),
+            Some(Shape::Row(fields)) => {
+                fields.iter().map(|field| (field.ty, field.domain)).collect()
+            }
             Some(Shape::Scalar(ty, _)) if ty.is_composite() => {
                 let composite = binder.context.catalog.user_type_by_oid(ty.0);
-                composite.iter().flat_map(|it| &it.columns).map(|it| (it.ty, it.domain)).collect()
+                composite
+                    .iter()
+                    .flat_map(|user_type| &user_type.columns)
+                    .map(|column| (column.ty, column.domain))
+                    .collect()
             }
             _ => continue,
         };
@@ -329,9 +352,9 @@ fn field_checks(
             let check = domain_rules::parameter_check(
                 binder,
                 ty,
-                domain.filter(|it| domains::is_known(*it)),
+                DeclaredType::of_domain(domain).domain(),
             )?;
-            checks.extend(check.map(|it| ((slot, at), it)));
+            checks.extend(check.map(|check| ((slot, at), check)));
         }
     }
     Ok(checks)
@@ -345,26 +368,26 @@ fn collations(
     domains: &Map<usize, Expr>,
 ) -> Result<Map<usize, Collation>> {
     // A body of the standard has had its collations since it was created.
-    let is_bound = callee.routine().is_some_and(|it| it.standard_body.is_some());
+    let is_bound = callee.routine().is_some_and(|routine| routine.standard_body.is_some());
     let mut all = Map::new();
     for (slot, variable) in program.variables.iter().enumerate() {
         let words: Vec<&str> = variable.collation.iter().map(String::as_str).collect();
         let own = match &variable.kind {
             _ if !words.is_empty() => Some(collation::named(binder, &words)?),
             Kind::ColumnType { names } => names.split_last().and_then(|(name, table)| {
-                let table = binder.declared_table(table).ok()?;
+                let table = binder.resolver().declared_table(table).ok()?;
                 Some(table.column(table.attnum(name)?)?.collation)
             }),
             Kind::VariableType { slot, field: None } => all.get(slot).copied(),
             _ if is_bound || callee.collation.is_default() => {
-                domains.get(&slot).and_then(|it| collation::of_domain_cast(binder, it))
+                domains.get(&slot).and_then(|expr| collation::of_domain_cast(&binder.context, expr))
             }
             _ => Some(callee.collation),
         };
         let own = own.unwrap_or(Collation::Default);
         // In an inlined body, even the default must replace the collations of the arguments.
         if !own.is_default() || !callee.collation.is_default() {
-            all.insert(slot, collation::resolved(binder, own));
+            all.insert(slot, collation::resolved(&binder.context, own));
         }
     }
     Ok(all)

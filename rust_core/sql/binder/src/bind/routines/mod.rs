@@ -6,6 +6,7 @@
 //! ```text
 //! resolve          named arguments, defaults and results
 //! overloads        the choice among routines of one name
+//! domains          the domains of arguments and results
 //! variables        the variables that a statement can read
 //! inline           bodies that become expressions
 //! nested           the statements and expressions of a body
@@ -33,6 +34,7 @@ mod aggregates;
 pub mod bound_names;
 pub mod built_in;
 mod cascades;
+pub(super) mod domains;
 mod early_items;
 mod executable;
 pub mod index_domains;
@@ -67,22 +69,25 @@ use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_ir::bound::{
-    COSTLY_CALL, Expr, ExprKind, LOOKUP_COST, Nested, Outer, Query, Rows, Subquery, SubqueryKind,
-    Target, call_number, call_position,
+    COSTLY_CALL, Expr, ExprKind, LOOKUP_COST, Nested, Outer, Query, Rows, SubqueryKind, Target,
+    call_number, call_position,
 };
 use phantom_optimizer::simplify::{Values, replace};
 use phantom_statement::Body;
 use phantom_statement::routine::staged::{Callable, Input, Staged, Verb};
 use phantom_statement::routine::{Callee, Code, Fields};
 use phantom_types::TypeId;
-pub(super) use resolve::Resolved;
-use table_rows::TableRows;
-use variables::Variables;
 
 use super::expr::composites::named_row;
-use super::scope::Visible;
+use super::query::nested::BoundSelect;
+use super::row_types::row_of_table;
+use super::scope::NamedValue;
 use super::{Binder, Bound, BoundStatement, inner};
 use crate::bind::query::populated::{after_checks, listed_fields, reads_json};
+use crate::bind::{RangeTable, TypedExpr, exprs_of};
+pub(super) use resolve::ResolvedCall;
+use table_rows::TableRows;
+use variables::Variables;
 
 /// The state of binding one statement, as far as routines are concerned.
 #[derive(Default)]
@@ -129,15 +134,14 @@ pub struct Routines {
     pub locking: Option<phantom_statement::LockingCursor>,
     /// See `Prepared::cursor`.
     pub cursor: Option<phantom_ir::bound::CursorLocks>,
-    /// The domain of each parameter that stands for a variable, if `pg_typeof` may ask for it.
-    pub parameter_domains: Vec<Option<u32>>,
+
     /// For CALL: the position of each output among the arguments.
     outputs: Option<Vec<Option<usize>>>,
     /// Whether the statement depends on routines, so that any change of the catalog may change it.
     pub is_used: bool,
     /// Whether the statement is the action of a foreign key, which writes its table regardless of FORCE ROW LEVEL SECURITY.
     pub is_action: bool,
-    /// Whether the statement is one of any other routine.
+    /// Whether the statement belongs to a routine that a user wrote.
     pub is_in_users_routine: bool,
     /// Whether an expression is bound only to be printed, so that its calls must stay as they are.
     pub is_printed: bool,
@@ -145,20 +149,21 @@ pub struct Routines {
     pub follows_writer: bool,
     /// Whether a stored value is compared with the one for the session's zone and formats, as they were at binding.
     compares_formats: bool,
-    /// Whether it is only explained, so that triggers which the session would fire are left out.
+    /// Whether the statement is only explained, so that triggers which the session would fire are left out.
     pub is_explained: bool,
-    /// Whether it calls `setseed`.
+    /// Whether the statement calls `setseed`.
     sets_seed: bool,
     /// Whether `current_user` and its kin become calls, because the statement may change their values.
     pub calls_identity: bool,
-    /// Whether it is the query of a cursor that WHERE CURRENT OF may name.
+    /// Whether the statement is the query of a cursor that WHERE CURRENT OF may name.
     pub is_named_cursor: bool,
 }
 
 /// The function number of the callee at a position in its statement's list.
 fn number_of(callee: &Callee, position: usize) -> u32 {
-    let cost = callee.routine().and_then(|it| it.hints.cost.as_ref()?.parse::<f64>().ok());
-    let is_costly = cost.is_some_and(|it| it > LOOKUP_COST.into());
+    let cost =
+        callee.routine().and_then(|routine| routine.hints.cost.as_ref()?.parse::<f64>().ok());
+    let is_costly = cost.is_some_and(|cost| cost > LOOKUP_COST.into());
     call_number(position, !callee.is_stable()) | if is_costly { COSTLY_CALL } else { 0 }
 }
 
@@ -177,7 +182,7 @@ impl Routines {
     pub fn make_distinct(&mut self, expr: &mut Expr) {
         expr.for_each_operand_mut(&mut |operand| self.make_distinct(operand));
         if let ExprKind::Call(number, _) = &mut expr.kind
-            && let Some(callee) = self.callee(*number).filter(|it| !it.is_stable()).cloned()
+            && let Some(callee) = self.callee(*number).filter(|callee| !callee.is_stable()).cloned()
         {
             *number = number_of(&callee, self.callees.len());
             self.callees.push(callee);
@@ -194,9 +199,14 @@ impl Routines {
             && !self.inlining.contains(&routine)
     }
 
-    /// Whether the statement is one of a routine, whose variables are its parameters.
+    /// Whether the statement belongs to a routine, whose variables are its parameters.
     pub fn has_variables(&self) -> bool {
         self.variables.is_some()
+    }
+
+    /// Whether any of those variables, or a field of one, may have a domain.
+    pub fn has_domain_variables(&self) -> bool {
+        self.variables.as_ref().is_some_and(Variables::has_domains)
     }
 
     /// The callee of a function number, unless the function is built in.
@@ -237,29 +247,30 @@ impl Binder<'_> {
     pub(super) fn value_of_call(
         &mut self,
         call: &protobuf::FuncCall,
-        resolved: Resolved,
+        resolved: ResolvedCall,
         field: Option<&str>,
-    ) -> Result<Expr> {
-        let table = TableRows::of(self, &resolved);
-        let row_type = table.as_ref().filter(|_| field.is_none()).map(|it| it.table);
+    ) -> Result<TypedExpr> {
+        let table = TableRows::of(&self.context, &self.routines, &resolved);
+        let row_type = row_of_table(&self.level, table.as_ref().map(|rows| rows.table));
         let table = field.and(table);
         let (mut rows, mut columns, is_set, is_row, base) = match (resolved, field) {
-            (Resolved::Rows { call, columns, is_set, is_row, base }, _)
+            (ResolvedCall::Rows { call, columns, is_set, is_row, base }, _)
                 if is_row || field.is_none() =>
             {
                 (call, columns, is_set, is_row, base)
             }
-            (Resolved::Value(value, _), None) => return Ok(value),
+            (ResolvedCall::Value(value, _), None) => return Ok(value),
             (resolved, field) => {
                 let value = self.value_of_call(call, resolved, None)?;
-                return self.field_named(value, field.unwrap_or_default(), call.location);
+                return self.field_named(value.expr, field.unwrap_or_default(), call.location);
             }
         };
         if let Some(table) = &table {
-            table.restore_names(self, &mut columns);
+            table.restore_names(&self.source, &mut columns);
         }
-        let mut names: Vec<_> = columns.iter().map(|it| it.name.clone()).enumerate().collect();
-        names.retain(|(_, name)| field.is_none_or(|it| it == name));
+        let mut names: Vec<_> =
+            columns.iter().map(|column| column.name.clone()).enumerate().collect();
+        names.retain(|(_, name)| field.is_none_or(|field| field == name));
         if let Some(field) = field.filter(|_| names.is_empty()) {
             let message = format!("could not identify column \"{field}\" in record data type");
             return Err(self.error(sqlstate::UNDEFINED_COLUMN, call.location, message));
@@ -273,48 +284,45 @@ impl Binder<'_> {
         if is_whole || is_row && is_set {
             presence::mark_null(self, &mut rows, base)?;
         }
-        let combined = |mut fields: Vec<Visible>| {
-            if is_whole { named_row(fields) } else { fields.swap_remove(0).value }
+        let combined = |mut fields: Vec<NamedValue>| {
+            if is_whole {
+                TypedExpr::new(named_row(fields), row_type)
+            } else {
+                fields.swap_remove(0).value
+            }
         };
         if is_set {
             self.check_set_allowed(call)?;
             self.routines.listed.insert(rows.procedure);
             let mut values = listed_fields(self, call, &rows, &columns)?;
-            let selected = |(at, name): (usize, _)| Visible { name, value: values[at].clone() };
+            let selected = |(at, name): (usize, _)| NamedValue { name, value: values[at].clone() };
             let value = combined(names.iter().cloned().map(selected).collect());
             if !is_whole && reads_json(&rows) {
                 values.remove(names[0].0);
-                return after_checks(self, &values, value);
+                let checked = after_checks(self, &exprs_of(values), value.expr)?;
+                return Ok(TypedExpr::new(checked, value.declared));
             }
             if !is_whole {
                 return Ok(value);
             }
             let presence = self.list_call(call, rows, columns.len())?;
-            let row = inline::either(presence, value, Expr::null(TypeId::RECORD));
-            return Ok(super::described::as_row_of(self, row, row_type));
+            return Ok(value.map(|row| inline::either(presence, row, Expr::null(TypeId::RECORD))));
         }
 
         // A single row is a scalar subquery.
-        let aggregates = hand_in_aggregates(self, &mut rows.arguments);
-        let mut query = self.inside(|binder| presence::select_fields(binder, rows, columns))?.query;
-        let selected =
-            |(at, name): (usize, _)| Visible { name, value: query.targets[at].expr.clone() };
-        let value = combined(names.into_iter().map(selected).collect());
+        let aggregates = hand_in_aggregates(&mut self.range_table, &mut rows.arguments);
+        let BoundSelect { mut query, columns } =
+            self.inside(|binder| presence::select_fields(binder, rows, columns))?;
+        let selected = |(at, name): (usize, _)| NamedValue {
+            name,
+            value: TypedExpr::new(query.targets[at].expr.clone(), columns[at].declared),
+        };
+        let TypedExpr { expr: value, declared } =
+            combined(names.into_iter().map(selected).collect());
+        let shape = (value.ty, value.typmod);
         query.targets = vec![Target::of(value)];
-        let (ty, typmod) = (query.targets[0].expr.ty, query.targets[0].expr.typmod);
-        let mut nested = Nested::of(query);
-        for outer in &mut nested.outer {
-            replace(&mut outer.value, &aggregates);
-        }
-        if nested.query.is_volatile() {
-            // Only a correlated subquery runs again for each row.
-            nested.outer.push(Outer { relation: 0, attnum: 0, value: Expr::truth(true) });
-        }
-        self.subquery_row_types.insert(self.next_subquery, row_type);
-        self.next_subquery += 1;
-        let subquery =
-            Subquery { number: self.next_subquery - 1, kind: SubqueryKind::Scalar, nested };
-        Ok(Expr { kind: ExprKind::Subquery(Box::new(subquery)), ty, typmod })
+        let nested = correlated(query, &aggregates);
+        Ok(TypedExpr::new(self.range_table.subquery(SubqueryKind::Scalar, nested, shape), declared))
     }
 
     /// Binds `(f(..)).field`, if `f` is a routine.
@@ -322,26 +330,28 @@ impl Binder<'_> {
         &mut self,
         call: &protobuf::FuncCall,
         field: &str,
-    ) -> Result<Option<Expr>> {
+    ) -> Result<Option<TypedExpr>> {
         let resolved = self.routine_call(call, None)?;
-        resolved.map(|it| self.value_of_call(call, it, Some(field))).transpose()
+        resolved.map(|found| self.value_of_call(call, found, Some(field))).transpose()
     }
 
     /// Binds `(f(..)).*`, if `f` is a routine that returns rows. As in PostgreSQL, each field calls it.
     pub(super) fn fields_of_call(
         &mut self,
         call: &protobuf::FuncCall,
-    ) -> Result<Option<Vec<Visible>>> {
+    ) -> Result<Option<Vec<NamedValue>>> {
         let Some(resolved) = self.routine_call(call, None)? else { return Ok(None) };
-        let table = TableRows::of(self, &resolved);
-        let Resolved::Rows { mut columns, is_row: true, .. } = resolved else { return Ok(None) };
+        let table = TableRows::of(&self.context, &self.routines, &resolved);
+        let ResolvedCall::Rows { mut columns, is_row: true, .. } = resolved else {
+            return Ok(None);
+        };
         if let Some(table) = table {
-            table.restore_names(self, &mut columns);
-            columns.truncate(table.added(self).start);
+            table.restore_names(&self.source, &mut columns);
+            columns.truncate(table.added(&self.source).start);
         }
         let mut fields = Vec::with_capacity(columns.len());
-        for name in columns.into_iter().map(|it| it.name) {
-            fields.extend(self.field_of_call(call, &name)?.map(|value| Visible { name, value }));
+        for name in columns.into_iter().map(|column| column.name) {
+            fields.extend(self.field_of_call(call, &name)?.map(|value| NamedValue { name, value }));
         }
         Ok(Some(fields))
     }
@@ -350,7 +360,9 @@ impl Binder<'_> {
     pub(super) fn do_statement(block: &protobuf::DoStmt) -> Result<BoundStatement> {
         let option = |name: &str| {
             let mut values = block.args.iter().filter_map(|node| match inner(Some(node))? {
-                Node::DefElem(it) if it.defname == name => super::string_of(it.arg.as_deref()?),
+                Node::DefElem(option) if option.defname == name => {
+                    super::string_of(option.arg.as_deref()?)
+                }
                 _ => None,
             });
             match (values.next(), values.next()) {
@@ -391,12 +403,25 @@ pub(super) fn block_statement(source: &str, verb: Verb) -> BoundStatement {
     (Bound::Other(Box::new(Body::Staged(Arc::new(staged)))), Vec::new())
 }
 
+/// The subquery of a call, which reads the `aggregates` of its caller.
+fn correlated(query: Query, aggregates: &Values) -> Nested {
+    let mut nested = Nested::of(query);
+    for outer in &mut nested.outer {
+        replace(&mut outer.value, aggregates);
+    }
+    if nested.query.is_volatile() {
+        // Only a correlated subquery runs again for each row.
+        nested.outer.push(Outer { relation: 0, attnum: 0, value: Expr::truth(true) });
+    }
+    nested
+}
+
 /// Replaces the arguments that have aggregates with placeholders, which a subquery can read. Returns their values.
-fn hand_in_aggregates(binder: &mut Binder<'_>, arguments: &mut [Expr]) -> Values {
+fn hand_in_aggregates(range_table: &mut RangeTable, arguments: &mut [Expr]) -> Values {
     let mut values = Values::new();
     for argument in arguments {
-        if argument.any(&mut |it| matches!(it.kind, ExprKind::AggregateRef(_))) {
-            let (placeholder, handed) = binder.handed_in(argument.clone());
+        if argument.any(&mut |node| matches!(node.kind, ExprKind::AggregateRef(_))) {
+            let (placeholder, handed) = range_table.handed_in(argument.clone());
             *argument = placeholder;
             values.extend(handed.map(|(relation, value)| ((relation, 1), value)));
         }

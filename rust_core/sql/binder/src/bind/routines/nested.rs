@@ -12,51 +12,53 @@ use phantom_memory::Meter;
 use phantom_statement::Prepared;
 use phantom_statement::internal_requests::RowReader;
 use phantom_statement::routine::{Binding, Bound, Environment, NestedUse, Shape, Source, Usage};
+use phantom_types::postgres::CastContext;
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
 
 use super::rows::RowValue;
 use super::setting_changes::with_current_identity;
 use super::variables::{VariableValue, Variables};
-use super::{Resolved, compact_parameters, presence};
-use crate::bind::expr::coerce::{self, can_coerce};
-use crate::bind::expr::collation;
-use crate::bind::expr::domains::{domain_of, track_variables};
+use super::{ResolvedCall, compact_parameters, presence};
+use crate::bind::expr::coerce::can_coerce;
 use crate::bind::expr::parts::with_part;
-use crate::bind::query::nested::Selected;
-use crate::bind::query::rows::column;
-use crate::bind::scope::RangeColumn;
-use crate::bind::stored::constants::Origin;
+use crate::bind::expr::{collation, variable};
+use crate::bind::parameters::Parameter;
+use crate::bind::query::nested::BoundSelect;
+use crate::bind::scope::{NamedValue, RangeColumn};
+use crate::bind::stored::constants::TextOrigin;
+use crate::bind::stored::domain_rules::cast_target;
 use crate::bind::{
-    Binder, Bound as Statement, BoundStatement, Context, execute, explain, inner, locking_cursor,
+    Binder, Bound as Statement, BoundStatement, DeclaredType, SessionContext, TypedExpr, execute,
+    explain, inner, locking_cursor,
 };
 
 /// Answers a request of the interpreter.
 ///
 /// # Errors
 /// The errors of `prepare`, without positions: the client has not sent the text.
-pub fn bind_nested(binding: &Binding, context: Context<'_>) -> Result<Bound> {
+pub fn bind_nested(binding: &Binding, context: SessionContext<'_>) -> Result<Bound> {
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
-    let context = Context { eval: &eval, ..context };
+    let context = SessionContext { eval: &eval, ..context };
     let bound = match binding {
         Binding::Routine(callee, compiled) => {
             let loaded = Binder::new("", &[], context)?.load(callee, compiled.as_deref());
-            loaded.map(|it| Bound::Routine(Arc::new(it)))
+            loaded.map(|loaded| Bound::Routine(Arc::new(loaded)))
         }
         Binding::Cast(from, (ty, typmod)) => {
-            let value = Expr { kind: ExprKind::Param(0), ty: *from, typmod: NO_TYPMOD };
+            let value = variable(0, *from);
             let cast = Binder::new("", &[], context)?.assigned_value(value, *ty, *typmod);
-            cast.map(|it| Bound::Cast(Arc::new(it)))
+            cast.map(|expr| Bound::Cast(Arc::new(expr)))
         }
         Binding::Sql(text, usage, environment) => bind_text(text, usage, environment, context),
     };
     bound.map_err(|error| error.with_position(0))
 }
 
-pub(in crate::bind) fn bind_text(
+pub(crate) fn bind_text(
     text: &str,
     usage: &Usage,
     environment: &Environment,
-    context: Context<'_>,
+    context: SessionContext<'_>,
 ) -> Result<Bound> {
     let text = &match usage {
         Usage::Statement | Usage::FirstRow | Usage::Perform => text.to_owned(),
@@ -68,7 +70,8 @@ pub(in crate::bind) fn bind_text(
         [] => return Ok(Bound::Script(Vec::new())),
         [only] => &only.node,
         several => {
-            let texts = several.iter().map(|it| text[it.start..][..it.length].into());
+            let texts =
+                several.iter().map(|statement| text[statement.start..][..statement.length].into());
             return Ok(Bound::Script(texts.collect()));
         }
     };
@@ -79,7 +82,7 @@ pub(in crate::bind) fn bind_text(
         && let Some(expanded) = execute::expand(text, node, context)?
     {
         return bind_text(&expanded.text, usage, environment, context)
-            .map(|it| expanded.with_names(it));
+            .map(|bound| expanded.with_names(bound));
     }
     bind_statement(text, node, usage, environment, context)
 }
@@ -89,7 +92,7 @@ fn bind_statement(
     node: &Node,
     usage: &Usage,
     environment: &Environment,
-    context: Context<'_>,
+    context: SessionContext<'_>,
 ) -> Result<Bound> {
     if let Node::ExplainStmt(explained) = node {
         let prepared = explain::explain(text, explained, &[], context)?;
@@ -112,16 +115,18 @@ fn prepare_nested(
     usage: &Usage,
     environment: &Environment,
 ) -> Result<Prepared> {
-    let context = binder.context;
+    let context = *binder.context;
     if environment.is_stored {
-        binder.origin = Origin::Stored;
+        binder.source.origin = TextOrigin::Stored;
     }
-    binder.literals.kept =
-        environment.literals.clone().filter(|it| it.is_current(context.catalog, context.settings));
+    binder.literals.kept = environment
+        .literals
+        .clone()
+        .filter(|reading| reading.is_current(context.catalog, context.settings));
     binder.routines.is_action = environment.is_action;
     binder.routines.is_in_users_routine = !environment.is_action;
     binder.routines.reader = reader_of(usage, environment);
-    locking_cursor::enter(&mut binder, environment);
+    locking_cursor::enter(&mut binder.routines, environment);
     let takes_variables = matches!(
         node,
         Node::SelectStmt(_)
@@ -134,7 +139,7 @@ fn prepare_nested(
             | Node::CreateTableAsStmt(_)
     );
     let sources = if takes_variables { binder.see_variables(environment)? } else { Vec::new() };
-    track_variables(&mut binder, environment, &sources);
+
     let ((mut body, columns), yields_row) =
         binder.nested_statement(node, usage, environment.target)?;
     let mut used = Vec::new();
@@ -155,11 +160,11 @@ fn prepare_nested(
         return Err(Error::new(sqlstate::UNDEFINED_PARAMETER, message));
     }
     let environment = has_steps.then(|| environment.clone());
-    binder.parameters = used.iter().map(|at| binder.parameters[usize::from(*at)]).collect();
+    binder.parameters.0 = used.iter().map(|at| binder.parameters.0[usize::from(*at)]).collect();
     let sources = used.iter().map(|at| sources[usize::from(*at)]).collect();
     let nested = Some(Arc::new(NestedUse { sources, yields_row, environment }));
     // A cursor's query runs as a statement of the routine, so it is declared last.
-    let declared = binder.declared.take();
+    let declared = binder.extras.declared.take();
     let mut prepared = Prepared { nested, ..binder.finish((body, columns))?.0 };
     if let Some(declared) = declared {
         prepared = prepared.declared(declared);
@@ -191,8 +196,8 @@ pub(super) fn only_value(select: &SelectStmt) -> Option<&Node> {
     ];
     let clauses =
         [&select.where_clause, &select.having_clause, &select.limit_count, &select.limit_offset];
-    let is_bare = lists.iter().all(|it| it.is_empty())
-        && clauses.iter().all(|it| it.is_none())
+    let is_bare = lists.iter().all(|list| list.is_empty())
+        && clauses.iter().all(|clause| clause.is_none())
         && select.with_clause.is_none()
         && select.into_clause.is_none();
     match inner(Some(target)) {
@@ -207,7 +212,7 @@ impl Binder<'_> {
         let catalog = self.context.catalog;
         let mut sources = Vec::new();
         let mut parameter = |source, ty, typmod| {
-            self.parameters.push(Some(ty));
+            self.parameters.0.push(Parameter::of(ty));
             sources.push(source);
             Expr { kind: ExprKind::Param((sources.len() - 1) as u16), ty, typmod }
         };
@@ -216,17 +221,28 @@ impl Binder<'_> {
         let mut held = |(slot, shape): (usize, &Shape)| match shape {
             Shape::Unassigned => VariableValue::Unassigned,
             Shape::Scalar(ty, typmod) => {
-                VariableValue::Scalar(parameter(Source::Scalar(slot), *ty, *typmod))
+                let domain = match environment.domains.get(&slot) {
+                    Some(cast) => cast_target(cast),
+                    None => environment.using_domains.get(slot).copied().flatten(),
+                };
+                let value = parameter(Source::Scalar(slot), *ty, *typmod);
+                VariableValue::Scalar(TypedExpr::new(value, DeclaredType::of_domain(domain)))
             }
             Shape::Row(fields) => {
                 let presence = parameter(Source::Presence(slot), TypeId::BOOL, NO_TYPMOD);
                 let values = fields.iter().enumerate();
-                let values = values.map(|(at, it)| {
-                    let mut value = parameter(Source::Field(slot, at), it.ty, it.typmod);
-                    if let Some(own) = collation::of_field(catalog, it) {
+                let values = values.map(|(at, field)| {
+                    let mut value = parameter(Source::Field(slot, at), field.ty, field.typmod);
+                    if let Some(own) = collation::of_field(catalog, field) {
                         value = collation::implicit(value, own);
                     }
-                    (it.name.clone(), value)
+                    let domain = field.domain.or_else(|| {
+                        catalog.table_by_oid(field.table)?.column(field.attnum)?.domain
+                    });
+                    NamedValue {
+                        name: field.name.clone(),
+                        value: TypedExpr::new(value, DeclaredType::of_domain(domain)),
+                    }
                 });
                 VariableValue::Row(RowValue { presence, values: values.collect(), table: None })
             }
@@ -259,14 +275,15 @@ impl Binder<'_> {
         usage: &Usage,
         target: Option<(TypeId, i32)>,
     ) -> Result<(BoundStatement, bool)> {
+        let unnamed = |value| NamedValue { name: String::new(), value };
         let value = match (node, usage) {
             (Node::UpdateStmt(update), Usage::Element(slot, field)) => {
                 let value = self.assigned_element(update, *slot, field.as_deref())?;
                 if let ExprKind::Call(ASSIGN_ELEMENT, arguments) = value.kind {
-                    let parts = arguments.into_iter().skip(1).map(|it| (String::new(), it));
+                    let parts = arguments.into_iter().skip(1).map(|part| unnamed(part.into()));
                     return Ok((self.select_values(parts.collect(), None)?, true));
                 }
-                return Ok((self.select_values(vec![(String::new(), value)], None)?, false));
+                return Ok((self.select_values(vec![unnamed(value.into())], None)?, false));
             }
             (Node::SelectStmt(select), _) => only_value(select),
             _ => None,
@@ -274,10 +291,10 @@ impl Binder<'_> {
 
         // An assigned literal is read now, and not by a cast in each execution.
         if let (Some(literal @ Node::AConst(_)), Some((ty, typmod))) = (value, target)
-            && let literal @ Expr { ty: TypeId::UNKNOWN, .. } = self.expr(literal)?
+            && let literal @ Expr { ty: TypeId::UNKNOWN, .. } = self.expr(literal)?.expr
         {
             let value = self.assigned_value(literal, ty, typmod)?;
-            return Ok((self.select_values(vec![(String::new(), value)], None)?, false));
+            return Ok((self.select_values(vec![unnamed(value.into())], None)?, false));
         }
 
         // A row expression selects its fields, or no row if it is NULL.
@@ -292,14 +309,14 @@ impl Binder<'_> {
         // A lone call is bound directly, since its result may be a row.
         if let Some(Node::FuncCall(call)) =
             value.filter(|_| is_expression || *usage == Usage::Perform)
-            && self.routines_named(call)?.iter().all(|it| it.aggregate.is_none())
+            && self.routines_named(call)?.iter().all(|routine| routine.aggregate.is_none())
             && let Some(resolved) = self.routine_call(call, None)?
         {
             return Ok(match resolved {
-                Resolved::Value(value, _) => {
-                    (self.select_values(vec![(String::new(), value)], None)?, false)
+                ResolvedCall::Value(value, _) => {
+                    (self.select_values(vec![unnamed(value)], None)?, false)
                 }
-                Resolved::Rows { mut call, columns, is_row, base, .. } => {
+                ResolvedCall::Rows { mut call, columns, is_row, base, .. } => {
                     if is_row && is_expression {
                         presence::mark_null(self, &mut call, base)?;
                     }
@@ -321,23 +338,19 @@ impl Binder<'_> {
     /// A query without FROM.
     fn select_values(
         &mut self,
-        values: Vec<(String, Expr)>,
+        values: Vec<NamedValue>,
         filter: Option<Expr>,
     ) -> Result<BoundStatement> {
-        let target = |(name, expr)| Target { expr, name, hidden: false, origin: (0, 0) };
-        let mut targets: Vec<Target> = values.into_iter().map(target).collect();
-        self.settle_targets(&mut targets)?;
+        let (mut targets, mut columns) = (Vec::new(), Vec::new());
+        for NamedValue { name, value } in values {
+            let value = self.settle_typed(value, -1)?;
+            columns.push(RangeColumn::of(&name, &value));
+            targets.push(Target { name, ..Target::of(value.expr) });
+        }
+        self.collations().assign_each(targets.iter_mut().map(|target| &mut target.expr))?;
         let mut query = Query { filter, ..Query::select(Vec::new(), targets) };
-        self.assign_each(query.targets.iter_mut().map(|it| &mut it.expr).chain(&mut query.filter))?;
-        let columns = query
-            .targets
-            .iter()
-            .map(|it| RangeColumn {
-                domain: domain_of(self, &it.expr),
-                ..column(&it.name, it.expr.ty, it.expr.typmod)
-            })
-            .collect();
-        Ok(self.outermost(Selected { query, columns }))
+        self.collations().assign_each(&mut query.filter)?;
+        Ok(self.outermost(BoundSelect { query, columns }))
     }
 
     /// Binds `SET target[..] = value` as the new value of the whole variable or field.
@@ -350,15 +363,16 @@ impl Binder<'_> {
         let Some(Node::ResTarget(target)) = inner(update.target_list.first()) else {
             return Err(Error::internal("an assignment has no target"));
         };
-        let old = self.variables().and_then(|it| it.target(slot, field));
+        let old = self.variables().and_then(|variables| variables.target(slot, field));
         let old = old.ok_or_else(|| Error::unsupported("a subscript of a row"))??;
         let mut value = self.child(target.val.as_deref())?;
-        let is_slice = |it| matches!(inner(Some(it)), Some(Node::AIndices(it)) if it.is_slice);
+        let is_slice =
+            |node| matches!(inner(Some(node)), Some(Node::AIndices(index)) if index.is_slice);
         if let Some(element) = old.ty.element().filter(|_| !target.indirection.iter().any(is_slice))
         {
-            value = self.assigned_value(value, element, old.typmod)?;
+            value = self.assigned_value(value.expr, element, old.typmod)?.into();
         }
-        with_part(self, old, target, (value, -1))
+        with_part(self, old.expr, target, (value, -1))
     }
 
     /// Converts a value as PL/pgSQL does: by an assignment cast, or else through its text.
@@ -368,12 +382,12 @@ impl Binder<'_> {
         ty: TypeId,
         typmod: i32,
     ) -> Result<Expr> {
-        let how = coerce::Context::Assignment;
+        let how = CastContext::Assignment;
         if !can_coerce(value.ty, ty, how) {
             let by_text =
                 |of, ty| Expr { kind: ExprKind::CastByText(Box::new(of)), ty, typmod: NO_TYPMOD };
             value = by_text(value, TypeId::TEXT);
-            return match self.coerce(value.clone(), ty, NO_TYPMOD, coerce::Context::Explicit, -1) {
+            return match self.cast(value.clone(), ty, -1) {
                 Ok(cast) => self.coerce(cast, ty, typmod, how, -1),
                 Err(_) => self.coerce(by_text(value, ty), ty, typmod, how, -1),
             };

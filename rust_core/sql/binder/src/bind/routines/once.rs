@@ -6,15 +6,13 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_ir::bound::{
-    Expr, ExprKind, Nested, Outer, Pure, PureOp, Query, Rows, Subquery, SubqueryKind, Target,
-};
+use phantom_ir::bound::{Expr, ExprKind, Nested, Outer, PureOp, Query, Rows, SubqueryKind, Target};
 use phantom_statement::internal_requests::is_internal_request;
 use phantom_statement::{SessionUse, is_asked};
 use phantom_types::NO_TYPMOD;
 use phantom_types::signature::Volatility;
 
-use super::pure::{DEPTH_MAX, depth_of};
+use super::pure::{DEPTH_MAX, depth_of, unnamed};
 use crate::bind::Binder;
 use crate::bind::expr::collation;
 use crate::bind::query::rows::column;
@@ -29,7 +27,7 @@ const ARGUMENTS_MAX: usize = 100;
 ///
 /// # Errors
 /// `0A000` in a default whose CASE cannot be pure.
-pub(in crate::bind) fn with_subjects_once(
+pub(crate) fn with_subjects_once(
     binder: &mut Binder<'_>,
     mut subjects: Vec<Expr>,
     case: Expr,
@@ -37,7 +35,11 @@ pub(in crate::bind) fn with_subjects_once(
 ) -> Result<Expr> {
     subjects.retain(Expr::may_be_volatile);
     let routines = &binder.routines;
-    if subjects.is_empty() || routines.is_printed || routines.is_explained || binder.is_kept() {
+    if subjects.is_empty()
+        || routines.is_printed
+        || routines.is_explained
+        || binder.level.is_table_expression()
+    {
         return Ok(case);
     }
 
@@ -48,7 +50,7 @@ pub(in crate::bind) fn with_subjects_once(
         return Ok(case);
     }
     let mut arguments: Vec<_> =
-        (1..).zip(&subjects).map(|(at, it)| Expr::column(SUBJECTS, at, it.ty)).collect();
+        (1..).zip(&subjects).map(|(at, expr)| Expr::column(SUBJECTS, at, expr.ty)).collect();
     let conditions = whens.iter_mut().map(|(condition, _)| condition);
     for comparison in conditions.chain(otherwise.as_deref_mut().filter(|_| else_compares)) {
         for (subject, placeholder) in subjects.iter().zip(&arguments) {
@@ -59,7 +61,7 @@ pub(in crate::bind) fn with_subjects_once(
     let mut body = marked.clone();
     extract(&mut body, &mut arguments);
     let mut uses_session =
-        |it: &Expr| is_asked(it) || is_internal_request(it) || SessionUse::of(it).is_some();
+        |expr: &Expr| is_asked(expr) || is_internal_request(expr) || SessionUse::of(expr).is_some();
     let is_pure = !body.has_call() && !body.has_subquery() && !body.any(&mut uses_session);
     if is_pure && depth_of(&body) <= DEPTH_MAX && arguments.len() <= ARGUMENTS_MAX {
         arguments.splice(..subjects.len(), subjects);
@@ -69,12 +71,12 @@ pub(in crate::bind) fn with_subjects_once(
     if !subjects.iter().any(Expr::is_volatile) {
         return Ok(case);
     }
-    if binder.is_default() {
+    if binder.level.is_default() {
         return Err(Error::unsupported(
             "a default that compares a volatile value and also calls a routine",
         ));
     }
-    let values = (1..).zip(subjects).map(|(at, it)| ((SUBJECTS, at), shared(binder, it)));
+    let values = (1..).zip(subjects).map(|(at, expr)| ((SUBJECTS, at), shared(binder, expr)));
     Ok(substituted(marked, &values.collect()))
 }
 
@@ -96,7 +98,7 @@ fn extract(expr: &mut Expr, arguments: &mut Vec<Expr>) {
     ) {
         return expr.for_each_operand_mut(&mut |operand| extract(operand, arguments));
     }
-    let slot = arguments.iter().position(|it| it == expr).unwrap_or_else(|| {
+    let slot = arguments.iter().position(|argument| argument == expr).unwrap_or_else(|| {
         arguments.push(expr.clone());
         arguments.len() - 1
     });
@@ -104,19 +106,10 @@ fn extract(expr: &mut Expr, arguments: &mut Vec<Expr>) {
 }
 
 fn pure_call(binder: &mut Binder<'_>, mut body: Expr, arguments: Vec<Expr>) -> Result<Expr> {
-    binder.assign_each([&mut body])?;
+    binder.collations().assign_each([&mut body])?;
     collation::strip_from(&mut body);
     let ty = body.ty;
-    let pure = Pure {
-        routine: 0,
-        is_variadic: false,
-        volatility: Volatility::Volatile,
-        is_strict: false,
-        ignores_session: false,
-        zone: None,
-        slots: arguments.len() as u16,
-        code: vec![PureOp::Return(body)],
-    };
+    let pure = unnamed(Volatility::Volatile, arguments.len() as u16, vec![PureOp::Return(body)]);
     Ok(Expr { kind: ExprKind::Pure(Arc::new(pure), arguments), ty, typmod: NO_TYPMOD })
 }
 
@@ -127,7 +120,5 @@ fn shared(binder: &mut Binder<'_>, value: Expr) -> Expr {
         binder.derived("", Rows::Values(Vec::new()), vec![column("", ty, NO_TYPMOD)]).relation;
     let query = Query::select(Vec::new(), vec![Target::of(Expr::column(relation, 1, ty))]);
     let nested = Nested { query, outer: vec![Outer { relation, attnum: 1, value }] };
-    let subquery = Subquery { number: binder.next_subquery, kind: SubqueryKind::Scalar, nested };
-    binder.next_subquery += 1;
-    Expr { kind: ExprKind::Subquery(Box::new(subquery)), ty, typmod: NO_TYPMOD }
+    binder.range_table.subquery(SubqueryKind::Scalar, nested, (ty, NO_TYPMOD))
 }

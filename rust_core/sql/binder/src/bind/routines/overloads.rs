@@ -4,16 +4,15 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{CatalogSnapshot, Declared, Mode, Parameter, Routine};
 use phantom_functions::catalog;
-use phantom_ir::bound::{Expr, ExprKind};
+use phantom_ir::bound::ExprKind;
 use phantom_types::{Datum, TypeId};
 
 use super::rows::RowValue;
 use super::shared_names::is_replaced;
-use crate::bind::Binder;
-use crate::bind::calls::matching::Matching;
+use crate::bind::calls::matching::ArgumentMapping;
 use crate::bind::calls::{CallSite, builtin};
-use crate::bind::expr::domains;
 use crate::bind::expr::operator::{choose, choose_with_domains};
+use crate::bind::{BindContext, DeclaredType, Resolver, TypedExpr};
 
 /// An argument as it was written.
 pub(super) struct Argument {
@@ -22,7 +21,7 @@ pub(super) struct Argument {
 }
 
 pub(super) enum ArgumentValue {
-    Value(Expr),
+    Value(TypedExpr),
     Row(RowValue),
 }
 
@@ -57,7 +56,7 @@ pub(super) fn supplied(routine: &Routine) -> impl Iterator<Item = (usize, &Param
         .parameters
         .iter()
         .enumerate()
-        .filter(|(_, it)| it.mode.is_input() || routine.is_procedure)
+        .filter(|(_, parameter)| parameter.mode.is_input() || routine.is_procedure)
 }
 
 /// The type of a parameter or result that is not a row.
@@ -79,12 +78,12 @@ impl Candidate {
         catalog: &CatalogSnapshot,
     ) -> Option<Self> {
         let parameters: Vec<(usize, &Parameter)> = supplied(routine).collect();
-        let inputs = parameters.iter().map(|(_, it)| phantom_types::signature::Parameter {
-            name: it.name.as_deref(),
-            default: it.default.as_deref(),
-            is_variadic: it.mode == Mode::Variadic,
+        let inputs = parameters.iter().map(|(_, parameter)| phantom_types::signature::Parameter {
+            name: parameter.name.as_deref(),
+            default: parameter.default.as_deref(),
+            is_variadic: parameter.mode == Mode::Variadic,
         });
-        let matching = Matching::of(site, arguments.len(), &inputs.collect::<Vec<_>>())?;
+        let matching = ArgumentMapping::of(site, arguments.len(), &inputs.collect::<Vec<_>>())?;
 
         let mut places = Vec::new();
         let mut types = Vec::new();
@@ -94,8 +93,10 @@ impl Candidate {
             let ty = match (scalar_type(parameter.declared, catalog), &argument.value) {
                 (Some(ty), ArgumentValue::Value(_)) => matching.argument_type(*at, ty),
                 (Some(ty), ArgumentValue::Row(_)) if ty.is_composite() => ROW,
-                (None | Some(TypeId::ANYELEMENT), ArgumentValue::Row(_))
-                | (None, ArgumentValue::Value(Expr { kind: ExprKind::Const(Datum::Null), .. })) => {
+                (None | Some(TypeId::ANYELEMENT), ArgumentValue::Row(_)) => ROW,
+                (None, ArgumentValue::Value(value))
+                    if value.kind == ExprKind::Const(Datum::Null) =>
+                {
                     ROW
                 }
                 _ => return None,
@@ -120,17 +121,15 @@ impl Candidate {
 
 /// Refuses to choose an overload by an argument that may have lost its domain.
 pub(super) fn check_domains_are_known(
-    binder: &Binder<'_>,
     arguments: &[Argument],
     candidates: &[Candidate],
 ) -> Result<()> {
     for (at, argument) in arguments.iter().enumerate() {
         let ArgumentValue::Value(value) = &argument.value else { continue };
-        let may_match =
-            |it: &Candidate| it.declared[at] != it.types[at] && it.types[at] == value.ty;
-        if candidates.iter().any(may_match)
-            && !domains::domain_of(binder, value).is_none_or(domains::is_known)
-        {
+        let may_match = |candidate: &Candidate| {
+            candidate.declared[at] != candidate.types[at] && candidate.types[at] == value.ty
+        };
+        if candidates.iter().any(may_match) && value.declared == DeclaredType::Mixed {
             let error = Error::unsupported("choosing an overload by the domain of this value");
             return Err(error.with_hint("Cast the value to its domain or its base type."));
         }
@@ -140,16 +139,16 @@ pub(super) fn check_domains_are_known(
 
 /// Refuses to pass over the overloads for tables' rows, if an argument may be such a row that has lost its type.
 pub(super) fn check_rows_are_known(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     site: &CallSite<'_>,
     routines: &[Arc<Routine>],
     arguments: &[Argument],
 ) -> Result<()> {
-    let is_passed_over = |it: &Arc<Routine>| {
-        it.inputs().any(|it| matches!(it.declared, Declared::Row(_)))
-            && Candidate::of(it, site, arguments, binder.context.catalog).is_none()
+    let is_passed_over = |routine: &Arc<Routine>| {
+        routine.inputs().any(|parameter| matches!(parameter.declared, Declared::Row(_)))
+            && Candidate::of(routine, site, arguments, context.catalog).is_none()
     };
-    let is_record = |it: &Argument| matches!(&it.value, ArgumentValue::Value(value) if value.ty == TypeId::RECORD);
+    let is_record = |argument: &Argument| matches!(&argument.value, ArgumentValue::Value(value) if value.ty == TypeId::RECORD);
     if arguments.iter().any(is_record) && routines.iter().any(is_passed_over) {
         let error = Error::unsupported("choosing an overload by the row type of this value");
         return Err(
@@ -161,20 +160,18 @@ pub(super) fn check_rows_are_known(
 
 /// The position of the best signature. Those of the candidates are the last ones.
 pub(super) fn best_overload(
-    binder: &Binder<'_>,
     arguments: &[Argument],
     signatures: &[Vec<TypeId>],
     candidates: &[Candidate],
 ) -> Option<usize> {
     let built_in = signatures.len() - candidates.len();
-    let with_domain = |it: &Argument| match &it.value {
-        ArgumentValue::Value(value) => domains::domain_of(binder, value)
-            .filter(|it| domains::is_known(*it))
-            .map_or(value.ty, TypeId),
+    let with_domain = |argument: &Argument| match &argument.value {
+        ArgumentValue::Value(value) => value.declared.domain().map_or(value.ty, TypeId),
         ArgumentValue::Row(_) => ROW,
     };
-    let is_exact = |it: &Candidate| {
-        it.declared != it.types && arguments.iter().map(with_domain).eq(it.declared.iter().copied())
+    let is_exact = |candidate: &Candidate| {
+        candidate.declared != candidate.types
+            && arguments.iter().map(with_domain).eq(candidate.declared.iter().copied())
     };
     if let Some(at) = candidates.iter().position(is_exact) {
         return Some(built_in + at);
@@ -189,30 +186,34 @@ pub(super) fn best_overload(
 
 /// The argument types of the built-in functions that compete with routines for a call.
 pub(super) fn competing_built_ins(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     site: &CallSite<'_>,
     routines: &[Arc<Routine>],
     arguments: &[Argument],
 ) -> Vec<Vec<TypeId>> {
     let types: Vec<TypeId> = arguments.iter().map(Argument::ty).collect();
     let fits = |routine| {
-        Candidate::of(routine, site, arguments, binder.context.catalog)
-            .is_some_and(|it| choose(&types, &[it.types]).is_some())
+        Candidate::of(routine, site, arguments, resolver.context.catalog)
+            .is_some_and(|candidate| choose(&types, &[candidate.types]).is_some())
     };
-    let visible = catalog::procedures_named(site.name()).filter(|it| {
-        !(is_replaced(it, routines) || it.properties.is_yielding && routines.iter().any(fits))
+    let visible = catalog::procedures_named(site.name()).filter(|signature| {
+        !(is_replaced(signature, routines)
+            || signature.properties.is_yielding && routines.iter().any(fits))
     });
-    builtin::overloads(binder, site, &types, visible).into_iter().map(|it| it.wanted).collect()
+    builtin::overloads(resolver, site, &types, visible)
+        .into_iter()
+        .map(|overload| overload.wanted)
+        .collect()
 }
 
 /// A call with the types of its arguments, for errors.
 pub(super) fn shown_call(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     site: &CallSite<'_>,
     arguments: &[Argument],
 ) -> String {
     let type_name = |argument: &Argument| match &argument.value {
-        ArgumentValue::Value(value) => binder.type_name(value.ty),
+        ArgumentValue::Value(value) => resolver.type_name(value.ty),
         ArgumentValue::Row(_) => "record".to_owned(),
     };
     site.shown(arguments.iter().map(type_name).collect())
@@ -220,7 +221,7 @@ pub(super) fn shown_call(
 
 /// The error for a procedure that is called as a function, or the reverse.
 pub(super) fn wrong_kind(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     site: &CallSite<'_>,
     arguments: &[Argument],
     is_procedure: bool,
@@ -230,6 +231,6 @@ pub(super) fn wrong_kind(
     } else {
         ("is not a procedure", "To call a function, use SELECT.")
     };
-    let message = format!("{} {what}", shown_call(binder, site, arguments));
-    binder.error(sqlstate::WRONG_OBJECT_TYPE, site.location, message).with_hint(hint)
+    let message = format!("{} {what}", shown_call(resolver, site, arguments));
+    resolver.context.error(sqlstate::WRONG_OBJECT_TYPE, site.location, message).with_hint(hint)
 }

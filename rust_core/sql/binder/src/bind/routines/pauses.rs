@@ -10,7 +10,7 @@ use phantom_ir::bound::{
     Command, Cte, Derived, Expr, ExprKind, FIRST_VOLATILE_CALL, JoinTree, Nested, Outer, Query,
     Rows, Target, call_number, call_position,
 };
-use phantom_optimizer::simplify::{draws_ahead_of_a_limit, handed};
+use phantom_optimizer::simplify::{handed, overuses_sequence};
 use phantom_statement::SessionUse;
 use phantom_statement::internal_requests::{RowReader, has_unknown_argument, needs_pauses};
 use phantom_statement::routine::staged::Callable;
@@ -22,20 +22,21 @@ use super::lazy_sets::{has_expr, is_falsely_stable};
 use super::setting_changes::{SettingChanges, depends_on, has_stable_reader};
 use super::staged::{CallList, value_part};
 use super::{for_all_nodes, for_all_queries, policy_calls};
-use crate::bind::Binder;
 use crate::bind::access::is_step;
 use crate::bind::dml::insert::queries_of;
 use crate::bind::query::rows::column;
 use crate::bind::rewrite::shared::all_columns;
 use crate::bind::rewrite::{items, substituted, try_inside};
+use crate::bind::routines::Routines;
+use crate::bind::{BindContext, Binder, Extras, RangeTable};
 
 fn reader_of(binder: &Binder<'_>) -> RowReader {
-    if is_step(binder) { RowReader::Step } else { binder.routines.reader }
+    if is_step(binder.resolver()) { RowReader::Step } else { binder.routines.reader }
 }
 
 /// Whether a built-in call has effects that neither the session nor a batch may have ahead of their turn.
 fn has_late_effects(binder: &Binder<'_>, query: &mut Query) -> bool {
-    needs_pauses(query, reader_of(binder)) || draws_ahead_of_a_limit(query)
+    needs_pauses(query, reader_of(binder)) || overuses_sequence(query)
 }
 
 /// The OID of `clock_timestamp()`.
@@ -46,10 +47,10 @@ fn is_clock(expr: &Expr) -> bool {
 }
 
 /// Whether a client's cursor returns the time, which must be that of each row's fetch.
-fn returns_fetch_time(binder: &Binder<'_>, query: &Query) -> bool {
-    binder.declared.is_some()
+fn returns_fetch_time(extras: &Extras, query: &Query) -> bool {
+    extras.declared.is_some()
         && !query.has_locks()
-        && query.targets.iter().any(|it| it.expr.any(&mut is_clock))
+        && query.targets.iter().any(|target| target.expr.any(&mut is_clock))
 }
 
 /// Whether a query must pause for a built-in function.
@@ -63,7 +64,7 @@ pub(super) fn has_built_ins(binder: &Binder<'_>, query: &mut Query) -> bool {
             usage == Some(SessionUse::ReadSetting) && has_unknown_argument(expr);
     });
     has_computed_setting
-        || returns_fetch_time(binder, query)
+        || returns_fetch_time(&binder.extras, query)
         || uses_session && has_late_effects(binder, query)
 }
 
@@ -86,18 +87,21 @@ pub(super) fn convert_built_ins(
     changes: &SettingChanges,
     has_triggers: bool,
 ) -> Result<StableCalls> {
-    mark_falsely_stable(binder, query);
-    let has_set_config = has_expr(query, &|it| SessionUse::of(it) == Some(SessionUse::SetSetting));
-    let converts_clock = returns_fetch_time(binder, query);
+    mark_falsely_stable(&binder.context, &binder.routines, query);
+    let has_set_config =
+        has_expr(query, &|expr| SessionUse::of(expr) == Some(SessionUse::SetSetting));
+    let converts_clock = returns_fetch_time(&binder.extras, query);
     let has_volatile_call = converts_clock || query.has_volatile_call();
     let has_effects = has_triggers
         || has_volatile_call
         || has_set_config
         || has_late_effects(binder, query)
-        || has_routed_effect(binder, query);
-    let stable_calls = if has_set_config || has_stable_reader(binder, &changes.by_calls) {
+        || has_routed_effect(&binder.context, query);
+    let stable_calls = if has_set_config
+        || has_stable_reader(&binder.context, &binder.routines, &changes.by_calls)
+    {
         StableCalls::InOrder
-    } else if has_stable_reader(binder, &changes.all) {
+    } else if has_stable_reader(&binder.context, &binder.routines, &changes.all) {
         StableCalls::RowByRow
     } else {
         StableCalls::Free
@@ -115,23 +119,23 @@ pub(super) fn convert_built_ins(
     converter.query(query).map(|()| converter.stable_calls)
 }
 
-/// Makes the calls of STABLE routines that draw values volatile, so that rows do not share a result. Conditions stay as
+/// Makes the calls of STABLE routines that call volatile functions volatile too, so that rows do not share a result. Conditions stay as
 /// they are, because PostgreSQL may evaluate those once too.
-fn mark_falsely_stable(binder: &Binder<'_>, statement: &mut Query) {
+fn mark_falsely_stable(context: &BindContext<'_>, routines: &Routines, statement: &mut Query) {
     fn mark(expr: &mut Expr, positions: &Set<usize>) {
         expr.for_each_operand_mut(&mut |operand| mark(operand, positions));
         if let ExprKind::Call(number, _) = &mut expr.kind
-            && call_position(*number).is_some_and(|it| positions.contains(&it))
+            && call_position(*number).is_some_and(|position| positions.contains(&position))
         {
             *number |= FIRST_VOLATILE_CALL;
         }
     }
 
-    let callees = &binder.routines.callees;
-    let draws = |at: &usize| {
-        callees[*at].routine().is_some_and(|it| is_falsely_stable(binder.context.catalog, it))
+    let callees = &routines.callees;
+    let is_volatile = |at: &usize| {
+        callees[*at].routine().is_some_and(|routine| is_falsely_stable(context.catalog, routine))
     };
-    let positions: Set<usize> = (0..callees.len()).filter(draws).collect();
+    let positions: Set<usize> = (0..callees.len()).filter(is_volatile).collect();
     if positions.is_empty() {
         return;
     }
@@ -168,7 +172,7 @@ impl Converter<'_, '_> {
     fn query(&mut self, query: &mut Query) -> Result<()> {
         let SettingChanges { by_calls, all, .. } = self.changes;
         self.changes.check_listed_sets(query)?;
-        query.targets.iter_mut().try_for_each(|it| self.expr(&mut it.expr, all, true))?;
+        query.targets.iter_mut().try_for_each(|target| self.expr(&mut target.expr, all, true))?;
 
         // UPDATE and DELETE find their rows before the first trigger.
         let is_search = matches!(query.command, Command::Update { .. } | Command::Delete);
@@ -182,7 +186,7 @@ impl Converter<'_, '_> {
         }
 
         // A table's own expressions are evaluated by its writer, which cannot pause.
-        let constraints: Vec<_> = query.checks.extract_if(.., |it| it.is_plain()).collect();
+        let constraints: Vec<_> = query.checks.extract_if(.., |check| check.is_plain()).collect();
         let generated = std::mem::take(&mut query.generated);
         let mut result = Ok(());
         query.for_each_expr_mut(&mut |expr| {
@@ -200,7 +204,7 @@ impl Converter<'_, '_> {
         try_operands(expr, &mut |operand| self.expr(operand, changed, is_target))?;
         if depends_on(expr, changed) {
             self.stable_calls = StableCalls::InOrder;
-            let is_volatile = matches!(&expr.kind, ExprKind::Pure(it, _) if it.volatility == Volatility::Volatile);
+            let is_volatile = matches!(&expr.kind, ExprKind::Pure(pure, _) if pure.volatility == Volatility::Volatile);
             return self.convert(expr, is_volatile);
         }
 
@@ -237,14 +241,15 @@ impl Converter<'_, '_> {
                     ExprKind::Call(oid, _) => catalog::procedure(oid),
                     _ => None,
                 };
-                let types: Vec<_> = arguments.iter().map(|it| it.ty).collect();
+                let types: Vec<_> = arguments.iter().map(|argument| argument.ty).collect();
                 let part = value_part(
                     self.binder,
                     Query::select(Vec::new(), vec![Target::of(call.clone())]),
                     &types,
                 )?;
-                let position =
-                    self.calls.add(function.map_or("", |it| it.name), Callable::BuiltIn(part));
+                let position = self
+                    .calls
+                    .add(function.map_or("", |function| function.name), Callable::BuiltIn(part));
                 self.known.push((call, position));
                 position
             };
@@ -258,7 +263,7 @@ pub(super) fn pass_counts_in(binder: &mut Binder<'_>, query: &mut Query) {
     let mut pass_in = |nested: &mut Nested| {
         let values = handed(nested);
         let counts = nested.query.offset.iter_mut().chain(&mut nested.query.limit);
-        for count in counts.filter(|it| it.has_call() && it.reads_columns()) {
+        for count in counts.filter(|expr| expr.has_call() && expr.reads_columns()) {
             let relation = binder
                 .derived("", Rows::Values(Vec::new()), vec![column("", count.ty, -1)])
                 .relation;
@@ -284,7 +289,7 @@ pub(super) fn pass_counts_in(binder: &mut Binder<'_>, query: &mut Query) {
 
 /// Moves a volatile function from the FROM of a subquery into the statement's WITH, if its arguments read no row. As in
 /// PostgreSQL, it then runs once however often the subquery does.
-pub(super) fn share_function_rows(binder: &mut Binder<'_>, statement: &mut Query) {
+pub(super) fn share_function_rows(range_table: &mut RangeTable, statement: &mut Query) {
     if !statement.is_volatile() {
         return;
     }
@@ -294,26 +299,29 @@ pub(super) fn share_function_rows(binder: &mut Binder<'_>, statement: &mut Query
             // The calls of a select list have no name.
             if let JoinTree::Derived(derived) = item
                 && is_function(&derived.rows)
-                && binder.ranges.get(&derived.relation).is_some_and(|it| !it.name.is_empty())
+                && range_table
+                    .entries
+                    .get(&derived.relation)
+                    .is_some_and(|entry| !entry.name.is_empty())
             {
                 let Nested { query, outer } = Nested::of(all_columns(Derived::clone(derived)));
                 if outer.is_empty() && query.is_volatile() {
-                    derived.rows = Rows::Cte(binder.next_common);
-                    shared.push(Cte::new(binder.next_common, query));
-                    binder.next_common += 1;
+                    derived.rows = Rows::Cte(range_table.next_cte);
+                    shared.push(Cte::new(range_table.next_cte, query));
+                    range_table.next_cte += 1;
                 }
             }
         }
     };
     for_all_nodes(statement, &mut |expr| {
-        if let ExprKind::Subquery(it) = &mut expr.kind
-            && !it.nested.outer.is_empty()
+        if let ExprKind::Subquery(subquery) = &mut expr.kind
+            && !subquery.nested.outer.is_empty()
         {
-            share(&mut it.nested.query);
+            share(&mut subquery.nested.query);
         }
     });
     for_all_queries(statement, &mut |query| {
-        for recursion in query.with.iter_mut().filter_map(|it| it.recursion.as_mut()) {
+        for recursion in query.with.iter_mut().filter_map(|cte| cte.recursion.as_mut()) {
             share(&mut recursion.query);
         }
         for item in items(&mut query.from) {
@@ -331,7 +339,9 @@ pub(super) fn share_function_rows(binder: &mut Binder<'_>, statement: &mut Query
 /// Whether a FROM item is a function without subqueries. A scalar one is a query of one unnamed value.
 fn is_function(rows: &Rows) -> bool {
     match rows {
-        Rows::Calls { of, .. } => !of.iter().flat_map(|it| &it.arguments).any(Expr::has_subquery),
+        Rows::Calls { of, .. } => {
+            !of.iter().flat_map(|call| &call.arguments).any(Expr::has_subquery)
+        }
         Rows::Query(nested) => {
             nested.query.from.is_empty()
                 && !nested.query.is_nested()
@@ -342,17 +352,17 @@ fn is_function(rows: &Rows) -> bool {
 }
 
 /// Whether a write into partitions, which become several writes, has a built-in function with an effect.
-pub(super) fn has_routed_effect(binder: &Binder<'_>, query: &mut Query) -> bool {
-    let catalog = binder.context.catalog;
+pub(super) fn has_routed_effect(context: &BindContext<'_>, query: &mut Query) -> bool {
+    let catalog = context.catalog;
     let mut found = false;
     if query
         .target_tables()
-        .filter_map(|it| catalog.table_by_oid(it))
-        .any(|it| it.partitioning.is_some() || it.has_children())
+        .filter_map(|oid| catalog.table_by_oid(oid))
+        .any(|table| table.partitioning.is_some() || table.has_children())
     {
-        for_all_nodes(query, &mut |it| {
+        for_all_nodes(query, &mut |expr| {
             found |=
-                matches!(SessionUse::of(it), Some(SessionUse::Request | SessionUse::SetSetting));
+                matches!(SessionUse::of(expr), Some(SessionUse::Request | SessionUse::SetSetting));
         });
     }
     found
@@ -387,13 +397,14 @@ fn as_source(binder: &mut Binder<'_>, rows: &mut Vec<Vec<Expr>>) -> JoinTree {
         other.iter().zip(&row).all(|(a, b)| a == b || !a.has_call() && !b.has_call())
     };
     let are_calls_shared = values.iter().all(has_same_calls);
-    for value in values.iter_mut().flatten().filter(|it| are_calls_shared && it.has_call()) {
+    for value in values.iter_mut().flatten().filter(|value| are_calls_shared && value.has_call()) {
         *value = Expr::null(value.ty);
     }
 
-    let columns = row.iter().map(|it| column("", it.ty, it.typmod)).collect();
+    let columns = row.iter().map(|expr| column("", expr.ty, expr.typmod)).collect();
     let derived = binder.derived("", Rows::Values(values), columns);
-    for (attnum, value) in (1..).zip(&mut row).filter(|(_, it)| !are_calls_shared || !it.has_call())
+    for (attnum, value) in
+        (1..).zip(&mut row).filter(|(_, expr)| !are_calls_shared || !expr.has_call())
     {
         value.kind = ExprKind::Column { relation: derived.relation, attnum };
     }

@@ -8,13 +8,13 @@ use crate::bind::rewrite::policies::reads;
 
 /// The number of policies in a filter that have calls.
 pub(super) fn count(filter: &Expr) -> usize {
-    filter.conjuncts().iter().filter(|it| it.is_policy() && it.has_call()).count()
+    filter.conjuncts().iter().filter(|expr| expr.is_policy() && expr.has_call()).count()
 }
 
 /// Makes each condition that could reveal a row check the earlier policies with calls again.
 pub(super) fn guard_conditions(filter: &mut Expr) {
     let mut conditions = Expr::split_all(Some(filter.clone()));
-    conditions.sort_by_key(|it| !it.is_policy());
+    conditions.sort_by_key(|condition| !condition.is_policy());
     let mut policies: Vec<Expr> = Vec::new();
     for condition in &mut conditions {
         let is_policy = condition.is_policy();
@@ -27,7 +27,7 @@ pub(super) fn guard_conditions(filter: &mut Expr) {
         };
         for policy in policies.iter().rev() {
             if !guarded.is_leakproof()
-                && reads(guarded, |relation| reads(policy, |it| it == relation))
+                && reads(guarded, |relation| reads(policy, |read| read == relation))
             {
                 *guarded = guarded.clone().only_if(policy.clone());
             }

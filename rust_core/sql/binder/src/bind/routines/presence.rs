@@ -12,15 +12,15 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 use super::inline::either;
 use super::rows::RowValue;
 use crate::bind::Binder;
-use crate::bind::expr::coerce::Context;
 use crate::bind::expr::composites::named_row;
-use crate::bind::query::nested::Selected;
+use crate::bind::expr::int4;
+use crate::bind::query::nested::BoundSelect;
 use crate::bind::query::populated;
 use crate::bind::query::rows::column;
-use crate::bind::scope::{RangeColumn, Visible};
+use crate::bind::scope::{NamedValue, RangeColumn};
 
 /// The name of the presence column.
-pub(in crate::bind) const PRESENCE: &str = "........pg.presence........";
+pub(crate) const PRESENCE: &str = "........pg.presence........";
 
 /// Changes a call so that its result shows NULL. `base` is the first argument of `json_populate_record`
 /// and related functions.
@@ -50,17 +50,18 @@ fn mark_populated(binder: &mut Binder<'_>, call: &mut SetCall, base: RowValue) -
             _ => format!("{{\"{PRESENCE}\":null}}"),
         };
         let text = Expr::constant(Datum::text(&text), TypeId::TEXT);
-        let clearing = binder.coerce(text, ty, NO_TYPMOD, Context::Explicit, -1)?;
+        let clearing = binder.cast(text, ty, -1)?;
         let substitute = either(base.presence, Expr::null(ty), clearing);
         call.arguments[1].kind = ExprKind::Coalesce(vec![source, substitute]);
     }
 
-    let fields = base.values.into_iter().chain([(PRESENCE.to_owned(), Expr::truth(true))]);
-    call.arguments[0] = named_row(fields.map(|(name, value)| Visible { name, value }).collect());
+    let mut fields = base.values;
+    fields.push(NamedValue { name: PRESENCE.to_owned(), value: Expr::truth(true).into() });
+    call.arguments[0] = named_row(fields);
     call.arguments.push(Expr::constant(Datum::text(PRESENCE), TypeId::TEXT));
-    call.arguments.push(Expr::constant(Datum::Int4(NO_TYPMOD), TypeId::INT4));
+    call.arguments.push(int4(NO_TYPMOD));
     call.types.push(TypeId::BOOL);
-    binder.assign_each(&mut call.arguments)
+    binder.collations().assign_each(&mut call.arguments)
 }
 
 /// A query of the fields that a call returns. After `mark_null`, it has no row for NULL.
@@ -68,7 +69,7 @@ pub(super) fn select_fields(
     binder: &mut Binder<'_>,
     call: SetCall,
     mut columns: Vec<RangeColumn>,
-) -> Result<Selected> {
+) -> Result<BoundSelect> {
     let has_presence = call.types.len() > columns.len();
     columns.extend(has_presence.then(|| column(PRESENCE, TypeId::BOOL, NO_TYPMOD)));
     let rows =
@@ -76,7 +77,7 @@ pub(super) fn select_fields(
     let mut selected = binder.select_from(rows, columns);
     if has_presence {
         selected.columns.pop();
-        selected.query.filter = selected.query.targets.pop().map(|it| it.expr);
+        selected.query.filter = selected.query.targets.pop().map(|target| target.expr);
     }
     Ok(selected)
 }

@@ -3,12 +3,12 @@
 use pg_query::protobuf::FuncCall;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::Collation;
-use phantom_catalog::{Declared, Mode, Parameter, Routine};
+use phantom_catalog::{Collation, Declared, Mode, Parameter, Routine};
 use phantom_ir::bound::{Expr, ExprKind, SetCall};
+use phantom_statement::ResultColumn;
+use phantom_statement::routine::{Callee, Code, Fields, Shape, field, fields_of};
 use phantom_types::{KEPT_ROUTINES, NO_TYPMOD, TypeId, is_temporary};
 
-use super::aggregates;
 use super::executable::executable_call;
 use super::overloads::{
     Argument, ArgumentValue, Candidate, ROW, best_overload, check_domains_are_known,
@@ -16,26 +16,22 @@ use super::overloads::{
 };
 use super::rows::RowValue;
 use super::shared_names::{is_built_in, is_built_in_aggregate, is_special};
+use super::{aggregates, domains};
 use crate::bind::access::{check_usage, may_use};
 use crate::bind::calls::{CallSite, builtin, no_overload, value_of};
-use crate::bind::expr::coerce::Context;
-use crate::bind::expr::collation;
 use crate::bind::expr::domain_arrays::convert_routine_literals;
-use crate::bind::expr::domains::result_domain;
-use crate::bind::expr::operator::Unresolved;
-use crate::bind::expr::{domains, location_of, polymorphic};
+use crate::bind::expr::operator::ResolutionFailure;
+use crate::bind::expr::{collation, location_of, polymorphic};
 use crate::bind::names::qualified;
 use crate::bind::query::rows::column;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::constants;
-use crate::bind::{Binder, inner, strings_of};
-use phantom_statement::ResultColumn;
-use phantom_statement::routine::{Callee, Code, Fields, Shape, field, fields_of};
+use crate::bind::{BindContext, Binder, DeclaredType, TypedExpr, exprs_of, inner, strings_of};
 
 /// A bound call of a function.
-pub(in crate::bind) enum Resolved {
+pub(crate) enum ResolvedCall {
     /// It yields one value, with the name of its OUT parameter or an empty one.
-    Value(Expr, String),
+    Value(TypedExpr, String),
     /// It yields rows, with these columns. A single value has a column without a name.
     Rows {
         call: SetCall,
@@ -45,6 +41,39 @@ pub(in crate::bind) enum Resolved {
         /// The row that `json_populate_record` or a related function starts from.
         base: Option<RowValue>,
     },
+}
+
+impl BindContext<'_> {
+    /// Refuses the clauses that only aggregates and window functions take.
+    pub(crate) fn check_clauses(&self, call: &FuncCall) -> Result<()> {
+        let name = strings_of(&call.funcname).join(".");
+        let clauses = [
+            (call.agg_star, format!("{name}(*)")),
+            (call.agg_distinct, "DISTINCT".to_owned()),
+            (call.agg_within_group, "WITHIN GROUP".to_owned()),
+            (!call.agg_order.is_empty(), "ORDER BY".to_owned()),
+            (call.agg_filter.is_some(), "FILTER".to_owned()),
+        ];
+        let message = match clauses.into_iter().find(|(is_there, _)| *is_there) {
+            Some((_, clause)) => {
+                format!("{clause} specified, but {name} is not an aggregate function")
+            }
+            None if call.over.is_some() => {
+                format!(
+                    "OVER specified, but {name} is not a window function nor an aggregate function"
+                )
+            }
+            None => return Ok(()),
+        };
+        Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message))
+    }
+
+    /// The fields of a table's row type.
+    pub fn fields_of_table(&self, oid: u32) -> Result<Fields> {
+        let table = self.catalog.table_by_oid(oid);
+        let message = || format!("type with OID {oid} does not exist");
+        Ok(fields_of(table.ok_or_else(|| Error::new(sqlstate::UNDEFINED_OBJECT, message()))?))
+    }
 }
 
 impl Binder<'_> {
@@ -60,30 +89,30 @@ impl Binder<'_> {
             // In an index, a time zone may follow it.
             words.pop();
         }
-        let is_allowed = |it: &&Arc<Routine>| {
-            self.routines.pinned.as_ref().is_none_or(|of| of.contains(&it.oid))
+        let is_allowed = |routine: &&Arc<Routine>| {
+            self.routines.pinned.as_ref().is_none_or(|of| of.contains(&routine.oid))
         };
-        Ok(match self.at(call.location, qualified(&words, self.database()))? {
+        Ok(match self.at(call.location, qualified(&words, self.context.database()))? {
             (Some(KEPT_ROUTINES), oid) => {
                 let found = oid.parse().ok().and_then(|oid| catalog.routine(oid));
-                found.map_or(Ok(()), |it| check_usage(self, &it.schema))?;
+                found.map_or(Ok(()), |routine| check_usage(self.resolver(), &routine.schema))?;
                 found.into_iter().cloned().collect()
             }
             (Some(schema), name) => {
                 let found: Vec<_> = catalog
-                    .routines(self.schema_meant(schema), name)
+                    .routines(self.context.schema_meant(schema), name)
                     .filter(is_allowed)
                     .cloned()
                     .collect();
                 if !found.is_empty() {
-                    self.at(call.location, check_usage(self, schema))?;
+                    self.at(call.location, check_usage(self.resolver(), schema))?;
                 }
                 found
             }
 
             // Otherwise a session could put its own function in the place of one that a policy calls.
             (None, name)
-                if constants::hides_overloads(self)
+                if constants::hides_overloads(&self.source)
                     && (is_built_in(call, name) || is_special(call, name)) =>
             {
                 Vec::new()
@@ -95,12 +124,12 @@ impl Binder<'_> {
                     .settings
                     .path()
                     .iter()
-                    .filter(|it| !is_temporary(it) && seen.insert(*it));
+                    .filter(|schema| !is_temporary(schema) && seen.insert(*schema));
                 let found =
                     schemas.flat_map(|schema| catalog.routines(schema, name)).filter(is_allowed);
                 found
-                    .filter(|it| it.aggregate.is_some() || !is_special(call, name))
-                    .filter(|it| may_use(self, &it.schema))
+                    .filter(|routine| routine.aggregate.is_some() || !is_special(call, name))
+                    .filter(|routine| may_use(self.resolver(), &routine.schema))
                     .cloned()
                     .collect()
             }
@@ -108,33 +137,36 @@ impl Binder<'_> {
     }
 
     /// Binds a call of a function if a routine has its name. `defined` is its column definition list.
-    pub(in crate::bind) fn routine_call(
+    pub(crate) fn routine_call(
         &mut self,
         call: &FuncCall,
         defined: Option<Fields>,
-    ) -> Result<Option<Resolved>> {
+    ) -> Result<Option<ResolvedCall>> {
         let shorter = crate::bind::calls::without_void_parameters(self, call)?;
         let call = shorter.as_deref().unwrap_or(call);
         let routines = super::built_in::with_built_in(self.routines_named(call)?, call);
         if routines.is_empty() {
             if let [name] = strings_of(&call.funcname)[..] {
                 let (catalog, path) = (self.context.catalog, self.context.settings.path());
-                let schemas = path.iter().filter(|it| catalog.routines(it, name).next().is_none());
-                self.routines.absent.extend(schemas.map(|it| (it.clone(), name.to_owned())));
+                let schemas =
+                    path.iter().filter(|path| catalog.routines(path, name).next().is_none());
+                self.routines
+                    .absent
+                    .extend(schemas.map(|schema| (schema.clone(), name.to_owned())));
             }
             return if defined.is_none() { self.populated_row(call) } else { Ok(None) };
         }
         let mut arguments = self.given_arguments(call)?;
         // An aggregate collects a row as one value.
-        if routines.iter().all(|it| it.aggregate.is_some() && it.is_polymorphic()) {
+        if routines.iter().all(|routine| routine.aggregate.is_some() && routine.is_polymorphic()) {
             for argument in &mut arguments {
                 if let ArgumentValue::Row(row) = &argument.value {
-                    argument.value = ArgumentValue::Value(row.clone().record());
+                    argument.value = ArgumentValue::Value(row.clone().record().into());
                 }
             }
         }
         let given: Vec<_> = arguments.iter().map(Argument::ty).collect();
-        if is_built_in_aggregate(self, call, &routines, &given)? {
+        if is_built_in_aggregate(self.resolver(), call, &routines, &given)? {
             self.routines.is_used = true;
             return Ok(None);
         }
@@ -144,9 +176,9 @@ impl Binder<'_> {
                 ArgumentValue::Row(_) => unreachable!("no built-in function is chosen for a row"),
             };
             let arguments = arguments.into_iter().map(value).collect();
-            let site = CallSite::of(self, call)?;
+            let site = CallSite::of(&self.context, call)?;
             let value = builtin::scalar_call(self, &site, arguments)?;
-            return Ok(Some(Resolved::Value(value, String::new())));
+            return Ok(Some(ResolvedCall::Value(value, String::new())));
         };
         chosen.routine =
             aggregates::with_body_parameters(&chosen.routine).unwrap_or(chosen.routine);
@@ -157,23 +189,30 @@ impl Binder<'_> {
         }
         if self.routines.is_printed {
             // A view reads the fields of a composite result, so the type must not change under it.
-            callee.columns.iter().filter(|it| it.ty.has_rows()).for_each(|it| self.rest_on(it.ty));
+            callee
+                .columns
+                .iter()
+                .filter(|field| field.ty.has_rows())
+                .for_each(|field| self.dependencies.add_type(self.context.catalog, field.ty));
         }
         let (is_set, is_row) = (chosen.routine.returns_set, callee.is_row);
         if is_set || is_row {
             let (call, columns) = self.rows_call(callee, arguments)?;
-            return Ok(Some(Resolved::Rows { call, columns, is_set, is_row, base: None }));
+            return Ok(Some(ResolvedCall::Rows { call, columns, is_set, is_row, base: None }));
         }
         let inlined = executable_call(self, &strings_of(&call.funcname), &callee, &arguments);
         let inlined = self.at(call.location, inlined)?;
-        let inlined = inlined.map(|it| domains::as_result(self, &chosen.routine, it));
-        let name = callee.columns[0].name.clone();
-        let value = inlined.unwrap_or_else(|| {
-            let ty = callee.columns.first().expect("a scalar function has one column").ty;
-            let kind = ExprKind::Call(self.routines.number(callee), arguments);
-            Expr { kind, ty, typmod: NO_TYPMOD }
-        });
-        Ok(Some(Resolved::Value(value, name)))
+        let mut declared = domains::result_type(self.context.catalog, &callee, &arguments);
+        // A body that is inlined in spite of mixed arguments computes a value of the base type.
+        if declared == DeclaredType::Mixed
+            && inlined.as_ref().is_some_and(|call| !matches!(call.kind, ExprKind::Pure(..)))
+        {
+            declared = DeclaredType::Base;
+        }
+        let ResultColumn { name, ty, .. } = callee.columns[0].clone();
+        let value = inlined
+            .unwrap_or_else(|| Expr::call(self.routines.number(callee), exprs_of(arguments), ty));
+        Ok(Some(ResolvedCall::Value(TypedExpr::new(value, declared), name)))
     }
 
     /// Binds the call of a CALL. Also returns its columns, and the position of each output among the arguments.
@@ -181,18 +220,28 @@ impl Binder<'_> {
         &mut self,
         call: &FuncCall,
     ) -> Result<(SetCall, Vec<RangeColumn>, Vec<Option<usize>>)> {
-        if let (Some(schema), _) = qualified(&strings_of(&call.funcname), self.database())? {
-            self.at(call.location, self.check_schema(self.schema_meant(schema)))?;
+        if let (Some(schema), _) = qualified(&strings_of(&call.funcname), self.context.database())?
+        {
+            self.at(call.location, self.context.check_schema(self.context.schema_meant(schema)))?;
         }
         let routines = self.routines_named(call)?;
         let arguments = self.given_arguments(call)?;
         let Some(chosen) = self.choose_routine(call, &routines, &arguments, true)? else {
-            return Err(wrong_kind(self, &CallSite::of(self, call)?, &arguments, false));
+            return Err(wrong_kind(
+                self.resolver(),
+                &CallSite::of(&self.context, call)?,
+                &arguments,
+                false,
+            ));
         };
+        let outputs = chosen
+            .routine
+            .parameters
+            .iter()
+            .enumerate()
+            .filter(|(_, parameter)| parameter.mode.is_output());
         let outputs =
-            chosen.routine.parameters.iter().enumerate().filter(|(_, it)| it.mode.is_output());
-        let outputs =
-            outputs.map(|(at, _)| chosen.places.iter().position(|it| *it == at)).collect();
+            outputs.map(|(at, _)| chosen.places.iter().position(|place| *place == at)).collect();
         let (callee, arguments) = self.callee(&chosen, arguments, None, call.location)?;
         let (call, columns) = self.rows_call(callee, arguments)?;
         Ok((call, columns, outputs))
@@ -201,16 +250,18 @@ impl Binder<'_> {
     fn rows_call(
         &mut self,
         callee: Arc<Callee>,
-        mut arguments: Vec<Expr>,
+        arguments: Vec<TypedExpr>,
     ) -> Result<(SetCall, Vec<RangeColumn>)> {
-        self.assign_each(&mut arguments)?;
-        let described = |(at, it): (usize, &ResultColumn)| RangeColumn {
-            domain: result_domain(self.context.catalog, &callee, at),
-            collation: collation::of_field(self.context.catalog, it).unwrap_or(Collation::Default),
-            ..column(&it.name, it.ty, it.typmod)
+        let mut arguments = exprs_of(arguments);
+        self.collations().assign_each(&mut arguments)?;
+        let described = |(at, field): (usize, &ResultColumn)| RangeColumn {
+            declared: domains::column_type(self.context.catalog, &callee, at),
+            collation: collation::of_field(self.context.catalog, field)
+                .unwrap_or(Collation::Default),
+            ..column(&field.name, field.ty, field.typmod)
         };
         let columns = callee.columns.iter().enumerate().map(described).collect();
-        let types = callee.columns.iter().map(|it| it.ty).collect();
+        let types = callee.columns.iter().map(|field| field.ty).collect();
         Ok((SetCall { procedure: self.routines.number(callee), arguments, types }, columns))
     }
 
@@ -236,12 +287,15 @@ impl Binder<'_> {
         wants_procedure: bool,
     ) -> Result<Option<Candidate>> {
         self.routines.is_used = true;
-        let site = CallSite::of(self, call)?;
+        let site = CallSite::of(&self.context, call)?;
         let words = &site.words;
         let types: Vec<TypeId> = arguments.iter().map(Argument::ty).collect();
         let mut signatures: Vec<Vec<TypeId>> = match words[..] {
-            [_] if arguments.iter().all(|it| matches!(it.value, ArgumentValue::Value(_))) => {
-                competing_built_ins(self, &site, routines, arguments)
+            [_] if arguments
+                .iter()
+                .all(|argument| matches!(argument.value, ArgumentValue::Value(_))) =>
+            {
+                competing_built_ins(self.resolver(), &site, routines, arguments)
             }
             _ => Vec::new(),
         };
@@ -250,7 +304,7 @@ impl Binder<'_> {
         let mut tied = Vec::new();
         for new in routines
             .iter()
-            .filter_map(|it| Candidate::of(it, &site, arguments, self.context.catalog))
+            .filter_map(|routine| Candidate::of(routine, &site, arguments, self.context.catalog))
         {
             // Of two with the same types, the earlier schema wins, and then the one that is not variadic.
             match candidates.iter_mut().find(|known| known.declared == new.declared) {
@@ -261,65 +315,43 @@ impl Binder<'_> {
                 Some(_) => {}
             }
         }
-        candidates.retain(|it| !signatures.contains(&it.declared));
-        signatures.extend(candidates.iter().map(|it| it.types.clone()));
-        check_rows_are_known(self, &site, routines, arguments)?;
+        candidates.retain(|candidate| !signatures.contains(&candidate.declared));
+        signatures.extend(candidates.iter().map(|candidate| candidate.types.clone()));
+        check_rows_are_known(&self.context, &site, routines, arguments)?;
         if signatures.len() > 1 {
-            check_domains_are_known(self, arguments, &candidates)?;
+            check_domains_are_known(arguments, &candidates)?;
         }
         let is_tied =
             |at: usize| at >= built_in && tied.contains(&candidates[at - built_in].declared);
-        let chosen =
-            best_overload(self, arguments, &signatures, &candidates).filter(|at| !is_tied(*at));
+        let chosen = best_overload(arguments, &signatures, &candidates).filter(|at| !is_tied(*at));
         let Some(chosen) = chosen else {
-            let is_ambiguous =
-                matches!(Unresolved::of(None, &types, &signatures), Unresolved::Ambiguous);
+            let is_ambiguous = matches!(
+                ResolutionFailure::of(None, &types, &signatures),
+                ResolutionFailure::Ambiguous
+            );
             let kind = if wants_procedure { "procedure" } else { "function" };
-            let error = no_overload(kind, &shown_call(self, &site, arguments), is_ambiguous);
-            return Err(self.located(call.location, error));
+            let error =
+                no_overload(kind, &shown_call(self.resolver(), &site, arguments), is_ambiguous);
+            return Err(self.context.located(call.location, error));
         };
         let Some(chosen) = chosen.checked_sub(built_in).map(|at| candidates.swap_remove(at)) else {
             return Ok(None);
         };
         if chosen.routine.is_procedure != wants_procedure {
-            return Err(wrong_kind(self, &site, arguments, chosen.routine.is_procedure));
+            return Err(wrong_kind(self.resolver(), &site, arguments, chosen.routine.is_procedure));
         }
         if chosen.routine.aggregate.is_none() {
-            self.check_clauses(call)?;
+            self.context.check_clauses(call)?;
         }
-        if super::built_in::note_call(self, &chosen.routine) {
+        if super::built_in::note_call(&mut self.routines, &chosen.routine) {
             return Ok(Some(chosen));
         }
         self.routines.called.insert(chosen.routine.oid);
-        if self.views.is_empty() && words.first() != Some(&KEPT_ROUTINES) {
+        if self.source.views.is_empty() && words.first() != Some(&KEPT_ROUTINES) {
             self.routines.written.insert(call.location, (words.len(), chosen.routine.oid));
         }
         super::executable::require_execute(self, chosen.routine.oid);
         Ok(Some(chosen))
-    }
-
-    /// Refuses the clauses that only aggregates and window functions take.
-    pub(in crate::bind) fn check_clauses(&self, call: &FuncCall) -> Result<()> {
-        let name = strings_of(&call.funcname).join(".");
-        let clauses = [
-            (call.agg_star, format!("{name}(*)")),
-            (call.agg_distinct, "DISTINCT".to_owned()),
-            (call.agg_within_group, "WITHIN GROUP".to_owned()),
-            (!call.agg_order.is_empty(), "ORDER BY".to_owned()),
-            (call.agg_filter.is_some(), "FILTER".to_owned()),
-        ];
-        let message = match clauses.into_iter().find(|(is_there, _)| *is_there) {
-            Some((_, clause)) => {
-                format!("{clause} specified, but {name} is not an aggregate function")
-            }
-            None if call.over.is_some() => {
-                format!(
-                    "OVER specified, but {name} is not a window function nor an aggregate function"
-                )
-            }
-            None => return Ok(()),
-        };
-        Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message))
     }
 
     /// The callee of a chosen routine, and the values of its input parameters.
@@ -329,7 +361,7 @@ impl Binder<'_> {
         arguments: Vec<Argument>,
         defined: Option<Fields>,
         location: i32,
-    ) -> Result<(Arc<Callee>, Vec<Expr>)> {
+    ) -> Result<(Arc<Callee>, Vec<TypedExpr>)> {
         let routine = &chosen.routine;
 
         // Match the arguments to their parameters, and add defaults for the rest.
@@ -347,27 +379,34 @@ impl Binder<'_> {
 
         // The state of an aggregate begins as NULL, whatever its domain.
         let count = if routine.aggregate.is_some() { chosen.places.len() } else { given.len() };
-        let values = given[..count].iter_mut().filter_map(|(_, ty, it)| match &mut it.value {
-            ArgumentValue::Value(value) => Some((*ty, value)),
-            ArgumentValue::Row(_) => None,
-        });
+        let values =
+            given[..count].iter_mut().filter_map(|(_, ty, argument)| match &mut argument.value {
+                ArgumentValue::Value(value) => Some((*ty, value)),
+                ArgumentValue::Row(_) => None,
+            });
         convert_routine_literals(self, values)?;
-        let scalars = given.iter().filter_map(|(place, ty, it)| match &it.value {
+        let scalars = given.iter().filter_map(|(place, ty, argument)| match &argument.value {
             ArgumentValue::Value(value) => Some((*place, *ty, value)),
             ArgumentValue::Row(_) => None,
         });
-        let collation = collation::of_call(self, scalars.clone().map(|(_, ty, it)| (ty, it)))?;
+        let collation = collation::of_call(
+            &mut self.collations(),
+            scalars.clone().map(|(_, ty, value)| (ty, &value.expr)),
+        )?;
         let scalars: Vec<_> = scalars.collect();
         domains::note_cast_arguments(self, routine, &scalars);
         let domains = domains::parameter_domains(self, routine, &scalars)?;
 
         // Resolve polymorphic types, and coerce the values in declared order.
         let (wanted, types): (Vec<TypeId>, Vec<TypeId>) =
-            given.iter().map(|(_, ty, it)| (*ty, it.ty())).unzip();
+            given.iter().map(|(_, ty, argument)| (*ty, argument.ty())).unzip();
         let concrete = |ty| polymorphic::resolve((&wanted, ty), &types).map(|(_, ty)| ty);
         let (mut parameters, mut values) = (Vec::new(), Vec::new());
         for (place, parameter) in routine.parameters.iter().enumerate() {
-            let own = given.extract_if(.., |(at, ..)| *at == place).map(|(.., it)| it).collect();
+            let own = given
+                .extract_if(.., |(at, ..)| *at == place)
+                .map(|(.., argument)| argument)
+                .collect();
             let is_spread = chosen.is_expanded && parameter.mode == Mode::Variadic;
             let convert = |binder: &mut Self| {
                 binder.parameter_values((parameter.declared, is_spread), own, &concrete)
@@ -382,8 +421,12 @@ impl Binder<'_> {
         }
 
         let (columns, is_row) =
-            self.result_of(routine, &parameters, defined, &concrete).map_err(|it| {
-                if routine.result == Declared::Trigger { it } else { self.located(location, it) }
+            self.result_of(routine, &parameters, defined, &concrete).map_err(|error| {
+                if routine.result == Declared::Trigger {
+                    error
+                } else {
+                    self.context.located(location, error)
+                }
             })?;
         let callee = Callee::new(Code::Routine(Arc::clone(routine)), parameters, columns, is_row);
         Ok((Arc::new(callee.with_domains(domains).with_collation(collation)), values))
@@ -396,7 +439,7 @@ impl Binder<'_> {
         (declared, is_spread): (Declared, bool),
         arguments: Vec<Argument>,
         concrete: &dyn Fn(TypeId) -> Result<TypeId>,
-    ) -> Result<(Shape, Vec<Expr>)> {
+    ) -> Result<(Shape, Vec<TypedExpr>)> {
         let (mut values, mut row) = (Vec::new(), None);
         for Argument { value, location } in arguments {
             match value {
@@ -408,10 +451,10 @@ impl Binder<'_> {
         // A row is one value for a composite parameter, and is otherwise passed field by field.
         let is_composite =
             scalar_type(declared, self.context.catalog).is_some_and(TypeId::is_composite);
-        values.extend(row.take_if(|_| is_composite).map(|row| (row.record(), -1)));
+        values.extend(row.take_if(|_| is_composite).map(|row| (row.record().into(), -1)));
         let Some(ty) = scalar_type(declared, self.context.catalog).filter(|_| row.is_none()) else {
             let fields = match (declared, &row) {
-                (Declared::Row(table), _) => self.fields_of_table(table)?,
+                (Declared::Row(table), _) => self.context.fields_of_table(table)?,
                 (_, Some(row)) => row.fields(),
                 _ => return Ok((Shape::Unassigned, Vec::new())),
             };
@@ -424,19 +467,14 @@ impl Binder<'_> {
             if is_spread { ty.element().expect("a variadic parameter is an array") } else { ty };
         let mut coerced = Vec::with_capacity(values.len());
         for (value, location) in values {
-            coerced.push(self.coerce(value, each, NO_TYPMOD, Context::Implicit, location)?);
+            coerced.push(self.coerce_operand(value, each, location)?);
         }
         if is_spread {
-            coerced = vec![crate::bind::expr::array::of_elements(ty, coerced)];
+            let declared = DeclaredType::common(self.context.catalog, coerced.iter()).array();
+            let array = crate::bind::expr::array::of_elements(ty, exprs_of(coerced));
+            coerced = vec![TypedExpr::new(array, declared)];
         }
         Ok((Shape::of(ty), coerced))
-    }
-
-    /// The fields of a table's row type.
-    pub fn fields_of_table(&self, oid: u32) -> Result<Fields> {
-        let table = self.context.catalog.table_by_oid(oid);
-        let message = || format!("type with OID {oid} does not exist");
-        Ok(fields_of(table.ok_or_else(|| Error::new(sqlstate::UNDEFINED_OBJECT, message()))?))
     }
 
     /// The columns of a routine's result, and whether they form a row.
@@ -451,7 +489,7 @@ impl Binder<'_> {
             .parameters
             .iter()
             .zip(parameters)
-            .filter(|(it, _)| it.mode.is_output())
+            .filter(|(parameter, _)| parameter.mode.is_output())
             .collect();
 
         // Only a record result without output parameters takes its columns from the call.
@@ -476,7 +514,7 @@ impl Binder<'_> {
                 sqlstate::FEATURE_NOT_SUPPORTED,
                 "trigger functions can only be called as triggers",
             )),
-            Declared::Row(table) => Ok((self.fields_of_table(table)?, true)),
+            Declared::Row(table) => Ok((self.context.fields_of_table(table)?, true)),
             result if outputs.is_empty() => {
                 let ty = concrete(
                     scalar_type(result, self.context.catalog).expect("rows are handled above"),

@@ -1,50 +1,56 @@
 //! Expressions whose value is a row, such as `NEW` or `coalesce(NEW, OLD)`. A row is bound field by field.
 
+use pg_query::protobuf;
 use pg_query::protobuf::a_const::Val;
 use pg_query::protobuf::node::Node;
-use pg_query::protobuf::{self};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_functions::catalog::{POPULATE_ROW, POPULATE_ROWS};
 use phantom_ir::bound::{Expr, ExprKind, SetCall};
 use phantom_statement::ResultColumn;
 use phantom_statement::routine::{Fields, field};
+use phantom_types::postgres::CastContext;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
-use super::Resolved;
+use super::ResolvedCall;
 use super::inline::either;
 use super::table_rows::{TableRows, row_type};
 use super::variables::is_true;
 use crate::bind::calls::builtin::call_by_name;
-use crate::bind::expr::coerce::Context;
 use crate::bind::expr::composites::named_row;
-use crate::bind::expr::domains::{LOST, domain_of, is_known};
-use crate::bind::expr::{is_null_test, location_of, not};
+use crate::bind::expr::{int4, is_null_test, location_of, not};
 use crate::bind::query::rows::column;
-use crate::bind::scope::{RangeColumn, Visible};
+use crate::bind::scope::{NamedValue, RangeColumn};
+use crate::bind::stored::constants::TextOrigin;
 use crate::bind::stored::domain_rules::as_domain;
 use crate::bind::stored::nested_domains::may_add_checks;
-use crate::bind::{Binder, Origin, inner, strings_of, view};
+use crate::bind::{Binder, DeclaredType, TypedExpr, inner, strings_of, view, word, wrapped};
 
 /// A row.
 #[derive(Clone, Debug)]
-pub(in crate::bind) struct RowValue {
+pub(crate) struct RowValue {
     /// True, or NULL if the row is NULL as a whole.
     pub presence: Expr,
     /// Its fields, with their names.
-    pub values: Vec<(String, Expr)>,
+    pub values: Vec<NamedValue>,
     /// The OID of the table or view whose row type it is known to have.
     pub table: Option<u32>,
 }
 
 impl RowValue {
     /// A row that is not NULL.
-    pub fn of(values: Vec<(String, Expr)>) -> Self {
-        Self { presence: Expr::constant(Datum::Bool(true), TypeId::BOOL), values, table: None }
+    pub fn of(values: Vec<NamedValue>) -> Self {
+        Self { presence: Expr::truth(true), values, table: None }
     }
 
     /// NULL, as a row of these fields.
     pub fn null(fields: &[ResultColumn]) -> Self {
-        let values = fields.iter().map(|it| (it.name.clone(), Expr::null(it.ty))).collect();
+        let values = fields
+            .iter()
+            .map(|field| NamedValue {
+                name: field.name.clone(),
+                value: Expr::null(field.ty).into(),
+            })
+            .collect();
         Self { presence: Expr::null(TypeId::BOOL), values, table: None }
     }
 
@@ -56,21 +62,25 @@ impl RowValue {
     /// The row as one value.
     pub fn record(self) -> Expr {
         let (is_present, presence) = (self.is_present(), self.presence);
-        let row = named_row(
-            self.values.into_iter().map(|(name, value)| Visible { name, value }).collect(),
-        );
+        let row = named_row(self.values);
         if is_present { row } else { either(presence, row, Expr::null(TypeId::RECORD)) }
     }
 
     /// The names and types of its fields.
     pub fn fields(&self) -> Fields {
         let settled = |ty| if ty == TypeId::UNKNOWN { TypeId::TEXT } else { ty };
-        self.values.iter().map(|(name, it)| field(name, settled(it.ty), NO_TYPMOD)).collect()
+        self.values
+            .iter()
+            .map(|NamedValue { name, value }| field(name, settled(value.ty), NO_TYPMOD))
+            .collect()
     }
 }
 
-pub(super) fn wrapped(node: Node) -> protobuf::Node {
-    protobuf::Node { node: Some(node) }
+fn named(
+    names: impl Iterator<Item = String>,
+    values: impl IntoIterator<Item = TypedExpr>,
+) -> Vec<NamedValue> {
+    names.zip(values).map(|(name, value)| NamedValue { name, value }).collect()
 }
 
 fn is_null(node: &Node) -> bool {
@@ -90,11 +100,14 @@ impl Binder<'_> {
     /// Whether `row_expression` binds a node.
     fn yields_row(&self, node: &Node) -> bool {
         match node {
-            Node::CoalesceExpr(of) => inner(of.args.first()).is_some_and(|it| self.yields_row(it)),
-            Node::CaseExpr(case) => results_of(case).any(|it| self.yields_row(it)),
-            Node::TypeCast(cast) => {
-                cast.type_name.as_ref().is_some_and(|it| self.table_named(it).is_some())
+            Node::CoalesceExpr(of) => {
+                inner(of.args.first()).is_some_and(|node| self.yields_row(node))
             }
+            Node::CaseExpr(case) => results_of(case).any(|node| self.yields_row(node)),
+            Node::TypeCast(cast) => cast
+                .type_name
+                .as_ref()
+                .is_some_and(|type_name| self.resolver().table_named(type_name).is_some()),
             node => self.is_row(Some(node)),
         }
     }
@@ -105,24 +118,24 @@ impl Binder<'_> {
     }
 
     /// The presence and the fields of a cast to a table's row type; `None` for any other expression.
-    pub(in crate::bind) fn cast_row(
+    pub(crate) fn cast_row(
         &mut self,
         node: Option<&Node>,
-    ) -> Result<Option<(Expr, Vec<Visible>)>> {
+    ) -> Result<Option<(Expr, Vec<NamedValue>)>> {
         // A stored expression would not follow the table's later columns.
-        let Some(cast @ Node::TypeCast(_)) = node.filter(|_| !self.is_kept() && !self.is_default())
+        let Some(cast @ Node::TypeCast(_)) =
+            node.filter(|_| !self.level.is_table_expression() && !self.level.is_default())
         else {
             return Ok(None);
         };
-        let Some(RowValue { presence, values, .. }) = self.row_expression(cast)? else {
-            return Ok(None);
-        };
-        let fields = values.into_iter().map(|(name, value)| Visible { name, value }).collect();
-        Ok(Some((presence, fields)))
+        Ok(self.row_expression(cast)?.map(|row| (row.presence, row.values)))
     }
 
     /// Binds `json_populate_record` or a related function, if the first argument is a row that is bound field by field.
-    pub(super) fn populated_row(&mut self, call: &protobuf::FuncCall) -> Result<Option<Resolved>> {
+    pub(super) fn populated_row(
+        &mut self,
+        call: &protobuf::FuncCall,
+    ) -> Result<Option<ResolvedCall>> {
         let words = strings_of(&call.funcname);
         let ([name] | ["pg_catalog" | "public", name], [base, source]) =
             (&words[..], &call.args[..])
@@ -137,100 +150,103 @@ impl Binder<'_> {
             "jsonb_populate_recordset" => (TypeId::JSONB, POPULATE_ROWS),
             _ => return Ok(None),
         };
-        let Some(base) = inner(Some(base)).filter(|it| self.yields_row(it)) else {
+        let Some(base) = inner(Some(base)).filter(|node| self.yields_row(node)) else {
             return Ok(None);
         };
-        self.check_clauses(call)?;
+        self.context.check_clauses(call)?;
 
         // The base row determines the result's columns.
-        let (mut columns, mut fields) = (Vec::new(), Vec::new());
+        let mut columns = Vec::new();
         let mut base = self.row(base)?;
-        let table = base.table.and_then(|it| self.context.catalog.table_by_oid(it));
-        for (name, value) in &mut base.values {
-            *value = self.settle(value.clone(), call.location)?;
-            let domain = table.and_then(|it| it.column(it.attnum(name)?)?.domain);
-            let domain = domain.map(|it| if may_add_checks(self) { it } else { LOST });
-            columns.push(RangeColumn { domain, ..column(name, value.ty, value.typmod) });
-            fields.push(Visible { name: name.clone(), value: value.clone() });
+        let table = base.table.and_then(|table| self.context.catalog.table_by_oid(table));
+        for NamedValue { name, value } in &mut base.values {
+            *value = self.settle_typed(value.clone(), call.location)?;
+            let declared = match table.and_then(|table| table.column(table.attnum(name)?)?.domain) {
+                Some(_) if !may_add_checks(self) => DeclaredType::Mixed,
+                domain => DeclaredType::of_domain(domain),
+            };
+            columns.push(RangeColumn { declared, ..column(name, value.ty, value.typmod) });
         }
 
         // The arguments are the base row, the source, and each column's name and modifier.
         let source = self.child(Some(source))?;
         let mut arguments = vec![
-            named_row(fields),
-            self.coerce(source, ty, NO_TYPMOD, Context::Implicit, call.location)?,
+            named_row(base.values.clone()),
+            self.cast_implicitly(source.expr, ty, call.location)?,
         ];
-        for it in &columns {
-            arguments.push(Expr::constant(Datum::text(&it.name), TypeId::TEXT));
-            arguments.push(Expr::constant(Datum::Int4(it.typmod), TypeId::INT4));
+        for column in &columns {
+            arguments.push(Expr::constant(Datum::text(&column.name), TypeId::TEXT));
+            arguments.push(int4(column.typmod));
         }
-        self.assign_each(&mut arguments)?;
-        let call =
-            SetCall { procedure, arguments, types: columns.iter().map(|it| it.ty).collect() };
+        self.collations().assign_each(&mut arguments)?;
+        let call = SetCall {
+            procedure,
+            arguments,
+            types: columns.iter().map(|column| column.ty).collect(),
+        };
         let is_set = procedure == POPULATE_ROWS;
-        Ok(Some(Resolved::Rows { call, columns, is_set, is_row: true, base: Some(base) }))
+        Ok(Some(ResolvedCall::Rows { call, columns, is_set, is_row: true, base: Some(base) }))
     }
 
     fn row(&mut self, node: &Node) -> Result<RowValue> {
         match node {
             Node::CoalesceExpr(coalesce) => {
-                let rows = coalesce.args.iter().filter_map(|it| inner(Some(it)));
-                let rows = rows.map(|it| self.row(it)).collect::<Result<Vec<_>>>()?;
+                let rows = coalesce.args.iter().filter_map(|node| inner(Some(node)));
+                let rows = rows.map(|node| self.row(node)).collect::<Result<Vec<_>>>()?;
                 let conditions =
-                    rows.iter().map(|it| not(is_null_test(it.presence.clone()))).collect();
+                    rows.iter().map(|row| not(is_null_test(row.presence.clone()))).collect();
                 self.chosen_row(conditions, &rows)
             }
             Node::CaseExpr(case) => self.row_case(case),
             Node::TypeCast(cast) if self.yields_row(node) => {
                 let TableRows { table, fields } = row_type(self, cast);
-                let operand = inner(cast.arg.as_deref()).filter(|it| !is_null(it));
+                let operand = inner(cast.arg.as_deref()).filter(|node| !is_null(node));
                 let row = match operand {
-                    Some(it) if self.yields_row(it) => {
-                        let mut row = self.row(it)?;
-                        for ((_, value), field) in row.values.iter_mut().zip(fields.iter()) {
-                            if matches!(it, Node::RowExpr(_)) {
-                                *value = self.coerce(
+                    Some(operand) if self.yields_row(operand) => {
+                        let mut row = self.row(operand)?;
+                        for (NamedValue { value, .. }, field) in
+                            row.values.iter_mut().zip(fields.iter())
+                        {
+                            if matches!(operand, Node::RowExpr(_)) {
+                                *value = self.coerce_typed(
                                     value.clone(),
                                     field.ty,
                                     field.typmod,
-                                    Context::Explicit,
+                                    CastContext::Explicit,
                                     cast.location,
                                 )?;
                             }
                         }
                         Some(row)
                     }
-                    Some(it) => Some(row_of_text(self, it, &fields)?),
+                    Some(operand) => Some(row_of_text(self, operand, &fields)?),
                     None => None,
                 };
                 let mut values = self.row_arguments(row, &fields)?.into_iter();
-                let presence = values.next().expect("a row begins with its presence flag");
+                let presence = values.next().expect("a row begins with its presence flag").expr;
                 Ok(RowValue {
                     presence,
-                    values: fields.iter().map(|it| it.name.clone()).zip(values).collect(),
+                    values: named(fields.iter().map(|field| field.name.clone()), values),
                     table: Some(table),
                 })
             }
             node if is_null(node) => Ok(RowValue::null(&[])),
             node => {
                 if let Some(values) = self.row_value(Some(node))? {
-                    return Ok(RowValue::of(
-                        (1..).map(|at| format!("f{at}")).zip(values).collect(),
-                    ));
+                    return Ok(RowValue::of(named((1..).map(|at| format!("f{at}")), values)));
                 }
                 let location = location_of(node);
                 let item = self.whole_row(Some(node)).cloned();
                 let item = item.ok_or_else(|| {
                     self.unsupported(location, "mixing a scalar value with a row value")
                 })?;
-                let values =
-                    self.columns_of_row(&item, location)?.into_iter().map(|it| (it.name, it.value));
+                let values = self.columns_of_row(&item, location)?;
                 let presence =
                     self.presence_of_row(Some(node))?.expect("the node is a whole-row reference");
                 Ok(RowValue {
                     presence,
-                    values: values.collect(),
-                    table: item.row_type.map(|it| it.table),
+                    values,
+                    table: item.row_type.map(|row_type| row_type.table),
                 })
             }
         }
@@ -256,8 +272,8 @@ impl Binder<'_> {
         let chosen = self.expr(&Node::CaseExpr(Box::new(numbered)))?;
         let (mut conditions, mut rows) = (Vec::new(), Vec::new());
         for (at, result) in (0..).zip(results_of(case)) {
-            let (chosen, at) = (self.copy(&chosen)?, Expr::constant(Datum::Int4(at), TypeId::INT4));
-            conditions.push(self.binary_operator("=", chosen, at, case.location)?);
+            let (chosen, at) = (self.range_table.copy(&chosen)?, int4(at));
+            conditions.push(self.operator_by_name("=", chosen, at)?);
             rows.push(self.row(result)?);
         }
         self.chosen_row(conditions, &rows)
@@ -272,10 +288,10 @@ impl Binder<'_> {
         }
         let mut whens = vec![Vec::new(); fields.len() + 1];
         for (condition, row) in conditions.into_iter().zip(rows) {
-            let values =
-                self.row_arguments(Some(row.clone()).filter(|it| !it.values.is_empty()), &fields)?;
+            let values = self
+                .row_arguments(Some(row.clone()).filter(|row| !row.values.is_empty()), &fields)?;
             for (whens, value) in whens.iter_mut().zip(values) {
-                whens.push((self.copy(&condition)?, value));
+                whens.push((self.range_table.copy(&condition)?, value.expr));
             }
         }
         let mut cases = whens.into_iter().map(|whens: Vec<(Expr, Expr)>| {
@@ -289,8 +305,11 @@ impl Binder<'_> {
         let presence = cases.next().expect("a row begins with its presence flag");
         Ok(RowValue {
             presence,
-            values: fields.iter().map(|it| it.name.clone()).zip(cases).collect(),
-            table: first.and_then(|it| it.table),
+            values: named(
+                fields.iter().map(|field| field.name.clone()),
+                cases.map(TypedExpr::from),
+            ),
+            table: first.and_then(|row| row.table),
         })
     }
 
@@ -299,10 +318,10 @@ impl Binder<'_> {
         &mut self,
         row: Option<RowValue>,
         fields: &[ResultColumn],
-    ) -> Result<Vec<Expr>> {
+    ) -> Result<Vec<TypedExpr>> {
         let RowValue { presence, values, table } = row.unwrap_or_else(|| RowValue::null(fields));
-        let mut values: Vec<Expr> = values.into_iter().map(|(_, value)| value).collect();
-        view::fit_row(self, &mut values, fields.iter().map(|it| it.ty));
+        let mut values: Vec<_> = values.into_iter().map(|field| field.value).collect();
+        view::fit_row(&self.source, &mut values, fields.iter().map(|field| field.ty));
         if values.len() != fields.len() {
             let how = if values.len() < fields.len() { "few" } else { "many" };
             return Err(Error::new(
@@ -311,15 +330,17 @@ impl Binder<'_> {
             )
             .with_detail(format!("Input has too {how} columns.")));
         }
-        let mut arguments = vec![presence];
+        let mut arguments = vec![TypedExpr::from(presence)];
         for (value, field) in values.into_iter().zip(fields) {
-            let new_domain = field.domain.filter(|it| {
-                is_known(*it) && table != Some(field.table) && domain_of(self, &value) != Some(*it)
-            });
-            let mut value = self.coerce(value, field.ty, field.typmod, Context::Assignment, -1)?;
+            let new_domain = DeclaredType::of_domain(field.domain)
+                .domain()
+                .filter(|oid| table != Some(field.table) && value.declared.domain() != Some(*oid));
+            let mut value =
+                self.coerce_typed(value, field.ty, field.typmod, CastContext::Assignment, -1)?;
             if let Some(domain) = new_domain.filter(|_| may_add_checks(self)) {
-                let is_present = not(is_null_test(self.copy(&arguments[0])?));
-                value = as_domain(self, Some(value), domain)?.only_if(is_present);
+                let is_present = not(is_null_test(self.range_table.copy(&arguments[0])?));
+                value = as_domain(self, Some(value.expr), domain)?
+                    .map(|value| value.only_if(is_present));
             }
             arguments.push(value);
         }
@@ -327,10 +348,7 @@ impl Binder<'_> {
     }
 
     /// A list of values with each `row.*` replaced by the row's fields; `None` if it has no such value.
-    pub(in crate::bind) fn with_rows_expanded(
-        &self,
-        list: &protobuf::List,
-    ) -> Option<protobuf::List> {
+    pub(crate) fn with_rows_expanded(&self, list: &protobuf::List) -> Option<protobuf::List> {
         self.variables()?;
         let expanded = |item: &protobuf::Node| self.expanded_row(item.node.as_ref()?);
         let items =
@@ -342,7 +360,7 @@ impl Binder<'_> {
     }
 
     /// A reference to each field, if a node is `row.*`, `(row).*` or `($1).*`.
-    pub(in crate::bind) fn expanded_row(&self, node: &Node) -> Option<Vec<protobuf::Node>> {
+    pub(crate) fn expanded_row(&self, node: &Node) -> Option<Vec<protobuf::Node>> {
         let is_star = |part: Option<&protobuf::Node>| matches!(inner(part), Some(Node::AStar(_)));
         let row = match node {
             Node::ColumnRef(column) if is_star(column.fields.last()) => node,
@@ -354,7 +372,6 @@ impl Binder<'_> {
             _ => return None,
         };
         let item = self.whole_row(Some(row))?;
-        let word = |text: &str| wrapped(Node::String(protobuf::String { sval: text.to_owned() }));
         let reference = |name: &str| {
             let fields = vec![word(&item.name), word(name)];
             wrapped(Node::ColumnRef(protobuf::ColumnRef { fields, location: location_of(row) }))
@@ -370,26 +387,19 @@ fn row_of_text(binder: &mut Binder<'_>, node: &Node, fields: &[ResultColumn]) ->
         let message = format!("cannot cast type {} to this row type", binder.type_name(value.ty));
         return Err(binder.error(sqlstate::CANNOT_COERCE, location, message));
     }
-    if value.is_volatile() || matches!(binder.origin, Origin::Definition(_)) {
+    if value.is_volatile() || matches!(binder.source.origin, TextOrigin::Definition(_)) {
         return Err(binder
             .unsupported(location, "a volatile or stored cast of a value to a table's row type"));
     }
-    let text = binder.coerce(value, TypeId::TEXT, NO_TYPMOD, Context::Explicit, location)?;
+    let text = binder.cast(value.expr, TypeId::TEXT, location)?;
 
-    let number = |it: usize| {
-        Expr::constant(
-            Datum::Int4(i32::try_from(it).expect("a table has few columns")),
-            TypeId::INT4,
-        )
-    };
+    let number = |count: usize| int4(i32::try_from(count).expect("a table has few columns"));
     let mut values = Vec::with_capacity(fields.len());
     for (at, field) in fields.iter().enumerate() {
-        let arguments = vec![binder.copy(&text)?, number(fields.len()), number(at)];
+        let arguments = vec![binder.range_table.copy(&text)?, number(fields.len()), number(at)];
         let part = call_by_name(binder, "phantom.field_text", arguments, location)?;
-        values.push((
-            field.name.clone(),
-            binder.coerce(part, field.ty, NO_TYPMOD, Context::Explicit, location)?,
-        ));
+        let value = binder.cast(part, field.ty, location)?;
+        values.push(NamedValue { name: field.name.clone(), value: value.into() });
     }
     Ok(RowValue {
         presence: Expr::truth(true).only_if(not(is_null_test(text))),

@@ -8,17 +8,18 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
 use phantom_catalog::{CatalogSnapshot, ChangedSettings, Routine, Term, Timing};
 use phantom_ir::bound::{Command, Expr, ExprKind, Query, Rows, SetCall, call_position};
+use phantom_settings::FORMATS;
+use phantom_statement::{Body, Prepared, SessionUse, settings_read_by};
 
 use super::lazy_sets::{has_expr, may_use};
 use super::shared_state::SharedState;
 use super::triggers::Triggers;
 use super::{for_all_nodes, for_all_queries};
-use crate::bind::Binder;
-use phantom_settings::FORMATS;
-use phantom_statement::{Body, Prepared, SessionUse, settings_read_by};
+use crate::bind::routines::Routines;
+use crate::bind::{BindContext, Binder, Resolver};
 
 /// The built-in settings that routines change most.
-const COMMON: [&str; 3] = ["role", "search_path", "timezone"];
+const OFTEN_CHANGED: [&str; 3] = ["role", "search_path", "timezone"];
 
 /// The settings that a statement may change while its query runs.
 #[derive(Default)]
@@ -38,7 +39,7 @@ pub(super) struct SettingChanges {
 impl SettingChanges {
     pub fn of(binder: &Binder<'_>, query: &mut Query, triggers: &Triggers) -> Self {
         let catalog = binder.context.catalog;
-        let callees = binder.routines.callees.iter().filter_map(|it| it.routine());
+        let callees = binder.routines.callees.iter().filter_map(|callee| callee.routine());
         let mut by_calls = ChangedSettings::default();
         let mut passed = Vec::new();
         for_all_nodes(query, &mut |expr| {
@@ -52,21 +53,25 @@ impl SettingChanges {
         by_calls.extend(changed_by(catalog, &callees.collect::<Vec<_>>(), &passed));
 
         let by_triggers = |is_for_each_row: bool| {
-            let firings = triggers.watched.iter().flat_map(|it| &it.firings).filter(|it| {
-                it.trigger.timing != Timing::After && it.trigger.is_for_each_row == is_for_each_row
-            });
-            let passed: Vec<_> =
-                firings.clone().flat_map(|it| it.trigger.arguments.iter().cloned()).collect();
-            let routines: Vec<_> = firings.filter_map(|it| it.callee.routine()).collect();
+            let firings =
+                triggers.watched.iter().flat_map(|watched| &watched.firings).filter(|firing| {
+                    firing.trigger.timing != Timing::After
+                        && firing.trigger.is_for_each_row == is_for_each_row
+                });
+            let passed: Vec<_> = firings
+                .clone()
+                .flat_map(|firing| firing.trigger.arguments.iter().cloned())
+                .collect();
+            let routines: Vec<_> = firings.filter_map(|firing| firing.callee.routine()).collect();
             changed_by(catalog, &routines, &passed)
         };
         let mut all = by_triggers(true);
         all.extend(by_calls.clone());
         let by_statement_triggers = by_triggers(false);
         let is_outdated = |name: &str| all.contains(name) || by_statement_triggers.contains(name);
-        let outdates_identity = bound_identity(binder).any(is_outdated);
+        let outdates_identity = bound_identity(binder.resolver()).any(is_outdated);
         let outdates = |changed: &ChangedSettings| {
-            binder.routines.compares_formats && FORMATS.iter().any(|it| changed.contains(it))
+            binder.routines.compares_formats && FORMATS.iter().any(|name| changed.contains(name))
         };
         Self {
             outdates_formats: outdates(&all),
@@ -104,8 +109,8 @@ impl SettingChanges {
             && !query.is_nested();
         self.outdates_identity
             || self.outdates_formats
-            || has_expr(query, &|it| {
-                depends_on(it, &self.all) && !(is_flat && SessionUse::of(it).is_some())
+            || has_expr(query, &|expr| {
+                depends_on(expr, &self.all) && !(is_flat && SessionUse::of(expr).is_some())
             })
     }
 
@@ -117,9 +122,10 @@ impl SettingChanges {
     pub fn check_listed_sets(&self, query: &Query) -> Result<()> {
         for derived in query.derived() {
             let Rows::Calls { of, .. } = &derived.rows else { continue };
-            let mut arguments = of.iter().flat_map(|it| &it.arguments);
+            let mut arguments = of.iter().flat_map(|call| &call.arguments);
             if of.iter().any(SetCall::is_end_row)
-                && arguments.any(|argument| argument.any(&mut |it| depends_on(it, &self.by_calls)))
+                && arguments
+                    .any(|argument| argument.any(&mut |node| depends_on(node, &self.by_calls)))
             {
                 let error = Error::unsupported(
                     "changing a setting beside a set-returning function whose arguments depend on it",
@@ -134,26 +140,26 @@ impl SettingChanges {
     pub fn fixed_in(&self, binder: &Binder<'_>, query: &mut Query) -> Set<String> {
         let mut fixed = Set::new();
         let mut has_constant = false;
-        for_all_nodes(query, &mut |it| {
-            fixed.extend(settings_read_by(it));
-            has_constant |= matches!(it.kind, ExprKind::Const(_));
+        for_all_nodes(query, &mut |expr| {
+            fixed.extend(settings_read_by(expr));
+            has_constant |= matches!(expr.kind, ExprKind::Const(_));
         });
-        fixed.retain(|it| !self.all.contains(it));
+        fixed.retain(|name| !self.all.contains(name));
         if binder.routines.compares_formats {
             fixed.extend(FORMATS.map(str::to_ascii_lowercase));
         }
-        fixed.extend(bound_identity(binder).filter(|_| has_constant).map(str::to_owned));
+        fixed.extend(bound_identity(binder.resolver()).filter(|_| has_constant).map(str::to_owned));
 
         // A table's own constraints cannot pause for `current_setting`.
         if query.pauses() {
-            let mut add = |it: &Expr| {
-                if SessionUse::of(it) == Some(SessionUse::ReadSetting) {
-                    fixed.extend(settings_read_by(it));
+            let mut add = |expr: &Expr| {
+                if SessionUse::of(expr) == Some(SessionUse::ReadSetting) {
+                    fixed.extend(settings_read_by(expr));
                 }
                 false
             };
             for_all_queries(query, &mut |query| {
-                query.checks.iter().for_each(|it| _ = it.condition.any(&mut add));
+                query.checks.iter().for_each(|check| _ = check.condition.any(&mut add));
             });
         }
         fixed
@@ -167,16 +173,20 @@ pub(super) fn depends_on(expr: &Expr, changed: &ChangedSettings) -> bool {
             && !matches!(expr.operands()[0].kind, ExprKind::Const(_))
     };
     !changed.is_empty()
-        && (has_computed_name() || settings_read_by(expr).iter().any(|it| changed.contains(it)))
+        && (has_computed_name() || settings_read_by(expr).iter().any(|name| changed.contains(name)))
 }
 
 /// Whether the statement calls a stable routine that may depend on one of some settings. One that keeps its own result in
 /// a setting does not count.
-pub(super) fn has_stable_reader(binder: &Binder<'_>, changed: &ChangedSettings) -> bool {
-    let catalog = binder.context.catalog;
-    let stable = binder.routines.callees.iter().filter(|it| it.is_stable());
+pub(super) fn has_stable_reader(
+    context: &BindContext<'_>,
+    routines: &Routines,
+    changed: &ChangedSettings,
+) -> bool {
+    let catalog = context.catalog;
+    let stable = routines.callees.iter().filter(|callee| callee.is_stable());
     !changed.is_empty()
-        && stable.filter_map(|it| it.routine()).any(|routine| {
+        && stable.filter_map(|callee| callee.routine()).any(|routine| {
             may_use(catalog, &routine.source, false, |text, _| changed.may_affect(text))
                 && changed_by(catalog, &[routine], &[]) != *changed
         })
@@ -184,21 +194,20 @@ pub(super) fn has_stable_reader(binder: &Binder<'_>, changed: &ChangedSettings) 
 
 /// Binds a statement, and binds it again if it may outdate a constant such as `current_user`. The argument of `bind` is
 /// the value for `Routines::calls_identity`.
-pub(in crate::bind) fn with_current_identity(
-    bind: impl Fn(bool) -> Result<Prepared>,
-) -> Result<Prepared> {
+pub(crate) fn with_current_identity(bind: impl Fn(bool) -> Result<Prepared>) -> Result<Prepared> {
     let prepared = bind(false)?;
-    let query = if let Body::Declare(it) = &prepared.body { &it.query } else { &prepared };
-    if matches!(&query.body, Body::Staged(it) if it.outdates_identity) {
+    let query =
+        if let Body::Declare(declare) = &prepared.body { &declare.query } else { &prepared };
+    if matches!(&query.body, Body::Staged(staged) if staged.outdates_identity) {
         return bind(true);
     }
     Ok(prepared)
 }
 
 /// The settings whose values the binder has made constants of.
-fn bound_identity(binder: &Binder<'_>) -> impl Iterator<Item = &'static str> {
-    let role = binder.dependencies.asks_session.then_some("role");
-    role.into_iter().chain(binder.dependencies.asks_path.then_some("search_path"))
+fn bound_identity(resolver: Resolver<'_>) -> impl Iterator<Item = &'static str> {
+    let role = resolver.dependencies.asks_session.then_some("role");
+    role.into_iter().chain(resolver.dependencies.asks_path.then_some("search_path"))
 }
 
 fn constant_text(expr: &Expr) -> Option<&str> {
@@ -213,7 +222,7 @@ fn changed_by(
 ) -> ChangedSettings {
     let has_text = |wanted: &str| {
         let is_match = |text: &str, _| text.to_ascii_lowercase().contains(wanted);
-        routines.iter().any(|it| may_use(catalog, &it.source, false, is_match))
+        routines.iter().any(|routine| may_use(catalog, &routine.source, false, is_match))
     };
 
     // A routine may execute its argument.
@@ -225,18 +234,18 @@ fn changed_by(
         return changed;
     }
     changed.extend(
-        SharedState::of_routines(catalog, routines.iter().map(|it| &***it)).changed_settings,
+        SharedState::of_routines(catalog, routines.iter().map(|routine| &***routine))
+            .changed_settings,
     );
 
     // A variable may also hold the name of a built-in setting, if that is written somewhere.
     if changed.has_variable_name {
-        for name in passed
-            .iter()
-            .filter(|it| FORMATS.iter().chain(&COMMON).any(|name| it.eq_ignore_ascii_case(name)))
-        {
+        for name in passed.iter().filter(|setting| {
+            FORMATS.iter().chain(&OFTEN_CHANGED).any(|name| setting.eq_ignore_ascii_case(name))
+        }) {
             changed.add(Some(name));
         }
-        for name in COMMON.into_iter().filter(|it| has_text(&format!("'{it}'"))) {
+        for name in OFTEN_CHANGED.into_iter().filter(|name| has_text(&format!("'{name}'"))) {
             changed.add(Some(name));
         }
     }

@@ -8,14 +8,15 @@ use phantom_functions::catalog;
 use phantom_ir::window_functions;
 use phantom_types::TypeId;
 
-use crate::bind::Binder;
+use crate::bind::Resolver;
 use crate::bind::calls::{CallSite, builtin};
 use crate::bind::query::rows::set_named;
 
 /// Whether a name is that of a built-in aggregate, window function or set-returning function.
 pub(super) fn is_special(call: &FuncCall, name: &str) -> bool {
-    set_named(call).is_some_and(|it| !it.properties.is_of_extension && !it.properties.is_yielding)
-        || builtin::aggregates(name).any(|it| !it.properties.is_yielding)
+    set_named(call).is_some_and(|signature| {
+        !signature.properties.is_of_extension && !signature.properties.is_yielding
+    }) || builtin::aggregates(name).any(|signature| !signature.properties.is_yielding)
         || window_functions::named(name).next().is_some()
 }
 
@@ -35,32 +36,39 @@ pub(super) fn is_replaced(
 ) -> bool {
     let types = || procedure.args.iter().map(|ty| ty.0);
     procedure.properties.is_of_extension
-        && routines.iter().any(|it| it.inputs().map(|it| it.declared.oid()).eq(types()))
+        && routines
+            .iter()
+            .any(|routine| routine.inputs().map(|parameter| parameter.declared.oid()).eq(types()))
 }
 
 /// Whether a built-in aggregate takes a call at least as well as the users' aggregates of its name.
 pub(super) fn is_built_in_aggregate(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     call: &FuncCall,
     routines: &[Arc<Routine>],
     given: &[TypeId],
 ) -> Result<bool> {
-    let site = CallSite::of(binder, call)?;
-    if site.words.len() > 1 || routines.iter().any(|it| it.aggregate.is_none()) {
+    let site = CallSite::of(resolver.context, call)?;
+    if site.words.len() > 1 || routines.iter().any(|routine| routine.aggregate.is_none()) {
         return Ok(false);
     }
     if call.agg_within_group {
         return Ok(true);
     }
-    let windows = window_functions::named(site.name()).map(|it| &it.signature);
-    let is_exact = |it: &Arc<Routine>| {
-        it.inputs().map(|it| it.declared).eq(given.iter().copied().map(Declared::Scalar))
+    let windows = window_functions::named(site.name()).map(|function| &function.signature);
+    let is_exact = |routine: &Arc<Routine>| {
+        routine
+            .inputs()
+            .map(|parameter| parameter.declared)
+            .eq(given.iter().copied().map(Declared::Scalar))
     };
     let built_in = builtin::Overload::choose(
-        binder,
+        resolver,
         &site,
         given,
-        builtin::aggregates(site.name()).filter(|it| !it.properties.is_yielding).chain(windows),
+        builtin::aggregates(site.name())
+            .filter(|signature| !signature.properties.is_yielding)
+            .chain(windows),
     );
-    Ok(built_in.is_ok_and(|it| it.wanted == given || !routines.iter().any(is_exact)))
+    Ok(built_in.is_ok_and(|overload| overload.wanted == given || !routines.iter().any(is_exact)))
 }

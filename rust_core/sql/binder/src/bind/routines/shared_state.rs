@@ -10,8 +10,9 @@ use phantom_statement::SessionUse;
 use phantom_types::Datum;
 use phantom_types::signature::Volatility;
 
-use crate::bind::Binder;
-use crate::bind::expr::domains::names_in_text;
+use super::domains::names_in_text;
+use crate::bind::BindContext;
+use crate::bind::routines::Routines;
 
 /// The sequences and tables that some code may use.
 #[derive(Default)]
@@ -46,27 +47,32 @@ impl SharedState {
     }
 
     /// The state that a statement uses while it writes a row.
-    pub fn of_write(binder: &Binder<'_>, statement: &Query) -> Self {
-        let catalog = binder.context.catalog;
+    pub fn of_write(context: &BindContext<'_>, routines: &Routines, statement: &Query) -> Self {
+        let catalog = context.catalog;
         let mut state = Self::default();
         let mut texts = Vec::new();
-        for table in statement.target_tables().filter_map(|it| catalog.table_by_oid(it)) {
+        for table in statement.target_tables().filter_map(|oid| catalog.table_by_oid(oid)) {
             for table in catalog.partition_tree(table) {
                 state.add_table(catalog, table, &mut texts);
             }
         }
-        state.add_calls(binder, statement, &mut texts);
+        state.add_calls(routines, statement, &mut texts);
         state.add_texts(catalog, texts);
         state
     }
 
     /// The state that the calls of a query use at any depth, except the set with this relation and function number.
-    pub fn of_other_calls(binder: &Binder<'_>, query: &Query, except: (u16, u32)) -> Self {
+    pub fn of_other_calls(
+        context: &BindContext<'_>,
+        routines: &Routines,
+        query: &Query,
+        except: (u16, u32),
+    ) -> Self {
         let mut state = Self::default();
         let mut texts = Vec::new();
-        state.add_calls(binder, query, &mut texts);
-        for_other_sets(binder, query, except, &mut |routine| texts.push(body_of(routine)));
-        state.add_texts(binder.context.catalog, texts);
+        state.add_calls(routines, query, &mut texts);
+        for_other_sets(routines, query, except, &mut |routine| texts.push(body_of(routine)));
+        state.add_texts(context.catalog, texts);
         state
     }
 
@@ -96,16 +102,16 @@ impl SharedState {
     /// Adds the sequences of a query's expressions, and lists the bodies of the routines that they call.
     fn add_calls<'b>(
         &mut self,
-        binder: &'b Binder<'_>,
+        routines: &'b Routines,
         query: &Query,
         texts: &mut Vec<(&'b str, bool)>,
     ) {
         let mut add = |expr: &Expr| {
             let ExprKind::Call(number, arguments) = &expr.kind else { return false };
-            if let Some(routine) = binder.routines.callee(*number).and_then(|it| it.routine()) {
+            if let Some(routine) = routines.callee(*number).and_then(|callee| callee.routine()) {
                 texts.push(body_of(routine));
             } else if let Some(SessionUse::Sequence | SessionUse::Reported) = SessionUse::of(expr) {
-                match arguments.first().map(|it| &it.kind) {
+                match arguments.first().map(|argument| &argument.kind) {
                     Some(ExprKind::Const(Datum::Registered(_, oid))) => {
                         self.sequences.insert(*oid);
                     }
@@ -115,7 +121,7 @@ impl SharedState {
             false
         };
         query.for_each_expr(&mut |expr| _ = expr.any(&mut add));
-        query.for_each_query(&mut |inside| self.add_calls(binder, inside, texts));
+        query.for_each_query(&mut |inside| self.add_calls(routines, inside, texts));
     }
 
     /// Adds a table that may be written, and lists the texts of its defaults and triggers.
@@ -128,15 +134,16 @@ impl SharedState {
         if !self.tables.insert(table.oid) {
             return;
         }
-        for default in table.columns.iter().filter_map(|it| it.default.as_ref()) {
+        for default in table.columns.iter().filter_map(|column| column.default.as_ref()) {
             match default {
                 ColumnDefault::Expression(text) => texts.push((text, false)),
                 ColumnDefault::Sequence(oid, _) => _ = self.sequences.insert(*oid),
             }
         }
-        let functions = table.triggers.iter().filter_map(|it| catalog.routine(it.function));
-        texts.extend(functions.map(|it| body_of(it)));
-        texts.extend(view_text(table).map(|it| (it, true)));
+        let functions =
+            table.triggers.iter().filter_map(|trigger| catalog.routine(trigger.function));
+        texts.extend(functions.map(|routine| body_of(routine)));
+        texts.extend(view_text(table).map(|text| (text, true)));
     }
 
     /// Searches texts, each with whether it is volatile. Only such code writes, or sees the writes of its statement.
@@ -144,11 +151,12 @@ impl SharedState {
         while let Some((text, is_volatile)) = texts.pop() {
             self.changed_settings.add_text(text);
             let words = names_in_text(text);
-            let has_word = |any: &[&str]| any.iter().any(|it| words.contains(*it));
+            let has_word = |any: &[&str]| any.iter().any(|word| words.contains(*word));
             let mut names_sequence = false;
 
             // A standard body names its objects by OID.
-            let named = words.iter().flat_map(|it| catalog.find_name(it).chain(it.parse().ok()));
+            let named =
+                words.iter().flat_map(|word| catalog.find_name(word).chain(word.parse().ok()));
             for oid in named.collect::<Set<u32>>() {
                 match catalog.table_by_oid(oid) {
                     Some(table) if table.sequence.is_some() => {
@@ -157,8 +165,10 @@ impl SharedState {
                     }
                     Some(table) if is_volatile => self.add_table(catalog, table, &mut texts),
                     table if self.searched.insert(oid) => {
-                        texts.extend(table.and_then(|it| view_text(it)).map(|it| (it, false)));
-                        texts.extend(catalog.routine(oid).map(|it| body_of(it)));
+                        texts.extend(
+                            table.and_then(|table| view_text(table)).map(|text| (text, false)),
+                        );
+                        texts.extend(catalog.routine(oid).map(|routine| body_of(routine)));
                     }
                     _ => {}
                 }
@@ -175,27 +185,27 @@ impl SharedState {
 
 /// Visits the set-returning routines of a query at any depth, except the one with this relation and function number.
 pub(super) fn for_other_sets<'b>(
-    binder: &'b Binder<'_>,
+    routines: &'b Routines,
     query: &Query,
     except: (u16, u32),
     visit: &mut dyn FnMut(&'b Routine),
 ) {
     for derived in query.derived() {
         let Rows::Calls { of, .. } = &derived.rows else { continue };
-        for call in of.iter().filter(|it| (derived.relation, it.procedure) != except) {
+        for call in of.iter().filter(|call| (derived.relation, call.procedure) != except) {
             if let Some(routine) =
-                binder.routines.callee(call.procedure).and_then(|it| it.routine())
+                routines.callee(call.procedure).and_then(|callee| callee.routine())
             {
                 visit(routine);
             }
         }
     }
-    query.for_each_query(&mut |inside| for_other_sets(binder, inside, except, visit));
+    query.for_each_query(&mut |inside| for_other_sets(routines, inside, except, visit));
 }
 
 /// The text that a query of a relation runs.
 pub(super) fn view_text(relation: &Table) -> Option<&str> {
-    relation.view.as_ref().filter(|_| !relation.is_materialized()).map(|it| it.text.as_str())
+    relation.view.as_ref().filter(|_| !relation.is_materialized()).map(|view| view.text.as_str())
 }
 
 fn body_of(routine: &Routine) -> (&str, bool) {

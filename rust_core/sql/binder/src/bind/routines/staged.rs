@@ -11,14 +11,15 @@ use phantom_statement::schema::{SchemaChange, Truncate};
 use phantom_statement::{Body, Prepared};
 use phantom_types::TypeId;
 
-use super::inputs::{self, Hoisting};
+use super::inputs::InputHoister;
 use super::pauses::StableCalls;
 use super::setting_changes::SettingChanges;
-use super::triggers::{Change, Triggers};
-use super::{compact_parameters, early_items, pauses};
+use super::triggers::{TableChange, Triggers};
+use super::{compact_parameters, early_items, inputs, pauses};
 use crate::bind::expr::collation;
 use crate::bind::rewrite::policies::merge_plain_checks;
-use crate::bind::{Binder, names, temporary};
+use crate::bind::routines::Routines;
+use crate::bind::{BindContext, Binder, names, temporary};
 
 /// The calls of a plan under construction.
 pub(super) struct CallList {
@@ -28,12 +29,12 @@ pub(super) struct CallList {
 
 impl CallList {
     /// The routines that a binder has numbered.
-    fn of(binder: &Binder<'_>) -> Self {
-        let callees = binder.routines.callees.iter();
+    fn of(routines: &Routines) -> Self {
+        let callees = routines.callees.iter();
         Self {
             names: callees
                 .clone()
-                .map(|it| it.routine().map_or_default(|it| it.name.clone()))
+                .map(|callee| callee.routine().map_or_default(|routine| routine.name.clone()))
                 .collect(),
             callables: callees.cloned().map(Callable::Routine).collect(),
         }
@@ -62,21 +63,21 @@ impl CallList {
 /// Makes an ordinary statement of a query, whose parameters are those of the plan at `inputs`.
 fn part(binder: &mut Binder<'_>, query: Query, inputs: Vec<u16>) -> Result<Part> {
     let parameters = query.parameters.clone();
-    let column = |it: &Target| field(&it.name, it.expr.ty, it.expr.typmod);
+    let column = |target: &Target| field(&target.name, target.expr.ty, target.expr.typmod);
     let columns = query.visible_targets().map(column).collect();
     let (planned, plan_error) = binder.planned(query)?;
     let reads_view =
-        |call: &Arc<ClusterCall>| planned.tables.iter().any(|it| call.supplies(it.oid));
-    let cluster_call = binder.cluster_call.clone().filter(reads_view);
+        |call: &Arc<ClusterCall>| planned.tables.iter().any(|table| call.supplies(table.oid));
+    let cluster_call = binder.extras.cluster_call.clone().filter(reads_view);
     let body = Body::Query(Arc::new(planned));
-    names::refuse_system_writes(binder, &body)?;
-    temporary::refuse_others(&body, binder.context)?;
+    names::refuse_system_writes(&binder.context, &body)?;
+    temporary::refuse_others(&body, *binder.context)?;
     let statement = Prepared {
         plan_error,
         cluster_call,
-        exemptions: binder.exemptions.clone(),
+        exemptions: binder.context.exemptions.cloned(),
         nested: Some(Arc::default()),
-        ..Prepared::new(binder.text, body, parameters, columns)
+        ..Prepared::new(binder.context.text, body, parameters, columns)
     };
     Ok(Part::new(statement, inputs))
 }
@@ -113,10 +114,12 @@ fn staged(
     let verb = verb_of(&query, outputs.is_some());
 
     // Number the calls of triggers and of built-in functions.
-    let mut calls = CallList::of(binder);
+    let mut calls = CallList::of(&binder.routines);
     let mut before_rows = calls.add_before_rows(&triggers);
     let row_trigger = inputs::table_of_only_row(&query)
-        .filter(|table| binder.context.catalog.table_by_oid(*table).is_some_and(|it| !it.is_view()))
+        .filter(|table| {
+            binder.context.catalog.table_by_oid(*table).is_some_and(|table| !table.is_view())
+        })
         .and_then(|table| before_rows.remove(&(table, Event::Insert)));
     let stable_calls = pauses::convert_built_ins(
         binder,
@@ -128,7 +131,7 @@ fn staged(
 
     // Move the calls that run at most once ahead of the statement.
     pauses::pass_counts_in(binder, &mut query);
-    let mut hoisting = Hoisting::new(binder, std::mem::take(&mut query.parameters));
+    let mut hoisting = InputHoister::new(binder, std::mem::take(&mut query.parameters));
     hoisting.hoist_from_only_row(&mut query, row_trigger)?;
     hoisting.hoist_constants(&mut query, stable_calls == StableCalls::InOrder)?;
     let only_call = hoisting.only_call(&mut query, verb == Verb::Call)?;
@@ -136,7 +139,7 @@ fn staged(
     (inputs, query.parameters) = hoisting.finish();
 
     // The statement pauses for the rest.
-    pauses::share_function_rows(binder, &mut query);
+    pauses::share_function_rows(&mut binder.range_table, &mut query);
     early_items::start_first(binder, &mut query);
     pauses::place_calls(binder, &mut query);
     merge_plain_checks(&mut query);
@@ -180,16 +183,22 @@ fn staged(
 }
 
 /// The plan that runs the deferred firings of the triggers with these OIDs.
-pub(in crate::bind) fn deferred_firings(binder: &mut Binder<'_>, deferred: Set<u32>) -> Body {
-    binder.routines.is_used = true;
-    let found = deferred.iter().filter_map(|oid| binder.context.catalog.trigger_by_oid(*oid));
+pub(crate) fn deferred_firings(
+    context: &BindContext<'_>,
+    routines: &mut Routines,
+    deferred: Set<u32>,
+) -> Body {
+    routines.is_used = true;
+    let found = deferred.iter().filter_map(|oid| context.catalog.trigger_by_oid(*oid));
     let tables: Map<u32, _> = found.map(|(table, _)| (table.oid, table)).collect();
     let mut watched = Vec::new();
     for table in tables.into_values() {
         for event in [Event::Insert, Event::Update, Event::Delete] {
-            let triggers =
-                table.triggers.iter().filter(|it| deferred.contains(&it.oid) && it.is_on(event));
-            watched.push(Change::new(table, event, Set::new()).firing(triggers, binder.context));
+            let triggers = table
+                .triggers
+                .iter()
+                .filter(|trigger| deferred.contains(&trigger.oid) && trigger.is_on(event));
+            watched.push(TableChange::new(table, event, Set::new()).firing(triggers, **context));
         }
     }
     Body::Staged(Arc::new(Staged { watched, deferred, ..Staged::new(Verb::SetConstraints) }))
@@ -198,10 +207,7 @@ pub(in crate::bind) fn deferred_firings(binder: &mut Binder<'_>, deferred: Set<u
 impl Binder<'_> {
     /// The body of a bound query: a staged plan if its session must run calls or triggers. Also returns the error of
     /// constant folding.
-    pub(in crate::bind) fn query_body(
-        &mut self,
-        mut query: Query,
-    ) -> Result<(Body, Option<Error>)> {
+    pub(crate) fn query_body(&mut self, mut query: Query) -> Result<(Body, Option<Error>)> {
         let mut triggers = self.triggers_of(&mut query)?;
         if self.routines.is_used {
             collation::strip(&mut query);
@@ -224,14 +230,14 @@ impl Binder<'_> {
             || changes.needs_stages(&query)
             || !self.routines.callees.is_empty() && query.has_call()
             || pauses::has_built_ins(self, &mut query)
-            || pauses::has_routed_effect(self, &mut query);
+            || pauses::has_routed_effect(&self.context, &mut query);
         if triggers.is_empty() && !has_calls {
-            pauses::share_function_rows(self, &mut query);
+            pauses::share_function_rows(&mut self.range_table, &mut query);
             merge_plain_checks(&mut query);
             let (planned, error) = self.planned(query)?;
             return Ok((Body::Query(Arc::new(planned)), error));
         }
-        if let Some(call) = self.cluster_call.as_ref().filter(|call| !call.is_view()) {
+        if let Some(call) = self.extras.cluster_call.as_ref().filter(|call| !call.is_view()) {
             let name = call.function.shown();
             return Err(Error::unsupported(format!(
                 "combining {name} with a user-defined routine, or with a call that waits or locks"
@@ -245,7 +251,7 @@ impl Binder<'_> {
     }
 
     /// Wraps a TRUNCATE in a staged plan if it fires triggers.
-    pub(in crate::bind) fn with_truncate_triggers(&mut self, body: Body) -> Body {
+    pub(crate) fn with_truncate_triggers(&mut self, body: Body) -> Body {
         let Body::Schema(SchemaChange::Truncate(Truncate { names, cascades, .. })) = &body else {
             return body;
         };
@@ -253,28 +259,30 @@ impl Binder<'_> {
         let mut tables: Vec<_> = names
             .iter()
             .filter_map(|(schema, name)| catalog.table(schema, name))
-            .flat_map(|it| catalog.partition_tree(it))
+            .flat_map(|table| catalog.partition_tree(table))
             .collect();
-        let (mut seen, mut next) = (tables.iter().map(|it| it.oid).collect::<Set<u32>>(), 0);
+        let (mut seen, mut next) = (tables.iter().map(|table| table.oid).collect::<Set<u32>>(), 0);
         while let Some(table) = tables.get(next).copied().filter(|_| *cascades) {
-            let children = table.referenced_by.iter().filter(|it| seen.insert(**it));
-            tables.extend(children.filter_map(|it| catalog.table_by_oid(*it)));
+            let children = table.referenced_by.iter().filter(|oid| seen.insert(**oid));
+            tables.extend(children.filter_map(|oid| catalog.table_by_oid(*oid)));
             next += 1;
         }
         // A trigger that is created meanwhile must be seen.
         self.dependencies.relations.extend(tables.iter().copied().cloned());
         let mut watched: Vec<Watched> = tables
             .into_iter()
-            .map(|it| Change::new(it, Event::Truncate, Set::new()).watched(self.context))
+            .map(|table| {
+                TableChange::new(table, Event::Truncate, Set::new()).watched(*self.context)
+            })
             .collect();
-        watched.retain(|it| !it.firings.is_empty());
+        watched.retain(|watched| !watched.firings.is_empty());
         if watched.is_empty() {
             return body;
         }
         self.routines.is_used = true;
         let statement = Prepared {
             nested: Some(Arc::default()),
-            ..Prepared::new(self.text, body, Vec::new(), Vec::new())
+            ..Prepared::new(self.context.text, body, Vec::new(), Vec::new())
         };
         let main = Some(Part::new(statement, Vec::new()));
         Body::Staged(Arc::new(Staged {

@@ -2,14 +2,14 @@
 
 use phantom_base::{Map, Result};
 use phantom_ir::bound::Target;
+use phantom_parser::editor::{CLAUSES, Editor};
 use phantom_types::always_quoted;
 
 use super::bound_names::is_recording;
 use crate::bind::Binder;
-use phantom_parser::editor::{CLAUSES, Editor};
 
 /// The columns of each `*`, `t.*` and `(value).*` in a select list, by the location of its target.
-pub(in crate::bind) type Stars = Map<i32, Vec<StarColumn>>;
+pub(crate) type Stars = Map<i32, Vec<StarColumn>>;
 
 /// A column that `*` stands for.
 #[derive(Clone)]
@@ -20,7 +20,7 @@ pub struct StarColumn {
 }
 
 /// Records the targets that a star has expanded to.
-pub(in crate::bind) fn note(binder: &mut Binder<'_>, location: i32, targets: &[Target]) {
+pub(crate) fn note(binder: &mut Binder<'_>, location: i32, targets: &[Target]) {
     if is_recording(binder) && !targets.is_empty() {
         let column = |target: &Target| StarColumn {
             item: binder.reference(&target.name, &target.expr).item,
@@ -55,7 +55,7 @@ pub fn expand(text: &str, stars: &Stars) -> Result<String> {
 /// Whether a statement uses columns that it does not name, through NATURAL or a remaining star.
 pub(super) fn has_unnamed_columns(editor: &Editor<'_>) -> bool {
     let is_star = |token: usize| {
-        let before = |distance| token.checked_sub(distance).map_or("", |it| editor.word(it));
+        let before = |distance| token.checked_sub(distance).map_or("", |at| editor.word(at));
         let next = editor.word(token + 1);
         let is_operator = !matches!(next, "" | "," | ")" | "AS") && !CLAUSES.contains(&next);
         // Neither `count(*)` nor the whole row in `to_json(t.*)` is expanded.

@@ -11,24 +11,24 @@ use phantom_catalog::NO_COLOCATION;
 use phantom_functions::catalog::asks_catalog;
 use phantom_ir::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, SetCall, Target};
 use phantom_optimizer::simplify::fold::{fold_query, is_repeatable};
-use phantom_statement::needs::Extent;
+use phantom_statement::needs::{self, Extent};
 use phantom_statement::routine::program::{self, Op};
 use phantom_statement::routine::{Callee, Shape};
-use phantom_statement::{SessionUse, is_asked, needs};
+use phantom_statement::{SessionUse, is_asked};
 use phantom_types::signature::Volatility;
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, is_temporary};
 
-use super::inline::{Symbolic, expression_of, may_fail, strict, too_complex};
+use super::inline::{SymbolicBody, expression_of, may_fail, strict, too_complex};
 use super::{for_all_nodes, for_all_queries};
 use crate::bind::rewrite::items;
-use crate::bind::stored::constants::Origin;
-use crate::bind::{Binder, Context};
+use crate::bind::stored::constants::TextOrigin;
+use crate::bind::{BindContext, Binder, SessionContext, TypedExpr};
 
 /// The value of a call that a condition makes for each row, as an expression with subqueries.
 pub(super) fn inlined_condition(
     binder: &mut Binder<'_>,
     callee: &Arc<Callee>,
-    arguments: &[Expr],
+    arguments: &[TypedExpr],
 ) -> Option<Expr> {
     let is_condition = matches!(
         binder.level.no_aggregates_in,
@@ -37,19 +37,19 @@ pub(super) fn inlined_condition(
     let ty = callee.columns.first()?.ty;
     if !is_condition
         || ty == TypeId::VOID
-        || !arguments.iter().any(Expr::reads_columns)
-        || binder.notes.is_some()
+        || !arguments.iter().any(|argument| argument.reads_columns())
+        || binder.definition.notes.is_some()
     {
         return None;
     }
     let mut query = inlined(binder, callee, arguments, |inner, body| {
-        let value = match body.loaded.program.code.first().map(|it| &it.op) {
+        let value = match body.loaded.program.code.first().map(|instruction| &instruction.op) {
             _ if body.loaded.is_sql => inner.sql_body(body, ty)?,
             Some(Op::Return { value: Some(sql) }) => {
                 let node = expression_of(&format!("SELECT {}", sql.text))?;
                 inner.isolated(Some(body.variables(sql)), |inner| {
                     let value = inner.expr(&node)?;
-                    inner.assigned_value(value, ty, NO_TYPMOD)
+                    inner.assigned_value(value.expr, ty, NO_TYPMOD)
                 })?
             }
             _ => return Err(too_complex()),
@@ -62,11 +62,11 @@ pub(super) fn inlined_condition(
 }
 
 /// Replaces the calls of set-returning SQL functions with their queries, so that conditions and limits reach their scans.
-pub(in crate::bind) fn inline_sets(binder: &mut Binder<'_>, statement: &mut Query) {
-    if !binder.routines.callees.iter().any(|it| it.returns_set()) {
+pub(crate) fn inline_sets(binder: &mut Binder<'_>, statement: &mut Query) {
+    if !binder.routines.callees.iter().any(|callee| callee.returns_set()) {
         return;
     }
-    binder.relations = std::mem::take(&mut statement.relations);
+    binder.range_table.tables = std::mem::take(&mut statement.relations);
     for_all_queries(statement, &mut |query| {
         for item in items(&mut query.from) {
             if let JoinTree::Derived(derived) = item
@@ -78,15 +78,19 @@ pub(in crate::bind) fn inline_sets(binder: &mut Binder<'_>, statement: &mut Quer
             }
         }
     });
-    statement.relations = std::mem::take(&mut binder.relations);
+    statement.relations = std::mem::take(&mut binder.range_table.tables);
 }
 
 fn query_of_set(binder: &mut Binder<'_>, call: &SetCall) -> Option<Query> {
     let callee = Arc::clone(
-        binder.routines.callee(call.procedure).filter(|it| it.returns_set() && !it.marks_null)?,
+        binder
+            .routines
+            .callee(call.procedure)
+            .filter(|callee| callee.returns_set() && !callee.marks_null)?,
     );
-    let routine = callee.routine().filter(|it| !it.is_strict)?;
-    inlined(binder, &callee, &call.arguments, |inner, body| {
+    let routine = callee.routine().filter(|routine| !routine.is_strict)?;
+    let arguments: Vec<_> = call.arguments.iter().cloned().map(TypedExpr::from).collect();
+    inlined(binder, &callee, &arguments, |inner, body| {
         let ([first, _], true) = (body.loaded.program.code.as_slice(), body.loaded.is_sql) else {
             return Err(too_complex());
         };
@@ -94,24 +98,23 @@ fn query_of_set(binder: &mut Binder<'_>, call: &SetCall) -> Option<Query> {
             return Err(too_complex());
         };
         let Some(node @ Node::SelectStmt(_)) =
-            phantom_parser::parse(&sql.text)?.pop().map(|it| it.node)
+            phantom_parser::parse(&sql.text)?.pop().map(|statement| statement.node)
         else {
             return Err(too_complex());
         };
         let query = inner.isolated(Some(body.variables(sql)), |inner| {
             if callee.is_stored() {
-                inner.origin = Origin::Stored;
+                inner.source.origin = TextOrigin::Stored;
             }
             Ok(inner.inner_select(&node, true)?.query)
         })?;
 
         // The call would convert the columns to the declared types.
-        let fits = query.visible_targets().map(|it| it.expr.ty).eq(call.types.iter().copied())
-            && callee
-                .columns
-                .iter()
-                .zip(&query.targets)
-                .all(|(column, it)| column.typmod < 0 || column.typmod == it.expr.typmod);
+        let fits =
+            query.visible_targets().map(|target| target.expr.ty).eq(call.types.iter().copied())
+                && callee.columns.iter().zip(&query.targets).all(|(column, target)| {
+                    column.typmod < 0 || column.typmod == target.expr.typmod
+                });
         fits.then_some(Query { is_barrier: routine.is_security_definer, ..query })
             .ok_or_else(too_complex)
     })
@@ -121,18 +124,18 @@ fn query_of_set(binder: &mut Binder<'_>, call: &SetCall) -> Option<Query> {
 fn inlined(
     binder: &mut Binder<'_>,
     callee: &Arc<Callee>,
-    arguments: &[Expr],
-    bind: impl FnOnce(&mut Binder<'_>, &Symbolic<'_>) -> Result<Query>,
+    arguments: &[TypedExpr],
+    bind: impl FnOnce(&mut Binder<'_>, &SymbolicBody<'_>) -> Result<Query>,
 ) -> Option<Query> {
     let routine = callee.routine()?;
     let is_simple = routine.volatility != Volatility::Volatile
         && routine.settings.iter().all(|(name, _)| name.eq_ignore_ascii_case("search_path"))
-        && callee.parameters.iter().all(|it| matches!(it, Shape::Scalar(..)))
-        && arguments.iter().all(|it| is_repeatable(it) && !may_fail(it));
+        && callee.parameters.iter().all(|shape| matches!(shape, Shape::Scalar(..)))
+        && arguments.iter().all(|value| is_repeatable(value) && !may_fail(value));
     // A plan would show the sizes of a definer's tables.
     if !is_simple
-        || binder.step_kind().is_some()
-        || routine.is_security_definer && binder.shows_plan
+        || binder.context.step_kind().is_some()
+        || routine.is_security_definer && binder.context.shows_plan
     {
         return None;
     }
@@ -145,27 +148,23 @@ fn inlined(
     let mut settings = binder.context.settings.clone();
     settings.enter_routine(definer.map(|_| role.name.as_str()), &routine.settings).ok()?;
     let eval = EvalContext { format: Arc::clone(settings.format()), ..binder.context.eval.clone() };
-    let mut inner = Binder::new(
-        binder.text,
-        &[],
-        Context {
-            catalog,
-            settings: &settings,
-            role: &role.name,
-            eval: &eval,
-            session: binder.context.session,
-            ddl: |_, _| Ok(None),
-        },
-    )
-    .ok()?;
-    inner.shows_plan = binder.shows_plan;
+    let of_session = SessionContext {
+        settings: &settings,
+        role: &role.name,
+        eval: &eval,
+        ddl: |_, _| Ok(None),
+        ..*binder.context
+    };
+    let mut inner =
+        Binder::in_context(BindContext { of_session, exemptions: None, ..binder.context }, &[])
+            .ok()?;
     inner.routines.calls_identity = binder.routines.calls_identity;
     inner.routines.definer = definer.map(|_| routine.oid);
 
-    let first = binder.relations.len();
+    let first = binder.range_table.tables.len();
     swap_numbering(binder, &mut inner);
     let query = inner.try_inlining(callee, |inner, loaded| {
-        let mut query = bind(inner, &Symbolic::called_with(loaded, arguments.iter().cloned()))?;
+        let mut query = bind(inner, &SymbolicBody::called_with(loaded, arguments.iter().cloned()))?;
         let is_allowed = fold_query(&mut query.clone(), &eval).is_ok()
             && is_self_contained(&mut query)
             && may_read(inner, first, role.oid);
@@ -182,23 +181,18 @@ fn inlined(
     binder.dependencies.follows_formats |=
         inner.dependencies.follows_formats || inner.literals.has_inlined;
     binder.dependencies.additions |= inner.dependencies.additions;
-    for relation in (first..binder.relations.len()).map(|at| at as u16) {
+    for relation in (first..binder.range_table.tables.len()).map(|at| at as u16) {
         let reader = inner.seen.owners.get(&relation).copied().or(definer);
         binder.seen.owners.extend(reader.map(|reader| (relation, reader)));
     }
-    binder.named_with_only.extend(inner.named_with_only);
+
     Some(query)
 }
 
 /// Hands a statement's relations and counters to another binder, or back.
 fn swap_numbering(one: &mut Binder<'_>, other: &mut Binder<'_>) {
     use std::mem::swap;
-    swap(&mut one.relations, &mut other.relations);
-    swap(&mut one.ranges, &mut other.ranges);
-    swap(&mut one.next_derived, &mut other.next_derived);
-    swap(&mut one.next_subquery, &mut other.next_subquery);
-    swap(&mut one.next_common, &mut other.next_common);
-    swap(&mut one.copied, &mut other.copied);
+    swap(&mut one.range_table, &mut other.range_table);
     swap(&mut one.routines.inlining, &mut other.routines.inlining);
     swap(&mut one.routines.inlined, &mut other.routines.inlined);
 }
@@ -219,11 +213,11 @@ fn is_self_contained(query: &mut Query) -> bool {
 
 /// Whether `role` may use all that a body has named, and see all rows of its tables, the relations from `first` on.
 fn may_read(inner: &Binder<'_>, first: usize, role: u32) -> bool {
-    let Context { catalog, eval, .. } = inner.context;
+    let SessionContext { catalog, eval, .. } = *inner.context;
     let mut needed: Vec<_> =
         inner.seen.routines.iter().copied().map(needs::Need::execute).collect();
     needed.extend(inner.seen.views.iter().chain(&inner.seen.others).copied());
-    for relation in (first..inner.relations.len()).map(|at| at as u16) {
+    for relation in (first..inner.range_table.tables.len()).map(|at| at as u16) {
         let table = inner.table_of(relation);
         let by = inner.seen.owners.get(&relation).copied();
         if table.colocation == NO_COLOCATION
@@ -245,5 +239,5 @@ fn may_read(inner: &Binder<'_>, first: usize, role: u32) -> bool {
     for need in &mut needed {
         need.by.get_or_insert(role);
     }
-    inner.cluster_call.is_none() && needs::check(&needed, &eval.format.names).is_ok()
+    inner.extras.cluster_call.is_none() && needs::check(&needed, &eval.format.names).is_ok()
 }

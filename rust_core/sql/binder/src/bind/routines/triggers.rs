@@ -17,16 +17,17 @@ use phantom_statement::schema::StepKind;
 use phantom_types::TypeId;
 
 use super::cascades::{add_cascades, late_checks};
-use super::inline::{Symbolic, either};
+use super::domains::matter_to_trigger;
+use super::inline::{SymbolicBody, either};
 use super::key_defaults::sets_default;
 use super::pure::pure_trigger;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
 use crate::bind::expr::collation::has_own_order;
-use crate::bind::expr::domains::matter_to_trigger;
+use crate::bind::scope::NamedValue;
 use crate::bind::stored::constants::bind_stored;
 use crate::bind::stored::generation;
-use crate::bind::{Binder, Context};
+use crate::bind::{BindContext, Binder, SessionContext};
 
 /// The relations that stand for NEW and OLD while a trigger is inlined.
 const NEW: u16 = u16::MAX;
@@ -47,22 +48,23 @@ impl Triggers {
 
     /// Has a query report the changed rows that this work needs.
     pub fn request_events(&self, query: &mut Query) {
-        let watched = self.watched.iter().filter(|it| it.needs_events());
-        let tables = watched.flat_map(|it| it.partitions.keys().copied().chain([it.table.oid]));
+        let watched = self.watched.iter().filter(|watched| watched.needs_events());
+        let tables = watched
+            .flat_map(|watched| watched.partitions.keys().copied().chain([watched.table.oid]));
         let reported: Set<u32> = tables
-            .chain(self.actions.iter().map(|it| it.key))
+            .chain(self.actions.iter().map(|action| action.key))
             .chain(self.late_checks.keys().copied())
             .collect();
         query.watched = reported.into_iter().collect();
-        for common in query.with.iter_mut().filter(|it| it.query.is_write()) {
-            common.query.watched.clone_from(&query.watched);
+        for cte in query.with.iter_mut().filter(|cte| cte.query.is_write()) {
+            cte.query.watched.clone_from(&query.watched);
         }
     }
 }
 
 /// A change of a table.
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
-pub(super) struct Change {
+pub(super) struct TableChange {
     pub table: Arc<Table>,
     pub event: Event,
     /// The columns that an UPDATE names.
@@ -76,7 +78,7 @@ pub(super) struct Change {
     pub is_move: bool,
 }
 
-impl Change {
+impl TableChange {
     pub fn new(table: &Arc<Table>, event: Event, assigned: Set<u16>) -> Self {
         Self {
             table: Arc::clone(table),
@@ -90,13 +92,18 @@ impl Change {
     }
 
     /// The columns whose values an UPDATE may change, also through its triggers.
-    pub fn changed_columns(&self, context: Context<'_>) -> Set<u16> {
+    pub fn changed_columns(&self, context: SessionContext<'_>) -> Set<u16> {
         if self.event != Event::Update {
             return Set::new();
         }
         let mut columns = &self.assigned | &self.watched(context).assignable();
         for (attnum, column) in (1..).zip(&self.table.columns) {
-            if column.generated.iter().flat_map(Formula::columns).any(|it| columns.contains(&it)) {
+            if column
+                .generated
+                .iter()
+                .flat_map(Formula::columns)
+                .any(|attnum| columns.contains(&attnum))
+            {
                 columns.insert(attnum);
             }
         }
@@ -104,17 +111,20 @@ impl Change {
     }
 
     /// This change, and those that it makes to the table's partitions. A moved row is deleted and inserted.
-    pub fn with_partitions(self, context: Context<'_>) -> Vec<Self> {
+    pub fn with_partitions(self, context: SessionContext<'_>) -> Vec<Self> {
         // Inserts and the actions of foreign keys do not reach children.
         let tree = if self.is_cascade || self.event == Event::Insert {
             context.catalog.partition_tree(&self.table)
         } else {
             context.catalog.family(&self.table)
         };
-        let leaves = tree.iter().skip(1).filter(|it| it.partitioning.is_none());
+        let leaves = tree.iter().skip(1).filter(|table| table.partitioning.is_none());
         let of_leaf = |leaf: &Arc<Table>, event| {
-            let assigned =
-                self.assigned.iter().filter_map(|it| leaf.column_like(&self.table, *it)).collect();
+            let assigned = self
+                .assigned
+                .iter()
+                .filter_map(|attnum| leaf.column_like(&self.table, *attnum))
+                .collect();
             Self {
                 is_cascade: self.is_cascade,
                 is_named: false,
@@ -123,7 +133,7 @@ impl Change {
             }
         };
         let mut all: Vec<Self> = leaves.clone().map(|leaf| of_leaf(leaf, self.event)).collect();
-        let has_moved_rows = all.iter().any(|it| it.may_move_rows(context));
+        let has_moved_rows = all.iter().any(|change| change.may_move_rows(context));
         if has_moved_rows {
             all.extend(
                 leaves
@@ -135,24 +145,25 @@ impl Change {
     }
 
     /// Whether it may give a row of a partition another partition key.
-    pub fn may_move_rows(&self, context: Context<'_>) -> bool {
+    pub fn may_move_rows(&self, context: SessionContext<'_>) -> bool {
         let changed = self.changed_columns(context);
         context.catalog.ancestors(&self.table).any(|parent| {
             let keys = parent
                 .partitioning
                 .iter()
-                .flat_map(|it| &it.keys)
-                .flat_map(|it| it.formula.columns());
-            keys.filter_map(|it| self.table.column_like(parent, it)).any(|it| changed.contains(&it))
+                .flat_map(|partitioning| &partitioning.keys)
+                .flat_map(|key| key.formula.columns());
+            keys.filter_map(|key| self.table.column_like(parent, key))
+                .any(|attnum| changed.contains(&attnum))
         })
     }
 
     /// The triggers that it fires. Partitions fire row triggers, and the named table fires statement triggers.
-    pub fn watched(&self, context: Context<'_>) -> Watched {
+    pub fn watched(&self, context: SessionContext<'_>) -> Watched {
         let Self { table, event, assigned, is_named, .. } = self;
         let is_replica = context.settings.is_replica();
-        let fires = |it: &&Trigger| {
-            let is_enabled = match it.firing {
+        let fires = |trigger: &&Trigger| {
+            let is_enabled = match trigger.firing {
                 Enabled::Origin => !is_replica,
                 Enabled::Replica => is_replica,
                 Enabled::Always => true,
@@ -160,18 +171,18 @@ impl Change {
             };
             let is_assigned = |at: &usize| assigned.contains(&(*at as u16 + 1));
             let has_level =
-                if it.is_for_each_row { table.partitioning.is_none() } else { *is_named };
+                if trigger.is_for_each_row { table.partitioning.is_none() } else { *is_named };
             let may_change =
-                |name: &String| table.attnum(name).is_none_or(|it| assigned.contains(&it));
+                |name: &String| table.attnum(name).is_none_or(|attnum| assigned.contains(&attnum));
             let has_work = *event != Event::Update
-                || vector_columns(it).is_none_or(|(_, texts)| texts.iter().any(may_change));
+                || vector_columns(trigger).is_none_or(|(_, texts)| texts.iter().any(may_change));
             is_enabled
                 && has_level
                 && has_work
-                && it.is_on(*event)
+                && trigger.is_on(*event)
                 && (*event != Event::Update
-                    || it.columns.is_empty()
-                    || it.columns.iter().any(is_assigned))
+                    || trigger.columns.is_empty()
+                    || trigger.columns.iter().any(is_assigned))
         };
         self.firing(table.triggers.iter().filter(fires), context)
     }
@@ -180,7 +191,7 @@ impl Change {
     pub fn firing<'t>(
         &self,
         triggers: impl Iterator<Item = &'t Trigger>,
-        context: Context<'_>,
+        context: SessionContext<'_>,
     ) -> Watched {
         let Self { table, event, is_cascade, has_moved_rows, .. } = self;
         let fields = fields_of(table);
@@ -220,7 +231,7 @@ impl Change {
         let tree = context.catalog.family(table).into_iter().skip(1);
         Watched {
             table: Arc::clone(table),
-            partitions: tree.map(|it| (it.oid, Arc::clone(it))).collect(),
+            partitions: tree.map(|table| (table.oid, Arc::clone(table))).collect(),
             has_moved_rows: *has_moved_rows,
             fields,
             event: *event,
@@ -236,11 +247,11 @@ impl Binder<'_> {
         let catalog = self.context.catalog;
         let table_of =
             |at: u16| catalog.table_by_oid(query.relations.get(usize::from(at))?.table).cloned();
-        let has_triggers = |at| table_of(at).is_some_and(|it| may_fire(catalog, &it));
+        let has_triggers = |at| table_of(at).is_some_and(|table| may_fire(catalog, &table));
         if !query.is_write() || !(0..query.relations.len() as u16).any(has_triggers) {
             return Ok(Triggers::default());
         }
-        if self.step_kind() == Some(StepKind::Copy) {
+        if self.context.step_kind() == Some(StepKind::Copy) {
             return Ok(Triggers::default());
         }
         self.routines.is_used = true;
@@ -251,20 +262,23 @@ impl Binder<'_> {
         for write in query.writes() {
             let Some(table) = table_of(write.target) else { continue };
             for (event, assigned) in events_of(&write.command) {
-                for change in Change::new(&table, event, assigned).with_partitions(self.context) {
+                for change in
+                    TableChange::new(&table, event, assigned).with_partitions(*self.context)
+                {
                     routed.extend((!change.is_named).then_some(change.table.oid));
                     add_change(&mut changes, change);
                 }
             }
         }
-        let actions = add_cascades(&mut changes, self.context)?;
-        let mut watched: Vec<Watched> = changes.iter().map(|it| it.watched(self.context)).collect();
+        let actions = add_cascades(&mut changes, *self.context)?;
+        let mut watched: Vec<Watched> =
+            changes.iter().map(|change| change.watched(*self.context)).collect();
 
         check_transition_tables(&changes, &watched)?;
 
         // Put the effects of BEFORE ROW triggers into the query. A moved row must pass them before the next is read.
-        let moves_rows = changes.iter().any(|it| it.has_moved_rows);
-        for of in watched.iter_mut().filter(|it| !it.is_cascade) {
+        let moves_rows = changes.iter().any(|change| change.has_moved_rows);
+        for of in watched.iter_mut().filter(|watched| !watched.is_cascade) {
             if !routed.contains(&of.table.oid) && !of.table.is_view() && !of.table.has_children() {
                 self.inline_triggers(of, query);
             }
@@ -273,14 +287,14 @@ impl Binder<'_> {
                 take_pure_triggers(self, of, query);
             }
         }
-        watched.retain(|it| !it.firings.is_empty());
+        watched.retain(|watched| !watched.firings.is_empty());
 
         // The new assignments may concern further foreign keys.
-        self.relations = std::mem::take(&mut query.relations);
+        self.range_table.tables = std::mem::take(&mut query.relations);
         self.connect(query);
-        query.relations = std::mem::take(&mut self.relations);
+        query.relations = std::mem::take(&mut self.range_table.tables);
         let late_checks =
-            if actions.is_empty() { Map::new() } else { late_checks(&changes, self.context) };
+            if actions.is_empty() { Map::new() } else { late_checks(&changes, *self.context) };
         Ok(Triggers { watched, actions, late_checks })
     }
 
@@ -296,7 +310,7 @@ impl Binder<'_> {
                 && query.relations[usize::from(write.target)].table == watched.table.oid
         };
         let mut is_applied = true;
-        for write in new.with.iter_mut().map(|it| &mut it.query).filter(|it| is_own(it)) {
+        for write in new.with.iter_mut().map(|cte| &mut cte.query).filter(|query| is_own(query)) {
             is_applied &= apply(watched, &changed, write);
         }
         is_applied &= !is_own(&new) || apply(watched, &changed, &mut new);
@@ -310,13 +324,16 @@ impl Binder<'_> {
 
     /// The columns that the BEFORE ROW triggers change, with their values over `NEW` and `OLD`.
     fn changed_columns(&mut self, watched: &Watched) -> Option<Vec<(u16, Expr)>> {
-        if has_own_orders(self, watched) {
+        if has_own_orders(&self.context, watched) {
             return None;
         }
         let row = |relation| {
-            let value = |it: &phantom_statement::ResultColumn| {
-                let kind = ExprKind::Column { relation, attnum: it.attnum };
-                (it.name.clone(), Expr { kind, ty: it.ty, typmod: it.typmod })
+            let value = |field: &phantom_statement::ResultColumn| {
+                let kind = ExprKind::Column { relation, attnum: field.attnum };
+                NamedValue {
+                    name: field.name.clone(),
+                    value: Expr { kind, ty: field.ty, typmod: field.typmod }.into(),
+                }
             };
             RowValue::of(watched.fields.iter().map(value).collect())
         };
@@ -326,12 +343,12 @@ impl Binder<'_> {
         // Run each trigger symbolically, on the NEW that the previous one returned.
         let (given, mut new) = (row(NEW), row(NEW));
         for firing in watched.before_rows() {
-            firing.callee.routine().filter(|it| {
-                it.settings.is_empty()
+            firing.callee.routine().filter(|routine| {
+                routine.settings.is_empty()
                     && !matter_to_trigger(self.context.catalog, firing, &watched.table)
             })?;
             let values = self.try_inlining(&firing.callee, |binder, loaded| {
-                let mut body = Symbolic::new(loaded);
+                let mut body = SymbolicBody::new(loaded);
                 for (slot, variable) in loaded.program.variables.iter().enumerate() {
                     let (Some(phantom_statement::routine::Shape::Scalar(ty, _)), true) = (
                         &loaded.declared[slot],
@@ -340,7 +357,8 @@ impl Binder<'_> {
                         continue;
                     };
                     if let Some(value) = firing.variable(&variable.name, watched) {
-                        body.values[slot] = VariableValue::Scalar(Expr::constant(value, *ty));
+                        body.values[slot] =
+                            VariableValue::Scalar(Expr::constant(value, *ty).into());
                     }
                 }
                 for (name, row) in [("new", &new), ("old", &old)] {
@@ -348,12 +366,12 @@ impl Binder<'_> {
                         .program
                         .special(name)
                         .into_iter()
-                        .for_each(|it| body.values[it] = VariableValue::Row(row.clone()));
+                        .for_each(|slot| body.values[slot] = VariableValue::Row(row.clone()));
                 }
                 let values = body.run(binder, 0)?;
                 binder.under_condition(firing, [&new, &old], values)
             })?;
-            new.values.iter_mut().zip(values).for_each(|((_, value), new)| *value = new);
+            new.values.iter_mut().zip(values).for_each(|(field, new)| field.value = new.into());
         }
 
         // Keep the columns whose expression has changed, except generated ones.
@@ -362,15 +380,15 @@ impl Binder<'_> {
             .iter()
             .zip(new.values)
             .zip(given.values)
-            .filter(|((_, new), given)| new != given);
+            .filter(|((_, new), given)| new.value != given.value);
         let is_stored = |(attnum, _): &(u16, Expr)| {
-            watched.table.column(*attnum).is_some_and(|it| it.generated.is_none())
+            watched.table.column(*attnum).is_some_and(|column| column.generated.is_none())
         };
         let mut changed: Vec<_> = changed
-            .map(|((field, (_, value)), _)| (field.attnum, value))
+            .map(|((field, new), _)| (field.attnum, new.value.expr))
             .filter(is_stored)
             .collect();
-        self.assign_each(changed.iter_mut().map(|(_, value)| value)).ok()?;
+        self.collations().assign_each(changed.iter_mut().map(|(_, value)| value)).ok()?;
         Some(changed)
     }
 
@@ -386,7 +404,7 @@ impl Binder<'_> {
             return Err(Error::unsupported("inlining a volatile condition"));
         }
         let both = values.into_iter().zip(&new.values);
-        Ok(both.map(|(yes, (_, no))| either(condition.clone(), yes, no.clone())).collect())
+        Ok(both.map(|(yes, no)| either(condition.clone(), yes, no.value.expr.clone())).collect())
     }
 }
 
@@ -396,7 +414,8 @@ pub(super) fn when_over(
     firing: &Firing,
     [new, old]: [&RowValue; 2],
 ) -> Result<Option<Expr>> {
-    let Some(Code::Condition(text, _)) = firing.condition.as_ref().map(|it| &it.code) else {
+    let Some(Code::Condition(text, _)) = firing.condition.as_ref().map(|callee| &callee.code)
+    else {
         return Ok(None);
     };
     let names = [("new".to_owned(), Some(0)), ("old".to_owned(), Some(1))];
@@ -404,7 +423,7 @@ pub(super) fn when_over(
     let variables = Variables::new(&names, rows, 0, Conflict::Error);
     let condition =
         binder.isolated(Some(variables), |binder| bind_stored(binder, text, Binder::expr))?;
-    binder.assigned_value(condition, TypeId::BOOL, -1).map(Some)
+    binder.assigned_value(condition.expr, TypeId::BOOL, -1).map(Some)
 }
 
 /// Moves the BEFORE ROW triggers of a change into the query, if all are pure.
@@ -412,7 +431,7 @@ fn take_pure_triggers(binder: &mut Binder<'_>, watched: &mut Watched, query: &mu
     // The limit on inlined bodies is not meant for the copies that partitions have of a trigger.
     let inlined = binder.routines.inlined;
     let all: Option<Vec<_>> =
-        watched.before_rows().map(|it| pure_trigger(binder, it, watched)).collect();
+        watched.before_rows().map(|firing| pure_trigger(binder, firing, watched)).collect();
     binder.routines.inlined = inlined;
     if let Some(all) = all {
         query.triggers.extend(all);
@@ -421,7 +440,9 @@ fn take_pure_triggers(binder: &mut Binder<'_>, watched: &mut Watched, query: &mu
 }
 
 fn forget_before_rows(watched: &mut Watched) {
-    watched.firings.retain(|it| !it.trigger.is_for_each_row || it.trigger.timing != Timing::Before);
+    watched.firings.retain(|firing| {
+        !firing.trigger.is_for_each_row || firing.trigger.timing != Timing::Before
+    });
 }
 
 /// The changes that a command makes to its table.
@@ -430,7 +451,7 @@ fn events_of(command: &Command) -> Vec<(Event, Set<u16>)> {
         |of: &[(u16, Expr)]| (Event::Update, of.iter().map(|(attnum, _)| *attnum).collect());
     match command {
         Command::Insert(insert) => {
-            let upsert = insert.update.iter().map(|it| update(&it.assignments));
+            let upsert = insert.update.iter().map(|action| update(&action.assignments));
             [(Event::Insert, Set::new())].into_iter().chain(upsert).collect()
         }
         Command::Update { assignments } => vec![update(assignments)],
@@ -440,9 +461,10 @@ fn events_of(command: &Command) -> Vec<(Event, Set<u16>)> {
 }
 
 /// Adds a change, or merges it with a known one. Returns the position of a known one that may now cascade further.
-pub(super) fn add_change(changes: &mut Vec<Change>, new: Change) -> Option<usize> {
-    let Some(at) =
-        changes.iter().position(|it| it.table.oid == new.table.oid && it.event == new.event)
+pub(super) fn add_change(changes: &mut Vec<TableChange>, new: TableChange) -> Option<usize> {
+    let Some(at) = changes
+        .iter()
+        .position(|change| change.table.oid == new.table.oid && change.event == new.event)
     else {
         changes.push(new);
         return None;
@@ -460,10 +482,10 @@ pub(super) fn add_change(changes: &mut Vec<Change>, new: Change) -> Option<usize
 fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool {
     let (table, target) = (&watched.table, write.target);
     let with = |given: &Values| -> Option<Vec<(u16, Expr)>> {
-        let is_unsafe = |key: (u16, u16)| given.get(&key).is_some_and(|it| !is_repeatable(it));
+        let is_unsafe = |key: (u16, u16)| given.get(&key).is_some_and(|expr| !is_repeatable(expr));
         let mut values = changed.to_vec();
         for (attnum, value) in &mut values {
-            let mut reads = |it: &Expr| matches!(it.kind, ExprKind::Column { relation, attnum } if is_unsafe((relation, attnum)));
+            let mut reads = |expr: &Expr| matches!(expr.kind, ExprKind::Column { relation, attnum } if is_unsafe((relation, attnum)));
             if is_unsafe((NEW, *attnum)) || value.any(&mut reads) {
                 return None;
             }
@@ -477,11 +499,11 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
         (Command::Insert(insert), Event::Insert) => {
             return insert.rows.iter_mut().all(|row| {
                 let given =
-                    (1..).zip(&*row).map(|(attnum, it)| ((NEW, attnum), it.clone())).collect();
+                    (1..).zip(&*row).map(|(attnum, expr)| ((NEW, attnum), expr.clone())).collect();
                 with(&given)
                     .map(|values| {
-                        for (at, it) in values {
-                            row[usize::from(at) - 1] = it;
+                        for (at, value) in values {
+                            row[usize::from(at) - 1] = value;
                         }
                     })
                     .is_some()
@@ -505,7 +527,7 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
         let new = assignments
             .iter()
             .find(|(attnum, _)| *attnum == field.attnum)
-            .map_or(&old, |(_, it)| it);
+            .map_or(&old, |(_, expr)| expr);
         given.extend([((NEW, field.attnum), new.clone()), ((OLD, field.attnum), old)]);
     }
 
@@ -519,11 +541,11 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
 
 /// Whether a table or one of its partitions has triggers or a SET DEFAULT action, or is a partition that foreign keys connect to other tables.
 fn may_fire(catalog: &CatalogSnapshot, table: &Arc<Table>) -> bool {
-    catalog.family(table).iter().any(|it| {
-        !it.triggers.is_empty()
-            || it.foreign_keys.iter().any(sets_default)
-            || (it.partition.is_some() || it.has_inheritance())
-                && !(it.referenced_by.is_empty() && it.foreign_keys.is_empty())
+    catalog.family(table).iter().any(|table| {
+        !table.triggers.is_empty()
+            || table.foreign_keys.iter().any(sets_default)
+            || (table.partition.is_some() || table.has_inheritance())
+                && !(table.referenced_by.is_empty() && table.foreign_keys.is_empty())
     })
 }
 
@@ -531,7 +553,7 @@ fn may_fire(catalog: &CatalogSnapshot, table: &Arc<Table>) -> bool {
 /// keys and partitions take it into account.
 fn assign_changeable(watched: &Watched, query: &mut Query, catalog: &CatalogSnapshot) {
     let changeable = if watched.event == Event::Update { watched.assignable() } else { Set::new() };
-    let of_with = query.with.iter_mut().map(|it| (&mut it.query.command, it.query.target));
+    let of_with = query.with.iter_mut().map(|cte| (&mut cte.query.command, cte.query.target));
     for (command, target) in of_with.chain([(&mut query.command, query.target)]) {
         let assignments = match command {
             Command::Update { assignments } => assignments,
@@ -539,15 +561,20 @@ fn assign_changeable(watched: &Watched, query: &mut Query, catalog: &CatalogSnap
             _ => continue,
         };
         let is_above = |table: &&Arc<Table>| {
-            catalog.ancestors(&watched.table).chain([&watched.table]).any(|it| it.oid == table.oid)
-                || catalog.descendants(table).iter().any(|it| it.oid == watched.table.oid)
+            catalog
+                .ancestors(&watched.table)
+                .chain([&watched.table])
+                .any(|other| other.oid == table.oid)
+                || catalog.descendants(table).iter().any(|table| table.oid == watched.table.oid)
         };
         let Some(table) =
             catalog.table_by_oid(query.relations[usize::from(target)].table).filter(is_above)
         else {
             continue;
         };
-        for attnum in changeable.iter().filter_map(|it| table.column_like(&watched.table, *it)) {
+        for attnum in
+            changeable.iter().filter_map(|attnum| table.column_like(&watched.table, *attnum))
+        {
             if assignments.iter().all(|(assigned, _)| *assigned != attnum) {
                 assignments.push((
                     attnum,
@@ -560,21 +587,22 @@ fn assign_changeable(watched: &Watched, query: &mut Query, catalog: &CatalogSnap
 }
 
 /// Refuses a statement in whose transition tables moved rows could not be told from inserted or deleted ones.
-fn check_transition_tables(changes: &[Change], watched: &[Watched]) -> Result<()> {
-    for update in watched.iter().filter(|it| it.has_moved_rows) {
-        let is_related = |it: &Watched| {
-            it.table.oid == update.table.oid
-                || update.partitions.contains_key(&it.table.oid)
-                || it.partitions.contains_key(&update.table.oid)
+fn check_transition_tables(changes: &[TableChange], watched: &[Watched]) -> Result<()> {
+    for update in watched.iter().filter(|watched| watched.has_moved_rows) {
+        let is_related = |watched: &Watched| {
+            watched.table.oid == update.table.oid
+                || update.partitions.contains_key(&watched.table.oid)
+                || watched.partitions.contains_key(&update.table.oid)
         };
         let mut related = changes
             .iter()
             .zip(watched)
-            .filter(|(change, it)| change.is_named && is_related(it))
-            .map(|(_, it)| it);
-        let mut triggers = related.clone().flat_map(|it| &it.firings).map(|it| &it.trigger);
-        if related.any(|it| it.event != Event::Update)
-            && triggers.any(|it| it.old_table.is_some() || it.new_table.is_some())
+            .filter(|(change, watched)| change.is_named && is_related(watched))
+            .map(|(_, watched)| watched);
+        let mut triggers =
+            related.clone().flat_map(|watched| &watched.firings).map(|firing| &firing.trigger);
+        if related.any(|watched| watched.event != Event::Update)
+            && triggers.any(|trigger| trigger.old_table.is_some() || trigger.new_table.is_some())
         {
             return Err(Error::unsupported(
                 "a transition table in a statement that updates a partition key and also inserts or deletes",
@@ -585,6 +613,6 @@ fn check_transition_tables(changes: &[Change], watched: &[Watched]) -> Result<()
 }
 
 /// Whether a column sorts otherwise than the database. Only the session gives NEW and OLD such collations.
-pub(super) fn has_own_orders(binder: &Binder<'_>, watched: &Watched) -> bool {
-    watched.table.columns.iter().any(|it| has_own_order(binder.context.catalog, it.collation))
+pub(super) fn has_own_orders(context: &BindContext<'_>, watched: &Watched) -> bool {
+    watched.table.columns.iter().any(|column| has_own_order(context.catalog, column.collation))
 }

@@ -13,15 +13,16 @@ use phantom_statement::routine::program::Conflict;
 use phantom_types::{Datum, TypeId};
 
 use super::rows::RowValue;
-use crate::bind::Binder;
 use crate::bind::expr::collation;
 use crate::bind::query::rows::column;
-use crate::bind::scope::{Item, RangeColumn, Scope, Visible};
+use crate::bind::routines::Routines;
+use crate::bind::scope::{FromItem, RangeColumn, Scope};
+use crate::bind::{Binder, DeclaredType, TypedExpr};
 
 /// The value of a variable.
 #[derive(Clone, Debug)]
 pub(super) enum VariableValue {
-    Scalar(Expr),
+    Scalar(TypedExpr),
     Row(RowValue),
     /// A record that has no fields yet.
     Unassigned,
@@ -29,7 +30,7 @@ pub(super) enum VariableValue {
 
 /// The variables that one text can read.
 #[derive(Default)]
-pub(in crate::bind) struct Variables {
+pub(crate) struct Variables {
     /// The value of each slot.
     values: Vec<VariableValue>,
     /// The slots by label and name. An unqualified name has the empty label.
@@ -77,10 +78,21 @@ impl Variables {
             if let Some(VariableValue::Scalar(value)) = self.values.get_mut(*slot)
                 && collation::is_collatable(value.ty)
             {
-                *value = collation::implicit(value.clone(), *own);
+                value.expr = collation::implicit(value.expr.clone(), *own);
             }
         }
         self
+    }
+
+    /// See `Routines::has_domain_variables`.
+    pub(super) fn has_domains(&self) -> bool {
+        self.values.iter().any(|variable| match variable {
+            VariableValue::Scalar(value) => value.declared != DeclaredType::Base,
+            VariableValue::Row(row) => {
+                row.values.iter().any(|field| field.value.declared != DeclaredType::Base)
+            }
+            VariableValue::Unassigned => false,
+        })
     }
 
     /// Adds a name, unless an inner one hides it.
@@ -95,7 +107,7 @@ impl Variables {
             Some(VariableValue::Unassigned) if label.is_empty() => RowValue::null(&[]),
             _ => return,
         };
-        self.scope.items.push(Item {
+        self.scope.items.push(FromItem {
             name: name.to_owned(),
             aliased: true,
             table: None,
@@ -105,7 +117,7 @@ impl Variables {
             is_scalar: false,
             is_join: false,
             row_type: None,
-            columns: row.values.into_iter().map(|(name, value)| Visible { name, value }).collect(),
+            columns: row.values,
         });
     }
 
@@ -114,7 +126,7 @@ impl Variables {
     }
 
     /// The value of `name`, `label.name`, `row.field` or `label.row.field`, if a variable has that name.
-    pub(in crate::bind) fn find(&self, words: &[&str]) -> Option<Result<Expr>> {
+    pub(crate) fn find(&self, words: &[&str]) -> Option<Result<TypedExpr>> {
         let (row, name, field) = match *words {
             [name] => return self.named("", name)?.scalar().map(Ok),
             [first, second] => match self.named("", first) {
@@ -130,64 +142,38 @@ impl Variables {
     }
 
     /// The value of the variable in a slot, or of its field.
-    pub(super) fn target(&self, slot: usize, field: Option<&str>) -> Option<Result<Expr>> {
+    pub(super) fn target(&self, slot: usize, field: Option<&str>) -> Option<Result<TypedExpr>> {
         let held = self.values.get(slot)?;
-        let name = self.slots.iter().find(|(_, it)| **it == slot).map_or("", |((_, name), _)| name);
+        let name =
+            self.slots.iter().find(|(_, known)| **known == slot).map_or("", |((_, name), _)| name);
         field.map_or_else(|| held.scalar().map(Ok), |field| held.field(name, field))
     }
 }
 
 impl VariableValue {
-    fn scalar(&self) -> Option<Expr> {
+    fn scalar(&self) -> Option<TypedExpr> {
         if let Self::Scalar(value) = self { Some(value.clone()) } else { None }
     }
 
     /// A field of the row that is called `name`; `None` unless it is a row.
-    fn field(&self, name: &str, field: &str) -> Option<Result<Expr>> {
+    fn field(&self, name: &str, field: &str) -> Option<Result<TypedExpr>> {
         Some(match self {
             Self::Scalar(_) => return None,
             Self::Unassigned => Err(phantom_statement::routine::not_assigned(name)),
             Self::Row(row) => {
-                let found = row.values.iter().find(|(it, _)| it == field);
+                let found = row.values.iter().find(|known| known.name == field);
                 found
-                    .map(|(_, value)| value.clone())
+                    .map(|known| known.value.clone())
                     .ok_or_else(|| phantom_statement::routine::no_field(name, field))
             }
         })
     }
 }
 
-impl<'a> Binder<'a> {
-    /// The variables that the current text can read. Views and stored expressions see none.
-    pub(in crate::bind) fn variables(&self) -> Option<&Variables> {
-        let is_stored = || self.is_kept() || self.is_default() || !self.views.is_empty();
-        self.routines.variables.as_ref().filter(|_| !is_stored())
-    }
-
-    /// Decides between the column that a name has resolved to, and a variable of that name.
-    pub(in crate::bind) fn column_or_variable(
-        &self,
-        words: &[&str],
-        column: Result<Expr>,
-    ) -> Result<Expr> {
-        let Some(variables) = self.variables() else { return column };
-        let Some(variable) = variables.find(words) else { return column };
-        let is_missing = |error: &Error| error.sqlstate != sqlstate::AMBIGUOUS_COLUMN;
-        match (column, variable, variables.conflict) {
-            (Err(error), variable, _) if is_missing(&error) => variable,
-            (_, variable @ Ok(_), Conflict::UseVariable) => variable,
-            (Ok(column), Ok(variable), Conflict::Error) if column != variable => {
-                let message = format!("column reference \"{}\" is ambiguous", words.join("."));
-                Err(Error::new(sqlstate::AMBIGUOUS_COLUMN, message)
-                    .with_detail("It could refer to either a PL/pgSQL variable or a table column."))
-            }
-            (column, ..) => column,
-        }
-    }
-
+impl Routines {
     /// The value of `$number` in a routine; `None` outside one.
-    pub(in crate::bind) fn positional_variable(&self, number: i32) -> Option<Result<Expr>> {
-        let variables = self.routines.variables.as_ref()?;
+    pub(crate) fn positional_variable(&self, number: i32) -> Option<Result<TypedExpr>> {
+        let variables = self.variables.as_ref()?;
         let slot = usize::try_from(number - 1).ok().filter(|slot| *slot < variables.positional);
         Some(match slot.and_then(|slot| variables.values.get(slot)) {
             Some(held) => held.scalar().ok_or_else(|| Error::unsupported("a row value")),
@@ -197,19 +183,56 @@ impl<'a> Binder<'a> {
             )),
         })
     }
+}
+
+impl<'a> Binder<'a> {
+    /// The variables that the current text can read. Views and stored expressions see none.
+    pub(crate) fn variables(&self) -> Option<&Variables> {
+        let is_stored = || {
+            self.level.is_table_expression()
+                || self.level.is_default()
+                || !self.source.views.is_empty()
+        };
+        self.routines.variables.as_ref().filter(|_| !is_stored())
+    }
+
+    /// Decides between the column that a name has resolved to, and a variable of that name.
+    pub(crate) fn column_or_variable(
+        &self,
+        words: &[&str],
+        column: Result<TypedExpr>,
+    ) -> Result<TypedExpr> {
+        let Some(variables) = self.variables() else { return column };
+        let Some(variable) = variables.find(words) else { return column };
+        let is_missing = |error: &Error| error.sqlstate != sqlstate::AMBIGUOUS_COLUMN;
+        match (column, variable, variables.conflict) {
+            (Err(error), variable, _) if is_missing(&error) => variable,
+            (_, variable @ Ok(_), Conflict::UseVariable) => variable,
+            (Ok(column), Ok(variable), Conflict::Error) if column.expr != variable.expr => {
+                let message = format!("column reference \"{}\" is ambiguous", words.join("."));
+                Err(Error::new(sqlstate::AMBIGUOUS_COLUMN, message)
+                    .with_detail("It could refer to either a PL/pgSQL variable or a table column."))
+            }
+            (column, ..) => column,
+        }
+    }
 
     /// Binds a FROM item that names a transition table.
-    pub(in crate::bind) fn range_transition(
+    pub(crate) fn range_transition(
         &mut self,
         range: &protobuf::RangeVar,
     ) -> Result<Option<(JoinTree, Scope)>> {
-        let mut tables = self.variables().into_iter().flat_map(|it| &it.tables);
+        let mut tables = self.variables().into_iter().flat_map(|variables| &variables.tables);
         let found = tables.find(|(name, ..)| range.schemaname.is_empty() && *name == range.relname);
         let Some((_, fields, packed)) = found else { return Ok(None) };
-        let rows = packed_rows(packed.clone(), fields.iter().map(|it| it.ty).collect(), false);
+        let rows =
+            packed_rows(packed.clone(), fields.iter().map(|field| field.ty).collect(), false);
         let columns = fields
             .iter()
-            .map(|it| RangeColumn { domain: it.domain, ..column(&it.name, it.ty, it.typmod) })
+            .map(|field| RangeColumn {
+                declared: DeclaredType::of_domain(field.domain),
+                ..column(&field.name, field.ty, field.typmod)
+            })
             .collect();
         let own = protobuf::Alias { aliasname: range.relname.clone(), colnames: Vec::new() };
         self.range_of(rows, columns, Some(range.alias.as_ref().unwrap_or(&own))).map(Some)
@@ -217,28 +240,39 @@ impl<'a> Binder<'a> {
 
     /// Runs `bind` for a text of its own, such as a routine's body. It sees `variables`, and nothing of the
     /// statement around it.
-    pub(in crate::bind) fn isolated<T>(
+    pub(crate) fn isolated<T>(
         &mut self,
         variables: Option<Variables>,
         bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
     ) -> Result<T> {
         use std::mem::{replace, take};
         let variables = replace(&mut self.routines.variables, variables);
-        let around =
-            (take(&mut self.common), take(&mut self.views), take(&mut self.sublink_depths));
-        let (outer, scope, notes) =
-            (take(&mut self.outer), take(&mut self.level.scope), self.notes.take());
-        let of_view = (self.read.len(), self.unqualified.len(), take(&mut self.origin));
+        let around = (
+            take(&mut self.ctes.visible),
+            take(&mut self.source.views),
+            take(&mut self.outer.sublink_depths),
+        );
+        let (outer, scope, notes) = (
+            take(&mut self.outer.levels),
+            take(&mut self.level.scope),
+            self.definition.notes.take(),
+        );
+        let of_view = (
+            self.definition.tables.len(),
+            self.definition.unqualified.len(),
+            take(&mut self.source.origin),
+        );
         let written = take(&mut self.routines.written);
         let bound = self.inside(|binder| {
             binder.level.no_aggregates_in = Some("a routine's body");
             bind(binder)
         });
         self.routines.written = written;
-        self.read.truncate(of_view.0);
-        self.unqualified.truncate(of_view.1);
-        (self.outer, self.level.scope, self.notes, self.origin) = (outer, scope, notes, of_view.2);
-        (self.common, self.views, self.sublink_depths) = around;
+        self.definition.tables.truncate(of_view.0);
+        self.definition.unqualified.truncate(of_view.1);
+        (self.outer.levels, self.level.scope, self.definition.notes, self.source.origin) =
+            (outer, scope, notes, of_view.2);
+        (self.ctes.visible, self.source.views, self.outer.sublink_depths) = around;
         self.routines.variables = variables;
         bound
     }

@@ -14,7 +14,8 @@ use phantom_statement::routine::{Callee, Shape};
 use phantom_types::signature::Volatility;
 use phantom_types::{Datum, KEPT_ROUTINES, KEPT_ZONE, NO_TYPMOD, SessionFormat, TimeZone, TypeId};
 
-use crate::bind::Binder;
+use crate::bind::expr::variable;
+use crate::bind::{Binder, TypedExpr};
 
 /// The longest name of a zone that fits in an identifier after `KEPT_ZONE`.
 const NAME_BYTES_MAX: usize = 60;
@@ -26,7 +27,7 @@ pub(super) fn immutable_call(
     binder: &mut Binder<'_>,
     name: &[&str],
     callee: &Arc<Callee>,
-    arguments: &[Expr],
+    arguments: &[TypedExpr],
     is_stored: bool,
 ) -> Option<Expr> {
     let session = Arc::clone(binder.context.settings.format());
@@ -46,16 +47,20 @@ pub(super) fn immutable_call(
     let in_utc = (zone != utc).then(|| binder.pure_call(callee, arguments, is_stored, &utc));
     binder.routines.inlined = bodies;
     let mut call = binder.pure_call(callee, arguments, is_stored, &zone)?;
-    let differs = in_utc.is_some_and(|it| it.as_ref() != Some(&call));
+    let differs = in_utc.is_some_and(|of_utc| of_utc.as_ref() != Some(&call));
     let ExprKind::Pure(pure, _) = &mut call.kind else { return Some(call) };
     let pure = Arc::make_mut(pure);
     binder.routines.compares_formats |= follows_writer && pure.ignores_session;
-    binder.dependencies.follows_formats |=
-        follows_writer || pure.ignores_session && !binder.is_kept() && !binder.is_default();
+    binder.dependencies.follows_formats |= follows_writer
+        || pure.ignores_session
+            && !binder.level.is_table_expression()
+            && !binder.level.is_default();
 
     let fits_name = zone.name().len() <= NAME_BYTES_MAX && !zone.name().contains(['"', '$']);
     let needs_session = follows_writer && !(fits_name && has_default_formats(&session));
-    if needs_session || !is_stored && (binder.is_kept() || binder.is_default()) {
+    if needs_session
+        || !is_stored && (binder.level.is_table_expression() || binder.level.is_default())
+    {
         pure.ignores_session = false;
     } else if !is_stored && pure.ignores_session && !has_default_formats(&session) {
         return None;
@@ -70,14 +75,14 @@ pub(super) fn immutable_call(
 
 /// Binds the value of a generated column, so that it fails for a row to which the writer's zone and formats would
 /// give another value.
-pub(in crate::bind) fn checked_against_writer(
+pub(crate) fn checked_against_writer(
     binder: &mut Binder<'_>,
     column: &str,
     bind: impl Fn(&mut Binder<'_>) -> Result<Expr>,
 ) -> Result<Expr> {
     let bodies = binder.routines.inlined;
     let stored = bind(binder)?;
-    if !stored.any(&mut |it| matches!(it.kind, ExprKind::Pure(..))) {
+    if !stored.any(&mut |node| matches!(node.kind, ExprKind::Pure(..))) {
         return Ok(stored);
     }
 
@@ -107,7 +112,7 @@ pub(super) fn texts_differ(one: Expr, other: Expr) -> Expr {
 /// A routine that returns the first of two values, and fails if the second has another text.
 fn first_if_same(column: &str, stored: &Expr) -> Pure {
     let ty = stored.ty;
-    let argument = |slot| Expr { kind: ExprKind::Param(slot), ty, typmod: NO_TYPMOD };
+    let argument = |slot| variable(slot, ty);
     let differs = texts_differ(argument(0), argument(1));
 
     let message = format!(
@@ -118,8 +123,8 @@ fn first_if_same(column: &str, stored: &Expr) -> Pure {
         "Name that setting's value in the function, or write with the default settings in time zone {}.",
         zone_of(stored).name()
     );
-    let texts =
-        [message.as_str(), detail, &hint].map(|it| Expr::constant(Datum::text(it), TypeId::TEXT));
+    let texts = [message.as_str(), detail, &hint]
+        .map(|text| Expr::constant(Datum::text(text), TypeId::TEXT));
     Pure {
         routine: 0,
         is_variadic: false,
@@ -140,8 +145,8 @@ fn first_if_same(column: &str, stored: &Expr) -> Pure {
 /// The zone that the calls in a stored expression run in.
 fn zone_of(stored: &Expr) -> TimeZone {
     let mut zone = None;
-    stored.any(&mut |it| {
-        if let ExprKind::Pure(pure, _) = &it.kind {
+    stored.any(&mut |node| {
+        if let ExprKind::Pure(pure, _) = &node.kind {
             zone.clone_from(&pure.zone);
         }
         zone.is_some()
@@ -162,7 +167,7 @@ fn has_default_formats(format: &SessionFormat) -> bool {
 
 /// Whether a body has a value that is, or may contain, a time with a time zone.
 fn handles_instants(pure: &Pure) -> bool {
-    let has_instant = |expr: &Expr| expr.any(&mut |it| it.ty.is_zoned() || it.ty.has_rows());
+    let has_instant = |expr: &Expr| expr.any(&mut |node| node.ty.is_zoned() || node.ty.has_rows());
     pure.code.iter().any(|op| match op {
         PureOp::Set { value, .. }
         | PureOp::Branch { condition: value, .. }
@@ -172,7 +177,7 @@ fn handles_instants(pure: &Pure) -> bool {
 }
 
 /// Removes the zones from an expression's calls, to compare it with one from another session.
-pub(in crate::bind) fn erase_zones(expr: &mut Expr) {
+pub(crate) fn erase_zones(expr: &mut Expr) {
     if let ExprKind::Pure(pure, _) = &mut expr.kind {
         Arc::make_mut(pure).zone = None;
     }
@@ -184,12 +189,14 @@ pub(in crate::bind) fn erase_zones(expr: &mut Expr) {
 pub(super) fn immutable_by_body(
     binder: &mut Binder<'_>,
     callee: &Arc<Callee>,
-    arguments: &[Expr],
+    arguments: &[TypedExpr],
 ) -> Option<Expr> {
-    callee.routine().filter(|it| {
-        it.language == Language::Sql && !it.is_security_definer && it.settings.is_empty()
+    callee.routine().filter(|routine| {
+        routine.language == Language::Sql
+            && !routine.is_security_definer
+            && routine.settings.is_empty()
     })?;
-    callee.parameters.iter().all(|it| matches!(it, Shape::Scalar(..))).then_some(())?;
+    callee.parameters.iter().all(|shape| matches!(shape, Shape::Scalar(..))).then_some(())?;
     let call = binder.pure_call(callee, arguments, true, &TimeZone::utc())?;
     let ExprKind::Pure(pure, _) = &call.kind else { return None };
     if pure.volatility != Volatility::Immutable || handles_instants(pure) {

@@ -8,8 +8,7 @@ use pg_query::protobuf::SqlValueFunctionOp;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_catalog::REGCLASS_CAST;
-use phantom_functions::catalog::DOMAIN_CAST;
-use phantom_functions::catalog::default_format;
+use phantom_functions::catalog::{DOMAIN_CAST, default_format};
 use phantom_ir::bound::{Expr, ExprKind, shown};
 use phantom_parser::editor::Editor;
 use phantom_types::{Datum, EvalContext, KEPT_ROUTINES, NO_TYPMOD, TypeId, format};
@@ -20,20 +19,20 @@ use super::type_usage::storing;
 use crate::bind::access::is_step;
 use crate::bind::expr::location_of;
 use crate::bind::routines::bound_names;
-use crate::bind::{Binder, inner, literals};
+use crate::bind::{Binder, Resolver, TextSource, TypedExpr, inner, literals};
 
 /// The values of the literals that depend on the session, by byte offset. BETWEEN and IN can bind one literal
 /// as several types.
-pub type Literals = Map<i32, Vec<(TypeId, Datum)>>;
+pub type DefinitionLiterals = Map<i32, Vec<(TypeId, Datum)>>;
 
 /// The source of the text that is being bound.
 #[derive(Default)]
-pub(in crate::bind) enum Origin {
+pub(crate) enum TextOrigin {
     /// A statement, or the body of a routine.
     #[default]
     Session,
     /// A definition that will be stored, with its literals so far.
-    Definition(Literals),
+    Definition(DefinitionLiterals),
     /// The catalog.
     Stored,
     /// A parameter's default that an earlier release stored with the bare name of a user's overload.
@@ -41,36 +40,37 @@ pub(in crate::bind) enum Origin {
 }
 
 /// Whether the text that is being bound comes from the catalog.
-pub(in crate::bind) fn is_stored(binder: &Binder<'_>) -> bool {
-    matches!(binder.origin, Origin::Stored | Origin::StoredAsTyped) || !binder.views.is_empty()
+pub(crate) fn is_stored(source: &TextSource) -> bool {
+    matches!(source.origin, TextOrigin::Stored | TextOrigin::StoredAsTyped)
+        || !source.views.is_empty()
 }
 
 /// Whether the text that is being bound may have been stored by an earlier release: a definition, the body of a
 /// routine, or a step that a schema change derives from one. It keeps the forms that only such a release accepted.
-pub(in crate::bind) fn allows_former_syntax(binder: &Binder<'_>) -> bool {
-    is_stored(binder) || is_step(binder) || binder.routines.has_variables()
+pub(crate) fn allows_former_syntax(resolver: Resolver<'_>) -> bool {
+    is_stored(resolver.source) || is_step(resolver) || resolver.is_in_routine
 }
 
 /// Parses a stored expression, and runs `bind` on it.
-pub(in crate::bind) fn bind_stored<'a, T>(
+pub(crate) fn bind_stored<'a, T>(
     binder: &mut Binder<'a>,
     text: &str,
     bind: impl FnOnce(&mut Binder<'a>, &Node) -> Result<T>,
 ) -> Result<T> {
     let node = parsed(text)?;
-    let around = std::mem::replace(&mut binder.origin, Origin::Stored);
+    let around = std::mem::replace(&mut binder.source.origin, TextOrigin::Stored);
     let bound = bind(binder, &node);
-    binder.origin = around;
+    binder.source.origin = around;
     // Positions in the stored text mean nothing in this statement.
     bound.map_err(|error| error.with_position(0))
 }
 
 /// Binds the stored default of a parameter.
-pub(in crate::bind) fn bind_parameter_default(binder: &mut Binder<'_>, text: &str) -> Result<Expr> {
+pub(crate) fn bind_parameter_default(binder: &mut Binder<'_>, text: &str) -> Result<TypedExpr> {
     match binder.isolated(None, |binder| bind_stored(binder, text, Binder::expr)) {
         Err(error) if error.sqlstate == sqlstate::UNDEFINED_FUNCTION => {
             binder.isolated(None, |binder| {
-                binder.origin = Origin::StoredAsTyped;
+                binder.source.origin = TextOrigin::StoredAsTyped;
                 binder.expr(&parsed(text)?).map_err(|error| error.with_position(0))
             })
         }
@@ -79,54 +79,57 @@ pub(in crate::bind) fn bind_parameter_default(binder: &mut Binder<'_>, text: &st
 }
 
 /// Whether the bare name of a built-in function excludes users' routines.
-pub(in crate::bind) fn hides_overloads(binder: &Binder<'_>) -> bool {
-    is_stored(binder) && !matches!(binder.origin, Origin::StoredAsTyped)
+pub(crate) fn hides_overloads(source: &TextSource) -> bool {
+    is_stored(source) && !matches!(source.origin, TextOrigin::StoredAsTyped)
 }
 
 /// Runs `bind` for a definition, checks USAGE on its types, and also returns its literals.
 pub fn bind_definition<'a, T>(
     binder: &mut Binder<'a>,
     bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
-) -> Result<(T, Literals)> {
+) -> Result<(T, DefinitionLiterals)> {
     storing(binder, |binder| with_literals(binder, bind))
 }
 
 fn with_literals<'a, T>(
     binder: &mut Binder<'a>,
     bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
-) -> Result<(T, Literals)> {
-    let around = std::mem::replace(&mut binder.origin, Origin::Definition(Map::new()));
+) -> Result<(T, DefinitionLiterals)> {
+    let around = std::mem::replace(&mut binder.source.origin, TextOrigin::Definition(Map::new()));
     let bound = binder.for_printing(bind);
-    let Origin::Definition(literals) = std::mem::replace(&mut binder.origin, around) else {
+    let TextOrigin::Definition(literals) = std::mem::replace(&mut binder.source.origin, around)
+    else {
         unreachable!("a nested text restores the origin")
     };
     Ok((bound?, literals))
 }
 
 /// Runs `bind` for literals that are not in the text of the definition that is being bound, if there is one.
-pub(in crate::bind) fn outside_definition<'a, T>(
+pub(crate) fn outside_definition<'a, T>(
     binder: &mut Binder<'a>,
     bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
 ) -> Result<T> {
-    match binder.origin {
-        Origin::Definition(_) => Ok(with_literals(binder, bind)?.0),
+    match binder.source.origin {
+        TextOrigin::Definition(_) => Ok(with_literals(binder, bind)?.0),
         _ => bind(binder),
     }
 }
 
 /// Reads a literal. Also returns whether its value can change over time.
-pub(in crate::bind) fn read_literal(
+pub(crate) fn read_literal(
     binder: &mut Binder<'_>,
     (ty, typmod): (TypeId, i32),
     text: &str,
     location: i32,
 ) -> Result<(Datum, bool)> {
     let depends = format::depends_on_session(ty);
-    if depends && is_stored(binder) {
+    if depends && is_stored(&binder.source) {
         return format::read_stored(ty, typmod, text, &binder.context.eval_now());
     }
     let eval = literals::note(binder, ty);
-    if depends && (ty.element().unwrap_or(ty).is_registered() || ty.has_rows()) && !is_step(binder)
+    if depends
+        && (ty.element().unwrap_or(ty).is_registered() || ty.has_rows())
+        && !is_step(binder.resolver())
     {
         // This checks USAGE on the schemas that the literal names.
         format::read_text(ty, typmod, text, &eval)?;
@@ -136,7 +139,7 @@ pub(in crate::bind) fn read_literal(
         literals::check_inlined(binder, (ty, typmod), text, &read)?;
     }
     bound_names::note_constant(binder, &read.0);
-    if depends && let Origin::Definition(literals) = &mut binder.origin {
+    if depends && let TextOrigin::Definition(literals) = &mut binder.source.origin {
         literals.entry(location).or_default().push((ty, read.0.clone()));
     }
     Ok(read)
@@ -161,7 +164,7 @@ fn literal_text(values: &[(TypeId, Datum)], cx: &EvalContext) -> Option<String> 
         return Some(write(first, false));
     }
     // In the right zone, an instant's text also has the date and the local time.
-    values.iter().flat_map(|it| [write(it, true), write(it, false)]).find(|text| {
+    values.iter().flat_map(|value| [write(value, true), write(value, false)]).find(|text| {
         values.iter().all(|(ty, value)| {
             format::read_stored(*ty, NO_TYPMOD, text, cx).is_ok_and(|(read, _)| read == *value)
         })
@@ -171,7 +174,7 @@ fn literal_text(values: &[(TypeId, Datum)], cx: &EvalContext) -> Option<String> 
 /// Replaces literals with their values.
 pub fn write_literals(
     editor: &mut Editor<'_>,
-    literals: &Literals,
+    literals: &DefinitionLiterals,
     cx: &EvalContext,
 ) -> Result<()> {
     for (location, values) in literals {
@@ -204,7 +207,7 @@ pub fn written_text<'a>(
     write_literals(&mut editor, &literals, binder.context.eval)?;
     for (location, (parts, oid)) in std::mem::replace(&mut binder.routines.written, around) {
         if let Some(tokens) =
-            editor.name_at(location, parts).filter(|it| editor.word(it.end) == "(")
+            editor.name_at(location, parts).filter(|span| editor.word(span.end) == "(")
         {
             editor.replace(tokens, format!(" {KEPT_ROUTINES}.\"{oid}\""));
         }
@@ -220,18 +223,20 @@ pub fn written_text<'a>(
 
 /// Runs `bind` for an expression that is only printed, with placeholders that `keyword` names.
 pub fn with_keywords<'a, T>(binder: &mut Binder<'a>, bind: impl FnOnce(&mut Binder<'a>) -> T) -> T {
-    let around = std::mem::replace(&mut binder.keeps_keywords, true);
+    let around = std::mem::replace(&mut binder.definition.keeps_keywords, true);
     let bound = binder.for_printing(bind);
-    binder.keeps_keywords = around;
+    binder.definition.keeps_keywords = around;
     bound
 }
 
 /// The keyword that a placeholder stands for.
 pub fn keyword(expr: &Expr) -> String {
     let ExprKind::Param(number) = expr.kind else { return String::new() };
-    let name = SqlValueFunctionOp::try_from(i32::from(number)).map_or("", |it| it.as_str_name());
+    let name = SqlValueFunctionOp::try_from(i32::from(number))
+        .map_or("", |function| function.as_str_name());
     let name = name.trim_start_matches("SVFOP_");
-    name.strip_suffix("_N").map_or_else(|| name.to_owned(), |it| format!("{it}({})", expr.typmod))
+    name.strip_suffix("_N")
+        .map_or_else(|| name.to_owned(), |base| format!("{base}({})", expr.typmod))
 }
 
 /// The stored text of a column's or a parameter's default: as PostgreSQL prints it, if that binds to the same
@@ -245,7 +250,7 @@ pub fn stored_default<'a>(
     let asked = std::mem::take(&mut binder.dependencies.asks_session);
     let bound = storing(binder, |binder| with_keywords(binder, |binder| bind(binder, node)))?;
     let asks_session = std::mem::replace(&mut binder.dependencies.asks_session, asked);
-    if !binder.parameters.is_empty() {
+    if binder.has_parameters() {
         return Err(binder.unsupported(location_of(node), "a parameter in a DEFAULT"));
     }
 
@@ -258,9 +263,9 @@ pub fn stored_default<'a>(
     let again = with_keywords(binder, |binder| bind_stored(binder, &text, &bind));
 
     let has_types = has_user_types(&bound);
-    let has_names = has_types || bound.any(&mut |it| matches!(it.kind, ExprKind::Pure(..)));
+    let has_names = has_types || bound.any(&mut |node| matches!(node.kind, ExprKind::Pure(..)));
     let is_constant = matches!(bound.kind, ExprKind::Const(_));
-    if !asks_session && again.is_ok_and(|it| has_names || is_constant || it == bound) {
+    if !asks_session && again.is_ok_and(|expr| has_names || is_constant || expr == bound) {
         return Ok(text);
     }
     if has_types && !matches!(node, Node::AConst(_)) {
@@ -274,8 +279,8 @@ pub fn stored_default<'a>(
 
 /// Whether an expression has types or labels that can be renamed. Only its printed text has their numbers.
 pub fn has_user_types(expr: &Expr) -> bool {
-    expr.any(&mut |it| {
-        it.ty.user_type().is_some() || matches!(it.kind, ExprKind::Call(DOMAIN_CAST, _))
+    expr.any(&mut |node| {
+        node.ty.user_type().is_some() || matches!(node.kind, ExprKind::Call(DOMAIN_CAST, _))
     })
 }
 

@@ -10,26 +10,25 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{Column, ColumnDefault, Identity, Table};
 use phantom_functions::catalog::MAKE_ROW;
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_types::postgres::CastContext;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::constants::{bind_stored, stored_default};
 use super::{domain_rules, type_usage};
-use crate::bind::Binder;
 use crate::bind::calls::builtin::call_by_name;
-use crate::bind::expr::coerce::{Context, can_coerce};
+use crate::bind::expr::coerce::can_coerce;
 use crate::bind::expr::location_of;
+use crate::bind::{Binder, Resolver, wrapped};
 
 /// The prefix that turns an expression into a statement.
-pub(in crate::bind) const SELECT: &str = "SELECT ";
+pub(crate) const SELECT: &str = "SELECT ";
 
 /// The value of a column when a statement supplies none.
-pub(in crate::bind) fn column_default(
-    binder: &mut Binder<'_>,
-    table: &Table,
-    attnum: u16,
-) -> Result<Expr> {
+pub(crate) fn column_default(binder: &mut Binder<'_>, table: &Table, attnum: u16) -> Result<Expr> {
     let column = table.column(attnum).expect("the column exists");
-    let inherited = column.domain.map(|_| domain_rules::with_domain_default(binder, column));
+    let inherited = column.domain.map(|_| {
+        domain_rules::with_domain_default(&binder.context, &mut binder.dependencies, column)
+    });
     match &inherited.as_ref().unwrap_or(column).default {
         None => Ok(Expr::null(column.ty)),
         Some(ColumnDefault::Sequence(sequence, identity)) => {
@@ -40,7 +39,7 @@ pub(in crate::bind) fn column_default(
             let sequence = Datum::Registered(TypeId::REGCLASS, *sequence);
             let sequence = Expr::constant(sequence, TypeId::REGCLASS);
             let next = call_by_name(binder, "nextval", vec![sequence], -1)?;
-            binder.coerce(next, column.ty, column.typmod, Context::Assignment, -1)
+            binder.coerce(next, column.ty, column.typmod, CastContext::Assignment, -1)
         }
         Some(ColumnDefault::Expression(text)) => default_of_text(binder, text, column),
     }
@@ -50,7 +49,7 @@ pub(in crate::bind) fn column_default(
 pub fn default_of_text(binder: &mut Binder<'_>, text: &str, column: &Column) -> Result<Expr> {
     let mut value =
         bind_stored(binder, text, |binder, value| default_value(binder, value, column))?;
-    binder.settle_collations(&mut value)?;
+    binder.collations().settle_collations(&mut value)?;
     Ok(value)
 }
 
@@ -71,7 +70,7 @@ pub fn default_text(
     }
     let bind = |binder: &mut Binder<'_>, value: &Node| {
         // The value is cast to the column's domain.
-        column.domain.into_iter().for_each(|it| type_usage::note(binder, TypeId(it)));
+        column.domain.into_iter().for_each(|domain| type_usage::note(binder, TypeId(domain)));
         uncast_default(binder, value, column)
     };
     stored_default(binder, value, bind).map(Some)
@@ -80,7 +79,7 @@ pub fn default_text(
 /// Binds a default, with the cast to its column's type.
 pub fn default_value(binder: &mut Binder<'_>, value: &Node, column: &Column) -> Result<Expr> {
     let bound = uncast_default(binder, value, column)?;
-    binder.coerce(bound, column.ty, column.typmod, Context::Assignment, location_of(value))
+    binder.coerce(bound, column.ty, column.typmod, CastContext::Assignment, location_of(value))
 }
 
 /// Binds a default without the cast to its column's type, which is not stored.
@@ -103,13 +102,13 @@ fn uncast_default(binder: &mut Binder<'_>, value: &Node, column: &Column) -> Res
         {
             return Err(refused("column reference").with_position(error.position));
         }
-        bound => bound?,
+        bound => bound?.expr,
     };
     if bound.has_subquery() {
-        return Err(binder.located(location, refused("subquery")));
+        return Err(binder.context.located(location, refused("subquery")));
     }
-    if !can_coerce(bound.ty, column.ty, Context::Assignment) {
-        return Err(wrong_default_type(binder, column, bound.ty));
+    if !can_coerce(bound.ty, column.ty, CastContext::Assignment) {
+        return Err(wrong_default_type(binder.resolver(), column, bound.ty));
     }
     // An interval's modifier determines the unit of a bare number.
     let typmod = if column.ty == TypeId::INTERVAL { column.typmod } else { NO_TYPMOD };
@@ -117,12 +116,12 @@ fn uncast_default(binder: &mut Binder<'_>, value: &Node, column: &Column) -> Res
 }
 
 /// The error for a default or generation expression whose type does not fit its column.
-pub fn wrong_default_type(binder: &Binder<'_>, column: &Column, ty: TypeId) -> Error {
+pub fn wrong_default_type(resolver: Resolver<'_>, column: &Column, ty: TypeId) -> Error {
     let message = format!(
         "column \"{}\" is of type {} but default expression is of type {}",
         column.name,
-        binder.type_name(column.ty),
-        binder.type_name(ty)
+        resolver.type_name(column.ty),
+        resolver.type_name(ty)
     );
     Error::new(sqlstate::DATATYPE_MISMATCH, message)
         .with_hint("You will need to rewrite or cast the expression.")
@@ -141,7 +140,7 @@ pub fn typed_default(
     if value.ty != TypeId::UNKNOWN && !is_row {
         return Ok(value);
     }
-    let typed = binder.coerce(value, ty, typmod, Context::Assignment, location)?;
+    let typed = binder.coerce(value, ty, typmod, CastContext::Assignment, location)?;
     Ok(if is_row { Expr { ty: TypeId::RECORD, ..typed } } else { typed })
 }
 
@@ -150,13 +149,12 @@ pub fn typed_default(
 /// # Errors
 /// `XX000` if deparsing fails.
 pub fn text_of(expression: &Node) -> Result<String> {
-    let node = |node| protobuf::Node { node: Some(node) };
     let target = protobuf::ResTarget {
-        val: Some(Box::new(node(expression.clone()))),
+        val: Some(Box::new(wrapped(expression.clone()))),
         ..protobuf::ResTarget::default()
     };
     let select = protobuf::SelectStmt {
-        target_list: vec![node(Node::ResTarget(Box::new(target)))],
+        target_list: vec![wrapped(Node::ResTarget(Box::new(target)))],
         limit_option: protobuf::LimitOption::Default as i32,
         op: protobuf::SetOperation::SetopNone as i32,
         ..protobuf::SelectStmt::default()

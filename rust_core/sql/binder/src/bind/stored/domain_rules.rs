@@ -7,18 +7,19 @@ use phantom_base::{Error, Result};
 use phantom_catalog::{CatalogSnapshot, Check, Column, Table, UserType};
 use phantom_functions::catalog::{DOMAIN_CAST, DOMAIN_TEST};
 use phantom_ir::bound::{Checked, Expr, ExprKind};
-use phantom_types::{Datum, NO_TYPMOD, TypeId, quoted};
+use phantom_statement::dependencies::Dependencies;
+use phantom_types::postgres::CastContext;
+use phantom_types::{Datum, TypeId, quoted};
 
 use super::{nested_domains, row_scope};
 use crate::bind::access::check_usage;
-use crate::bind::expr::coerce::Context;
-use crate::bind::expr::collation;
+use crate::bind::expr::{collation, text, variable};
 use crate::bind::names::qualified;
 use crate::bind::query::rows::rewrite;
-use crate::bind::scope::Range;
+use crate::bind::scope::RangeEntry;
 use crate::bind::stored::checks::WHERE;
 use crate::bind::stored::constants::bind_stored;
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{BindContext, Binder, DeclaredType, Resolver, TypedExpr, inner, strings_of};
 
 /// The value's name while a stored condition is bound. It is a Unicode noncharacter, so no variable has it.
 const VALUE: &str = "\u{FDD1}";
@@ -35,54 +36,62 @@ pub fn table_of(base: &Column, name: &str) -> Arc<Table> {
 /// A column of the domain, or the array of a domain, that a type name means.
 pub fn domain_named(binder: &mut Binder<'_>, name: &protobuf::TypeName) -> Option<Column> {
     let words = strings_of(&name.names);
-    let (schema, word) = qualified(&words, binder.database()).ok()?;
+    let (schema, word) = qualified(&words, binder.context.database()).ok()?;
     let is_built_in =
-        schema.is_none_or(|it| it == "pg_catalog") && TypeId::from_name(word).is_some();
+        schema.is_none_or(|schema| schema == "pg_catalog") && TypeId::from_name(word).is_some();
     if is_built_in || name.setof || !name.typmods.is_empty() {
         return None;
     }
     // The caller then resolves the name as another type's, and reports the missing privilege.
-    schema.map_or(Ok(()), |it| check_usage(binder, it)).ok()?;
+    schema.map_or(Ok(()), |schema| check_usage(binder.resolver(), schema)).ok()?;
     let ty = binder.type_of_user(schema, word, name.location).filter(|ty| ty.is_domain())?;
-    binder.rest_on(ty);
+    binder.dependencies.add_type(binder.context.catalog, ty);
     let ty = if name.array_bounds.is_empty() { ty } else { ty.array()? };
     binder.context.catalog.domain_column(ty.0)
 }
 
 /// A column with its domain's default, if it has none of its own.
-pub fn with_domain_default(binder: &mut Binder<'_>, column: &Column) -> Column {
-    let domain = column.domain.and_then(|oid| binder.context.catalog.user_type_by_oid(oid));
-    column.domain.into_iter().for_each(|oid| binder.rest_on(TypeId(oid)));
+pub fn with_domain_default(
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
+    column: &Column,
+) -> Column {
+    let domain = column.domain.and_then(|oid| context.catalog.user_type_by_oid(oid));
+    column.domain.into_iter().for_each(|oid| dependencies.add_type(context.catalog, TypeId(oid)));
     let default = column.default.clone().or_else(|| domain?.base()?.default.clone());
     Column { default, ..column.clone() }
 }
 
 /// A domain, followed by the domains on which it is based.
 fn lineage<'c>(catalog: &'c CatalogSnapshot, domain: &'c UserType) -> Vec<&'c UserType> {
-    std::iter::successors(Some(domain), |it| Some(&**catalog.user_type_by_oid(it.base()?.domain?)?))
-        .collect()
+    std::iter::successors(Some(domain), |user_type| {
+        Some(&**catalog.user_type_by_oid(user_type.base()?.domain?)?)
+    })
+    .collect()
 }
 
 /// The arguments of the procedures that check a value against a domain.
 fn domain_arguments(binder: &mut Binder<'_>, value: Expr, domain: &UserType) -> Result<Vec<Expr>> {
     let base = domain.base().expect("the caller found a domain");
-    let text = |text: &str| Expr::constant(Datum::text(text), TypeId::TEXT);
     let lineage = lineage(binder.context.catalog, domain);
     let mut checks: Vec<&Check> = Vec::new();
-    for it in lineage.iter().rev() {
+    for ancestor in lineage.iter().rev() {
         let inherited = checks.len();
-        checks.extend(&it.checks);
+        checks.extend(&ancestor.checks);
         checks[inherited..].sort_by_key(|check| &check.name);
     }
-    lineage[1..].iter().for_each(|it| binder.rest_on(it.ty()));
-    let is_not_null = lineage.iter().filter_map(|it| it.base()).any(|it| it.not_null);
+    lineage[1..]
+        .iter()
+        .for_each(|user_type| binder.dependencies.add_type(binder.context.catalog, user_type.ty()));
+    let is_not_null =
+        lineage.iter().filter_map(|user_type| user_type.base()).any(|column| column.not_null);
 
     let mut arguments = vec![
         Expr::constant(Datum::Oid(domain.oid), TypeId::OID),
         text(&binder.type_name(domain.ty())),
         text(&domain.schema),
         text(&domain.name),
-        Expr::constant(Datum::Bool(is_not_null), TypeId::BOOL),
+        Expr::truth(is_not_null),
     ];
     if binder.routines.domain_depth == DEPTH_MAX {
         let message = format!("constraints of domains can nest at most {DEPTH_MAX} deep");
@@ -91,31 +100,35 @@ fn domain_arguments(binder: &mut Binder<'_>, value: Expr, domain: &UserType) -> 
     for check in checks {
         let stored = check.text_over(&quoted(VALUE), false);
         // The stored text is no part of the statement's, so its positions must not be recorded.
-        let around =
-            (std::mem::take(&mut binder.first_use), binder.notes.take(), binder.unqualified.len());
+        let around = (
+            std::mem::take(&mut binder.range_table.first_use),
+            binder.definition.notes.take(),
+            binder.definition.unqualified.len(),
+        );
         binder.routines.domain_depth += 1;
         let bound = bind_stored(binder, &stored, |binder, node| {
-            row_scope::over_table(binder, &table_of(base, VALUE), |it| {
-                it.condition(node, "CHECK", WHERE)
+            row_scope::over_table(binder, &table_of(base, VALUE), |binder| {
+                binder.condition(node, "CHECK", WHERE)
             })
         });
         binder.routines.domain_depth -= 1;
-        (binder.first_use, binder.notes) = (around.0, around.1);
-        binder.unqualified.truncate(around.2);
+        (binder.range_table.first_use, binder.definition.notes) = (around.0, around.1);
+        binder.definition.unqualified.truncate(around.2);
         let mut condition = bound?;
         for _ in check.condition.matches("$1") {
-            binder.copy(&value)?;
+            binder.range_table.copy(&value)?;
         }
         // As in PostgreSQL, VALUE has the collation of the base type, whatever that of the domain or the column.
         let mut checked = value.clone();
         if value.ty != TypeId::NAME
             && collation::is_collatable(value.ty)
-            && !collation::common(binder, [&mut value.clone()])?.is_default()
+            && !collation::common(&mut binder.collations(), [&mut value.clone()])?.is_default()
         {
-            checked = collation::implicit(checked, collation::of_new_column(binder, value.ty));
+            checked =
+                collation::implicit(checked, collation::of_new_column(&binder.context, value.ty));
         }
-        rewrite(&mut condition, &|it| {
-            matches!(it, ExprKind::Column { .. }).then(|| checked.kind.clone())
+        rewrite(&mut condition, &|kind| {
+            matches!(kind, ExprKind::Column { .. }).then(|| checked.kind.clone())
         });
         arguments.extend([text(&check.name), condition]);
     }
@@ -124,9 +137,8 @@ fn domain_arguments(binder: &mut Binder<'_>, value: Expr, domain: &UserType) -> 
 }
 
 /// The arguments of those procedures for a type that has no constraints of its own.
-fn bare_arguments(binder: &Binder<'_>, value: Expr, oid: u32) -> Vec<Expr> {
-    let text = |text: &str| Expr::constant(Datum::text(text), TypeId::TEXT);
-    let name = text(&binder.type_name(TypeId(oid)));
+fn bare_arguments(resolver: Resolver<'_>, value: Expr, oid: u32) -> Vec<Expr> {
+    let name = text(&resolver.type_name(TypeId(oid)));
     vec![
         value,
         Expr::constant(Datum::Oid(oid), TypeId::OID),
@@ -137,12 +149,22 @@ fn bare_arguments(binder: &Binder<'_>, value: Expr, oid: u32) -> Vec<Expr> {
     ]
 }
 
-/// Gives a value a domain, or a domain's array type, without checking it.
-pub(in crate::bind) fn marked(binder: &Binder<'_>, value: Expr, oid: u32) -> Expr {
+/// A cast to a domain, or to a domain's array type, that checks nothing.
+pub(crate) fn unchecked_cast(resolver: Resolver<'_>, value: Expr, oid: u32) -> Expr {
     Expr {
         ty: value.ty,
         typmod: value.typmod,
-        kind: ExprKind::Call(DOMAIN_CAST, bare_arguments(binder, value, oid)),
+        kind: ExprKind::Call(DOMAIN_CAST, bare_arguments(resolver, value, oid)),
+    }
+}
+
+/// The domain that an expression casts to, if it is such a cast.
+pub(crate) fn cast_target(cast: &Expr) -> Option<u32> {
+    let ExprKind::Call(DOMAIN_CAST, arguments) = &cast.kind else { return None };
+    if let ExprKind::Const(Datum::Oid(domain)) = arguments.get(1)?.kind {
+        Some(domain)
+    } else {
+        None
     }
 }
 
@@ -156,14 +178,14 @@ pub(super) fn checked(
     let domain = binder.context.catalog.user_type_by_oid(oid);
     if checks_parts && value.may_be_volatile() && domain.is_some() {
         let value = nested_domains::checked_once(binder, value, oid)?;
-        return Ok(marked(binder, value, oid));
+        return Ok(unchecked_cast(binder.resolver(), value, oid));
     }
 
     let mut whole = value.clone();
     if checks_parts {
         whole = nested_domains::checked_parts(binder, whole, Some(oid))?;
     }
-    let Some(domain) = domain else { return Ok(marked(binder, whole, oid)) };
+    let Some(domain) = domain else { return Ok(unchecked_cast(binder.resolver(), whole, oid)) };
     let mut arguments = domain_arguments(binder, value, domain)?;
     let (ty, typmod) = (whole.ty, whole.typmod);
     arguments[0] = whole;
@@ -171,10 +193,10 @@ pub(super) fn checked(
 }
 
 /// Binds a cast if its type is a domain or an array of one.
-pub(in crate::bind) fn domain_cast(
+pub(crate) fn domain_cast(
     binder: &mut Binder<'_>,
     cast: &protobuf::TypeCast,
-) -> Result<Option<Expr>> {
+) -> Result<Option<TypedExpr>> {
     let named = cast.type_name.as_ref().and_then(|name| domain_named(binder, name));
     let Some(Column { domain: Some(oid), ty, typmod, .. }) = named else { return Ok(None) };
     let value = match inner(cast.arg.as_deref()) {
@@ -184,86 +206,90 @@ pub(in crate::bind) fn domain_cast(
         _ => binder.child(cast.arg.as_deref())?,
     };
 
-    crate::bind::described::infer_domain(binder, &value, Some(oid));
+    binder.parameters.infer_domain(&value, Some(oid));
 
     // The elements of a literal are read by the domain's input function, which does not truncate.
     let is_input =
         value.ty == TypeId::UNKNOWN && binder.context.catalog.element_domain(oid).is_some();
-    let context = if is_input { Context::Assignment } else { Context::Explicit };
-    let value = binder.coerce(value, ty, typmod, context, cast.location)?;
-    if !binder.is_kept() {
-        super::checks::require_calls_of_domain(binder, oid);
+    let context = if is_input { CastContext::Assignment } else { CastContext::Explicit };
+    let value = binder.coerce(value.expr, ty, typmod, context, cast.location)?;
+    if !binder.level.is_table_expression() {
+        super::checks::require_calls_of_domain(&binder.context, &mut binder.seen, oid);
     }
-    checked(binder, value, oid, nested_domains::may_add_checks(binder)).map(Some)
+    let value = checked(binder, value, oid, nested_domains::may_add_checks(binder))?;
+    Ok(Some(TypedExpr::new(value, DeclaredType::Domain(oid))))
 }
 
 /// Converts a value to a domain or an array of one. Without a value, converts the first parameter, of the base type.
-pub(in crate::bind) fn as_domain(
+pub(crate) fn as_domain(
     binder: &mut Binder<'_>,
     value: Option<Expr>,
     oid: u32,
-) -> Result<Expr> {
+) -> Result<TypedExpr> {
     let found = binder.context.catalog.domain_column(oid);
     let Column { ty, typmod, .. } =
         found.ok_or_else(|| Error::internal(format!("domain {oid} does not exist")))?;
-    binder.rest_on(TypeId(oid));
-    let value = value.unwrap_or(Expr { kind: ExprKind::Param(0), ty, typmod: NO_TYPMOD });
-    crate::bind::described::infer_domain(binder, &value, Some(oid));
-    let value = binder.coerce(value, ty, typmod, Context::Assignment, -1)?;
-    checked(binder, value, oid, nested_domains::may_add_checks(binder))
+    binder.dependencies.add_type(binder.context.catalog, TypeId(oid));
+    let value = value.unwrap_or(variable(0, ty));
+    binder.parameters.infer_domain(&value, Some(oid));
+    let value = binder.coerce(value, ty, typmod, CastContext::Assignment, -1)?;
+    let value = checked(binder, value, oid, nested_domains::may_add_checks(binder))?;
+    Ok(TypedExpr::new(value, DeclaredType::Domain(oid)))
 }
 
-/// Checks a value that was read from JSON or text as a type, which may be a domain or contain some.
-pub(in crate::bind) fn checked_input(
-    binder: &mut Binder<'_>,
-    value: Expr,
-    domain: Option<u32>,
-) -> Result<Expr> {
-    match domain {
-        Some(oid) => as_domain(binder, Some(value), oid),
-        None => nested_domains::checked_fields(binder, value),
+/// Checks a value that comes from a client, JSON or text against the domains of its type.
+pub(crate) fn checked_input(binder: &mut Binder<'_>, value: TypedExpr) -> Result<TypedExpr> {
+    match value.declared.domain() {
+        Some(oid) => as_domain(binder, Some(value.expr), oid),
+        None => {
+            Ok(TypedExpr::new(nested_domains::checked_fields(binder, value.expr)?, value.declared))
+        }
     }
 }
 
 /// The cast of the first parameter from a domain's base type to the domain, ready to run.
-pub(in crate::bind) fn parameter_as_domain(binder: &mut Binder<'_>, oid: u32) -> Result<Expr> {
+pub(crate) fn parameter_as_domain(binder: &mut Binder<'_>, oid: u32) -> Result<Expr> {
     let cast = as_domain(binder, None, oid)?;
-    nested_domains::ready(binder, cast)
+    nested_domains::ready(binder, cast.expr)
 }
 
 /// The check of the first parameter against the domains in a type, ready to run; `None` if they have no constraints.
-pub(in crate::bind) fn parameter_check(
+pub(crate) fn parameter_check(
     binder: &mut Binder<'_>,
     ty: TypeId,
     domain: Option<u32>,
 ) -> Result<Option<Expr>> {
-    if !nested_domains::is_constrained(binder, ty, domain) {
+    if !nested_domains::is_constrained(&binder.context, &mut binder.dependencies, ty, domain) {
         return Ok(None);
     }
-    let check =
-        checked_input(binder, Expr { kind: ExprKind::Param(0), ty, typmod: NO_TYPMOD }, domain)?;
-    nested_domains::ready(binder, check).map(Some)
+    let value = variable(0, ty);
+    let check = checked_input(binder, TypedExpr::new(value, DeclaredType::of_domain(domain)))?;
+    nested_domains::ready(binder, check.expr).map(Some)
 }
 
 /// The conditions that check a table's columns against their domains, and those inside them.
-pub(in crate::bind) fn domain_checks(
-    binder: &mut Binder<'_>,
-    table: &Arc<Table>,
-) -> Result<Vec<Checked>> {
+pub(crate) fn domain_checks(binder: &mut Binder<'_>, table: &Arc<Table>) -> Result<Vec<Checked>> {
     let mut checks = Vec::new();
-    for (attnum, column) in (1..).zip(&table.columns).filter(|(_, it)| !it.is_dropped) {
-        if !nested_domains::is_constrained(binder, column.ty, column.domain) {
+    for (attnum, column) in (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped) {
+        if !nested_domains::is_constrained(
+            &binder.context,
+            &mut binder.dependencies,
+            column.ty,
+            column.domain,
+        ) {
             continue;
         }
-        let value = Range::of_table("", Arc::clone(table)).column(0, attnum);
+        let value = RangeEntry::of_table("", Arc::clone(table)).column(0, attnum);
         let parts = nested_domains::checked_parts(binder, value.clone(), column.domain)?;
         let has_parts = parts != value;
         let ty = column.declared_type();
-        let mut arguments =
-            match column.domain.and_then(|it| binder.context.catalog.user_type_by_oid(it)) {
-                Some(domain) => domain_arguments(binder, value, domain)?,
-                None => bare_arguments(binder, value, ty.0),
-            };
+        let mut arguments = match column
+            .domain
+            .and_then(|domain| binder.context.catalog.user_type_by_oid(domain))
+        {
+            Some(domain) => domain_arguments(binder, value, domain)?,
+            None => bare_arguments(binder.resolver(), value, ty.0),
+        };
         if has_parts {
             // This stands for one more constraint. It is never false, but raises its own errors.
             arguments.extend([Expr::null(TypeId::TEXT), parts]);

@@ -30,13 +30,13 @@ pub fn over_row(binder: &mut Binder<'_>, node: &Node, clause: &'static str) -> R
         (binder.level.no_aggregates_in.replace(clause), binder.level.no_windows_in.replace(clause));
     let bound = binder.without_sets(clause, |binder| binder.expr(node));
     (binder.level.no_aggregates_in, binder.level.no_windows_in) = around;
-    bound
+    Ok(bound?.expr)
 }
 
 /// Normalizes an expression over relation 0 for comparison with others, and returns it with its
 /// collation.
 pub fn settled(binder: &mut Binder<'_>, mut expr: Expr) -> Result<(Expr, Collation)> {
-    let collation = binder.settle_collations(&mut expr)?;
+    let collation = binder.collations().settle_collations(&mut expr)?;
     fold::fold(&mut expr, binder.context.eval)?;
     depth::bound_alone(&mut expr)?;
     Ok((bare(&expr, 0), collation))
@@ -78,7 +78,7 @@ pub fn formulas_of(
 }
 
 /// Binds the expressions and predicates of all indexes of these relations.
-pub(in crate::bind) fn index_formulas(
+pub(crate) fn index_formulas(
     binder: &mut Binder<'_>,
     relations: &[Relation],
 ) -> Result<Vec<IndexFormulas>> {

@@ -5,10 +5,11 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{Column, Formula, Table, Timing};
 use phantom_ir::bound::{Command, Expr};
 use phantom_types::KEPT_ROUTINES;
+use phantom_types::postgres::CastContext;
 
 use super::{formulas, row_scope};
 use crate::bind::Binder;
-use crate::bind::expr::coerce::{Context, can_coerce};
+use crate::bind::expr::coerce::can_coerce;
 use crate::bind::routines::zones::checked_against_writer;
 use crate::bind::stored::constants::bind_stored;
 
@@ -16,13 +17,13 @@ use crate::bind::stored::constants::bind_stored;
 pub const CLAUSE: &str = "column generation expressions";
 
 /// The error for a statement that gives a generated column a value.
-pub(in crate::bind) fn not_writable(message: String, column: &Column) -> Error {
+pub(crate) fn not_writable(message: String, column: &Column) -> Error {
     Error::new(sqlstate::GENERATED_ALWAYS, message)
         .with_detail(format!("Column \"{}\" is a generated column.", column.name))
 }
 
 /// Adds the generated columns that depend on assigned ones, so that their indexes and constraints are maintained.
-pub(in crate::bind) fn add_affected(assignments: &mut Vec<(u16, Expr)>, table: &Table) {
+pub(crate) fn add_affected(assignments: &mut Vec<(u16, Expr)>, table: &Table) {
     if has_before_update(table) {
         add_recomputed(assignments, table);
     }
@@ -39,11 +40,11 @@ pub(in crate::bind) fn add_affected(assignments: &mut Vec<(u16, Expr)>, table: &
 
 /// PostgreSQL assigns all generated columns in MERGE and after a BEFORE trigger. Adds those for which that matters:
 /// they call routines, or a trigger's UPDATE OF names them.
-pub(in crate::bind) fn add_recomputed(assignments: &mut Vec<(u16, Expr)>, table: &Table) {
+pub(crate) fn add_recomputed(assignments: &mut Vec<(u16, Expr)>, table: &Table) {
     for (attnum, column) in (1..).zip(&table.columns) {
         let Some(formula) = &column.generated else { continue };
         let is_watched =
-            table.triggers.iter().any(|it| it.columns.contains(&usize::from(attnum - 1)));
+            table.triggers.iter().any(|trigger| trigger.columns.contains(&usize::from(attnum - 1)));
         if (is_watched || formula.text.contains(KEPT_ROUTINES))
             && assignments.iter().all(|(other, _)| *other != attnum)
         {
@@ -53,10 +54,9 @@ pub(in crate::bind) fn add_recomputed(assignments: &mut Vec<(u16, Expr)>, table:
 }
 
 fn has_before_update(table: &Table) -> bool {
-    table
-        .triggers
-        .iter()
-        .any(|it| it.timing == Timing::Before && it.on_update && it.is_for_each_row)
+    table.triggers.iter().any(|trigger| {
+        trigger.timing == Timing::Before && trigger.on_update && trigger.is_for_each_row
+    })
 }
 
 /// A column's value over relation 0, in the column's type.
@@ -70,7 +70,7 @@ pub fn generated_value(
     let value = row_scope::over_table(binder, table, |binder| {
         let bound =
             bind_stored(binder, &text, |binder, node| formulas::over_row(binder, node, CLAUSE))?;
-        if !can_coerce(bound.ty, column.ty, Context::Assignment) {
+        if !can_coerce(bound.ty, column.ty, CastContext::Assignment) {
             let message = format!(
                 "generation expression for column \"{}\" cannot be cast automatically to type {}",
                 column.name,
@@ -78,8 +78,9 @@ pub fn generated_value(
             );
             return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
         }
-        let mut value = binder.coerce(bound, column.ty, column.typmod, Context::Assignment, -1)?;
-        binder.assign_each([&mut value])?;
+        let mut value =
+            binder.coerce(bound, column.ty, column.typmod, CastContext::Assignment, -1)?;
+        binder.collations().assign_each([&mut value])?;
         Ok(value)
     });
     // Positions in the stored text mean nothing in this statement.
@@ -91,7 +92,7 @@ fn may_change(table: &Table, command: Option<&Command>, attnum: u16) -> bool {
     has_before_update(table)
         || match command {
             Some(Command::Update { assignments }) => {
-                assignments.iter().any(|(it, _)| *it == attnum)
+                assignments.iter().any(|(assigned, _)| *assigned == attnum)
             }
             Some(_) => true,
             None => table.foreign_keys.iter().any(|key| key.columns.contains(&attnum)),
@@ -99,19 +100,20 @@ fn may_change(table: &Table, command: Option<&Command>, attnum: u16) -> bool {
 }
 
 /// The generated columns of a table that a command or a foreign key's action writes: number and value.
-pub(in crate::bind) fn generated_of(
+pub(crate) fn generated_of(
     binder: &mut Binder<'_>,
     table: &Arc<Table>,
     command: Option<&Command>,
 ) -> Result<Vec<(u16, Expr)>> {
     // Rewrites, links and subscriptions repeat rows that other sessions have written.
-    let is_copy = binder.step_kind().is_some() || binder.context.settings.is_applying_changes();
+    let is_copy =
+        binder.context.step_kind().is_some() || binder.context.settings.is_applying_changes();
     let mut values = Vec::new();
     for (attnum, column) in (1..).zip(&table.columns) {
         let Some(formula) = &column.generated else { continue };
         let bind = |binder: &mut Binder<'_>| generated_value(binder, table, column, formula);
         let mut columns = formula.columns().into_iter().chain([attnum]);
-        let value = if !is_copy && columns.any(|it| may_change(table, command, it)) {
+        let value = if !is_copy && columns.any(|column| may_change(table, command, column)) {
             checked_against_writer(binder, &column.name, bind)?
         } else {
             bind(binder)?

@@ -6,7 +6,7 @@ pub mod defaults;
 pub mod domain_rules;
 pub mod formulas;
 pub mod generation;
-pub(in crate::bind) mod nested_domains;
+pub(crate) mod nested_domains;
 pub mod row_scope;
 pub mod type_usage;
 
@@ -19,10 +19,10 @@ use phantom_memory::Meter;
 use phantom_settings::{Settings, version_text};
 use phantom_types::{EvalContext, VolatileState};
 
-use crate::bind::{Binder, Context, inner};
+use crate::bind::{Binder, SessionContext, inner};
 
 /// Runs `body` with a binder that has the default settings and no role.
-pub(in crate::bind) fn with_binder<T>(
+pub(crate) fn with_binder<T>(
     catalog: &CatalogSnapshot,
     body: impl FnOnce(&mut Binder<'_>) -> Result<T>,
 ) -> Result<T> {
@@ -39,7 +39,7 @@ pub(in crate::bind) fn with_binder<T>(
     body(&mut Binder::new(
         "",
         &[],
-        Context {
+        SessionContext {
             catalog,
             settings: &settings,
             role: "",

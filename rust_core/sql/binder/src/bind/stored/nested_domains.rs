@@ -6,51 +6,51 @@ use std::sync::Arc;
 
 use phantom_base::Result;
 use phantom_ir::bound::{Expr, ExprKind, Pure, PureOp, depth};
+use phantom_statement::dependencies::Dependencies;
 use phantom_types::signature::Volatility;
-use phantom_types::{Datum, NO_TYPMOD, TypeId};
+use phantom_types::{Datum, TypeId};
 
 use super::constants::is_stored;
 use super::{checks, domain_rules, generation};
-use crate::bind::Binder;
-use crate::bind::expr::domains::domain_of;
-use crate::bind::expr::{collation, is_null_test};
+use crate::bind::expr::{collation, is_null_test, variable};
+use crate::bind::routines::pure::unnamed;
+use crate::bind::{BindContext, Binder};
 
 /// The variables of a check.
 const WHOLE: u16 = 0;
 const PART: u16 = 1;
 const POSITION: u16 = 2;
 
-fn variable(slot: u16, ty: TypeId) -> Expr {
-    Expr { kind: ExprKind::Param(slot), ty, typmod: NO_TYPMOD }
-}
-
 /// Whether the binder may add checks that the text does not ask for. The text of a definition cannot express them,
 /// and the entries of an index must not change with a domain.
-pub(in crate::bind) fn may_add_checks(binder: &Binder<'_>) -> bool {
-    let is_written = is_stored(binder)
+pub(crate) fn may_add_checks(binder: &Binder<'_>) -> bool {
+    let is_written = is_stored(&binder.source)
         && matches!(binder.level.no_aggregates_in, Some(checks::WHERE | generation::CLAUSE));
-    !binder.routines.is_printed && (is_written || !binder.is_kept())
+    !binder.routines.is_printed && (is_written || !binder.level.is_table_expression())
 }
 
 /// Whether a domain constrains any part of a type's values. The statement then depends on the types of all parts.
-pub(in crate::bind) fn is_constrained(
-    binder: &mut Binder<'_>,
+pub(crate) fn is_constrained(
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
     ty: TypeId,
     domain: Option<u32>,
 ) -> bool {
-    if !binder.tracks_domains || domain.is_none() && !ty.has_rows() {
+    if domain.is_none() && (!ty.has_rows() || !context.catalog.has_domains()) {
         return false;
     }
-    let parts = binder.context.catalog.types_within(domain.map_or(ty, TypeId));
+    let parts = context.catalog.types_within(domain.map_or(ty, TypeId));
     for part in &parts {
-        binder.rest_on(part.ty());
+        dependencies.add_type(context.catalog, part.ty());
     }
-    parts.iter().any(|it| !it.checks.is_empty() || it.base().is_some_and(|base| base.not_null))
+    parts.iter().any(|user_type| {
+        !user_type.checks.is_empty() || user_type.base().is_some_and(|base| base.not_null)
+    })
 }
 
 /// Checks the fields of a row, or of an array of rows, that an expression has just made.
 #[inline(never)]
-pub(in crate::bind) fn checked_fields(binder: &mut Binder<'_>, value: Expr) -> Result<Expr> {
+pub(crate) fn checked_fields(binder: &mut Binder<'_>, value: Expr) -> Result<Expr> {
     if value.ty.has_rows() && may_add_checks(binder) {
         checked_parts(binder, value, None)
     } else {
@@ -59,7 +59,7 @@ pub(in crate::bind) fn checked_fields(binder: &mut Binder<'_>, value: Expr) -> R
 }
 
 /// Checks the elements or fields of a value. The constraints of `domain` itself are left to the caller.
-pub(in crate::bind) fn checked_parts(
+pub(crate) fn checked_parts(
     binder: &mut Binder<'_>,
     value: Expr,
     domain: Option<u32>,
@@ -68,25 +68,25 @@ pub(in crate::bind) fn checked_parts(
         return Ok(value);
     }
     if value.ty.is_array() {
-        let of_elements = domain.and_then(|it| binder.context.catalog.element_domain(it));
+        let of_elements = domain.and_then(|domain| binder.context.catalog.element_domain(domain));
         return checked_elements(binder, value, of_elements, true);
     }
-    if !is_constrained(binder, value.ty, None) {
+    if !is_constrained(&binder.context, &mut binder.dependencies, value.ty, None) {
         return Ok(value);
     }
 
     let mut code = Vec::new();
     for field in binder.fields_of_value(&variable(WHOLE, value.ty))?.unwrap_or_default() {
-        let domain = domain_of(binder, &field.value);
-        if is_constrained(binder, field.value.ty, domain) {
-            code.push(check_of(binder, field.value, domain)?);
+        let domain = field.value.declared.domain();
+        if is_constrained(&binder.context, &mut binder.dependencies, field.value.ty, domain) {
+            code.push(check_of(binder, field.value.expr, domain)?);
         }
     }
     Ok(call(code, value, true))
 }
 
 /// Checks each element of an array, whose domain is `domain`. NULL elements pass unless it `checks_nulls`.
-pub(in crate::bind) fn checked_elements(
+pub(crate) fn checked_elements(
     binder: &mut Binder<'_>,
     array: Expr,
     domain: Option<u32>,
@@ -95,12 +95,12 @@ pub(in crate::bind) fn checked_elements(
     const NEXT: u32 = 1;
     const END: u32 = 6;
     let element = variable(PART, array.ty.element().expect("an array has an element type"));
-    if !is_constrained(binder, element.ty, domain) {
+    if !is_constrained(&binder.context, &mut binder.dependencies, element.ty, domain) {
         return Ok(array);
     }
 
     let number = |value| Expr::constant(Datum::Int8(value), TypeId::INT8);
-    let following = binder.binary_operator("+", variable(POSITION, TypeId::INT8), number(1), -1)?;
+    let following = binder.operator_by_name("+", variable(POSITION, TypeId::INT8), number(1))?;
     let is_skipped = if checks_nulls { Expr::truth(false) } else { is_null_test(element.clone()) };
     let code = vec![
         PureOp::Set { slot: POSITION, value: number(0) },
@@ -130,7 +130,7 @@ fn check_of(binder: &mut Binder<'_>, part: Expr, domain: Option<u32>) -> Result<
 
 /// Makes an expression over parameters ready to run outside a query.
 pub(super) fn ready(binder: &mut Binder<'_>, mut value: Expr) -> Result<Expr> {
-    binder.assign_each([&mut value])?;
+    binder.collations().assign_each([&mut value])?;
     collation::strip_from(&mut value);
     depth::bound_alone(&mut value)?;
     Ok(value)
@@ -139,16 +139,7 @@ pub(super) fn ready(binder: &mut Binder<'_>, mut value: Expr) -> Result<Expr> {
 /// A call that runs `code` on a value, and returns that value.
 fn call(mut code: Vec<PureOp>, value: Expr, is_strict: bool) -> Expr {
     code.push(PureOp::Return(variable(WHOLE, value.ty)));
-    let pure = Pure {
-        routine: 0,
-        is_variadic: false,
-        // As in PostgreSQL, the constraints of a domain count as immutable.
-        volatility: Volatility::Immutable,
-        is_strict,
-        ignores_session: false,
-        zone: None,
-        slots: POSITION + 1,
-        code,
-    };
+    // As in PostgreSQL, the constraints of a domain count as immutable.
+    let pure = Pure { is_strict, ..unnamed(Volatility::Immutable, POSITION + 1, code) };
     Expr { ty: value.ty, typmod: value.typmod, kind: ExprKind::Pure(Arc::new(pure), vec![value]) }
 }

@@ -36,8 +36,8 @@ pub fn check_copy(binder: &mut Binder<'_>, text: &str) -> Result<()> {
 }
 
 /// Records a type, unless it comes from the catalog or from the body of a called routine.
-pub(in crate::bind) fn note(binder: &mut Binder<'_>, ty: TypeId) {
-    if !is_stored(binder)
+pub(crate) fn note(binder: &mut Binder<'_>, ty: TypeId) {
+    if !is_stored(&binder.source)
         && binder.routines.inlining.is_empty()
         && let Some(named) = &mut binder.lookups.named_types
     {
@@ -47,20 +47,25 @@ pub(in crate::bind) fn note(binder: &mut Binder<'_>, ty: TypeId) {
 
 /// Whether the text that is being bound may name a type by its OID. Only stored and generated texts may: in a
 /// client's, the OID would pass the privileges of the type's schema, and reach a dump.
-pub(in crate::bind) fn may_name_by_oid(binder: &Binder<'_>) -> bool {
+pub(crate) fn may_name_by_oid(binder: &Binder<'_>) -> bool {
     // The body of a routine with RETURN or BEGIN ATOMIC is stored text, but the definitions in a body are not.
     let is_in_body = binder.routines.has_variables() && binder.lookups.named_types.is_none();
-    if is_stored(binder) || is_step(binder) || is_in_body || !binder.routines.inlining.is_empty() {
+    if is_stored(&binder.source)
+        || is_step(binder.resolver())
+        || is_in_body
+        || !binder.routines.inlining.is_empty()
+    {
         return true;
     }
     // A statement may bind the printed forms of its own parts. The name is from one if the statement cannot spell it.
-    let text = binder.text.to_ascii_lowercase();
+    let text = binder.context.text.to_ascii_lowercase();
     !text.contains(KEPT_SCHEMA) && !text.contains("u&\"")
 }
 
 fn check_types(binder: &mut Binder<'_>, oids: impl Iterator<Item = u32>) -> Result<()> {
     let catalog = binder.context.catalog;
-    let Some(role) = catalog.role(binder.context.role).filter(|_| !is_step(binder)) else {
+    let Some(role) = catalog.role(binder.context.role).filter(|_| !is_step(binder.resolver()))
+    else {
         return Ok(());
     };
     for used in oids.filter_map(|oid| TypeId(oid).user_type()) {

@@ -1,5 +1,5 @@
-//! A view's definition for the catalog: its query with current names, and the columns and primary keys
-//! that it relies on.
+//! The facts about a view that the catalog shows: the columns and primary keys that it relies on, and the writes
+//! that it takes.
 //!
 //! These come from binding the stored text again, so they are right for views of every release.
 //! System views request them from SQL workers, which cannot parse, so the work runs on the parser's
@@ -14,49 +14,11 @@ use phantom_base::{Error, Result, Set};
 use phantom_catalog::{CatalogSnapshot, Event, NO_COLOCATION, Table};
 use phantom_ir::bound::ROW_KEY;
 use phantom_statement::{Body, Planned};
-use phantom_types::{CatalogView, quoted, with_routine_names};
 
 use super::layers::{base_column, unfold};
-use super::notes::Notes;
-use super::print::Printer;
+use super::notes::ViewNotes;
 use crate::bind::prepare;
 use crate::bind::stored::with_binder;
-
-/// The query of a view, as `pg_get_viewdef` returns it; `None` for other relations. Without the `reader`'s search path,
-/// it is one line in which all tables are qualified. `width` is as for `in_lines`.
-pub fn view_definition(
-    catalog: &CatalogSnapshot,
-    view: &Arc<Table>,
-    reader: Option<&CatalogView>,
-    width: i32,
-) -> Option<String> {
-    let (stored, schemas) = (&view.view.as_ref()?.text, catalog);
-    if view.oid < phantom_types::FIRST_USER_OID {
-        return Some(format!(" {stored};"));
-    }
-    let tables =
-        view.view.iter().flat_map(|it| &it.tables).filter_map(|it| catalog.table_by_oid(it.oid));
-    let visible: Set<u32> = tables
-        .filter(|table| {
-            reader.and_then(|it| it.relation_name(table.oid)) == Some(quoted(&table.name))
-        })
-        .map(|it| it.oid)
-        .collect();
-    let has_lines = reader.is_some();
-
-    let (catalog, view) = (catalog.clone(), Arc::clone(view));
-    let printed = phantom_parser::on_parser_thread(move || {
-        let (query, names, notes) = bind(&catalog, &view)?;
-        let Node::SelectStmt(query) = &query else {
-            return Err(Error::internal("a view has no query"));
-        };
-        let text = Printer::new(&catalog, &view, &notes, visible)?.print(query, &names)?;
-        if has_lines { super::layout::in_lines(&text, width) } else { Ok(text) }
-    });
-    // A view that no longer binds shows its text, from which its owner can mend it.
-    let schema = |oid| schemas.routine(oid).map(|it| quoted(&it.schema));
-    Some(format!(" {};", with_routine_names(printed.as_ref().unwrap_or(stored), &schema)))
-}
 
 /// The OIDs of the tables whose primary keys a view's GROUP BY relies on.
 pub fn grouping_keys(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Set<u32> {
@@ -64,7 +26,9 @@ pub fn grouping_keys(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Set<u32> {
         return Set::new();
     }
     let (catalog, view) = (catalog.clone(), Arc::clone(view));
-    let keys = phantom_parser::on_parser_thread(move || Ok(bind(&catalog, &view)?.2.grouping_keys));
+    let keys = phantom_parser::on_parser_thread(move || {
+        Ok(bind_with_notes(&catalog, &view)?.2.grouping_keys)
+    });
     keys.unwrap_or_default()
 }
 
@@ -78,9 +42,15 @@ pub fn used_columns(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Set<(u32, u
     }
 
     // For a view of views, the descriptor has the columns of their tables instead of theirs.
-    if tables.iter().filter_map(|it| catalog.table_by_oid(it.oid)).any(|it| it.is_view()) {
+    if tables
+        .iter()
+        .filter_map(|table| catalog.table_by_oid(table.oid))
+        .any(|table| table.is_view())
+    {
         let (catalog, view) = (catalog.clone(), Arc::clone(view));
-        if let Ok(notes) = phantom_parser::on_parser_thread(move || Ok(bind(&catalog, &view)?.2)) {
+        if let Ok(notes) =
+            phantom_parser::on_parser_thread(move || Ok(bind_with_notes(&catalog, &view)?.2))
+        {
             let written = notes.columns.values().filter_map(|(_, reference)| reference.column);
             let of_source =
                 |(relation, attnum): (u16, u16)| Some((notes.sources.get(&relation)?.oid, attnum));
@@ -90,7 +60,12 @@ pub fn used_columns(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Set<(u32, u
 
     used.retain(|(_, attnum)| *attnum != ROW_KEY);
     let with_columns: Set<u32> = used.iter().map(|(oid, _)| *oid).collect();
-    used.extend(tables.iter().filter(|it| !with_columns.contains(&it.oid)).map(|it| (it.oid, 0)));
+    used.extend(
+        tables
+            .iter()
+            .filter(|table| !with_columns.contains(&table.oid))
+            .map(|table| (table.oid, 0)),
+    );
     used
 }
 
@@ -113,18 +88,19 @@ pub fn is_writable(
     };
     let mut columns = (1..)
         .take(relation.columns.len())
-        .filter(move |it| column.is_none_or(|wanted| wanted == *it));
+        .filter(move |attnum| column.is_none_or(|wanted| wanted == *attnum));
     let catalog = catalog.clone();
     let found = phantom_parser::on_parser_thread(move || {
         with_binder(&catalog, |binder| {
             // As in printing, literals need no values.
-            binder.notes = Some(RefCell::default());
+            binder.definition.notes = Some(RefCell::default());
             let Some((item, _)) = binder.for_printing(|binder| super::expand(binder, &range))?
             else {
                 return Ok(false);
             };
             let (layers, _) = unfold(binder, item, event, uses_triggers)?;
-            Ok(event == Event::Delete || columns.any(|it| base_column(&layers, it, event).is_ok()))
+            Ok(event == Event::Delete
+                || columns.any(|column| base_column(&layers, column, event).is_ok()))
         })
     });
     found.unwrap_or(false)
@@ -134,7 +110,7 @@ pub fn is_writable(
 pub fn system_query(catalog: &CatalogSnapshot, text: String) -> Result<Arc<Planned>> {
     let catalog = catalog.clone();
     phantom_parser::on_parser_thread(move || {
-        match with_binder(&catalog, |binder| prepare(&text, &[], binder.context))?.body {
+        match with_binder(&catalog, |binder| prepare(&text, &[], *binder.context))?.body {
             Body::Query(planned) => Ok(planned),
             _ => Err(Error::internal("a system view is not a plain query")),
         }
@@ -142,17 +118,20 @@ pub fn system_query(catalog: &CatalogSnapshot, text: String) -> Result<Arc<Plann
 }
 
 /// Binds a view's text. Returns its syntax tree, the names of its result columns, and the notes.
-fn bind(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Result<(Node, Vec<String>, Notes)> {
+pub fn bind_with_notes(
+    catalog: &CatalogSnapshot,
+    view: &Arc<Table>,
+) -> Result<(Node, Vec<String>, ViewNotes)> {
     let text = view.view.as_ref().map_or("", |view| view.text.as_str());
     let query = phantom_parser::parse(text)?
         .pop()
         .ok_or_else(|| Error::internal("a view has no query"))?
         .node;
     let (columns, notes) = with_binder(catalog, |binder| {
-        binder.notes = Some(RefCell::default());
-        binder.views.push(Arc::clone(view));
+        binder.definition.notes = Some(RefCell::default());
+        binder.source.views.push(Arc::clone(view));
         let selected = binder.for_printing(|binder| binder.inner_select(&query, true))?;
-        let mut notes = binder.notes.take().unwrap_or_default().into_inner();
+        let mut notes = binder.definition.notes.take().unwrap_or_default().into_inner();
         super::columns_of(&selected.query, &mut notes.used);
         Ok((selected.columns, notes))
     })?;

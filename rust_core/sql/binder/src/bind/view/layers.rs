@@ -4,8 +4,9 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{Event, Table};
 use phantom_ir::bound::{Derived, Expr, ExprKind, JoinTree, Query, Rows};
+use phantom_statement::needs::Seen;
 
-use crate::bind::Binder;
+use crate::bind::{BindContext, Binder};
 
 /// An automatically updatable view between a write and the relation that it changes.
 pub(super) struct Layer {
@@ -18,9 +19,13 @@ pub(super) struct Layer {
 }
 
 /// The view that a FROM item has expanded, if any.
-pub(super) fn view_of(binder: &Binder<'_>, derived: &Derived) -> Option<Arc<Table>> {
-    let need = binder.seen.views.get(*binder.seen.view_places.get(&derived.relation)?)?;
-    binder.context.catalog.table_by_oid(need.of).cloned()
+pub(super) fn view_of(
+    context: &BindContext<'_>,
+    seen: &Seen,
+    derived: &Derived,
+) -> Option<Arc<Table>> {
+    let need = seen.views.get(*seen.view_places.get(&derived.relation)?)?;
+    context.catalog.table_by_oid(need.of).cloned()
 }
 
 /// Takes an expanded view apart. Returns its layers, outermost first, and the FROM item below them.
@@ -35,8 +40,8 @@ pub(super) fn unfold(
 ) -> Result<(Vec<Layer>, JoinTree)> {
     let mut layers = Vec::new();
     while let JoinTree::Derived(derived) = &mut item
-        && let Some(view) = view_of(binder, derived)
-            .filter(|it| !(uses_triggers && it.has_trigger_instead_of(event)))
+        && let Some(view) = view_of(&binder.context, &binder.seen, derived)
+            .filter(|table| !(uses_triggers && table.has_trigger_instead_of(event)))
         && let Rows::Query(nested) = &mut derived.rows
     {
         let query = &mut nested.query;
@@ -46,7 +51,7 @@ pub(super) fn unfold(
                 .with_detail(reason)
                 .with_hint(format!("Give the view an INSTEAD OF {} trigger.", event.name())));
         }
-        let values = query.visible_targets().map(|it| it.expr.clone()).collect();
+        let values = query.visible_targets().map(|target| target.expr.clone()).collect();
         layers.push(Layer {
             view,
             relation: derived.relation,
@@ -90,17 +95,18 @@ pub fn allow_check_option(binder: &Binder<'_>, query: &Query) -> Result<()> {
 fn obstacle(binder: &Binder<'_>, query: &Query, event: Event) -> Option<String> {
     let has_one_relation = match query.from.as_slice() {
         [JoinTree::Relation(table)] => binder.table_of(*table).kind() == "table",
-        [JoinTree::Derived(derived)] => view_of(binder, derived).is_some(),
+        [JoinTree::Derived(derived)] => view_of(&binder.context, &binder.seen, derived).is_some(),
         _ => false,
     };
     let grouping = query.grouping.as_ref();
-    let has_plain_column = query.visible_targets().any(|it| plain_column(&it.expr).is_some());
+    let has_plain_column =
+        query.visible_targets().any(|target| plain_column(&target.expr).is_some());
     let obstacles = [
         (query.distinct, "containing DISTINCT"),
-        (grouping.is_some_and(|it| !it.keys.is_empty()), "containing GROUP BY"),
-        (grouping.is_some_and(|it| it.having.is_some()), "containing HAVING"),
+        (grouping.is_some_and(|grouping| !grouping.keys.is_empty()), "containing GROUP BY"),
+        (grouping.is_some_and(|grouping| grouping.having.is_some()), "containing HAVING"),
         (
-            query.derived().any(|it| matches!(it.rows, Rows::Set { .. })),
+            query.derived().any(|derived| matches!(derived.rows, Rows::Set { .. })),
             "containing UNION, INTERSECT, or EXCEPT",
         ),
         (!query.with.is_empty(), "containing WITH"),

@@ -1,32 +1,34 @@
-//! The binder's notes on how the names in a view's text resolve. `print` rewrites the text from
+//! The binder's notes on how the names in a view's text resolve. The crate `ddl` prints the view from
 //! them.
 //!
 //! Locations are byte offsets in the view's text. Nothing is noted of the views that it reads, or while an
 //! ordinary statement is bound.
 
 use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
 use phantom_base::{Map, Set};
 use phantom_functions::catalog::TID_OF_KEY;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_types::TypeId;
 
-use super::joins::{Joins, Origin, origins_of};
-use crate::bind::scope::{Item, Scope, Visible};
-use crate::bind::{Binder, Node, inner};
+use super::joins::{ColumnOrigin, JoinNotes, origins_of};
+use crate::bind::scope::{FromItem, NamedValue, Scope};
+use crate::bind::view::Definition;
+use crate::bind::{Binder, inner};
 
 /// The meanings of the names in one view.
 #[derive(Default)]
-pub(in crate::bind) struct Notes {
+pub struct ViewNotes {
     /// The tables, views and sequences in FROM, by their relation numbers.
-    pub sources: Map<u16, Source>,
+    pub sources: Map<u16, FromSource>,
     /// The names of all FROM items.
     pub item_names: Set<String>,
     /// The names of the columns of all FROM items.
     pub column_names: Set<String>,
     /// Column references, each with its number of dotted parts.
-    pub columns: Map<i32, (usize, Reference)>,
+    pub columns: Map<i32, (usize, ColumnReference)>,
     /// `*` and `t.*` in select lists, each with its number of dotted parts.
-    pub stars: Map<i32, (usize, Vec<Reference>)>,
+    pub stars: Map<i32, (usize, Vec<ColumnReference>)>,
     /// References to whole rows: the number of dotted parts, and the relation.
     pub rows: Map<i32, (usize, u16)>,
     /// Result columns without AS, and their derived names.
@@ -36,11 +38,11 @@ pub(in crate::bind) struct Notes {
     /// The functions in FROM whose only column is named after their alias.
     pub function_columns: Map<i32, String>,
     /// The names of all WITH queries.
-    pub common_names: Set<String>,
+    pub cte_names: Set<String>,
     /// The merged columns of NATURAL joins, by the location of the relation on their right side.
     pub natural_joins: Map<i32, Vec<String>>,
     /// The columns of joins.
-    pub joins: Joins,
+    pub joins: JoinNotes,
     /// References to result columns by name: the position, and whether they stand in GROUP BY.
     pub outputs: Map<i32, (usize, bool)>,
     /// Column names that the text cannot qualify, such as those of USING. They must keep their meaning.
@@ -50,7 +52,7 @@ pub(in crate::bind) struct Notes {
     /// The names of row types: the number of dotted parts, and the OID of the table.
     pub row_types: Map<i32, (usize, u32)>,
     /// String literals that name something in the catalog.
-    pub literals: Map<i32, Literal>,
+    pub literals: Map<i32, ViewLiteral>,
     /// The types of the literals that are shown in the session's format.
     pub constants: Map<i32, Vec<TypeId>>,
     /// The OIDs of tables whose primary key lets GROUP BY omit their other columns.
@@ -60,15 +62,17 @@ pub(in crate::bind) struct Notes {
 }
 
 /// A table, view or sequence in FROM.
-pub(in crate::bind) struct Source {
+pub struct FromSource {
+    /// Its name and alias in the text.
     pub range: protobuf::RangeVar,
+    /// Its OID.
     pub oid: u32,
     /// The names of its columns in the text, by column number.
     pub columns: Map<u16, String>,
 }
 
 /// A column of a FROM item.
-pub(in crate::bind) struct Reference {
+pub struct ColumnReference {
     /// The column's name in the text.
     pub name: String,
     /// The item's name, if that can qualify the column.
@@ -78,11 +82,11 @@ pub(in crate::bind) struct Reference {
     /// Whether the item has several columns of this name.
     pub is_ambiguous: bool,
     /// The columns that it reads. A merged column may read several.
-    pub origins: Set<Origin>,
+    pub origins: Set<ColumnOrigin>,
 }
 
 /// The catalog object that a string literal names.
-pub(in crate::bind) enum Literal {
+pub enum ViewLiteral {
     /// The text of a row, with the current labels.
     Row(String),
     /// A label, or an array of labels.
@@ -98,39 +102,47 @@ fn column_of(value: &Expr) -> Option<(u16, u16)> {
     }
 }
 
-impl Binder<'_> {
+impl Definition {
     /// Whether a view is bound in order to print it.
-    pub(in crate::bind) fn is_printing(&self) -> bool {
+    pub(crate) fn is_printing(&self) -> bool {
         self.notes.is_some()
     }
+}
 
+impl Binder<'_> {
     /// Adds to the notes, if the text that is bound is that of the printed view.
-    pub(in crate::bind) fn note(&self, add: impl FnOnce(&mut Notes)) {
-        if let Some(notes) = self.notes.as_ref().filter(|_| self.views.len() == 1) {
+    pub(crate) fn note(&self, add: impl FnOnce(&mut ViewNotes)) {
+        if let Some(notes) = self.definition.notes.as_ref().filter(|_| self.source.views.len() == 1)
+        {
             add(&mut notes.borrow_mut());
         }
     }
 
     /// Notes an item of FROM, and its name if it is a table, a view or a sequence.
-    pub(in crate::bind) fn note_item(&self, range: Option<&protobuf::RangeVar>, scope: &Scope) {
+    pub(crate) fn note_item(&self, range: Option<&protobuf::RangeVar>, scope: &Scope) {
         self.note(|notes| {
             notes.item_names.extend(scope.items.iter().map(|item| item.name.clone()));
             notes.column_names.extend(scope.visible.iter().map(|column| column.name.clone()));
             let Some((range, relation)) = range.zip(scope.relations.first()) else { return };
-            let Some(table) = super::table_at_creation(self, &range.schemaname, &range.relname)
-            else {
+            let Some(table) = super::table_at_creation(
+                &self.context,
+                &self.source,
+                &range.schemaname,
+                &range.relname,
+            ) else {
                 return;
             };
-            let named = |it: &Visible| Some((column_of(&it.value)?.1, it.name.clone()));
+            let named =
+                |column: &NamedValue| Some((column_of(&column.value)?.1, column.name.clone()));
             let columns = scope.visible.iter().filter_map(named).collect();
             notes
                 .sources
-                .insert(*relation, Source { range: range.clone(), oid: table.oid, columns });
+                .insert(*relation, FromSource { range: range.clone(), oid: table.oid, columns });
         });
     }
 
     /// Notes the value that a column reference has.
-    pub(in crate::bind) fn note_column(&self, words: &[&str], location: i32, value: &Expr) {
+    pub(crate) fn note_column(&self, words: &[&str], location: i32, value: &Expr) {
         self.note(|notes| {
             let reference = self.reference(words.last().copied().unwrap_or_default(), value);
             notes.columns.insert(location, (words.len(), reference));
@@ -138,7 +150,7 @@ impl Binder<'_> {
     }
 
     /// Notes the columns that `*` stands for.
-    pub(in crate::bind) fn note_star(&self, star: &protobuf::ColumnRef, columns: &[Visible]) {
+    pub(crate) fn note_star(&self, star: &protobuf::ColumnRef, columns: &[NamedValue]) {
         self.note(|notes| {
             let all = columns.iter().map(|column| self.reference(&column.name, &column.value));
             notes.stars.insert(star.location, (star.fields.len(), all.collect()));
@@ -146,31 +158,34 @@ impl Binder<'_> {
     }
 
     /// Notes a reference to the whole row of an item.
-    pub(in crate::bind) fn note_row(&self, reference: &protobuf::ColumnRef, item: &Item) {
+    pub(crate) fn note_row(&self, reference: &protobuf::ColumnRef, item: &FromItem) {
         self.note(|notes| {
-            if let Some((relation, _)) =
-                item.columns.first().filter(|_| !item.is_join).and_then(|it| column_of(&it.value))
+            if let Some((relation, _)) = item
+                .columns
+                .first()
+                .filter(|_| !item.is_join)
+                .and_then(|column| column_of(&column.value))
             {
                 notes.rows.insert(reference.location, (reference.fields.len(), relation));
             }
         });
     }
 
-    pub(in crate::bind) fn reference(&self, name: &str, value: &Expr) -> Reference {
+    pub(crate) fn reference(&self, name: &str, value: &Expr) -> ColumnReference {
         let key = match &value.kind {
             ExprKind::Call(TID_OF_KEY, of) => of.first(),
             _ => None,
         };
-        let has_it = |item: &&Item| {
-            item.columns.iter().any(|it| it.name == name && it.value == *value)
+        let has_it = |item: &&FromItem| {
+            item.columns.iter().any(|column| column.name == name && column.value.expr == *value)
                 || key.is_some() && item.row_key().as_ref() == key
         };
-        let is_nameable = |item: &&Item| {
+        let is_nameable = |item: &&FromItem| {
             let nearest = self.scopes().find_map(|scope| scope.item(&item.name));
-            !item.name.is_empty() && nearest.is_some_and(|it| std::ptr::eq(it, *item))
+            !item.name.is_empty() && nearest.is_some_and(|other| std::ptr::eq(other, *item))
         };
         let item = self.scopes().flat_map(|scope| &scope.items).find(has_it).filter(is_nameable);
-        Reference {
+        ColumnReference {
             name: name.to_owned(),
             item: item.map(|item| item.name.clone()),
             column: column_of(key.unwrap_or(value))
@@ -182,7 +197,7 @@ impl Binder<'_> {
 }
 
 /// Notes the columns that a join merges.
-pub(in crate::bind) fn note_join(
+pub(crate) fn note_join(
     binder: &Binder<'_>,
     join: &protobuf::JoinExpr,
     sides: [&Scope; 2],
@@ -198,7 +213,7 @@ pub(in crate::bind) fn note_join(
         if let Some(Node::RangeVar(right)) = inner(join.rarg.as_deref())
             && join.is_natural
             && !merged.is_empty()
-            && notes.sources.values().any(|it| it.range.location == right.location)
+            && notes.sources.values().any(|source| source.range.location == right.location)
         {
             notes.natural_joins.insert(right.location, merged.to_vec());
         }

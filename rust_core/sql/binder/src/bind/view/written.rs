@@ -13,19 +13,20 @@ use phantom_functions::catalog::TID_OF_KEY;
 use phantom_ir::bound::{
     Checked, Command, Expr, ExprKind, Insert, JoinTree, Query, Rows, SubqueryKind, Target, Test,
 };
+use phantom_statement::needs::Seen;
 use phantom_types::Right;
 
 use super::layers::{Layer, base_column, unfold, view_of};
 use super::{expand, is_on, option};
 use crate::bind::Binder;
-use crate::bind::scope::{Range, Scope};
+use crate::bind::scope::{RangeEntry, Scope};
 use crate::bind::stored::defaults::column_default;
 
 /// The most nodes of an expression in which the columns of views are written out.
 const EXPANDED_MAX: usize = 100_000;
 
 /// The relation that an INSERT, UPDATE or DELETE changes.
-pub(in crate::bind) struct WriteTarget {
+pub(crate) struct WriteTarget {
     pub table: Arc<Table>,
     pub target: u16,
     /// The columns of the relation that the statement names.
@@ -37,7 +38,7 @@ pub(in crate::bind) struct WriteTarget {
 impl WriteTarget {
     /// Resolves a target's name. It becomes the statement's next relation, and a view is noted in the binder's level.
     pub fn of(binder: &mut Binder<'_>, range: &protobuf::RangeVar, event: Event) -> Result<Self> {
-        let target = binder.relations.len() as u16;
+        let target = binder.range_table.tables.len() as u16;
         let known_views = binder.seen.views.len();
         let Some((mut view, mut scope, mut rows)) = WrittenView::of(binder, range, event)? else {
             let table = binder.range_variable(range)?;
@@ -47,16 +48,20 @@ impl WriteTarget {
 
         // A view with triggers must precede the tables that it reads, so those are bound again.
         if let JoinTree::Derived(triggered) = &rows {
-            let table = view_of(binder, triggered).expect("the item is a view");
+            let table =
+                view_of(&binder.context, &binder.seen, triggered).expect("the item is a view");
             let writer = binder.seen.views[binder.seen.view_places[&triggered.relation]].by;
-            binder.relations.truncate(target.into());
-            binder.named_with_only.retain(|it| *it < target);
-            binder.seen.owners.retain(|it, _| *it < target);
+            binder.range_table.tables.truncate(target.into());
+            binder.range_table.named_with_only.retain(|relation| *relation < target);
+            binder.seen.owners.retain(|relation, _| *relation < target);
             binder.seen.views.truncate(known_views);
 
             binder.add_relation(&table)?;
             binder.seen.owners.extend(writer.map(|role| (target, role)));
-            binder.ranges.insert(target, Range::of_table(&table.name, Arc::clone(&table)));
+            binder
+                .range_table
+                .entries
+                .insert(target, RangeEntry::of_table(&table.name, Arc::clone(&table)));
             (view, scope, rows) =
                 WrittenView::of(binder, range, event)?.expect("the name is still a view's");
         }
@@ -83,12 +88,12 @@ impl WrittenView {
         range: &protobuf::RangeVar,
         event: Event,
     ) -> Result<Option<(Self, Scope, JoinTree)>> {
-        let no_writes_in_with = binder.no_writes_in_with;
+        let no_writes_in_with = binder.ctes.write_refusal;
         let Some((JoinTree::Derived(named), mut scope)) = expand(binder, range)? else {
             return Ok(None);
         };
-        binder.no_writes_in_with = no_writes_in_with;
-        let view = view_of(binder, &named).expect("the item is a view");
+        binder.ctes.write_refusal = no_writes_in_with;
+        let view = view_of(&binder.context, &binder.seen, &named).expect("the item is a view");
         scope.items[0].schema = range.alias.is_none().then(|| view.schema.clone());
 
         let relation = named.relation;
@@ -105,9 +110,12 @@ impl WrittenView {
     /// Whether the innermost view has a column of the target, with its domain.
     pub fn shows(&self, attnum: u16) -> bool {
         let Some(layer) = self.layers.last() else { return false };
-        (1..).zip(&layer.view.columns).filter(|(_, it)| it.domain.is_some()).any(|(own, _)| {
-            base_column(std::slice::from_ref(layer), own, self.event).is_ok_and(|it| it == attnum)
-        })
+        (1..).zip(&layer.view.columns).filter(|(_, column)| column.domain.is_some()).any(
+            |(own, _)| {
+                base_column(std::slice::from_ref(layer), own, self.event)
+                    .is_ok_and(|base| base == attnum)
+            },
+        )
     }
 
     /// The DEFAULT that a view gives an inserted column of the target. The outermost one wins.
@@ -130,7 +138,7 @@ impl WrittenView {
             }
 
             // The value counts as assigned below its view, so the view's owner needs the privilege.
-            if let Some(table) = binder.relations.get(usize::from(self.base)) {
+            if let Some(table) = binder.range_table.tables.get(usize::from(self.base)) {
                 binder.seen.columns.defaulted.insert((table.table, attnum));
             }
             let mut below = own;
@@ -149,7 +157,7 @@ impl WrittenView {
             let below = |attnum| base_column(&self.layers[at..], attnum, self.event);
             let assigned = below(own)?;
             let all = (1..).take(self.layers[at].values.len());
-            if all.filter(|it| below(*it).ok() == Some(assigned)).count() > 1 {
+            if all.filter(|attnum| below(*attnum).ok() == Some(assigned)).count() > 1 {
                 return Err(Error::unsupported("a DEFAULT of a column that its view shows twice"));
             }
         }
@@ -160,7 +168,9 @@ impl WrittenView {
     fn defaults(&self) -> impl Iterator<Item = (usize, u16)> {
         self.layers.iter().enumerate().flat_map(|(at, layer)| {
             let columns = (1..).zip(&layer.view.columns);
-            columns.filter(|(_, it)| it.default.is_some()).map(move |(attnum, _)| (at, attnum))
+            columns
+                .filter(|(_, column)| column.default.is_some())
+                .map(move |(attnum, _)| (at, attnum))
         })
     }
 
@@ -191,15 +201,16 @@ impl WrittenView {
     /// Rewrites the bound statement.
     pub fn apply(&self, binder: &mut Binder<'_>, write: &mut Query) -> Result<()> {
         let excluded = match &write.command {
-            Command::Insert(insert) => insert.update.as_ref().map(|it| it.excluded),
+            Command::Insert(insert) => insert.update.as_ref().map(|update| update.excluded),
             _ => None,
         };
-        self.require_rights(binder, write, excluded);
+        self.require_rights(&mut binder.seen, write, excluded);
         self.require_columns(binder, write);
         let table = binder.table_of(write.target);
-        binder
-            .ranges
-            .extend(excluded.map(|it| (it, Range::of_table("excluded", Arc::clone(&table)))));
+        binder.range_table.entries.extend(
+            excluded
+                .map(|relation| (relation, RangeEntry::of_table("excluded", Arc::clone(&table)))),
+        );
         if self.event == Event::Insert {
             self.guard_conflicts(write, &table);
         } else {
@@ -217,7 +228,7 @@ impl WrittenView {
         if table.is_view() && self.event != Event::Insert {
             let old = (1..)
                 .zip(&table.columns)
-                .map(|(attnum, it)| Expr::column(self.base, attnum, it.ty));
+                .map(|(attnum, column)| Expr::column(self.base, attnum, column.ty));
             write.targets.extend(old.map(|value| Target { hidden: true, ..Target::of(value) }));
         }
         if self.event != Event::Delete {
@@ -227,25 +238,27 @@ impl WrittenView {
     }
 
     /// Requires the same privileges on each view as on the target. A view's own conditions need none.
-    fn require_rights(&self, binder: &mut Binder<'_>, write: &Query, excluded: Option<u16>) {
+    fn require_rights(&self, seen: &mut Seen, write: &Query, excluded: Option<u16>) {
         let mut rights = match self.event {
             Event::Insert if excluded.is_some() => Right::Insert as u16 | Right::Update as u16,
             Event::Insert => Right::Insert as u16,
             Event::Update => Right::Update as u16,
             Event::Delete | Event::Truncate => Right::Delete as u16,
         };
-        let mut is_read = binder.seen.compared.contains(&write.target);
-        write.for_each_expr(&mut |expr| is_read |= reads(expr, |it| it == self.relation));
+        let mut is_read = seen.compared.contains(&write.target);
+        write.for_each_expr(&mut |expr| {
+            is_read |= reads(expr, |relation| relation == self.relation);
+        });
         if is_read {
             rights |= Right::Select as u16;
-            binder.seen.compared.push(write.target);
+            seen.compared.push(write.target);
         } else {
-            binder.seen.unread.insert(write.target);
+            seen.unread.insert(write.target);
         }
 
-        for relation in self.layers.iter().map(|it| it.relation).chain([self.base]) {
-            if let Some(place) = binder.seen.view_places.get(&relation) {
-                binder.seen.views[*place].rights = rights;
+        for relation in self.layers.iter().map(|layer| layer.relation).chain([self.base]) {
+            if let Some(place) = seen.view_places.get(&relation) {
+                seen.views[*place].rights = rights;
             }
         }
     }
@@ -256,7 +269,7 @@ impl WrittenView {
         let uses = &mut binder.seen.columns;
         write.for_each_expr(&mut |expr| uses.note_read(expr));
         for (at, Layer { view, .. }) in
-            self.layers.iter().enumerate().filter(|(_, it)| it.view.access.columns.is_some())
+            self.layers.iter().enumerate().filter(|(_, layer)| layer.view.access.columns.is_some())
         {
             for (own, _) in (1..).zip(&view.columns) {
                 let Ok(base) = base_column(&self.layers[at..], own, self.event) else { continue };
@@ -293,11 +306,9 @@ impl WrittenView {
     /// Limits an UPDATE or a DELETE to the rows of the views.
     fn add_filters(&self, write: &mut Query) {
         let own = Expr::split_all(write.filter.take());
-        let of_layers = self
-            .layers
-            .iter()
-            .rev()
-            .map(|it| (Expr::split_all(it.filter.clone()), is_on(&it.view, Hint::BARRIER)));
+        let of_layers = self.layers.iter().rev().map(|layer| {
+            (Expr::split_all(layer.filter.clone()), is_on(&layer.view, Hint::BARRIER))
+        });
 
         // The guard holds for the rows that pass all barriers so far.
         let mut all: Vec<Expr> = Vec::new();
@@ -323,7 +334,7 @@ impl WrittenView {
 
         // One chain of all layers evaluates each condition once.
         if repeats_effects {
-            all.retain(|it| !it.is_volatile() && !it.has_subquery());
+            all.retain(|expr| !expr.is_volatile() && !expr.has_subquery());
             all.extend(passed);
         }
         write.filter = Expr::all(all);
@@ -331,7 +342,7 @@ impl WrittenView {
 
     /// Makes the parts of a condition that could reveal a row NULL unless `guard` is true. The rest can still join.
     fn protect(&self, expr: &mut Expr, guard: &Expr) {
-        let layer_of = |relation| self.layers.iter().position(|it| it.relation == relation);
+        let layer_of = |relation| self.layers.iter().position(|layer| layer.relation == relation);
         if !reads(expr, |relation| layer_of(relation).is_some()) {
             return;
         }
@@ -343,7 +354,8 @@ impl WrittenView {
             }
             _ => {
                 let mut itself = expr.clone();
-                itself.for_each_operand_mut(&mut |it| *it = Expr::column(0, 1, it.ty));
+                itself
+                    .for_each_operand_mut(&mut |operand| *operand = Expr::column(0, 1, operand.ty));
                 itself.is_leakproof()
             }
         };
@@ -356,12 +368,13 @@ impl WrittenView {
 
     /// The checks of the layers with WITH CHECK OPTION, and of those below a cascaded one, innermost first.
     fn check_options(&self, binder: &mut Binder<'_>, table: &Table) -> Result<Vec<Checked>> {
-        let witness = table.columns.first().map(|it| Expr::column(0, 1, it.ty).is(Test::Null));
+        let witness =
+            table.columns.first().map(|column| Expr::column(0, 1, column.ty).is(Test::Null));
         let mut checks = Vec::new();
         let mut is_cascaded = false;
         for Layer { view, filter, .. } in &self.layers {
             let own = option(view, Hint::CHECK_OPTION);
-            is_cascaded |= own.is_some_and(|it| it.eq_ignore_ascii_case("cascaded"));
+            is_cascaded |= own.is_some_and(|option| option.eq_ignore_ascii_case("cascaded"));
             let Some(filter) = filter.clone().filter(|_| is_cascaded || own.is_some()) else {
                 continue;
             };
@@ -380,14 +393,17 @@ impl WrittenView {
 
 /// Refuses a view's `ctid` where it would be that of a written row, whose key is not known.
 fn refuse_written_ctid(write: &Query) -> Result<()> {
-    let mut exprs: Vec<_> = write.targets.iter().map(|it| &it.expr).collect();
-    exprs.extend(write.checks.iter().map(|it| &it.condition));
+    let mut exprs: Vec<_> = write.targets.iter().map(|target| &target.expr).collect();
+    exprs.extend(write.checks.iter().map(|check| &check.condition));
     if let Command::Insert(insert) = &write.command
         && let Some(update) = &insert.update
     {
         exprs.extend(update.assignments.iter().map(|(_, value)| value).chain(&update.filter));
     }
-    if exprs.iter().any(|it| it.any(&mut |it| matches!(it.kind, ExprKind::Call(TID_OF_KEY, _)))) {
+    if exprs
+        .iter()
+        .any(|expr| expr.any(&mut |node| matches!(node.kind, ExprKind::Call(TID_OF_KEY, _))))
+    {
         return Err(Error::unsupported("the ctid of a row that is written through a view"));
     }
     Ok(())
@@ -397,7 +413,9 @@ fn refuse_written_ctid(write: &Query) -> Result<()> {
 fn only_compares(query: &Query) -> bool {
     let has_plain_rows = match query.from.as_slice() {
         [JoinTree::Relation(_)] => true,
-        [JoinTree::Derived(it)] => matches!(&it.rows, Rows::Query(it) if only_compares(&it.query)),
+        [JoinTree::Derived(derived)] => {
+            matches!(&derived.rows, Rows::Query(query) if only_compares(&query.query))
+        }
         _ => false,
     };
     let mut is_safe = has_plain_rows
@@ -412,7 +430,9 @@ fn only_compares(query: &Query) -> bool {
 }
 
 fn reads(expr: &Expr, is_meant: impl Fn(u16) -> bool) -> bool {
-    expr.any(&mut |it| matches!(it.kind, ExprKind::Column { relation, .. } if is_meant(relation)))
+    expr.any(
+        &mut |node| matches!(node.kind, ExprKind::Column { relation, .. } if is_meant(relation)),
+    )
 }
 
 /// Replaces the columns of layers with their values.
@@ -426,7 +446,7 @@ struct Rewriter<'r> {
 
 impl<'r> Rewriter<'r> {
     fn new(of: &'r WrittenView, binder: &'r mut Binder<'_>, excluded: Option<u16>) -> Self {
-        Self { of, next_subquery: &mut binder.next_subquery, excluded, copied_nodes: 0 }
+        Self { of, next_subquery: &mut binder.range_table.next_subquery, excluded, copied_nodes: 0 }
     }
 
     fn is_exhausted(&self) -> bool {
@@ -443,7 +463,8 @@ impl<'r> Rewriter<'r> {
                 self.rewrite(expr, excluded, renumbered);
             }
             ExprKind::Column { relation, attnum } => {
-                let Some(layer) = self.of.layers.iter().find(|it| it.relation == *relation) else {
+                let Some(layer) = self.of.layers.iter().find(|layer| layer.relation == *relation)
+                else {
                     return;
                 };
                 *expr = layer.values[usize::from(*attnum) - 1].clone();

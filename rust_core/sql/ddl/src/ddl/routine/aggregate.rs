@@ -4,6 +4,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DefElem, DefineStmt, TypeName};
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_binder::bind::expr::polymorphic;
+use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::{Binder, inner, strings_of};
 use phantom_catalog::{
     Access, Declared, Language, Mode, Parameter, Routine, RoutineHints, UserAggregate,
@@ -55,7 +56,7 @@ fn name_in(option: &DefElem) -> TypeName {
 
 /// Finds the function that takes these types without a conversion.
 fn support(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     option: &DefElem,
     given: &[TypeId],
     consulted: &mut Consulted,
@@ -64,55 +65,55 @@ fn support(
     let words = strings_of(&name.names);
     let mut candidates = Vec::new();
     if let [name] | ["pg_catalog", name] = words[..] {
-        candidates.extend(catalog::procedures_named(name).map(|it| Support {
-            oid: it.oid,
+        candidates.extend(catalog::procedures_named(name).map(|signature| Support {
+            oid: signature.oid,
             name: format!("pg_catalog.{}", quoted(name)),
-            parameters: it.args.to_vec(),
-            result: it.ret,
-            is_strict: it.strict,
-            volatility: it.volatility,
+            parameters: signature.args.to_vec(),
+            result: signature.ret,
+            is_strict: signature.strict,
+            volatility: signature.volatility,
         }));
     }
-    for it in lookup::overloads_named(binder, &words, consulted)?
+    for overload in lookup::overloads_named(resolver, &words, consulted)?
         .iter()
-        .filter(|it| it.kind() == "function" && !it.returns_set)
+        .filter(|routine| routine.kind() == "function" && !routine.returns_set)
     {
-        let parameters = it.inputs().map(|it| type_of(it.declared)).collect();
-        if let (Ok(parameters), Ok(result)) = (parameters, type_of(it.result)) {
+        let parameters = overload.inputs().map(|parameter| type_of(parameter.declared)).collect();
+        if let (Ok(parameters), Ok(result)) = (parameters, type_of(overload.result)) {
             candidates.push(Support {
-                oid: it.oid,
-                name: format!("{KEPT_ROUTINES}.\"{}\"", it.oid),
+                oid: overload.oid,
+                name: format!("{KEPT_ROUTINES}.\"{}\"", overload.oid),
                 parameters,
                 result,
-                is_strict: it.is_strict,
-                volatility: it.volatility,
+                is_strict: overload.is_strict,
+                volatility: overload.volatility,
             });
         }
     }
     if candidates.is_empty()
-        && words.last().is_some_and(|it| phantom_binder::bind::unsupported::is_foreign_function(it))
+        && words.last().is_some_and(|word| phantom_parser::unsupported::is_foreign_function(word))
     {
         return Err(Error::unsupported(format!("function {}", words.join("."))));
     }
 
     // An exact match precedes a polymorphic one.
-    candidates.sort_by_key(|it| it.parameters != given);
-    let resolved = |it: Support| {
+    candidates.sort_by_key(|support| support.parameters != given);
+    let matched = |support: Support| {
         let fits = |(wanted, given): (&TypeId, &TypeId)| {
             wanted == given || wanted.is_pseudo() && !given.is_pseudo()
         };
-        (it.parameters.len() == given.len() && it.parameters.iter().zip(given).all(fits))
+        (support.parameters.len() == given.len() && support.parameters.iter().zip(given).all(fits))
             .then_some(())?;
-        if it.parameters == given {
-            return Some(it);
+        if support.parameters == given {
+            return Some(support);
         }
         Some(Support {
-            result: polymorphic::resolve((&it.parameters, it.result), given).ok()?.1,
-            ..it
+            result: polymorphic::resolve((&support.parameters, support.result), given).ok()?.1,
+            ..support
         })
     };
-    candidates.into_iter().find_map(resolved).ok_or_else(|| {
-        let types: Vec<_> = given.iter().map(|it| binder.type_name(*it)).collect();
+    candidates.into_iter().find_map(matched).ok_or_else(|| {
+        let types: Vec<_> = given.iter().map(|ty| resolver.type_name(*ty)).collect();
         Error::new(
             sqlstate::UNDEFINED_FUNCTION,
             format!("function {}({}) does not exist", words.join("."), types.join(", ")),
@@ -140,7 +141,7 @@ fn parameters(
     let function =
         protobuf::CreateFunctionStmt { parameters: list.items.clone(), ..Default::default() };
     let parameters = signature::routine_parameters(binder, &function, &mut Vec::new())?;
-    if parameters.iter().any(|it| it.mode != Mode::In) {
+    if parameters.iter().any(|parameter| parameter.mode != Mode::In) {
         return Err(Error::unsupported("a VARIADIC aggregate"));
     }
     Ok(parameters)
@@ -153,14 +154,15 @@ fn check_moving(
     arguments: &[TypeId],
     consulted: &mut Consulted,
 ) -> Result<()> {
-    let (state, functions) = match ["mstype", "msfunc", "minvfunc"].map(|it| options.get(it)) {
+    let (state, functions) = match ["mstype", "msfunc", "minvfunc"].map(|name| options.get(name)) {
         [None, None, None] => return Ok(()),
         [Some(state), Some(forward), Some(inverse)] => (state, [forward, inverse]),
         _ => return Err(invalid("an aggregate needs all of mstype, msfunc and minvfunc, or none")),
     };
     let state = type_of(signature::declared_type(binder, &name_in(state), &mut Vec::new())?)?;
     let all = [&[state], arguments].concat();
-    let [forward, inverse] = functions.map(|it| support(binder, it, &all, consulted));
+    let [forward, inverse] =
+        functions.map(|option| support(binder.resolver(), option, &all, consulted));
     let [forward, inverse] = [forward?, inverse?];
 
     if forward.result != state || inverse.result != state {
@@ -197,19 +199,19 @@ impl Fold {
             &name_in(required("stype")?),
             &mut Vec::new(),
         )?)?;
-        if state.is_pseudo() && !arguments.iter().any(|it| it.is_pseudo()) {
+        if state.is_pseudo() && !arguments.iter().any(|ty| ty.is_pseudo()) {
             return Err(invalid("cannot determine transition data type"));
         }
-        let initial = options.get("initcond").map(|it| match inner(it.arg.as_deref()) {
+        let initial = options.get("initcond").map(|option| match inner(option.arg.as_deref()) {
             Some(Node::TypeName(word)) => strings_of(&word.names).concat(),
-            _ => value_of(it),
+            _ => value_of(option),
         });
         if let Some(text) = initial.as_ref().filter(|_| !state.is_pseudo()) {
             format::read_text(state, NO_TYPMOD, text, binder.context.eval)?;
         }
 
         let all = [&[state], &arguments[..]].concat();
-        let transition = support(binder, required("sfunc")?, &all, consulted)?;
+        let transition = support(binder.resolver(), required("sfunc")?, &all, consulted)?;
         if transition.result != state {
             let name = strings_of(&name_in(options["sfunc"]).names).join(".");
             let message = format!(
@@ -225,14 +227,16 @@ impl Fold {
         }
 
         let has_extra_arguments =
-            options.get("finalfunc_extra").is_some_and(|it| value_of(it) != "false");
+            options.get("finalfunc_extra").is_some_and(|option| value_of(option) != "false");
         let given = if has_extra_arguments { &all[..] } else { &all[..1] };
-        let finish =
-            options.get("finalfunc").map(|it| support(binder, it, given, consulted)).transpose()?;
+        let finish = options
+            .get("finalfunc")
+            .map(|option| support(binder.resolver(), option, given, consulted))
+            .transpose()?;
         let clauses = UserAggregate {
             state_type: state.0,
             transition: transition.oid,
-            finish: finish.as_ref().map_or(0, |it| it.oid),
+            finish: finish.as_ref().map_or(0, |support| support.oid),
             initial,
             has_extra_arguments,
         };
@@ -244,15 +248,17 @@ impl Fold {
     fn source(&self) -> String {
         let count = self.arguments.len();
         let (state, values) = (format!("${}", count + 1), format!("${}", count + 2));
-        let arguments: Vec<_> = (1..=count).map(|it| format!("${it}")).collect();
+        let arguments: Vec<_> = (1..=count).map(|number| format!("${number}")).collect();
         let all = [std::slice::from_ref(&state), &arguments].concat().join(", ");
 
         let mut lines = vec!["DECLARE is_first pg_catalog.bool := true; BEGIN".to_owned()];
         lines.push(format!("FOR i IN 1 .. coalesce(pg_catalog.cardinality({values}), 0) LOOP"));
-        for (field, it) in arguments.iter().enumerate() {
-            lines.push(format!("{it} := phantom.aggregated({values}, i, {field}, {it});"));
+        for (field, argument) in arguments.iter().enumerate() {
+            lines.push(format!(
+                "{argument} := phantom.aggregated({values}, i, {field}, {argument});"
+            ));
             if self.transition.is_strict {
-                lines.push(format!("CONTINUE WHEN pg_catalog.num_nulls({it}) = 1;"));
+                lines.push(format!("CONTINUE WHEN pg_catalog.num_nulls({argument}) = 1;"));
             }
         }
         if self.transition.is_strict && self.clauses.initial.is_none() {
@@ -262,22 +268,27 @@ impl Fold {
         }
         lines.push(format!("{state} := {}({all}); END LOOP;", self.transition.name));
 
-        lines.extend(arguments.iter().map(|it| format!("{it} := NULL;")));
+        lines.extend(arguments.iter().map(|argument| format!("{argument} := NULL;")));
         let given = if self.clauses.has_extra_arguments { &all } else { &state };
-        let result =
-            self.finish.as_ref().map_or(state.clone(), |it| format!("{}({given})", it.name));
+        let result = self
+            .finish
+            .as_ref()
+            .map_or(state.clone(), |support| format!("{}({given})", support.name));
         lines.push(format!("RETURN {result}; END"));
         lines.join("\n")
     }
 }
 
 pub(super) fn create(binder: &mut Binder<'_>, define: &DefineStmt) -> Result<Body> {
-    let (schema, name) = create::new_routine_name(binder, &strings_of(&define.defnames))?;
+    let (schema, name) =
+        create::new_routine_name(binder.resolver(), &strings_of(&define.defnames))?;
     // `sfunc1`, `stype1` and `initcond1` are old spellings.
-    let options: Map<_, _> =
-        elements(&define.definition).map(|it| (it.defname.trim_end_matches('1'), it)).collect();
+    let options: Map<_, _> = elements(&define.definition)
+        .map(|option| (option.defname.trim_end_matches('1'), option))
+        .collect();
     let parameters = parameters(binder, define, options.get("basetype").copied())?;
-    let arguments = parameters.iter().map(|it| type_of(it.declared)).collect::<Result<_>>()?;
+    let arguments =
+        parameters.iter().map(|parameter| type_of(parameter.declared)).collect::<Result<_>>()?;
     let mut consulted = Consulted::new();
     let fold = Fold::of(binder, &options, arguments, &mut consulted)?;
 
@@ -304,9 +315,12 @@ pub(super) fn create(binder: &mut Binder<'_>, define: &DefineStmt) -> Result<Bod
         standard_body: None,
         aggregate: Some(fold.clauses),
     });
-    let mut targets =
-        lookup::overloads_named(binder, &[&routine.schema, &routine.name], &mut consulted)?;
-    targets.retain(|it| it.unique_name() == routine.unique_name());
+    let mut targets = lookup::overloads_named(
+        binder.resolver(),
+        &[&routine.schema, &routine.name],
+        &mut consulted,
+    )?;
+    targets.retain(|other| other.unique_name() == routine.unique_name());
     let action = RoutineAction::Create {
         routine,
         options: Vec::new(),

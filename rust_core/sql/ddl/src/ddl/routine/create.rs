@@ -6,10 +6,12 @@ use pg_query::protobuf::{self, CreateFunctionStmt};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::names::qualified;
+use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::stored::defaults::text_of;
-use phantom_binder::bind::{Binder, Context, inner, strings_of};
+use phantom_binder::bind::{BindContext, Binder, SessionContext, inner, strings_of};
 use phantom_catalog::{Access, Declared, Language, Routine, RoutineHints, Table};
 use phantom_statement::Body;
+use phantom_statement::dependencies::Dependencies;
 use phantom_statement::routine::BOUND_BODY;
 use phantom_statement::schema::{
     RoutineAction, RoutineChange, Step, TableName, index_calls, indexed_by,
@@ -17,16 +19,16 @@ use phantom_statement::schema::{
 use phantom_types::signature::Volatility;
 use phantom_types::{Definition, quoted};
 
-use super::options::{self, elements, value_of};
-use super::standard::{Calls, bound_text};
-use super::{Consulted, change, invalid, signature};
+use super::options::{elements, value_of};
+use super::standard::{CallNaming, bound_text};
+use super::{Consulted, change, invalid, options, signature};
 use crate::ddl::table;
 
 /// The longest body. Every node keeps all bodies in memory.
 const BODY_BYTES_MAX: usize = 512 << 10;
 
 fn language_of(create: &CreateFunctionStmt) -> Result<Language> {
-    let named = elements(&create.options).find(|it| it.defname == "language").map(value_of);
+    let named = elements(&create.options).find(|option| option.defname == "language").map(value_of);
     let name = match (&named, &create.sql_body) {
         (Some(name), _) => name.as_str(),
         (None, Some(_)) => return Ok(Language::Sql),
@@ -46,7 +48,7 @@ fn language_of(create: &CreateFunctionStmt) -> Result<Language> {
 fn statements_of(node: &Node) -> Vec<&Node> {
     match node {
         Node::List(list) => {
-            list.items.iter().filter_map(|it| inner(Some(it))).flat_map(statements_of).collect()
+            list.items.iter().filter_map(|node| inner(Some(node))).flat_map(statements_of).collect()
         }
         statement => vec![statement],
     }
@@ -58,8 +60,9 @@ fn standard_body(body: &Node, edit: &dyn Fn(String) -> Result<String>) -> Result
     let (mut plain, mut own) = (Vec::new(), Vec::new());
     for statement in statements_of(body) {
         let (text, shown) = match statement {
-            Node::ReturnStmt(it) => {
-                let value = text_of(inner(it.returnval.as_deref()).expect("RETURN has a value"))?;
+            Node::ReturnStmt(returned) => {
+                let value =
+                    text_of(inner(returned.returnval.as_deref()).expect("RETURN has a value"))?;
                 let text = edit(format!("SELECT {value}"))?;
                 let shown = text.replacen("SELECT", "RETURN", 1);
                 (text, shown)
@@ -77,7 +80,7 @@ fn standard_body(body: &Node, edit: &dyn Fn(String) -> Result<String>) -> Result
                 (text.clone(), text)
             }
             other => {
-                let what = phantom_binder::bind::words::statement(other);
+                let what = phantom_parser::words::statement(other);
                 let message = format!("{what} is not yet supported in unquoted SQL function body");
                 return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
@@ -99,14 +102,14 @@ fn bind_standard_body(
     routine: &mut Routine,
     body: &Node,
     checks_body: bool,
-    context: Context<'_>,
+    context: SessionContext<'_>,
 ) -> Result<()> {
     let bound = |calls| standard_body(body, &|text| bound_text(&text, routine, calls, context));
     // A dump creates routines before their tables. It has an empty search path, and qualifies all names.
-    let is_dump = context.settings.path().iter().all(|it| it.starts_with("pg_"));
-    match bound(Calls::ByOid) {
+    let is_dump = context.settings.path().iter().all(|schema| schema.starts_with("pg_"));
+    match bound(CallNaming::ByOid) {
         Ok((source, _)) => {
-            let (_, own) = bound(Calls::ByName)?;
+            let (_, own) = bound(CallNaming::ByName)?;
             routine.source = source;
             routine.standard_body = Some(own);
         }
@@ -120,8 +123,11 @@ fn bind_standard_body(
 
 /// The source of a body, and its own form if it is not a string.
 fn body_of(create: &CreateFunctionStmt, language: Language) -> Result<(String, Option<String>)> {
-    let quoted = elements(&create.options).find(|it| it.defname == "as");
-    match (quoted.and_then(|it| inner(it.arg.as_deref())), inner(create.sql_body.as_deref())) {
+    let quoted = elements(&create.options).find(|option| option.defname == "as");
+    match (
+        quoted.and_then(|option| inner(option.arg.as_deref())),
+        inner(create.sql_body.as_deref()),
+    ) {
         (Some(_), Some(_)) => Err(invalid("duplicate function body specified")),
         (Some(Node::List(list)), None) => match *strings_of(&list.items) {
             [source] => Ok((source.to_owned(), None)),
@@ -144,7 +150,9 @@ fn check_pseudo_types(routine: &Routine) -> Result<()> {
     if is_sql && routine.result == Declared::Trigger {
         return Err(invalid("SQL functions cannot return type trigger"));
     }
-    for parameter in routine.parameters.iter().filter(|it| !is_sql || it.mode.is_input()) {
+    for parameter in
+        routine.parameters.iter().filter(|parameter| !is_sql || parameter.mode.is_input())
+    {
         let name = match parameter.declared {
             Declared::Polymorphic(_) if routine.standard_body.is_some() => {
                 return Err(invalid(
@@ -167,20 +175,20 @@ fn check_pseudo_types(routine: &Routine) -> Result<()> {
 }
 
 /// The schema and name of a routine that is created or moved.
-pub(super) fn new_routine_name(binder: &Binder<'_>, words: &[&str]) -> Result<TableName> {
-    let (schema, name) = qualified(words, binder.database())?;
+pub(super) fn new_routine_name(resolver: Resolver<'_>, words: &[&str]) -> Result<TableName> {
+    let (schema, name) = qualified(words, resolver.context.database())?;
     let range = protobuf::RangeVar {
         schemaname: schema.unwrap_or_default().to_owned(),
         relname: name.to_owned(),
         location: -1,
         ..protobuf::RangeVar::default()
     };
-    Ok((table::creation_schema(binder, &range)?, range.relname))
+    Ok((table::creation_schema(resolver, &range)?, range.relname))
 }
 
 pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStmt) -> Result<Body> {
-    let (schema, name) = new_routine_name(binder, &strings_of(&create.funcname))?;
-    let options = options::routine_options(binder, &create.options, create.is_procedure)?;
+    let (schema, name) = new_routine_name(binder.resolver(), &strings_of(&create.funcname))?;
+    let options = options::routine_options(&binder.context, &create.options, create.is_procedure)?;
     let (language, mut notices) = (language_of(create)?, Vec::new());
     let parameters = signature::routine_parameters(binder, create, &mut notices)?;
     let result = signature::routine_result(binder, create, &parameters, &mut notices)?;
@@ -195,7 +203,7 @@ pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStm
         language,
         parameters,
         result,
-        returns_set: create.return_type.as_ref().is_some_and(|it| it.setof),
+        returns_set: create.return_type.as_ref().is_some_and(|type_name| type_name.setof),
         volatility: Volatility::Volatile,
         is_strict: false,
         is_security_definer: false,
@@ -212,16 +220,17 @@ pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStm
     // Validate the signature and the body.
     check_pseudo_types(&routine)?;
     let checks_body = binder.context.settings.show("check_function_bodies")? == "on";
-    let position = check_body(binder, &routine, checks_body)?;
+    let position = check_body(binder.resolver(), &routine, checks_body)?;
     if let Some(body) = inner(create.sql_body.as_deref()) {
         match &mut routine.standard_body {
             // The deparsed body has no comments, so a match in it is inside a string.
             Some(own)
-                if binder.text.contains(Routine::OUTDATED) && !own.contains(Routine::OUTDATED) =>
+                if binder.context.text.contains(Routine::OUTDATED)
+                    && !own.contains(Routine::OUTDATED) =>
             {
                 own.insert_str(0, Routine::OUTDATED);
             }
-            _ => bind_standard_body(&mut routine, body, checks_body, binder.context)?,
+            _ => bind_standard_body(&mut routine, body, checks_body, *binder.context)?,
         }
         binder.dependencies.is_single_use = true;
     }
@@ -229,12 +238,14 @@ pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStm
     // Find the routine that this one replaces. A new body requires rebuilding its indexes.
     let overloads = binder.context.catalog.routines(&routine.schema, &routine.name);
     let overloads: Vec<_> = overloads.cloned().collect();
-    let same = overloads.iter().filter(|it| it.unique_name() == routine.unique_name());
+    let same = overloads.iter().filter(|other| other.unique_name() == routine.unique_name());
     let targets: Vec<_> = same.cloned().collect();
-    let changed = targets.first().filter(|it| {
-        create.replace && (it.source != routine.source || it.parameters != routine.parameters)
+    let changed = targets.first().filter(|other| {
+        create.replace && (other.source != routine.source || other.parameters != routine.parameters)
     });
-    let rebuilt = changed.map(|old| rebuilding(binder, old.oid)).transpose()?;
+    let rebuilt = changed
+        .map(|old| rebuilding(&binder.context, &mut binder.dependencies, old.oid))
+        .transpose()?;
     let consulted: Consulted = vec![((routine.schema.clone(), routine.name.clone()), overloads)];
 
     let tag = if create.is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" };
@@ -245,12 +256,15 @@ pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStm
 }
 
 /// The tables whose indexes call a routine, and the steps that build those indexes again.
-fn rebuilding(binder: &mut Binder<'_>, routine: u32) -> Result<(Vec<Arc<Table>>, Vec<Step>)> {
-    let tables: Vec<_> = indexed_by(binder.context.catalog, routine).cloned().collect();
-    let (names, mut drops, mut creates) =
-        (&binder.context.eval.format.names, Vec::new(), Vec::new());
+fn rebuilding(
+    context: &BindContext<'_>,
+    dependencies: &mut Dependencies,
+    routine: u32,
+) -> Result<(Vec<Arc<Table>>, Vec<Step>)> {
+    let tables: Vec<_> = indexed_by(context.catalog, routine).cloned().collect();
+    let (names, mut drops, mut creates) = (&context.eval.format.names, Vec::new(), Vec::new());
     for table in &tables {
-        for index in table.indexes.iter().filter(|it| index_calls(it, routine)) {
+        for index in table.indexes.iter().filter(|index| index_calls(index, routine)) {
             let name = format!("{}.{}", quoted(&table.schema), quoted(&index.name));
             let create = names.definition(Definition::Index { oid: index.oid, brief: false });
             if index.is_constraint {
@@ -271,53 +285,61 @@ fn rebuilding(binder: &mut Binder<'_>, routine: u32) -> Result<(Vec<Arc<Table>>,
             creates.push(
                 create.ok_or_else(|| Error::internal(format!("index {name} has no definition")))?,
             );
-            for comment in table.comments.iter().filter(|it| it.oid == index.oid) {
+            for comment in table.comments.iter().filter(|comment| comment.oid == index.oid) {
                 let text = comment.text.replace('\'', "''");
                 creates.push(format!("COMMENT ON INDEX {name} IS '{text}'"));
             }
         }
     }
-    binder.dependencies.is_single_use = true;
+    dependencies.is_single_use = true;
     Ok((tables, drops.into_iter().chain(creates).map(Step::of).collect()))
 }
 
 /// Checks a body's size and, in SQL, its syntax. Returns its position in the statement, or 0 if escapes
 /// have changed its text.
-fn check_body(binder: &Binder<'_>, routine: &Routine, checks_syntax: bool) -> Result<u32> {
+fn check_body(resolver: Resolver<'_>, routine: &Routine, checks_syntax: bool) -> Result<u32> {
     let source = &routine.source;
     if source.len() > BODY_BYTES_MAX {
         let message = format!("the body of a routine can have at most {BODY_BYTES_MAX} bytes");
         return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
     let is_quoted = |(at, _): &(usize, &str)| {
-        binder.text.get(..*at).is_some_and(|before| before.ends_with(['$', '\'']))
+        resolver.context.text.get(..*at).is_some_and(|before| before.ends_with(['$', '\'']))
     };
-    let start = binder.text.match_indices(source.as_str()).find(is_quoted);
+    let start = resolver.context.text.match_indices(source.as_str()).find(is_quoted);
     let start = start.and_then(|(at, _)| i32::try_from(at).ok());
-    let position = phantom_parser::position_of(binder.text, start.unwrap_or(-1));
+    let position = phantom_parser::position_of(resolver.context.text, start.unwrap_or(-1));
     if checks_syntax && routine.language == Language::Sql {
         let statements = phantom_parser::parse(source).map_err(|error| {
             let is_known = position != 0 && error.position != 0;
             let outer = if is_known { position + error.position - 1 } else { 0 };
             error.with_position(outer)
         })?;
-        check_last_statement(binder, routine, statements.last().map(|it| &it.node))?;
+        check_last_statement(
+            resolver,
+            routine,
+            statements.last().map(|statement| &statement.node),
+        )?;
     }
     Ok(position)
 }
 
 /// Checks that a function in SQL with a result ends in a statement that can return rows.
-fn check_last_statement(binder: &Binder<'_>, routine: &Routine, last: Option<&Node>) -> Result<()> {
+fn check_last_statement(
+    resolver: Resolver<'_>,
+    routine: &Routine,
+    last: Option<&Node>,
+) -> Result<()> {
     let returns_rows = match last {
-        Some(Node::InsertStmt(it)) => it.returning_clause.is_some(),
-        Some(Node::UpdateStmt(it)) => it.returning_clause.is_some(),
-        Some(Node::DeleteStmt(it)) => it.returning_clause.is_some(),
+        Some(Node::InsertStmt(insert)) => insert.returning_clause.is_some(),
+        Some(Node::UpdateStmt(update)) => update.returning_clause.is_some(),
+        Some(Node::DeleteStmt(delete)) => delete.returning_clause.is_some(),
         other => other.is_some(),
     };
     if returns_rows || routine.result == Declared::Void || routine.is_polymorphic() {
         return Ok(());
     }
-    let result = signature::declared_name(binder, routine.result);
+    let result = signature::declared_name(resolver, routine.result);
     Err(invalid(format!("return type mismatch in function declared to return {result}"))
         .with_detail(
             "Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING.",

@@ -5,14 +5,17 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{FunctionParameterMode, ObjectType, ObjectWithArgs};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::{Declared, Routine};
-use phantom_types::{TEMPORARY, is_temporary};
-
-use super::signature::{self, written_type};
 use phantom_binder::bind::access::check_usage;
 use phantom_binder::bind::names::qualified;
-use phantom_binder::bind::{Binder, inner, strings_of, unsupported};
+use phantom_binder::bind::resolver::Resolver;
+use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_catalog::{Declared, Routine};
+use phantom_parser::unsupported;
 use phantom_statement::schema::TableName;
+use phantom_types::{TEMPORARY, is_temporary};
+
+use super::signature;
+use super::signature::written_type;
 
 /// The qualified names that a statement has looked up, each with its overloads.
 pub(in crate::ddl) type Consulted = Vec<(TableName, Vec<Arc<Routine>>)>;
@@ -70,7 +73,7 @@ impl RoutineKind {
 
 /// The notice of DROP .. IF EXISTS for a missing routine.
 pub(super) fn skipped(name: &ObjectWithArgs, kind: RoutineKind) -> String {
-    let types = name.objargs.iter().filter_map(|it| match inner(Some(it))? {
+    let types = name.objargs.iter().filter_map(|node| match inner(Some(node))? {
         Node::TypeName(name) => Some(written_type(name)),
         _ => None,
     });
@@ -80,36 +83,36 @@ pub(super) fn skipped(name: &ObjectWithArgs, kind: RoutineKind) -> String {
 
 /// Whether all arguments are written without IN or OUT, so that they may include a procedure's outputs.
 fn has_no_modes(name: &ObjectWithArgs) -> bool {
-    name.objfuncargs.iter().all(|it| {
-        matches!(inner(Some(it)), Some(Node::FunctionParameter(it))
-            if it.mode() == FunctionParameterMode::FuncParamDefault)
+    name.objfuncargs.iter().all(|node| {
+        matches!(inner(Some(node)), Some(Node::FunctionParameter(parameter))
+            if parameter.mode() == FunctionParameterMode::FuncParamDefault)
     })
 }
 
 fn input_types(routine: &Routine) -> impl Iterator<Item = Declared> {
-    routine.inputs().map(|it| it.declared)
+    routine.inputs().map(|parameter| parameter.declared)
 }
 
 /// The routines of a possibly qualified name. An earlier schema of the search path hides those with
 /// the same input types in later ones.
 pub(in crate::ddl) fn overloads_named(
-    binder: &Binder<'_>,
+    resolver: Resolver<'_>,
     words: &[&str],
     consulted: &mut Consulted,
 ) -> Result<Vec<Arc<Routine>>> {
-    let (schema, name) = qualified(words, binder.database())?;
+    let (schema, name) = qualified(words, resolver.context.database())?;
     let schemas = match schema {
-        Some(TEMPORARY) => vec![&**binder.context.settings.temporary_schema()],
+        Some(TEMPORARY) => vec![&**resolver.context.settings.temporary_schema()],
         Some(schema) => {
-            binder.check_schema(schema)?;
-            check_usage(binder, schema)?;
+            resolver.context.check_schema(schema)?;
+            check_usage(resolver, schema)?;
             vec![schema]
         }
-        None => binder.path().into_iter().filter(|it| !is_temporary(it)).collect(),
+        None => resolver.path().into_iter().filter(|schema| !is_temporary(schema)).collect(),
     };
     let mut found: Vec<Arc<Routine>> = Vec::new();
     for schema in schemas {
-        let all: Vec<_> = binder.context.catalog.routines(schema, name).cloned().collect();
+        let all: Vec<_> = resolver.context.catalog.routines(schema, name).cloned().collect();
         for routine in &all {
             if !found.iter().any(|earlier| input_types(earlier).eq(input_types(routine))) {
                 found.push(Arc::clone(routine));
@@ -132,8 +135,10 @@ fn argument_types(binder: &mut Binder<'_>, name: &ObjectWithArgs) -> Result<Vec<
 /// A name with its argument types, as in messages.
 fn shown_signature(binder: &mut Binder<'_>, name: &ObjectWithArgs) -> Result<String> {
     let types = argument_types(binder, name)?;
-    let types: Vec<String> =
-        types.into_iter().map(|it| signature::declared_name(binder, it)).collect();
+    let types: Vec<String> = types
+        .into_iter()
+        .map(|declared| signature::declared_name(binder.resolver(), declared))
+        .collect();
     Ok(format!("{}({})", strings_of(&name.objname).join("."), types.join(", ")))
 }
 
@@ -148,13 +153,13 @@ pub(super) fn find_routine(
     consulted: &mut Consulted,
 ) -> Result<Option<Arc<Routine>>> {
     let (words, types) = (strings_of(&name.objname), argument_types(binder, name)?);
-    let mut found = overloads_named(binder, &words, consulted)?;
+    let mut found = overloads_named(binder.resolver(), &words, consulted)?;
     let with_outputs = kind != RoutineKind::Function && has_no_modes(name);
     found.retain(|routine| {
         if name.args_unspecified {
             return kind.admits(routine);
         }
-        let all = routine.parameters.iter().map(|it| it.declared);
+        let all = routine.parameters.iter().map(|parameter| parameter.declared);
         input_types(routine).eq(types.iter().copied())
             || with_outputs && kind.admits(routine) && all.eq(types.iter().copied())
     });

@@ -10,15 +10,14 @@ pub(super) mod options;
 pub(super) mod signature;
 mod standard;
 
+pub(super) use lookup::{Consulted, RoutineKind};
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DropBehavior, ObjectType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::Routine;
-
-pub(super) use lookup::{Consulted, RoutineKind};
 use phantom_binder::bind::temporary::refuse_moves;
 use phantom_binder::bind::{Binder, inner, objects, strings_of};
+use phantom_catalog::Routine;
 use phantom_statement::Body;
 use phantom_statement::schema::{RoutineAction, RoutineChange, SchemaChange};
 
@@ -31,22 +30,22 @@ pub(crate) fn routine_statement(binder: &mut Binder<'_>, node: &Node) -> Result<
         Node::DefineStmt(define) if define.kind() == ObjectType::ObjectAggregate => {
             return aggregate::create(binder, define).map(Some);
         }
-        Node::AlterFunctionStmt(it) => it.objtype(),
-        Node::RenameStmt(it) => it.rename_type(),
-        Node::AlterObjectSchemaStmt(it) => it.object_type(),
-        Node::AlterOwnerStmt(it) => it.object_type(),
-        Node::CommentStmt(it) => it.objtype(),
-        Node::DropStmt(it) => it.remove_type(),
+        Node::AlterFunctionStmt(alter) => alter.objtype(),
+        Node::RenameStmt(rename) => rename.rename_type(),
+        Node::AlterObjectSchemaStmt(alter) => alter.object_type(),
+        Node::AlterOwnerStmt(alter) => alter.object_type(),
+        Node::CommentStmt(comment) => comment.objtype(),
+        Node::DropStmt(removal) => removal.remove_type(),
         _ => ObjectType::Undefined,
     };
     let Some(kind) = RoutineKind::of(kind) else { return Ok(None) };
     let name = match node {
         Node::DropStmt(drop) => return drop_routines(binder, drop, kind).map(Some),
-        Node::AlterFunctionStmt(it) => it.func.as_ref(),
-        Node::RenameStmt(it) => with_arguments(it.object.as_deref()),
-        Node::AlterObjectSchemaStmt(it) => with_arguments(it.object.as_deref()),
-        Node::AlterOwnerStmt(it) => with_arguments(it.object.as_deref()),
-        Node::CommentStmt(it) => with_arguments(it.object.as_deref()),
+        Node::AlterFunctionStmt(alter) => alter.func.as_ref(),
+        Node::RenameStmt(rename) => with_arguments(rename.object.as_deref()),
+        Node::AlterObjectSchemaStmt(alter) => with_arguments(alter.object.as_deref()),
+        Node::AlterOwnerStmt(alter) => with_arguments(alter.object.as_deref()),
+        Node::CommentStmt(comment) => with_arguments(comment.object.as_deref()),
         _ => None,
     };
     let mut consulted = Consulted::new();
@@ -69,7 +68,7 @@ fn routine_action(
             return Err(is_aggregate(routine));
         }
         Node::AlterFunctionStmt(alter) => RoutineAction::Alter(options::routine_options(
-            binder,
+            &binder.context,
             &alter.actions,
             routine.is_procedure,
         )?),
@@ -80,7 +79,7 @@ fn routine_action(
             refuse_moves(&routine.schema)?;
             refuse_moves(&alter.newschema)?;
             RoutineAction::Move(create::new_routine_name(
-                binder,
+                binder.resolver(),
                 &[&alter.newschema, &routine.name],
             )?)
         }
@@ -88,8 +87,8 @@ fn routine_action(
             let owner = alter.newowner.as_ref().expect("OWNER TO has a role");
             RoutineAction::SetOwner(objects::existing_role(binder, owner)?.name.clone())
         }
-        Node::CommentStmt(it) => {
-            RoutineAction::Comment(Some(it.comment.clone()).filter(|text| !text.is_empty()))
+        Node::CommentStmt(comment) => {
+            RoutineAction::Comment(Some(comment.comment.clone()).filter(|text| !text.is_empty()))
         }
         _ => unreachable!("the caller matched the variant"),
     })
@@ -102,7 +101,7 @@ fn drop_routines(
 ) -> Result<Body> {
     let (mut consulted, mut notices) = (Consulted::new(), Vec::new());
     let mut targets: Vec<Arc<Routine>> = Vec::new();
-    for name in drop.objects.iter().filter_map(|it| with_arguments(Some(it))) {
+    for name in drop.objects.iter().filter_map(|node| with_arguments(Some(node))) {
         let found = if drop.missing_ok {
             lookup::find_routine(binder, name, kind, &mut consulted)
         } else {
@@ -125,7 +124,7 @@ fn drop_routines(
     }
     let cascades = drop.behavior() == DropBehavior::DropCascade;
     let action = RoutineAction::Drop { cascades };
-    let names = drop.objects.iter().filter_map(|it| with_arguments(Some(it)));
+    let names = drop.objects.iter().filter_map(|node| with_arguments(Some(node)));
     let qualified = names.map(|name| strings_of(&name.objname).join(".")).collect();
     Ok(change(RoutineChange { tag: kind.tags().1, targets, consulted, qualified, notices, action }))
 }

@@ -3,9 +3,8 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DefElem, VariableSetKind};
 use phantom_base::{Error, Result, sqlstate};
-
 use phantom_binder::bind::utility::setting_words;
-use phantom_binder::bind::{Binder, inner};
+use phantom_binder::bind::{BindContext, inner};
 use phantom_settings::shown_name;
 use phantom_statement::schema::RoutineOption;
 
@@ -33,7 +32,7 @@ pub(super) fn value_of(option: &DefElem) -> String {
 
 /// Checks all options, and returns those other than the language and the body.
 pub(super) fn routine_options(
-    binder: &Binder<'_>,
+    context: &BindContext<'_>,
     options: &[protobuf::Node],
     is_procedure: bool,
 ) -> Result<Vec<RoutineOption>> {
@@ -43,31 +42,36 @@ pub(super) fn routine_options(
         if is_procedure && !OF_PROCEDURES.contains(&name) {
             let message = "invalid attribute in procedure definition";
             let code = sqlstate::INVALID_FUNCTION_DEFINITION;
-            return Err(binder.error(code, option.location, message));
+            return Err(context.error(code, option.location, message));
         }
 
         // Only SET may be repeated.
         if name != "set" && seen.contains(&name) {
             let message = "conflicting or redundant options";
-            return Err(binder.error(sqlstate::SYNTAX_ERROR, option.location, message));
+            return Err(context.error(sqlstate::SYNTAX_ERROR, option.location, message));
         }
         seen.push(name);
 
         match (name, inner(option.arg.as_deref())) {
             ("as" | "language", _) => {}
-            (_, Some(Node::VariableSetStmt(set))) => bound.push(routine_setting(binder, set)?),
+            (_, Some(Node::VariableSetStmt(set))) => bound.push(routine_setting(context, set)?),
             ("window" | "transform" | "support", _) => {
                 let what = format!("a routine with {}", name.to_uppercase());
-                return Err(binder.unsupported(option.location, what));
+                return Err(context.unsupported(option.location, what));
             }
-            _ => bound.push(routine_attribute(binder, name, value_of(option))?),
+            _ => bound.push(routine_attribute(context, name, value_of(option))?),
         }
     }
     Ok(bound)
 }
 
-fn routine_attribute(binder: &Binder<'_>, name: &str, value: String) -> Result<RoutineOption> {
-    let is_positive = |value: &str| value.parse().is_ok_and(|it: f32| it.is_normal() && it > 0.0);
+fn routine_attribute(
+    context: &BindContext<'_>,
+    name: &str,
+    value: String,
+) -> Result<RoutineOption> {
+    let is_positive =
+        |value: &str| value.parse().is_ok_and(|number: f32| number.is_normal() && number > 0.0);
     let (code, message) = match (name, value.as_str()) {
         ("cost" | "rows", value) if !is_positive(value) => {
             let message = format!("{} must be positive", name.to_uppercase());
@@ -77,7 +81,7 @@ fn routine_attribute(binder: &Binder<'_>, name: &str, value: String) -> Result<R
             let message = "parameter \"parallel\" must be SAFE, RESTRICTED, or UNSAFE";
             (sqlstate::SYNTAX_ERROR, message.to_owned())
         }
-        ("leakproof", "true") if !is_bound_by_superuser(binder) => {
+        ("leakproof", "true") if !is_bound_by_superuser(context) => {
             let message = "only superuser can define a leakproof function";
             (sqlstate::INSUFFICIENT_PRIVILEGE, message.to_owned())
         }
@@ -87,13 +91,16 @@ fn routine_attribute(binder: &Binder<'_>, name: &str, value: String) -> Result<R
 }
 
 /// Whether the session's role is a superuser.
-pub(in crate::ddl) fn is_bound_by_superuser(binder: &Binder<'_>) -> bool {
-    let catalog = binder.context.catalog;
-    catalog.role(binder.context.role).is_some_and(|role| catalog.is_superuser(role.oid))
+pub(in crate::ddl) fn is_bound_by_superuser(context: &BindContext<'_>) -> bool {
+    let catalog = context.catalog;
+    catalog.role(context.role).is_some_and(|role| catalog.is_superuser(role.oid))
 }
 
-fn routine_setting(binder: &Binder<'_>, set: &protobuf::VariableSetStmt) -> Result<RoutineOption> {
-    let (name, settings) = (set.name.to_ascii_lowercase(), binder.context.settings);
+fn routine_setting(
+    context: &BindContext<'_>,
+    set: &protobuf::VariableSetStmt,
+) -> Result<RoutineOption> {
+    let (name, settings) = (set.name.to_ascii_lowercase(), context.settings);
     let value = match set.kind() {
         VariableSetKind::VarResetAll => return Ok(RoutineOption::ResetAll),
         VariableSetKind::VarReset | VariableSetKind::VarSetDefault => None,

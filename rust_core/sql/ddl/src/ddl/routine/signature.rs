@@ -4,14 +4,16 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, FunctionParameterMode, TypeName};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::access::check_usage;
-use phantom_binder::bind::expr::coerce::{Context, can_coerce};
+use phantom_binder::bind::expr::coerce::can_coerce;
 use phantom_binder::bind::expr::location_of;
 use phantom_binder::bind::names::qualified;
+use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::stored::constants::{has_user_types, stored_default, written_text};
 use phantom_binder::bind::stored::defaults::typed_default;
 use phantom_binder::bind::stored::{domain_rules, formulas};
 use phantom_binder::bind::{Binder, inner, objects, strings_of};
 use phantom_catalog::{Declared, Mode, Parameter};
+use phantom_types::postgres::CastContext;
 use phantom_types::{FIRST_USER_OID, NO_TYPMOD, TypeId};
 
 use super::invalid;
@@ -52,16 +54,17 @@ fn mode_of(parameter: &protobuf::FunctionParameter) -> Mode {
 /// Checks that a parameter may follow `earlier` ones.
 fn check_parameter(earlier: &[Parameter], new: &Parameter, is_procedure: bool) -> Result<()> {
     let is_input = new.mode.is_input();
-    let follows_variadic = earlier.iter().any(|it| it.mode == Mode::Variadic);
-    let follows_default = earlier.iter().any(|it| it.default.is_some());
+    let follows_variadic = earlier.iter().any(|parameter| parameter.mode == Mode::Variadic);
+    let follows_default = earlier.iter().any(|parameter| parameter.default.is_some());
     let is_array = match new.declared {
         Declared::Scalar(ty) => ty.is_array(),
         other => [TypeId::ANYARRAY.0, TypeId::ANYCOMPATIBLEARRAY.0].contains(&other.oid()),
     };
     // An input and an output may share a name.
-    let conflicts = |it: &Parameter| {
-        it.name == new.name
-            && (it.mode.is_input() && is_input || it.mode.is_output() && new.mode.is_output())
+    let conflicts = |parameter: &Parameter| {
+        parameter.name == new.name
+            && (parameter.mode.is_input() && is_input
+                || parameter.mode.is_output() && new.mode.is_output())
     };
     if let Some(name) = new.name.as_ref().filter(|_| earlier.iter().any(conflicts)) {
         return Err(invalid(format!("parameter name \"{name}\" used more than once")));
@@ -88,9 +91,14 @@ fn check_determined(parameters: &[Parameter], output: Declared) -> Result<()> {
         _ => None,
     };
     let Some(is_compatible) = family(output) else { return Ok(()) };
-    let is_range = |it: Declared| TypeId(it.oid()).is_any_range();
-    let mut inputs = parameters.iter().filter(|it| it.mode.is_input()).map(|it| it.declared);
-    if inputs.any(|it| family(it) == Some(is_compatible) && (is_range(it) || !is_range(output))) {
+    let is_range = |declared: Declared| TypeId(declared.oid()).is_any_range();
+    let mut inputs = parameters
+        .iter()
+        .filter(|parameter| parameter.mode.is_input())
+        .map(|parameter| parameter.declared);
+    if inputs.any(|declared| {
+        family(declared) == Some(is_compatible) && (is_range(declared) || !is_range(output))
+    }) {
         return Ok(());
     }
     let types = if is_range(output) && is_compatible {
@@ -116,49 +124,54 @@ pub(super) fn declared_type(
 ) -> Result<Declared> {
     let words = strings_of(&name.names);
     if name.pct_type {
-        let ty = type_of_column(binder, &words)?;
-        let (written, ty_name) = (written_type(name), declared_name(binder, ty));
+        let ty = type_of_column(binder.resolver(), &words)?;
+        let (written, ty_name) = (written_type(name), declared_name(binder.resolver(), ty));
         notices.push(format!("type reference {written} converted to {ty_name}"));
         return Ok(ty);
     }
-    let (schema, word) = qualified(&words, binder.database())?;
-    schema.map_or(Ok(()), |it| check_usage(binder, it))?;
+    let (schema, word) = qualified(&words, binder.context.database())?;
+    schema.map_or(Ok(()), |schema| check_usage(binder.resolver(), schema))?;
     let is_plain = name.array_bounds.is_empty();
     let is_built_in = is_plain && matches!(schema, None | Some("pg_catalog"));
     if let Some(pseudo) = pseudo_type(word).filter(|_| is_built_in) {
         return Ok(pseudo);
     }
     let name = &TypeName { setof: false, ..name.clone() };
-    if let Some(domain) = domain_rules::domain_named(binder, name).and_then(|it| it.domain) {
+    if let Some(domain) = domain_rules::domain_named(binder, name).and_then(|column| column.domain)
+    {
         return Ok(Declared::Domain(domain));
     }
     let error = match binder.resolve_type(name) {
         Ok((ty, _)) => return Ok(Declared::Scalar(ty)),
         Err(error) => error.with_position(0),
     };
-    let table = binder.relation(schema.unwrap_or_default(), word);
-    let table = table.filter(|it| is_plain && it.oid >= FIRST_USER_OID && it.sequence.is_none());
+    let table = binder.resolver().relation(schema.unwrap_or_default(), word);
+    let table =
+        table.filter(|table| is_plain && table.oid >= FIRST_USER_OID && table.sequence.is_none());
     let table = table.ok_or(error)?;
     binder.dependencies.named.push(table.oid);
     Ok(Declared::Row(table.oid))
 }
 
-fn type_of_column(binder: &Binder<'_>, words: &[&str]) -> Result<Declared> {
+fn type_of_column(resolver: Resolver<'_>, words: &[&str]) -> Result<Declared> {
     let (column, table) = words.split_last().expect("the grammar gives two names or more");
-    let table = objects::existing_relation(binder, table)?;
-    check_usage(binder, &table.schema)?;
+    let table = objects::existing_relation(resolver, table)?;
+    check_usage(resolver, &table.schema)?;
     let found = table.attnum(column).and_then(|attnum| table.column(attnum));
-    found.map(|it| it.domain.map_or(Declared::Scalar(it.ty), Declared::Domain)).ok_or_else(|| {
-        let message = format!("column \"{column}\" of relation \"{}\" does not exist", table.name);
-        Error::new(sqlstate::UNDEFINED_COLUMN, message)
-    })
+    found
+        .map(|column| column.domain.map_or(Declared::Scalar(column.ty), Declared::Domain))
+        .ok_or_else(|| {
+            let message =
+                format!("column \"{column}\" of relation \"{}\" does not exist", table.name);
+            Error::new(sqlstate::UNDEFINED_COLUMN, message)
+        })
 }
 
 /// A declared type's name in messages.
-pub(super) fn declared_name(binder: &Binder<'_>, declared: Declared) -> String {
+pub(super) fn declared_name(resolver: Resolver<'_>, declared: Declared) -> String {
     match declared {
-        Declared::Scalar(ty) => binder.type_name(ty),
-        other => other.name(binder.context.catalog),
+        Declared::Scalar(ty) => resolver.type_name(ty),
+        other => other.name(resolver.context.catalog),
     }
 }
 
@@ -181,12 +194,12 @@ pub(super) fn routine_parameters(
             return Err(invalid(format!("{kind} cannot accept set arguments")));
         }
         let default = inner(parameter.defexpr.as_deref());
-        let default = default.map(|it| parameter_default(binder, it, declared)).transpose()?;
+        let default = default.map(|node| parameter_default(binder, node, declared)).transpose()?;
         let name = Some(parameter.name.clone()).filter(|name| !name.is_empty());
         let new = Parameter { name, mode: mode_of(parameter), declared, default };
         check_parameter(&all, &new, create.is_procedure)?;
         all.push(new);
-        let inputs = all.iter().filter(|it| it.mode.is_input()).count();
+        let inputs = all.iter().filter(|parameter| parameter.mode.is_input()).count();
         if inputs > INPUTS_MAX {
             let message = format!("functions cannot have more than {INPUTS_MAX} arguments");
             return Err(Error::new(sqlstate::TOO_MANY_ARGUMENTS, message));
@@ -217,7 +230,7 @@ fn parameter_default(binder: &mut Binder<'_>, node: &Node, declared: Declared) -
             formulas::over_row(binder, node, DEFAULTS)
         });
     };
-    if !can_coerce(value.ty, ty, Context::Assignment) {
+    if !can_coerce(value.ty, ty, CastContext::Assignment) {
         let (wanted, found) = (binder.type_name(ty), binder.type_name(value.ty));
         let message = format!("argument of DEFAULT must be type {wanted}, not type {found}");
         return Err(binder.error(sqlstate::DATATYPE_MISMATCH, location, message));
@@ -235,22 +248,29 @@ pub(super) fn routine_result(
     parameters: &[Parameter],
     notices: &mut Vec<String>,
 ) -> Result<Declared> {
-    let outputs = parameters.iter().filter(|it| it.mode.is_output()).map(|it| it.declared);
+    let outputs = parameters
+        .iter()
+        .filter(|parameter| parameter.mode.is_output())
+        .map(|parameter| parameter.declared);
     let required = match *outputs.clone().collect::<Vec<_>>() {
         [] => create.is_procedure.then_some(Declared::Void),
         [only] if !create.is_procedure => Some(only),
         _ => Some(Declared::Record),
     };
-    let written = create.return_type.as_ref().map(|it| declared_type(binder, it, notices));
+    let written =
+        create.return_type.as_ref().map(|type_name| declared_type(binder, type_name, notices));
     let result = match (written.transpose()?, required) {
         (Some(written), Some(required)) if written != required => {
-            let name = declared_name(binder, required);
+            let name = declared_name(binder.resolver(), required);
             let message = format!("function result type must be {name} because of OUT parameters");
             return Err(invalid(message));
         }
         (Some(result), _) | (_, Some(result)) => result,
         (None, None) => return Err(invalid("function result type must be specified")),
     };
-    [result].into_iter().chain(outputs).try_for_each(|it| check_determined(parameters, it))?;
+    [result]
+        .into_iter()
+        .chain(outputs)
+        .try_for_each(|declared| check_determined(parameters, declared))?;
     Ok(result)
 }

@@ -4,22 +4,22 @@
 
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, Set};
-use phantom_catalog::{Declared, Routine};
-use phantom_types::{Datum, KEPT_ROUTINES, SessionFormat, format, quoted};
-
 use phantom_binder::bind::access::check_named_tables;
 use phantom_binder::bind::cursor::text_of;
-use phantom_binder::bind::expr::domains::track_variables;
 use phantom_binder::bind::routines::{bound_names, stars};
-use phantom_binder::bind::stored::constants::{Literals, bind_definition, write_literals};
-use phantom_binder::bind::{Binder, Context};
+use phantom_binder::bind::stored::constants::{
+    DefinitionLiterals, bind_definition, write_literals,
+};
+use phantom_binder::bind::{BindContext, Binder, SessionContext};
+use phantom_catalog::{Declared, Routine};
 use phantom_parser::editor::Editor;
 use phantom_statement::routine::program::Conflict;
 use phantom_statement::routine::{Environment, Shape};
+use phantom_types::{Datum, KEPT_ROUTINES, SessionFormat, format, quoted};
 
 /// How a body refers to the routines that it calls.
 #[derive(Clone, Copy)]
-pub(super) enum Calls {
+pub(super) enum CallNaming {
     /// For execution: a later overload cannot take a callee's place.
     ByOid,
     /// For display and dumps.
@@ -27,7 +27,7 @@ pub(super) enum Calls {
 }
 
 /// The input parameters of a routine, as its body sees them.
-fn parameters_of(binder: &Binder<'_>, routine: &Routine) -> Result<Environment> {
+fn parameters_of(context: &BindContext<'_>, routine: &Routine) -> Result<Environment> {
     let mut environment = Environment { conflict: Conflict::UseColumn, ..Environment::default() };
     for (slot, parameter) in routine.inputs().enumerate() {
         environment.names.extend(parameter.name.clone().map(|name| (name, Some(slot))));
@@ -35,9 +35,9 @@ fn parameters_of(binder: &Binder<'_>, routine: &Routine) -> Result<Environment> 
             Declared::Domain(oid) => Some(oid),
             _ => None,
         });
-        environment.shapes.push(match parameter.declared.base(binder.context.catalog) {
+        environment.shapes.push(match parameter.declared.base(context.catalog) {
             Declared::Scalar(ty) => Shape::of(ty),
-            Declared::Row(table) => Shape::Row(binder.fields_of_table(table)?),
+            Declared::Row(table) => Shape::Row(context.fields_of_table(table)?),
             _ => Shape::Unassigned,
         });
     }
@@ -47,7 +47,7 @@ fn parameters_of(binder: &Binder<'_>, routine: &Routine) -> Result<Environment> 
 }
 
 fn parsed(text: &str) -> Result<Node> {
-    let statement = phantom_parser::parse(text)?.pop().map(|it| it.node);
+    let statement = phantom_parser::parse(text)?.pop().map(|statement| statement.node);
     statement.ok_or_else(|| Error::internal("a routine's body has an empty statement"))
 }
 
@@ -55,13 +55,13 @@ fn parsed(text: &str) -> Result<Node> {
 fn bind<'a>(
     text: &'a str,
     routine: &Routine,
-    context: Context<'a>,
-) -> Result<(Binder<'a>, Literals)> {
+    context: SessionContext<'a>,
+) -> Result<(Binder<'a>, DefinitionLiterals)> {
     let node = parsed(text)?;
     let mut binder = Binder::new(text, &[], context)?;
-    let environment = parameters_of(&binder, routine)?;
-    let sources = binder.see_variables(&environment)?;
-    track_variables(&mut binder, &environment, &sources);
+    let environment = parameters_of(&binder.context, routine)?;
+    binder.see_variables(&environment)?;
+
     binder.routines.bound_names = Some(Set::new().into());
     let (_, literals) = bind_definition(&mut binder, |binder| binder.statement(&node))?;
     check_named_tables(&binder)?;
@@ -72,8 +72,8 @@ fn bind<'a>(
 pub(super) fn bound_text(
     text: &str,
     routine: &Routine,
-    calls: Calls,
-    context: Context<'_>,
+    calls: CallNaming,
+    context: SessionContext<'_>,
 ) -> Result<String> {
     // The stars stay if a column cannot be named, as when a subquery has two of one name.
     let written = bind(text, routine, context)?;
@@ -91,24 +91,24 @@ pub(super) fn bound_text(
         }
     }
 
-    let mut editor = Editor::new(binder.text)?;
+    let mut editor = Editor::new(binder.context.text)?;
     write_literals(&mut editor, &literals, context.eval)?;
-    for (at, schema) in &binder.unqualified {
+    for (at, schema) in &binder.definition.unqualified {
         editor.insert(*at, format!("{}.", quoted(schema)));
     }
     for (location, (parts, oid)) in &binder.routines.written {
         // A call with special syntax has no name in the text.
-        let tokens = editor.name_at(*location, *parts).filter(|it| editor.word(it.end) == "(");
+        let tokens = editor.name_at(*location, *parts).filter(|span| editor.word(span.end) == "(");
         if let Some((tokens, called)) = tokens.zip(context.catalog.routine(*oid)) {
             let prefix = match calls {
-                Calls::ByOid => format!(" {KEPT_ROUTINES}.\"{oid}\""),
-                Calls::ByName => quoted(&called.schema),
+                CallNaming::ByOid => format!(" {KEPT_ROUTINES}.\"{oid}\""),
+                CallNaming::ByName => quoted(&called.schema),
             };
             editor.replace(tokens, format!("{prefix}.{}", quoted(&called.name)));
         }
     }
     Ok(match calls {
-        Calls::ByOid => bound_names::comment(&binder, routine, &editor) + &editor.finish(),
-        Calls::ByName => editor.finish(),
+        CallNaming::ByOid => bound_names::comment(&binder, routine, &editor) + &editor.finish(),
+        CallNaming::ByName => editor.finish(),
     })
 }

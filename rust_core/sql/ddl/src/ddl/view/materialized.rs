@@ -2,15 +2,15 @@
 
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::Binder;
+use phantom_binder::bind::view::REFRESHED;
 use phantom_catalog::Table;
+use phantom_statement::Body;
+use phantom_statement::schema::{Action, AlterTable, SchemaChange, Step};
 use phantom_types::quoted;
 
 use crate::ddl::inherit::name_of;
 use crate::ddl::{trigger, view};
-use phantom_binder::bind::Binder;
-use phantom_binder::bind::view::REFRESHED;
-use phantom_statement::Body;
-use phantom_statement::schema::{Action, AlterTable, SchemaChange, Step};
 
 fn filling(view: &str, owner: &str) -> Step {
     let text = format!("INSERT INTO {view} SELECT * FROM {view} AS \"{REFRESHED}\"");
@@ -20,22 +20,25 @@ fn filling(view: &str, owner: &str) -> Step {
 /// The step that writes only the differences. It returns a row, and so fails, if the query has duplicates.
 fn updating(table: &Table, owner: &str) -> Result<Step> {
     let view = name_of(table);
-    let index = table.indexes.iter().find(|it| it.keeps_columns()).ok_or_else(|| {
+    let index = table.indexes.iter().find(|index| index.keeps_columns()).ok_or_else(|| {
         Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("cannot refresh materialized view \"{view}\" concurrently"))
             .with_hint("Create a unique index with no WHERE clause on one or more columns of the materialized view.")
     })?;
     // Binary images also compare types without equality, and tell 1.0 from 1.00.
     let image = |of: &str| {
         let columns: Vec<_> =
-            table.columns.iter().map(|it| format!("{of}.{}", quoted(&it.name))).collect();
+            table.columns.iter().map(|column| format!("{of}.{}", quoted(&column.name))).collect();
         let parts: Vec<_> = columns
             .chunks(100)
-            .map(|it| format!("pg_catalog.\"packed row\"({})", it.join(", ")))
+            .map(|chunk| format!("pg_catalog.\"packed row\"({})", chunk.join(", ")))
             .collect();
         parts.join(" || ")
     };
-    let keys: Vec<_> =
-        index.columns().filter_map(|it| table.column(it)).map(|it| quoted(&it.name)).collect();
+    let keys: Vec<_> = index
+        .columns()
+        .filter_map(|attnum| table.column(attnum))
+        .map(|column| quoted(&column.name))
+        .collect();
     let (old, new) = (keys.join(", o."), keys.join(", n."));
     let same = format!("(o.{old}) = (n.{new}) AND {} = {}", image("o"), image("n"));
     let text = format!(
@@ -85,8 +88,9 @@ pub(crate) fn refresh(
     binder: &mut Binder<'_>,
     refresh: &protobuf::RefreshMatViewStmt,
 ) -> Result<Body> {
-    let table = trigger::triggered(binder, refresh.relation.as_ref())?;
-    let owner = binder.context.catalog.role_by_oid(table.access.owner).map_or("", |it| &it.name);
+    let table = trigger::triggered(binder.resolver(), refresh.relation.as_ref())?;
+    let owner =
+        binder.context.catalog.role_by_oid(table.access.owner).map_or("", |role| &role.name);
     let refused = |message: &str| Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
 
     // CONCURRENTLY updates the existing rows, and a plain refresh replaces them.

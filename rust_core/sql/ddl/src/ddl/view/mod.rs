@@ -1,28 +1,33 @@
 //! CREATE VIEW, and the stored form of a query.
 
+mod layout;
 pub(super) mod materialized;
+pub(crate) mod print;
 
 use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ViewCheckOption};
 use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_binder::bind::access::check_named_tables;
+use phantom_binder::bind::query::nested::BoundSelect;
+use phantom_binder::bind::resolver::Resolver;
+use phantom_binder::bind::stored::constants::{
+    DefinitionLiterals, bind_definition, write_literals,
+};
+use phantom_binder::bind::view::layers::allow_check_option;
+use phantom_binder::bind::view::{Definition, columns_of, expand};
+use phantom_binder::bind::{BindContext, Binder, inner, string_of};
 use phantom_catalog::{Column, Hint, Table, View, ViewTable};
 use phantom_ir::bound::{JoinTree, Query, ROW_KEY, Rows};
-use phantom_types::{KEPT_ROUTINES, TypeId, is_temporary, quoted};
-
-use super::{hints, table, user_type};
-use phantom_binder::bind::access::check_named_tables;
-use phantom_binder::bind::query::nested::Selected;
-use phantom_binder::bind::stored::constants::{Literals, bind_definition, write_literals};
-use phantom_binder::bind::view::layers::allow_check_option;
-use phantom_binder::bind::view::{columns_of, expand};
-use phantom_binder::bind::{Binder, inner, string_of};
 use phantom_parser::editor::Editor;
 use phantom_statement::Body;
 use phantom_statement::schema::{CreateView, SchemaChange};
+use phantom_types::{KEPT_ROUTINES, TypeId, is_temporary, quoted};
+
+use super::{hints, table, user_type};
 
 pub(crate) fn create_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Body> {
-    binder.defines_view = true;
+    binder.definition.is_view = true;
     Ok(Body::Schema(SchemaChange::CreateView(Box::new(new_view(binder, create)?))))
 }
 
@@ -34,24 +39,25 @@ fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Crea
         ViewCheckOption::CascadedCheckOption => Some("cascaded"),
         _ => None,
     };
-    options.extend(check_option.map(|it| (Hint::CHECK_OPTION.to_owned(), it.to_owned())));
+    options.extend(check_option.map(|option| (Hint::CHECK_OPTION.to_owned(), option.to_owned())));
     let node = inner(create.query.as_deref()).expect("the grammar gives a query");
     if matches!(node, Node::SelectStmt(select) if select.into_clause.is_some()) {
         return Err(Error::unsupported("SELECT INTO in a view"));
     }
-    let (view, Selected { query, columns }) = stored_query(binder, node)?;
+    let (view, BoundSelect { query, columns }) = stored_query(binder, node)?;
     allow_options(binder, &query, &options)?;
-    if !binder.parameters.is_empty() {
+    if binder.has_parameters() {
         return Err(Error::unsupported("a parameter in CREATE VIEW"));
     }
     let is_lasting = range.relpersistence == "p";
-    let mut read = view.tables.iter().filter_map(|it| binder.context.catalog.table_by_oid(it.oid));
-    let becomes_temporary = is_lasting && read.any(|it| is_temporary(&it.schema));
+    let mut read =
+        view.tables.iter().filter_map(|table| binder.context.catalog.table_by_oid(table.oid));
+    let becomes_temporary = is_lasting && read.any(|table| is_temporary(&table.schema));
     let mut range = range.clone();
     if becomes_temporary {
         "t".clone_into(&mut range.relpersistence);
     }
-    let name = (table::creation_schema(binder, &range)?, range.relname);
+    let name = (table::creation_schema(binder.resolver(), &range)?, range.relname);
     let names: Vec<&str> = create.aliases.iter().filter_map(string_of).collect();
     if names.len() > columns.len() {
         let message = "CREATE VIEW specifies more column names than columns";
@@ -65,13 +71,14 @@ fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Crea
             return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
         let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
-        let (typmod, collation, domain) = (column.typmod, column.collation, column.known_domain());
+        let (typmod, collation, domain) =
+            (column.typmod, column.collation, column.declared.domain());
         made.push(Column { typmod, collation, domain, ..Column::new(name, ty) });
     }
 
     let bound = binder.context.catalog.table(&name.0, &name.1).cloned();
     if let Some(old) = bound.as_ref().filter(|old| create.replace && old.is_view()) {
-        check_columns(binder, &old.columns, &made)?;
+        check_columns(binder.resolver(), &old.columns, &made)?;
     }
     let (columns, replaces) = (made, create.replace);
     Ok(CreateView {
@@ -117,21 +124,24 @@ pub(super) fn allow_new_options(
 }
 
 /// Binds the statement's query, and returns it after its stored form.
-pub(super) fn stored_query(binder: &mut Binder<'_>, node: &Node) -> Result<(View, Selected)> {
-    let (Selected { query, columns }, mut literals) =
+pub(super) fn stored_query(binder: &mut Binder<'_>, node: &Node) -> Result<(View, BoundSelect)> {
+    let (BoundSelect { query, columns }, mut literals) =
         bind_definition(binder, |binder| binder.inner_select(node, true))?;
     check_named_tables(binder)?;
     binder.dependencies.additions |= query.additions();
     // The view's list of tables records the relations that literals name.
     literals.retain(|_, values| values.iter().all(|(ty, _)| *ty != TypeId::REGCLASS));
-    let (tables, types) = (seen_tables(binder, &query), user_type::seen_types(binder));
-    Ok((View { text: view_text(binder, &literals)?, tables, types }, Selected { query, columns }))
+    let (tables, types) = (seen_tables(binder, &query), user_type::seen_types(binder.resolver()));
+    Ok((
+        View { text: view_text(binder, &literals)?, tables, types },
+        BoundSelect { query, columns },
+    ))
 }
 
 /// The query of the statement that was bound.
-fn view_text(binder: &mut Binder<'_>, literals: &Literals) -> Result<String> {
+fn view_text(binder: &mut Binder<'_>, literals: &DefinitionLiterals) -> Result<String> {
     let calls = std::mem::take(&mut binder.routines.written);
-    let statement = with_schemas_and(binder, &calls, literals)?;
+    let statement = with_schemas_and(&binder.context, &mut binder.definition, &calls, literals)?;
     let query = match &statement {
         Node::ViewStmt(create) => inner(create.query.as_deref()),
         Node::CreateTableAsStmt(create) => inner(create.query.as_deref()),
@@ -144,46 +154,57 @@ fn view_text(binder: &mut Binder<'_>, literals: &Literals) -> Result<String> {
 
 /// The bound statement with every table name qualified, because unqualified names could resolve
 /// differently when it is parsed again.
-pub(super) fn with_schemas(binder: &mut Binder<'_>) -> Result<Node> {
-    with_schemas_and(binder, &Map::new(), &Map::new())
+pub(super) fn with_schemas(context: &BindContext<'_>, definition: &mut Definition) -> Result<Node> {
+    with_schemas_and(context, definition, &Map::new(), &Map::new())
 }
 
 /// Also qualifies the names of these calls, by the OIDs of their routines, and writes the values of literals.
 fn with_schemas_and(
-    binder: &mut Binder<'_>,
+    context: &BindContext<'_>,
+    definition: &mut Definition,
     calls: &Map<i32, (usize, u32)>,
-    literals: &Literals,
+    literals: &DefinitionLiterals,
 ) -> Result<Node> {
-    let mut editor = Editor::new(binder.text)?;
-    write_literals(&mut editor, literals, binder.context.eval)?;
-    for (at, schema) in std::mem::take(&mut binder.unqualified) {
+    let mut editor = Editor::new(context.text)?;
+    write_literals(&mut editor, literals, context.eval)?;
+    for (at, schema) in std::mem::take(&mut definition.unqualified) {
         editor.insert(at, format!("{}.", quoted(&schema)));
     }
     for (location, (parts, oid)) in calls {
         // A call with special syntax has no name in the text.
-        let tokens = editor.name_at(*location, *parts).filter(|it| editor.word(it.end) == "(");
-        if let Some((tokens, routine)) = tokens.zip(binder.context.catalog.routine(*oid)) {
+        let tokens = editor.name_at(*location, *parts).filter(|span| editor.word(span.end) == "(");
+        if let Some((tokens, routine)) = tokens.zip(context.catalog.routine(*oid)) {
             editor.replace(tokens, format!(" {KEPT_ROUTINES}.\"{oid}\".{}", quoted(&routine.name)));
         }
     }
     let statement = phantom_parser::parse(&editor.finish())?.into_iter().next();
-    statement.map(|it| it.node).ok_or_else(|| Error::internal("rewritten view is empty"))
+    statement
+        .map(|statement| statement.node)
+        .ok_or_else(|| Error::internal("rewritten view is empty"))
 }
 
 /// The tables that a query reads, with the columns that it uses.
 fn seen_tables(binder: &mut Binder<'_>, query: &Query) -> Vec<ViewTable> {
     // The bound query lacks what EXISTS ignores, but the text still names it.
-    let mut used =
-        binder.first_use.keys().map(|(_, relation, attnum)| (*relation, *attnum)).collect();
+    let mut used = binder
+        .range_table
+        .first_use
+        .keys()
+        .map(|(_, relation, attnum)| (*relation, *attnum))
+        .collect();
     columns_of(query, &mut used);
     let used: Set<(u32, u16)> = used
         .into_iter()
         .filter_map(|(relation, attnum)| {
-            let named = binder.relations.get(usize::from(relation)).map(|it| (it.table, attnum));
+            let named = binder
+                .range_table
+                .tables
+                .get(usize::from(relation))
+                .map(|relation| (relation.table, attnum));
             named.or_else(|| binder.routines.table_columns.get(&(relation, attnum)).copied())
         })
         .collect();
-    let mut tables = std::mem::take(&mut binder.read);
+    let mut tables = std::mem::take(&mut binder.definition.tables);
     for table in &mut tables {
         let columns = used.iter().filter(|(oid, attnum)| *oid == table.oid && *attnum != ROW_KEY);
         table.used.extend(columns.map(|(_, attnum)| *attnum));
@@ -197,7 +218,7 @@ fn seen_tables(binder: &mut Binder<'_>, query: &Query) -> Vec<ViewTable> {
 ///
 /// # Errors
 /// `42P16` if it does not.
-fn check_columns(binder: &Binder<'_>, old: &[Column], new: &[Column]) -> Result<()> {
+fn check_columns(resolver: Resolver<'_>, old: &[Column], new: &[Column]) -> Result<()> {
     let refused = |message: String| Error::new(sqlstate::INVALID_TABLE_DEFINITION, message);
     if new.len() < old.len() {
         return Err(refused("cannot drop columns from view".to_owned()));
@@ -214,8 +235,8 @@ fn check_columns(binder: &Binder<'_>, old: &[Column], new: &[Column]) -> Result<
         let loses_domain = old.domain.is_some() && old.domain != new.domain;
         if loses_domain || (old.ty, old.typmod) != (new.ty, new.typmod) {
             let shown = |column: &Column| match column.domain {
-                Some(domain) => binder.type_name(phantom_types::TypeId(domain)),
-                None => binder.called_with(column.ty, column.typmod),
+                Some(domain) => resolver.type_name(phantom_types::TypeId(domain)),
+                None => resolver.type_name_with_modifier(column.ty, column.typmod),
             };
             let types = format!("from {} to {}", shown(old), shown(new));
             let message =

@@ -1,4 +1,5 @@
-//! Has the clauses that sort or group work on sort keys. Groups need them only under a nondeterministic collation.
+//! Rewrites the clauses that sort or group, so that they compare sort keys. Grouping needs those only under a
+//! nondeterministic collation.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::Collation;
@@ -11,41 +12,54 @@ use phantom_text::collator::Collator;
 
 use super::operations::nondeterministic;
 use super::{collator_of, common, has_own_order, is_collatable, is_extreme, resolved};
-use crate::bind::Binder;
 use crate::bind::calls::builtin::aggregates;
+use crate::bind::expr::collation::CollationPass;
 use crate::bind::scope::RangeColumn;
+use crate::bind::{BindContext, RangeTable};
 
-fn collator(binder: &mut Binder<'_>, value: &mut Expr) -> Result<Option<&'static Collator>> {
-    check_row(binder, value)?;
-    let collation = common(binder, [&mut *value])?;
-    Ok(collator_of(value.ty, resolved(binder, collation)))
+fn collator(
+    collations: &mut CollationPass<'_>,
+    value: &mut Expr,
+) -> Result<Option<&'static Collator>> {
+    check_row(collations.context, collations.range_table, value)?;
+    let collation = common(collations, [&mut *value])?;
+    Ok(collator_of(value.ty, resolved(collations.context, collation)))
 }
 
 /// A collation among the fields of a row value that orders otherwise than that of the database.
-pub(in crate::bind) fn of_fields(binder: &Binder<'_>, value: &Expr) -> Option<Collation> {
-    let collation_of = |it: &Expr| match it.kind {
+pub(crate) fn of_fields(
+    context: &BindContext<'_>,
+    range_table: &RangeTable,
+    value: &Expr,
+) -> Option<Collation> {
+    let collation_of = |expr: &Expr| match expr.kind {
         ExprKind::Collate(collate, _) => Some(collate.collation),
         ExprKind::Column { relation, attnum } => {
-            Some(binder.ranges.get(&relation)?.columns.get(usize::from(attnum) - 1)?.collation)
+            Some(range_table.column(relation, attnum)?.collation)
         }
         _ => None,
     };
     let mut found = None;
     if value.ty.has_rows() {
-        value.any(&mut |it| {
-            found = collation_of(it).filter(|own| has_own_order(binder.context.catalog, *own));
+        value.any(&mut |node| {
+            found = collation_of(node).filter(|own| has_own_order(context.catalog, *own));
             found.is_some()
         });
     }
     found
 }
 
-/// Refuses to compare such a row from a subquery or an array, or to select a text from it. Its column keeps only one collation.
-pub(super) fn check_returned_rows(binder: &Binder<'_>, expr: &Expr) -> Result<()> {
+/// Refuses to compare a row with collated fields, or to select a text from it, if it comes from a subquery or an
+/// array. A column has only one collation.
+pub(super) fn check_returned_rows(
+    context: &BindContext<'_>,
+    range_table: &RangeTable,
+    expr: &Expr,
+) -> Result<()> {
     let mut has_row = false;
-    expr.for_each_operand(&mut |it| {
-        has_row |= (it.ty.is_array() || matches!(it.kind, ExprKind::Column { .. }))
-            && of_fields(binder, it).is_some();
+    expr.for_each_operand(&mut |operand| {
+        has_row |= (operand.ty.is_array() || matches!(operand.kind, ExprKind::Column { .. }))
+            && of_fields(context, range_table, operand).is_some();
     });
     let is_field = matches!(expr.kind, ExprKind::Call(ROW_FIELD, _)) && is_collatable(expr.ty);
     if has_row && (is_field || super::compares(expr).is_some()) {
@@ -57,9 +71,9 @@ pub(super) fn check_returned_rows(binder: &Binder<'_>, expr: &Expr) -> Result<()
     Ok(())
 }
 
-/// Refuses to sort by such a row. Its sort key would ignore the collations.
-fn check_row(binder: &Binder<'_>, value: &Expr) -> Result<()> {
-    if of_fields(binder, value).is_some() {
+/// Refuses to sort by a row with collated fields. Its sort key would ignore the collations.
+fn check_row(context: &BindContext<'_>, range_table: &RangeTable, value: &Expr) -> Result<()> {
+    if of_fields(context, range_table, value).is_some() {
         return Err(Error::unsupported(
             "sorting or grouping by a row whose fields have collations",
         )
@@ -69,28 +83,29 @@ fn check_row(binder: &Binder<'_>, value: &Expr) -> Result<()> {
 }
 
 /// Adapts ORDER BY and DISTINCT. A visible target gets a hidden one for its sort key, unless it must be evaluated
-/// only once. Returns the positions of those others, which then hold their keys.
-pub(in crate::bind) fn adapt_order(
-    binder: &mut Binder<'_>,
+/// only once. Returns the positions of such volatile targets, which are replaced by their sort keys.
+pub(crate) fn adapt_order(
+    context: &BindContext<'_>,
+    range_table: &mut RangeTable,
     query: &mut Query,
     collations: &[Collation],
 ) -> Result<Vec<u16>> {
     if query.distinct
         && query.distinct_on.is_empty()
-        && !collations.iter().all(|it| it.is_deterministic())
+        && !collations.iter().all(|collation| collation.is_deterministic())
     {
         query.distinct_on = (0..).take(query.visible_targets().count()).collect();
     }
     let mut replaced = Vec::new();
     for (at, collation) in (0..).zip(collations) {
-        let is_compared = query.sort.iter().any(|it| it.target == at)
+        let is_compared = query.sort.iter().any(|key| key.target == at)
             || query.distinct_on.contains(&at) && !collation.is_deterministic();
         let target = &mut query.targets[usize::from(at)];
         if is_compared || query.distinct {
-            check_row(binder, &target.expr)?;
+            check_row(context, range_table, &target.expr)?;
         }
         let Some(collator) =
-            collator_of(target.expr.ty, resolved(binder, *collation)).filter(|_| is_compared)
+            collator_of(target.expr.ty, resolved(context, *collation)).filter(|_| is_compared)
         else {
             continue;
         };
@@ -103,26 +118,31 @@ pub(in crate::bind) fn adapt_order(
             target.expr.collate(collator);
             replaced.push(at);
         } else {
-            let mut key = binder.copy(&target.expr)?;
+            let mut key = range_table.copy(&target.expr)?;
             key.collate(collator);
-            let uses = query.sort.iter_mut().map(|it| &mut it.target).chain(&mut query.distinct_on);
-            uses.filter(|it| **it == at).for_each(|it| *it = query.targets.len() as u16);
+            let uses =
+                query.sort.iter_mut().map(|key| &mut key.target).chain(&mut query.distinct_on);
+            uses.filter(|target_at| **target_at == at)
+                .for_each(|target_at| *target_at = query.targets.len() as u16);
             query.targets.push(Target { hidden: true, ..Target::of(key) });
         }
     }
     Ok(replaced)
 }
 
-/// Adapts GROUP BY. A group of different texts shows one of them. `is_plain` says that the query alone reads the keys.
-pub(in crate::bind) fn adapt_groups(
-    binder: &mut Binder<'_>,
+/// Adapts GROUP BY. A group of different texts shows one of them. `is_plain` is false if grouping sets or
+/// set-returning functions read the keys.
+pub(crate) fn adapt_groups(
+    collations: &mut CollationPass<'_>,
     query: &mut Query,
     is_plain: bool,
 ) -> Result<()> {
     let Some(grouping) = &mut query.grouping else { return Ok(()) };
     let mut shown = Vec::new();
     for (at, key) in (0..).zip(&mut grouping.keys) {
-        let Some(collator) = collator(binder, key)?.filter(|it| !it.is_deterministic()) else {
+        let Some(collator) =
+            collator(collations, key)?.filter(|collator| !collator.is_deterministic())
+        else {
             continue;
         };
         if !is_plain || key.is_volatile() {
@@ -160,11 +180,11 @@ fn replace(expr: &mut Expr, old: &ExprKind, new: &ExprKind) {
 }
 
 /// Adapts PARTITION BY and ORDER BY.
-pub(in crate::bind) fn adapt_window(binder: &mut Binder<'_>, window: &mut Window) -> Result<()> {
+pub(crate) fn adapt_window(collations: &mut CollationPass<'_>, window: &mut Window) -> Result<()> {
     let grouped = window.partition.len();
     for (at, key) in window.partition.iter_mut().chain(&mut window.order).enumerate() {
-        if let Some(collator) =
-            collator(binder, key)?.filter(|it| at >= grouped || !it.is_deterministic())
+        if let Some(collator) = collator(collations, key)?
+            .filter(|collator| at >= grouped || !collator.is_deterministic())
         {
             key.collate(collator);
         }
@@ -173,14 +193,14 @@ pub(in crate::bind) fn adapt_window(binder: &mut Binder<'_>, window: &mut Window
 }
 
 /// Adapts the argument of `min` or `max`. Returns whether the result is a sort key.
-pub(in crate::bind) fn adapt_extreme(
-    binder: &mut Binder<'_>,
+pub(crate) fn adapt_extreme(
+    collations: &mut CollationPass<'_>,
     procedure: u32,
     arguments: &mut [Expr],
     is_ordered: bool,
 ) -> Result<bool> {
     let ([argument], true) = (arguments, is_extreme(procedure)) else { return Ok(false) };
-    let Some(collator) = collator(binder, argument)? else { return Ok(false) };
+    let Some(collator) = collator(collations, argument)? else { return Ok(false) };
     if is_ordered && !collator.is_deterministic() {
         // PostgreSQL returns the last of equal texts, and sort keys would choose by bytes.
         return Err(nondeterministic("min and max with ORDER BY"));
@@ -190,29 +210,31 @@ pub(in crate::bind) fn adapt_extreme(
 }
 
 /// Adapts an aggregate with its ORDER BY and DISTINCT. Returns whether the result is a sort key.
-pub(in crate::bind) fn adapt_aggregate(
-    binder: &mut Binder<'_>,
+pub(crate) fn adapt_aggregate(
+    collations: &mut CollationPass<'_>,
     aggregate: &mut Aggregate,
 ) -> Result<bool> {
     let Aggregate { procedure, arguments, distinct, sort, keys, .. } = aggregate;
     if is_extreme(*procedure) {
-        return adapt_extreme(binder, *procedure, arguments, !sort.is_empty());
+        return adapt_extreme(collations, *procedure, arguments, !sort.is_empty());
     }
     for key in &mut *keys {
-        if let Some(collator) = collator(binder, key)? {
+        if let Some(collator) = collator(collations, key)? {
             key.collate(collator);
         }
     }
     if sort.is_empty() && !*distinct {
         return Ok(false);
     }
-    let collators: Vec<_> =
-        arguments.iter_mut().map(|it| collator(binder, it)).collect::<Result<_>>()?;
+    let collators: Vec<_> = arguments
+        .iter_mut()
+        .map(|argument| collator(collations, argument))
+        .collect::<Result<_>>()?;
 
     // DISTINCT sorts by the arguments, after the keys of ORDER BY.
     if *distinct
         && collators.iter().any(Option::is_some)
-        && listing_aggregates().any(|it| it == *procedure)
+        && listing_aggregates().any(|oid| oid == *procedure)
     {
         let ascending = |target| SortKey { target, descending: false, nulls_first: false };
         sort.extend((0..).take(arguments.len()).map(ascending));
@@ -220,11 +242,11 @@ pub(in crate::bind) fn adapt_aggregate(
     for (at, collator) in collators.into_iter().enumerate() {
         let Some(collator) = collator else { continue };
         if *distinct && !collator.is_deterministic() {
-            if aggregates("count").all(|it| it.oid != *procedure) {
+            if aggregates("count").all(|signature| signature.oid != *procedure) {
                 return Err(nondeterministic("DISTINCT in an aggregate other than count"));
             }
             arguments[at].collate(collator);
-        } else if let Some(by) = sort.iter_mut().find(|it| usize::from(it.target) == at) {
+        } else if let Some(by) = sort.iter_mut().find(|key| usize::from(key.target) == at) {
             if arguments[at].is_volatile() {
                 let error = Error::unsupported(
                     "sorting the volatile argument of an aggregate by a language",
@@ -233,7 +255,7 @@ pub(in crate::bind) fn adapt_aggregate(
                     error.with_hint("Compute the argument in a subquery, or use COLLATE \"C\".")
                 );
             }
-            let mut key = binder.copy(&arguments[at])?;
+            let mut key = collations.range_table.copy(&arguments[at])?;
             key.collate(collator);
             by.target = (arguments.len() + keys.len()) as u16;
             keys.push(key);
@@ -243,7 +265,7 @@ pub(in crate::bind) fn adapt_aggregate(
 }
 
 /// The collation of a column of a set operation.
-pub(in crate::bind) fn of_set_column(left: Collation, right: Collation) -> Result<Collation> {
+pub(crate) fn of_set_column(left: Collation, right: Collation) -> Result<Collation> {
     match (left.is_default(), right.is_default()) {
         (_, true) => Ok(left),
         (true, false) => Ok(right),
@@ -261,8 +283,8 @@ pub(in crate::bind) fn of_set_column(left: Collation, right: Collation) -> Resul
 }
 
 /// Refuses a set operation that compares its rows under a nondeterministic collation.
-pub(in crate::bind) fn check_compared(operation: &str, columns: &[RangeColumn]) -> Result<()> {
-    if columns.iter().all(|it| it.collation.is_deterministic()) {
+pub(crate) fn check_compared(operation: &str, columns: &[RangeColumn]) -> Result<()> {
+    if columns.iter().all(|column| column.collation.is_deterministic()) {
         Ok(())
     } else {
         Err(nondeterministic(operation))
@@ -270,16 +292,16 @@ pub(in crate::bind) fn check_compared(operation: &str, columns: &[RangeColumn]) 
 }
 
 /// Gives each set-returning call, and its only column, the collation of the call's arguments.
-pub(in crate::bind) fn pass_to_columns(
-    binder: &mut Binder<'_>,
+pub(crate) fn pass_to_columns(
+    collations: &mut CollationPass<'_>,
     calls: &mut [SetCall],
     columns: &mut [RangeColumn],
 ) {
     let mut at = 0;
     for call in calls {
         // A conflict was reported when the call was bound.
-        let collation = common(binder, &mut call.arguments).unwrap_or(Collation::Default);
-        super::operations::adapt_set_call(call, resolved(binder, collation).ctype());
+        let collation = common(collations, &mut call.arguments).unwrap_or(Collation::Default);
+        super::operations::adapt_set_call(call, resolved(collations.context, collation).ctype());
         if let ([ty], Some(column)) = (&call.types[..], columns.get_mut(at))
             && is_collatable(*ty)
             && column.collation.is_default()

@@ -10,7 +10,7 @@
 //! on sort keys (`operations`), as `clauses` does for sorts and groups. COLLATE stays in the bound tree for GROUP BY,
 //! DISTINCT and ORDER BY, until `strip` removes it.
 
-pub(in crate::bind) mod clauses;
+pub(crate) mod clauses;
 mod names;
 mod operations;
 
@@ -25,7 +25,16 @@ use phantom_text::collator::Collator;
 use phantom_types::{FIRST_USER_OID, TypeId};
 
 use crate::bind::calls::builtin;
-use crate::bind::{Binder, strings_of};
+use crate::bind::stored::domain_rules::cast_target;
+use crate::bind::{BindContext, Binder, QueryLevel, RangeTable, TypedExpr, strings_of};
+
+/// The parts of a binder that assign collations. As in PostgreSQL, that is a pass over bound expressions.
+pub struct CollationPass<'b> {
+    context: &'b BindContext<'b>,
+    /// The query whose aggregates the expressions refer to.
+    level: &'b mut QueryLevel,
+    range_table: &'b mut RangeTable,
+}
 
 /// How an expression's collation is derived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,18 +75,14 @@ pub fn is_collatable(ty: TypeId) -> bool {
 }
 
 /// Replaces `Default` with the definition of the database's collation.
-pub fn resolved(binder: &Binder<'_>, collation: Collation) -> Collation {
-    if collation == Collation::Default {
-        binder.context.catalog.database().collation
-    } else {
-        collation
-    }
+pub fn resolved(context: &BindContext<'_>, collation: Collation) -> Collation {
+    if collation == Collation::Default { context.catalog.database().collation } else { collation }
 }
 
 /// The collation that a new column of a type stores if it has no COLLATE.
-pub fn of_new_column(binder: &Binder<'_>, ty: TypeId) -> Collation {
+pub fn of_new_column(context: &BindContext<'_>, ty: TypeId) -> Collation {
     if of_type(ty) == Some(Collation::Default) {
-        resolved(binder, Collation::Default)
+        resolved(context, Collation::Default)
     } else {
         Collation::Default
     }
@@ -92,14 +97,14 @@ fn collator_of(ty: TypeId, collation: Collation) -> Option<&'static Collator> {
 }
 
 /// Assigns collations to expressions, and returns the one that they have together.
-pub(in crate::bind) fn common<'e>(
-    binder: &mut Binder<'_>,
+pub(crate) fn common<'e>(
+    collations: &mut CollationPass<'_>,
     exprs: impl IntoIterator<Item = &'e mut Expr>,
 ) -> Result<Collation> {
     let mut common = Derivation::None;
     for expr in exprs {
-        let derived = binder.assign(expr)?;
-        common = binder.met(common, derived)?;
+        let derived = collations.assign(expr)?;
+        common = collations.context.met(common, derived)?;
     }
     Ok(common.collation())
 }
@@ -111,9 +116,9 @@ pub(super) fn name_for(binder: &mut Binder<'_>, mut value: Expr) -> Result<Expr>
             format!("collations are not supported by type {}", binder.type_name(value.ty));
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
     }
-    let collation = match binder.assign(&mut value)? {
-        Derivation::Implicit(it, _) if value.ty != TypeId::UNKNOWN => it,
-        Derivation::Explicit(it, _) => it,
+    let collation = match binder.collations().assign(&mut value)? {
+        Derivation::Implicit(collation, _) if value.ty != TypeId::UNKNOWN => collation,
+        Derivation::Explicit(collation, _) => collation,
         _ => return Ok(Expr::null(TypeId::TEXT)),
     };
     let mut name =
@@ -125,7 +130,7 @@ pub(super) fn name_for(binder: &mut Binder<'_>, mut value: Expr) -> Result<Expr>
 }
 
 /// Gives a value an implicit collation.
-pub(in crate::bind) fn implicit(value: Expr, collation: Collation) -> Expr {
+pub(crate) fn implicit(value: Expr, collation: Collation) -> Expr {
     let Expr { ty, typmod, .. } = value;
     Expr {
         kind: ExprKind::Collate(Collate { collation, location: None }, Box::new(value)),
@@ -134,14 +139,24 @@ pub(in crate::bind) fn implicit(value: Expr, collation: Collation) -> Expr {
     }
 }
 
+/// Gives the value of a subquery the collation of the subquery's column, unless its type has that anyway.
+pub(super) fn of_subquery(context: &BindContext<'_>, value: Expr, column: Collation) -> Expr {
+    match of_type(value.ty) {
+        Some(of_type) if resolved(context, of_type) != resolved(context, column) => {
+            implicit(value, column)
+        }
+        _ => value,
+    }
+}
+
 /// Whether a collation orders otherwise than that of the database.
-pub(in crate::bind) fn has_own_order(catalog: &CatalogSnapshot, collation: Collation) -> bool {
+pub(crate) fn has_own_order(catalog: &CatalogSnapshot, collation: Collation) -> bool {
     !collation.is_default() && collation.collator() != catalog.database().collation.collator()
 }
 
 /// The collation that a call gives to the parameters and variables of a routine.
-pub(in crate::bind) fn of_call<'e>(
-    binder: &mut Binder<'_>,
+pub(crate) fn of_call<'e>(
+    collations: &mut CollationPass<'_>,
 
     arguments: impl Iterator<Item = (TypeId, &'e Expr)>,
 ) -> Result<Collation> {
@@ -151,22 +166,23 @@ pub(in crate::bind) fn of_call<'e>(
         has_name |= declared == TypeId::NAME && value.ty == TypeId::UNKNOWN;
         texts.extend(is_collatable(value.ty).then(|| value.clone()));
     }
-    let found = common(binder, &mut texts)?;
+    let found = common(collations, &mut texts)?;
     Ok(if has_name && found.is_default() { Collation::C } else { found })
 }
 
 /// The collation, other than the default, of a field of a row.
-pub(in crate::bind) fn of_field(
+pub(crate) fn of_field(
     catalog: &CatalogSnapshot,
     field: &phantom_statement::ResultColumn,
 ) -> Option<Collation> {
-    let source = catalog.table_by_oid(field.table).and_then(|it| it.column(field.attnum));
-    Some(source.map_or(field.collation, |it| it.collation)).filter(|it| !it.is_default())
+    let source = catalog.table_by_oid(field.table).and_then(|table| table.column(field.attnum));
+    Some(source.map_or(field.collation, |column| column.collation))
+        .filter(|collation| !collation.is_default())
 }
 
 /// Gives a value the collation of the expressions that it is computed from elsewhere.
-pub(in crate::bind) fn inherit<'e>(
-    binder: &mut Binder<'_>,
+pub(crate) fn inherit<'e>(
+    collations: &mut CollationPass<'_>,
     value: Expr,
     sources: impl IntoIterator<Item = &'e mut Expr>,
 ) -> Expr {
@@ -174,8 +190,9 @@ pub(in crate::bind) fn inherit<'e>(
         return value;
     }
     // A conflict is reported where the sources stand.
-    let met =
-        |before, source| binder.assign(source).and_then(|derived| binder.met(before, derived));
+    let met = |before, source| {
+        collations.assign(source).and_then(|derived| collations.context.met(before, derived))
+    };
     let collate = match sources.into_iter().try_fold(Derivation::None, met) {
         Ok(Derivation::Explicit(collation, at)) => Collate { collation, location: Some(at) },
         Ok(Derivation::Implicit(collation, _)) if !collation.is_default() => {
@@ -187,41 +204,19 @@ pub(in crate::bind) fn inherit<'e>(
     Expr { kind: ExprKind::Collate(collate, Box::new(value)), ty, typmod }
 }
 
-impl Binder<'_> {
-    /// Binds `operand COLLATE name`. An untyped operand is coerced later, beneath the COLLATE.
-    pub(in crate::bind) fn collate(&mut self, clause: &protobuf::CollateClause) -> Result<Expr> {
-        let of = self.child(clause.arg.as_deref())?;
-        if !is_collatable(of.ty) {
-            let message = format!("collations are not supported by type {}", self.type_name(of.ty));
-            return Err(self.error(sqlstate::DATATYPE_MISMATCH, clause.location, message));
-        }
-        let collation = self.collation_named(clause)?;
-        names::note_schema(self, clause, collation);
-        let (ty, typmod) = (of.ty, of.typmod);
-        let collate = Collate { collation, location: Some(clause.location) };
-        Ok(Expr { kind: ExprKind::Collate(collate, Box::new(of)), ty, typmod })
-    }
-
-    /// The collation that a COLLATE names.
-    pub fn collation_named(&mut self, clause: &protobuf::CollateClause) -> Result<Collation> {
-        let found = named(self, &strings_of(&clause.collname));
-        self.at(clause.location, found)
-    }
-
+impl CollationPass<'_> {
     /// Binds the subject of a CASE, whose collation counts as implicit in the comparisons.
     ///
     /// # Errors
     /// `42P21` if the subject has conflicting explicit collations.
-    pub(super) fn case_subject(&mut self, mut subject: Expr) -> Result<Expr> {
-        let collation = match self.assign(&mut subject)? {
+    pub(super) fn case_subject(&mut self, mut subject: TypedExpr) -> Result<TypedExpr> {
+        let collation = match self.assign(&mut subject.expr)? {
             Derivation::None | Derivation::Implicit(..) => return Ok(subject),
             Derivation::Explicit(collation, _) => collation,
             // As in PostgreSQL, the compared value then decides.
             Derivation::Conflict(..) => Collation::Default,
         };
-        let (ty, typmod) = (subject.ty, subject.typmod);
-        let collate = Collate { collation, location: None };
-        Ok(Expr { kind: ExprKind::Collate(collate, Box::new(subject)), ty, typmod })
+        Ok(subject.map(|subject| implicit(subject, collation)))
     }
 
     /// Assigns collations to each expression independently.
@@ -237,7 +232,7 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// As `assign_each`.
-    pub(in crate::bind) fn settle_collations(&mut self, expr: &mut Expr) -> Result<Collation> {
+    pub(crate) fn settle_collations(&mut self, expr: &mut Expr) -> Result<Collation> {
         let derived = self.assign(expr)?;
         strip_from(expr);
         Ok(derived.collation())
@@ -247,7 +242,7 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// `42P21`, also for a sort or group key with conflicting implicit collations.
-    pub(in crate::bind) fn assign_targets(
+    pub(crate) fn assign_targets(
         &mut self,
         targets: &mut [Target],
         (sort, distinct): (&[SortKey], bool),
@@ -260,33 +255,22 @@ impl Binder<'_> {
                 || group.contains(&target.expr);
             let derived = self.assign(&mut target.expr)?;
             if is_sorted {
-                self.check_sorted(derived)?;
+                self.context.check_sorted(derived)?;
             }
             collations.push(derived.collation());
         }
         for key in group {
             let derived = self.assign(key)?;
-            self.check_sorted(derived)?;
+            self.context.check_sorted(derived)?;
         }
         Ok(collations)
-    }
-
-    fn check_sorted(&self, derived: Derivation) -> Result<()> {
-        let Derivation::Conflict(first, second, place) = derived else { return Ok(()) };
-        let message = format!(
-            "collation mismatch between implicit collations \"{}\" and \"{}\"",
-            first.name(),
-            second.name()
-        );
-        let hint = "You can choose the collation by applying the COLLATE clause to one or both expressions.";
-        Err(self.error(sqlstate::COLLATION_MISMATCH, place, message).with_hint(hint))
     }
 
     /// Assigns collations to join conditions.
     ///
     /// # Errors
     /// As `assign_each`.
-    pub(in crate::bind) fn assign_joins(&mut self, trees: &mut [JoinTree]) -> Result<()> {
+    pub(crate) fn assign_joins(&mut self, trees: &mut [JoinTree]) -> Result<()> {
         for tree in trees {
             if let JoinTree::Join { left, right, on, .. } = tree {
                 self.assign_joins(std::slice::from_mut(left))?;
@@ -308,18 +292,17 @@ impl Binder<'_> {
             }
             ExprKind::Column { relation, attnum } => {
                 let (relation, attnum) = (*relation, *attnum);
-                let columns = self.ranges.get(&relation).map(|range| &range.columns);
-                let column = columns.and_then(|columns| columns.get(usize::from(attnum) - 1));
+                let column = self.range_table.column(relation, attnum);
                 let collation = column.map_or(Collation::Default, |column| column.collation);
                 // The texts of the system catalogs sort by bytes in every database.
                 let is_of_system = of_type(expr.ty) == Some(Collation::C)
-                    || column.is_some_and(|it| (1..FIRST_USER_OID).contains(&it.origin.0));
-                let collation = match resolved(self, collation) {
+                    || column.is_some_and(|column| (1..FIRST_USER_OID).contains(&column.origin.0));
+                let collation = match resolved(self.context, collation) {
                     own if own != collation && is_of_system => Collation::C,
                     Collation::Default if expr.ty == TypeId::NAME => Collation::C,
                     own => own,
                 };
-                let place = self.used_at(relation, attnum);
+                let place = self.range_table.used_at(relation, attnum);
                 let derived = Derivation::Implicit(collation, place);
                 return Ok(if is_collatable(expr.ty) { derived } else { Derivation::None });
             }
@@ -328,13 +311,12 @@ impl Binder<'_> {
             ExprKind::Subquery(subquery) => {
                 let outer = subquery.nested.outer.iter_mut().map(|outer| &mut outer.value);
                 self.assign_each(outer)?;
-                self.subquery_collations
-                    .get(&subquery.number)
-                    .map_or(Derivation::None, |it| Derivation::Implicit(*it, -1))
+                Derivation::None
             }
             _ => {
                 let inputs = self.assign_operands(expr)?;
-                of_domain_cast(self, expr).map_or(inputs, |it| Derivation::Implicit(it, -1))
+                of_domain_cast(self.context, expr)
+                    .map_or(inputs, |collation| Derivation::Implicit(collation, -1))
             }
         };
         if let Derivation::Conflict(..) = inputs
@@ -342,11 +324,13 @@ impl Binder<'_> {
         {
             return Err(indeterminate(what));
         }
-        clauses::check_returned_rows(self, expr)?;
-        operations::adapt(expr, resolved(self, inputs.collation()))?;
+        clauses::check_returned_rows(self.context, self.range_table, expr)?;
+        operations::adapt(expr, resolved(self.context, inputs.collation()))?;
         Ok(match (of_type(expr.ty), inputs) {
             (None, _) => Derivation::None,
-            (Some(of_type), Derivation::None) => Derivation::Implicit(resolved(self, of_type), -1),
+            (Some(of_type), Derivation::None) => {
+                Derivation::Implicit(resolved(self.context, of_type), -1)
+            }
             (Some(_), inputs) => inputs,
         })
     }
@@ -356,7 +340,7 @@ impl Binder<'_> {
         let mut inputs = Ok(Derivation::None);
         expr.for_each_operand_mut(&mut |operand| {
             if let Ok(before) = inputs {
-                inputs = self.assign(operand).and_then(|derived| self.met(before, derived));
+                inputs = self.assign(operand).and_then(|derived| self.context.met(before, derived));
             }
         });
         inputs
@@ -384,16 +368,29 @@ impl Binder<'_> {
         for (at, argument) in arguments.iter_mut().enumerate() {
             let derived = self.assign(argument)?;
             if *distinct || sort.iter().any(|key| usize::from(key.target) == at) {
-                self.check_sorted(derived)?;
+                self.context.check_sorted(derived)?;
             }
-            inputs = self.met(inputs, derived)?;
+            inputs = self.context.met(inputs, derived)?;
         }
         for key in keys {
             let derived = self.assign(key)?;
-            self.check_sorted(derived)?;
+            self.context.check_sorted(derived)?;
         }
         self.assign_each(filter)?;
         Ok(inputs)
+    }
+}
+
+impl BindContext<'_> {
+    fn check_sorted(&self, derived: Derivation) -> Result<()> {
+        let Derivation::Conflict(first, second, place) = derived else { return Ok(()) };
+        let message = format!(
+            "collation mismatch between implicit collations \"{}\" and \"{}\"",
+            first.name(),
+            second.name()
+        );
+        let hint = "You can choose the collation by applying the COLLATE clause to one or both expressions.";
+        Err(self.error(sqlstate::COLLATION_MISMATCH, place, message).with_hint(hint))
     }
 
     /// Combines the derivations of two operands.
@@ -423,13 +420,41 @@ impl Binder<'_> {
     }
 }
 
+impl Binder<'_> {
+    /// The parts that assign collations.
+    pub fn collations(&mut self) -> CollationPass<'_> {
+        CollationPass {
+            context: &self.context,
+            level: &mut self.level,
+            range_table: &mut self.range_table,
+        }
+    }
+
+    /// Binds `operand COLLATE name`. An untyped operand is coerced later, beneath the COLLATE.
+    pub(crate) fn collate(&mut self, clause: &protobuf::CollateClause) -> Result<TypedExpr> {
+        let of = self.child(clause.arg.as_deref())?;
+        if !is_collatable(of.ty) {
+            let message = format!("collations are not supported by type {}", self.type_name(of.ty));
+            return Err(self.error(sqlstate::DATATYPE_MISMATCH, clause.location, message));
+        }
+        let collation = self.collation_named(clause)?;
+        names::note_schema(&self.context, &mut self.definition, clause, collation);
+        let (ty, typmod) = (of.ty, of.typmod);
+        let collate = Collate { collation, location: Some(clause.location) };
+        Ok(of.map(|of| Expr { kind: ExprKind::Collate(collate, Box::new(of)), ty, typmod }))
+    }
+
+    /// The collation that a COLLATE names.
+    pub fn collation_named(&mut self, clause: &protobuf::CollateClause) -> Result<Collation> {
+        let found = named(self, &strings_of(&clause.collname));
+        self.at(clause.location, found)
+    }
+}
+
 /// The collation of a cast to a domain that has one of its own.
-pub(in crate::bind) fn of_domain_cast(binder: &Binder<'_>, expr: &Expr) -> Option<Collation> {
-    let ExprKind::Call(catalog::DOMAIN_CAST, arguments) = &expr.kind else { return None };
-    let ExprKind::Const(phantom_types::Datum::Oid(domain)) = arguments.get(1)?.kind else {
-        return None;
-    };
-    Some(binder.context.catalog.domain_column(domain)?.collation).filter(|it| !it.is_default())
+pub(crate) fn of_domain_cast(context: &BindContext<'_>, expr: &Expr) -> Option<Collation> {
+    let collation = context.catalog.domain_column(cast_target(expr)?)?.collation;
+    (!collation.is_default()).then_some(collation)
 }
 
 /// The name of the operation for errors, if the expression needs a collation. LIKE, `||` and most
@@ -464,13 +489,13 @@ fn indeterminate(what: &str) -> Error {
 }
 
 /// Removes COLLATE from a query, once the function variants have been chosen.
-pub(in crate::bind) fn strip(query: &mut Query) {
+pub(crate) fn strip(query: &mut Query) {
     query.for_each_expr_mut(&mut strip_from);
     query.for_each_query_mut(&mut strip);
 }
 
 /// Removes COLLATE from one expression.
-pub(in crate::bind) fn strip_from(expr: &mut Expr) {
+pub(crate) fn strip_from(expr: &mut Expr) {
     while let ExprKind::Collate(_, of) = &mut expr.kind {
         let stand_in = Expr { kind: ExprKind::Previous, ty: of.ty, typmod: of.typmod };
         *expr = std::mem::replace(of, stand_in);

@@ -6,8 +6,9 @@ use phantom_catalog::Collation;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_types::{Datum, FIRST_USER_OID, TypeId};
 
-use crate::bind::Binder;
 use crate::bind::names::qualified;
+use crate::bind::view::Definition;
+use crate::bind::{BindContext, Binder};
 
 /// The collation of a name, which may be qualified.
 ///
@@ -17,9 +18,10 @@ pub fn named(binder: &mut Binder<'_>, words: &[&str]) -> Result<Collation> {
     if let Some(found) = find(binder, words)? {
         return Ok(found);
     }
-    let (schema, name) = qualified(words, binder.database())?;
-    schema.map_or(Ok(()), |it| binder.check_schema(it))?;
-    if let Some(tag) = name.strip_suffix("-x-icu").filter(|it| it.starts_with(char::is_lowercase)) {
+    let (schema, name) = qualified(words, binder.context.database())?;
+    schema.map_or(Ok(()), |schema| binder.context.check_schema(schema))?;
+    if let Some(tag) = name.strip_suffix("-x-icu").filter(|tag| tag.starts_with(char::is_lowercase))
+    {
         let hint = format!("Use CREATE COLLATION \"{name}\" (provider = icu, locale = '{tag}').");
         return Err(Error::unsupported(format!("collation \"{name}\"")).with_hint(hint));
     }
@@ -29,42 +31,53 @@ pub fn named(binder: &mut Binder<'_>, words: &[&str]) -> Result<Collation> {
 
 /// Like `named`, for a collation that need not exist.
 pub fn find(binder: &mut Binder<'_>, words: &[&str]) -> Result<Option<Collation>> {
-    let (schema, name) = qualified(words, binder.database())?;
-    let created = binder.context.catalog.database().collations.iter().map(|it| &it.collation);
-    let all = Collation::built_in().iter().chain(created).filter(|it| it.name() == name);
-    let inside = |schema: &str| all.clone().copied().find(|it| it.schema() == schema);
+    let (schema, name) = qualified(words, binder.context.database())?;
+    let created =
+        binder.context.catalog.database().collations.iter().map(|collation| &collation.collation);
+    let all =
+        Collation::built_in().iter().chain(created).filter(|collation| collation.name() == name);
+    let inside = |schema: &str| all.clone().copied().find(|collation| collation.schema() == schema);
     let found = match schema {
         Some(schema) => inside(schema),
-        None => inside("pg_catalog").or_else(|| binder.path().into_iter().find_map(inside)),
+        None => {
+            inside("pg_catalog").or_else(|| binder.resolver().path().into_iter().find_map(inside))
+        }
     };
     if let Some(found @ Collation::Locale(_)) = found {
         binder.dependencies.follows_catalog |= found.oid() >= FIRST_USER_OID;
     }
-    Ok(found.map(|it| super::resolved(binder, it)))
+    Ok(found.map(|collation| super::resolved(&binder.context, collation)))
 }
 
 /// Has a stored query name a created collation with its schema.
-pub(super) fn note_schema(binder: &mut Binder<'_>, clause: &CollateClause, collation: Collation) {
+pub(super) fn note_schema(
+    context: &BindContext<'_>,
+    definition: &mut Definition,
+    clause: &CollateClause,
+    collation: Collation,
+) {
     if let ([_], Ok(start), FIRST_USER_OID..) =
         (&clause.collname[..], usize::try_from(clause.location), collation.oid())
-        && let Some(rest) = binder.text.get(start + "COLLATE".len()..)
+        && let Some(rest) = context.text.get(start + "COLLATE".len()..)
     {
-        binder
+        definition
             .unqualified
-            .push((binder.text.len() - rest.trim_start().len(), collation.schema().to_owned()));
+            .push((context.text.len() - rest.trim_start().len(), collation.schema().to_owned()));
     }
 }
 
 /// Extends a call of `pg_collation_is_visible`, which knows only the built-in collations, to those of users.
-pub(in crate::bind) fn visibility(binder: &mut Binder<'_>, call: Expr) -> Result<Expr> {
+pub(crate) fn visibility(binder: &mut Binder<'_>, call: Expr) -> Result<Expr> {
     let ExprKind::Call(_, arguments) = &call.kind else { return Ok(call) };
     binder.dependencies.follows_catalog = true;
     let mut whens = Vec::new();
-    for created in binder.context.catalog.database().collations.iter().map(|it| it.collation) {
-        let asked = binder.copy(&arguments[0])?;
+    for created in
+        binder.context.catalog.database().collations.iter().map(|collation| collation.collation)
+    {
+        let asked = binder.range_table.copy(&arguments[0])?;
         let oid = Expr::constant(Datum::Oid(created.oid()), TypeId::OID);
         let is_visible = find(binder, &[created.name()])? == Some(created);
-        whens.push((binder.binary_operator("=", asked, oid, -1)?, Expr::truth(is_visible)));
+        whens.push((binder.operator_by_name("=", asked, oid)?, Expr::truth(is_visible)));
     }
     if whens.is_empty() {
         return Ok(call);

@@ -18,7 +18,8 @@ pub(super) fn adapt(expr: &mut Expr, collation: Collation) -> Result<()> {
         ExprKind::AnyOf { procedure, array, .. } => (procedure, Some(&mut **array)),
         _ => return Ok(()),
     };
-    let Some(properties) = catalog::procedure(*procedure).map(|it| &it.properties) else {
+    let Some(properties) = catalog::procedure(*procedure).map(|function| &function.properties)
+    else {
         return Ok(());
     };
     if let (Some(pattern), Some("regular expression")) = (pattern, properties.collated) {
@@ -44,7 +45,7 @@ fn mark_pattern(procedure: u32, pattern: &mut Expr, ctype: Ctype) {
         ExprKind::Const(Datum::Text(text)) => {
             Ctype::split(text).1 != Ctype::Libc
                 || matches!(name_of(procedure), "~" | "!~")
-                    && !["\\", "[:", "(?"].iter().any(|it| text.contains(it))
+                    && !["\\", "[:", "(?"].iter().any(|class| text.contains(class))
         }
         _ => false,
     };
@@ -58,17 +59,18 @@ fn adapt_to_collator(expr: &mut Expr, collation: Collation) -> Result<()> {
     let Some(collator) = collation.collator() else { return Ok(()) };
     let mut has_texts = false;
     let mut has_keys = false;
-    expr.for_each_operand(&mut |it| {
-        has_texts |= collator_of(it.ty, collation).is_some();
-        has_keys |= it.as_sort_key().is_some();
+    expr.for_each_operand(&mut |operand| {
+        has_texts |= collator_of(operand.ty, collation).is_some();
+        has_keys |= operand.as_sort_key().is_some();
     });
     if !has_texts || has_keys {
         return Ok(());
     }
 
     let is_exact = collator.is_deterministic();
-    let on_keys =
-        |expr: &mut Expr, collator| expr.for_each_operand_mut(&mut |it| it.collate(collator));
+    let on_keys = |expr: &mut Expr, collator| {
+        expr.for_each_operand_mut(&mut |operand| operand.collate(collator));
+    };
     match &mut expr.kind {
         ExprKind::Extreme { .. } if !is_exact => {
             return Err(nondeterministic("LEAST and GREATEST"));
@@ -102,7 +104,7 @@ fn adapt_to_collator(expr: &mut Expr, collation: Collation) -> Result<()> {
                 "lower" => map_case(expr, catalog::COLLATED_LOWER, collation),
                 "upper" => map_case(expr, catalog::COLLATED_UPPER, collation),
                 name @ ("initcap" | "casefold")
-                    if collation.locale().is_some_and(|it| it.provider == "i") =>
+                    if collation.locale().is_some_and(|locale| locale.provider == "i") =>
                 {
                     return Err(Error::unsupported(format!("{name} under an ICU collation"))
                         .with_hint("Give its argument COLLATE \"C.utf8\"."));
@@ -117,15 +119,19 @@ fn adapt_to_collator(expr: &mut Expr, collation: Collation) -> Result<()> {
 
 /// The name of a function's operator, or else its own.
 fn name_of(procedure: u32) -> &'static str {
-    let operator = catalog::OPERATORS.iter().find(|it| it.procedure == procedure).map(|it| it.name);
+    let operator = catalog::OPERATORS
+        .iter()
+        .find(|operator| operator.procedure == procedure)
+        .map(|operator| operator.name);
     operator.or_else(|| Some(catalog::signature(procedure)?.name)).unwrap_or_default()
 }
 
 /// libc maps single letters as the plain functions do, in all languages but the Turkic ones.
 fn map_case(expr: &mut Expr, variant: u32, collation: Collation) {
-    let is_icu = collation.locale().is_some_and(|it| it.provider == "i");
+    let is_icu = collation.locale().is_some_and(|locale| locale.provider == "i");
     if let ExprKind::Call(procedure, arguments) = &mut expr.kind
-        && let Some(collator) = collation.collator().filter(|it| is_icu || it.is_turkic())
+        && let Some(collator) =
+            collation.collator().filter(|collator| is_icu || collator.is_turkic())
     {
         *procedure = variant;
         arguments.push(Expr::rules_of(collator));

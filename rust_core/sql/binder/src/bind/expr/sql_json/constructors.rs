@@ -1,7 +1,8 @@
 //! `JSON_OBJECT`, `JSON_ARRAY` and their aggregates. Each collects its values in an array, from which a function writes
 //! the document. The array has `jsonb` if any value does, and that is then the default type of the result.
 
-use pg_query::protobuf::{self, node::Node};
+use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
 use phantom_base::{Result, sqlstate};
 use phantom_ir::bound::Expr;
 use phantom_types::TypeId;
@@ -9,19 +10,16 @@ use phantom_types::TypeId;
 use super::{call, cast, given, part, returned, text, to_json};
 use crate::bind::expr::array::of_elements;
 use crate::bind::routines::expression_of;
-use crate::bind::{Binder, inner};
-
-fn wrapped(node: Node) -> protobuf::Node {
-    protobuf::Node { node: Some(node) }
-}
+use crate::bind::{Binder, inner, word, wrapped};
 
 fn default_type(values: &[Expr]) -> TypeId {
-    let is_binary = |it: &Expr| it.ty.element().unwrap_or(it.ty) == TypeId::JSONB;
+    let is_binary = |expr: &Expr| expr.ty.element().unwrap_or(expr.ty) == TypeId::JSONB;
     if values.iter().any(is_binary) { TypeId::JSONB } else { TypeId::JSON }
 }
 
 fn array_of(binder: &mut Binder<'_>, values: Vec<Expr>, element: TypeId) -> Result<Expr> {
-    let values = values.into_iter().map(|it| cast(binder, it, element)).collect::<Result<_>>()?;
+    let values =
+        values.into_iter().map(|value| cast(binder, value, element)).collect::<Result<_>>()?;
     Ok(of_elements(element.array().expect("JSON has array types"), values))
 }
 
@@ -87,14 +85,20 @@ pub(super) fn array_of_query(
     let mut whole = expression_of("SELECT (SELECT JSON_ARRAYAGG(a) FROM (SELECT) q (a))")?;
     given(fill_in(&mut whole, array));
     let bound = binder.expr(&whole)?;
-    if binder.ranges.values().rfind(|it| it.name == "q").is_some_and(|it| it.columns.len() > 1) {
+    if binder
+        .range_table
+        .entries
+        .values()
+        .rfind(|entry| entry.name == "q")
+        .is_some_and(|entry| entry.columns.len() > 1)
+    {
         return Err(binder.error(
             sqlstate::SYNTAX_ERROR,
             array.location,
             "subquery must return only one column",
         ));
     }
-    Ok(bound)
+    Ok(bound.expr)
 }
 
 /// Puts the query and the clauses into the template of `array_of_query`.
@@ -133,12 +137,13 @@ pub(super) fn aggregated_element(
     let node = inner(value.raw_expr.as_deref());
     let is_row = matches!(node, Some(Node::RowExpr(_))) || binder.whole_row(node).is_some();
     let element = part(binder, value)?;
-    let is_converted = matches!(element.operands()[..], [it] if it.ty.is_array() || it.ty.is_row());
+    let is_converted =
+        matches!(element.operands()[..], [operand] if operand.ty.is_array() || operand.ty.is_row());
     if element.ty == TypeId::JSONB || !(is_row || is_converted) {
         return Ok(element);
     }
     let element = cast(binder, element, TypeId::TEXT)?;
-    let line = binder.binary_operator("||", text("\n "), element, -1)?;
+    let line = binder.operator_by_name("||", text("\n "), element)?;
     cast(binder, line, TypeId::JSON)
 }
 
@@ -150,7 +155,6 @@ fn aggregate(
     function: &str,
     options: &[bool],
 ) -> Result<Expr> {
-    let word = |it: &str| wrapped(Node::String(protobuf::String { sval: it.to_owned() }));
     let values = binder.function_call(&protobuf::FuncCall {
         funcname: vec![word("pg_catalog"), word("array_agg")],
         args: vec![wrapped(argument)],
@@ -161,7 +165,7 @@ fn aggregate(
         ..protobuf::FuncCall::default()
     })?;
     let ty = default_type(std::slice::from_ref(&values));
-    let value = written(binder, function, values, options)?;
+    let value = written(binder, function, values.expr, options)?;
     returned(binder, value, clauses.output.as_ref(), ty)
 }
 

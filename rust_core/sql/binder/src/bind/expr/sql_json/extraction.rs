@@ -14,6 +14,7 @@ use super::{
     assigned, call, cast, document, given, has_format, is_json_type, is_string, part,
     returned_type, text,
 };
+use crate::bind::expr::int4;
 use crate::bind::query::rows::column;
 use crate::bind::scope::{RangeColumn, Scope};
 use crate::bind::{Binder, inner};
@@ -48,7 +49,7 @@ impl Extraction<'_> {
             self.result(binder, self.on_empty, "EMPTY")?,
             self.result(binder, self.on_error, "ERROR")?,
         ];
-        let typmod = Expr::constant(Datum::Int4(self.typmod), TypeId::INT4);
+        let typmod = int4(self.typmod);
         let mut arguments =
             vec![text(self.mode), cast(binder, self.path, TypeId::JSONPATH)?, typmod];
         for result in results {
@@ -95,7 +96,7 @@ fn invalid_behavior(event: &str) -> Error {
 }
 
 fn default_value(binder: &mut Binder<'_>, clause: &JsonBehavior) -> Result<Expr> {
-    let value = binder.without_sets("DEFAULT", |it| it.child(clause.expr.as_deref()))?;
+    let value = binder.without_sets("DEFAULT", |binder| binder.child(clause.expr.as_deref()))?;
     if value.reads_columns() || value.has_subquery() {
         let message = "DEFAULT expression must not contain column references or subqueries";
         return Err(binder.error(sqlstate::DATATYPE_MISMATCH, clause.location, message));
@@ -106,7 +107,7 @@ fn default_value(binder: &mut Binder<'_>, clause: &JsonBehavior) -> Result<Expr>
             binder.unsupported(clause.location, "a volatile DEFAULT of an SQL/JSON function")
         );
     }
-    Ok(value)
+    Ok(value.expr)
 }
 
 fn query_mode(wrapper: JsonWrapper, quotes: JsonQuotes) -> Result<&'static str> {
@@ -135,7 +136,7 @@ fn variables(binder: &mut Binder<'_>, passing: &[protobuf::Node]) -> Result<Expr
     for node in passing.iter().rev() {
         let Some(Node::JsonArgument(argument)) = inner(Some(node)) else { continue };
         let value = part(binder, given(argument.val.as_deref()))?;
-        if matches!(value.operands()[..], [it] if times.contains(&it.ty)) {
+        if matches!(value.operands()[..], [operand] if times.contains(&operand.ty)) {
             return Err(Error::unsupported("PASSING a date or a time")
                 .with_hint("Pass it as text, and apply .datetime() to the variable."));
         }
@@ -151,7 +152,7 @@ pub(super) fn function(binder: &mut Binder<'_>, function: &protobuf::JsonFuncExp
         _ => (query_mode(function.wrapper(), function.quotes())?, TypeId::JSONB),
     };
     let document = document(binder, given(function.context_item.as_deref()), TypeId::JSONB)?;
-    let path = binder.child(function.pathspec.as_deref())?;
+    let path = binder.child(function.pathspec.as_deref())?.expr;
     let mut arguments = vec![document, variables(binder, &function.passing)?];
 
     let (ty, typmod) = returned_type(binder, function.output.as_ref(), default_type)?;
@@ -194,7 +195,7 @@ impl<'n> TableCall<'n> {
         columns: &'n [protobuf::Node],
     ) -> Result<()> {
         self.claim(&path.name)?;
-        let path = binder.child(path.string.as_deref())?;
+        let path = binder.child(path.string.as_deref())?.expr;
         let rows = Extraction { path, on_error: self.on_error, ..Extraction::plain("rows") };
         self.arguments.extend(rows.into_arguments(binder)?);
 
@@ -206,8 +207,8 @@ impl<'n> TableCall<'n> {
                 _ => self.add_column(binder, column)?,
             }
         }
-        for it in nested {
-            self.add_rows(binder, given(it.pathspec.as_deref()), &it.columns)?;
+        for column in nested {
+            self.add_rows(binder, given(column.pathspec.as_deref()), &column.columns)?;
         }
         self.arguments.extend(Extraction::plain("end").into_arguments(binder)?);
         Ok(())
@@ -247,7 +248,7 @@ fn column_extraction<'n>(
         _ => "value",
     };
     let path = match &column.pathspec {
-        Some(path) => binder.child(path.string.as_deref())?,
+        Some(path) => binder.child(path.string.as_deref())?.expr,
         None => text(&format!("$.\"{}\"", column.name.replace('\\', "\\\\").replace('"', "\\\""))),
     };
     Ok(Extraction {
@@ -260,12 +261,12 @@ fn column_extraction<'n>(
     })
 }
 
-pub(in crate::bind) fn json_table(
+pub(crate) fn json_table(
     binder: &mut Binder<'_>,
     table: &protobuf::JsonTable,
 ) -> Result<(JoinTree, Scope)> {
     let around = binder.level.no_aggregates_in.replace("functions in FROM");
-    let bound = binder.looking_back(|binder| {
+    let bound = binder.with_lateral_scope(|binder| {
         let document = document(binder, given(table.context_item.as_deref()), TypeId::JSONB)?;
         let arguments = vec![document, variables(binder, &table.passing)?];
         let mut call = TableCall {
@@ -275,7 +276,7 @@ pub(in crate::bind) fn json_table(
             on_error: table.on_error.as_deref(),
         };
         call.add_rows(binder, given(table.pathspec.as_deref()), &table.columns)?;
-        binder.assign_each(&mut call.arguments)?;
+        binder.collations().assign_each(&mut call.arguments)?;
         Ok(call)
     });
     binder.level.no_aggregates_in = around;
@@ -284,7 +285,7 @@ pub(in crate::bind) fn json_table(
     let call = SetCall {
         procedure: JSON_TABLE,
         arguments,
-        types: columns.iter().map(|it| it.ty).collect(),
+        types: columns.iter().map(|column| column.ty).collect(),
     };
     let unnamed = protobuf::Alias { aliasname: "json_table".to_owned(), colnames: Vec::new() };
     binder.range_of(

@@ -3,19 +3,22 @@
 mod constructors;
 mod extraction;
 
-use pg_query::protobuf::{self, node::Node};
+use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_ir::bound::Expr;
-use phantom_types::{Datum, NO_TYPMOD, TypeId};
+use phantom_parser::words;
+use phantom_types::postgres::CastContext;
+use phantom_types::{NO_TYPMOD, TypeId};
 
-use super::coerce::Context;
-use crate::bind::Binder;
+use super::text;
 use crate::bind::calls::builtin::call_by_name;
-use crate::bind::words;
-pub(in crate::bind) use extraction::json_table;
+use crate::bind::{Binder, Resolver};
+
+pub(crate) use extraction::json_table;
 
 /// The default name of a result column.
-pub(in crate::bind) fn name_of(node: &Node) -> Option<&'static str> {
+pub(crate) fn name_of(node: &Node) -> Option<&'static str> {
     Some(match node {
         Node::JsonObjectConstructor(_) => "json_object",
         Node::JsonArrayConstructor(_) | Node::JsonArrayQueryConstructor(_) => "json_array",
@@ -66,7 +69,7 @@ pub(super) fn bind(binder: &mut Binder<'_>, node: &Node) -> Result<Expr> {
             if is_string(value.ty) || value.ty == TypeId::BYTEA {
                 Ok(value)
             } else {
-                Err(wrong_type(binder, value.ty, "RETURNING clause of JSON_SERIALIZE()"))
+                Err(wrong_type(binder.resolver(), value.ty, "RETURNING clause of JSON_SERIALIZE()"))
             }
         }
         absent => Err(binder.unsupported(super::location_of(absent), words::of(Some(absent)))),
@@ -85,10 +88,6 @@ fn is_json_type(ty: TypeId) -> bool {
     [TypeId::JSON, TypeId::JSONB].contains(&ty)
 }
 
-fn text(text: &str) -> Expr {
-    Expr::constant(Datum::text(text), TypeId::TEXT)
-}
-
 fn call(binder: &mut Binder<'_>, name: &str, arguments: Vec<Expr>) -> Result<Expr> {
     let call = call_by_name(binder, name, arguments, -1)?;
     binder.dependencies.additions |= call.own_additions();
@@ -96,13 +95,13 @@ fn call(binder: &mut Binder<'_>, name: &str, arguments: Vec<Expr>) -> Result<Exp
 }
 
 fn cast(binder: &mut Binder<'_>, value: Expr, ty: TypeId) -> Result<Expr> {
-    binder.coerce(value, ty, NO_TYPMOD, Context::Explicit, -1)
+    binder.cast(value, ty, -1)
 }
 
-fn wrong_type(binder: &Binder<'_>, ty: TypeId, place: &str) -> Error {
+fn wrong_type(resolver: Resolver<'_>, ty: TypeId, place: &str) -> Error {
     Error::new(
         sqlstate::DATATYPE_MISMATCH,
-        format!("cannot use type {} in {place}", binder.type_name(ty)),
+        format!("cannot use type {} in {place}", resolver.type_name(ty)),
     )
 }
 
@@ -110,12 +109,11 @@ fn wrong_type(binder: &Binder<'_>, ty: TypeId, place: &str) -> Error {
 fn has_format(format: Option<&protobuf::JsonFormat>) -> Result<bool> {
     use protobuf::JsonEncoding::{JsEncUtf16, JsEncUtf32};
     match format {
-        Some(it) if matches!(it.encoding(), JsEncUtf16 | JsEncUtf32) => {
+        Some(format) if matches!(format.encoding(), JsEncUtf16 | JsEncUtf32) => {
             Err(Error::unsupported("a JSON encoding other than UTF8"))
         }
-        _ => {
-            Ok(format.is_some_and(|it| it.format_type() == protobuf::JsonFormatType::JsFormatJson))
-        }
+        _ => Ok(format
+            .is_some_and(|format| format.format_type() == protobuf::JsonFormatType::JsFormatJson)),
     }
 }
 
@@ -137,7 +135,7 @@ fn document(binder: &mut Binder<'_>, value: &protobuf::JsonValueExpr, ty: TypeId
 fn operand(binder: &mut Binder<'_>, value: &protobuf::JsonValueExpr) -> Result<Expr> {
     has_format(value.format.as_ref())?;
     let value = binder.child(value.raw_expr.as_deref())?;
-    decoded(binder, value)
+    decoded(binder, value.expr)
 }
 
 /// Converts any value to `json`, unless it is `jsonb`.
@@ -146,7 +144,7 @@ fn to_json(binder: &mut Binder<'_>, node: &protobuf::Node) -> Result<Expr> {
         return Ok(row);
     }
     let value = binder.child(Some(node))?;
-    let value = binder.settle(value, -1)?;
+    let value = binder.settle(value.expr, -1)?;
     if is_json_type(value.ty) { Ok(value) } else { call(binder, "to_json", vec![value]) }
 }
 
@@ -165,7 +163,7 @@ fn returned_type(
     default: TypeId,
 ) -> Result<(TypeId, i32)> {
     let Some(output) = output else { return Ok((default, NO_TYPMOD)) };
-    has_format(output.returning.and_then(|it| it.format).as_ref())?;
+    has_format(output.returning.and_then(|returning| returning.format).as_ref())?;
     binder.resolve_type(given(output.type_name.as_ref()))
 }
 
@@ -187,14 +185,14 @@ fn returned(
 /// Like a cast, but a value that is too long is an error.
 fn assigned(binder: &mut Binder<'_>, value: Expr, ty: TypeId, typmod: i32) -> Result<Expr> {
     let value = cast(binder, value, ty)?;
-    binder.coerce(value, ty, typmod, Context::Assignment, -1)
+    binder.coerce(value, ty, typmod, CastContext::Assignment, -1)
 }
 
 fn is_json(binder: &mut Binder<'_>, test: &protobuf::JsonIsPredicate) -> Result<Expr> {
     let value = binder.child(test.expr.as_deref())?;
-    let value = decoded(binder, value)?;
+    let value = decoded(binder, value.expr)?;
     if !is_string(value.ty) && !is_json_type(value.ty) {
-        return Err(wrong_type(binder, value.ty, "IS JSON predicate"));
+        return Err(wrong_type(binder.resolver(), value.ty, "IS JSON predicate"));
     }
     let kind = match test.item_type() {
         protobuf::JsonValueType::JsTypeObject => "object",

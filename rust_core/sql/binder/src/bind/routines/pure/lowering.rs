@@ -4,30 +4,25 @@ use phantom_base::{Map, Result, SqlState};
 use phantom_catalog::{NEXTVAL, SETVAL};
 use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind, PureOp, depth};
-use phantom_optimizer::simplify::fold;
-use phantom_optimizer::simplify::fold::substitute;
+use phantom_optimizer::simplify::fold::{self, substitute};
 use phantom_statement::routine::program::{Op, Over, Query, Raise, Sql, Target};
 use phantom_statement::routine::{Loaded, Shape};
 use phantom_types::signature::Volatility;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::{DEPTH_MAX, depth_of, not_pure, variable, volatility_of};
-use crate::bind::Binder;
 use crate::bind::calls::builtin::call_by_name;
-use crate::bind::expr::domains::domain_of;
-use crate::bind::expr::{collation, is_null_test};
+use crate::bind::expr::{collation, is_null_test, text};
 use crate::bind::routines::inline::{expression_of, needs_session};
 use crate::bind::routines::rows::RowValue;
 use crate::bind::routines::variables::{VariableValue, Variables};
-use crate::bind::stored::constants::Origin;
+use crate::bind::stored::constants::TextOrigin;
+use crate::bind::stored::domain_rules::cast_target;
+use crate::bind::{Binder, DeclaredType, TypedExpr};
 
 /// The stable functions whose value no fixed settings pin down.
 const OF_STATEMENT: [&str; 6] =
     ["now", "transaction_timestamp", "statement_timestamp", "age", "current_database", "version"];
-
-pub(super) fn text(value: &str) -> Expr {
-    Expr::constant(Datum::text(value), TypeId::TEXT)
-}
 
 /// The hidden variables of a FOR loop.
 #[derive(Clone, Copy)]
@@ -74,10 +69,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             return Err(not_pure());
         }
         let types = loaded.declared.iter().enumerate().map(of_shape).collect::<Result<_>>()?;
-        let domains = (0..loaded.declared.len())
-            .map(|slot| domain_of(binder, loaded.domains.get(&slot)?))
-            .collect();
-        binder.routines.parameter_domains = domains;
+
         let (code, unresolved, loops, blocks) = Default::default();
         Ok(Self {
             binder,
@@ -96,7 +88,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
 
     /// Returns the position at which each instruction of the program begins.
     pub(super) fn lower_all(&mut self) -> Result<Vec<u32>> {
-        self.set_found(Expr::constant(Datum::Bool(false), TypeId::BOOL));
+        self.set_found(Expr::truth(false));
         let mut starts = Vec::new();
         for instruction in &self.loaded.program.code {
             starts.push(self.code.len() as u32);
@@ -167,9 +159,9 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
                 self.code.push(PureOp::Reraise(*self.blocks.get(number).ok_or_else(not_pure)?));
             }
             Op::Try { error, sqlstate, sqlerrm, handlers } => {
-                let each = handlers
-                    .iter()
-                    .flat_map(|it| it.conditions.iter().map(|of| (of.clone(), it.to as u32)));
+                let each = handlers.iter().flat_map(|handler| {
+                    handler.conditions.iter().map(|of| (of.clone(), handler.to as u32))
+                });
                 self.blocks.insert(*error, *sqlstate as u16);
                 self.unresolved.push(self.code.len());
                 self.code.push(PureOp::Try {
@@ -184,18 +176,18 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         Ok(())
     }
 
-    pub(super) fn bind(&mut self, sql: &Sql) -> Result<Expr> {
+    pub(super) fn bind(&mut self, sql: &Sql) -> Result<TypedExpr> {
         self.bind_text(&format!("SELECT {}", sql.text), sql)
     }
 
     /// Binds a SELECT of one value, in the scope of `sql`.
-    fn bind_text(&mut self, select: &str, sql: &Sql) -> Result<Expr> {
+    fn bind_text(&mut self, select: &str, sql: &Sql) -> Result<TypedExpr> {
         let node = expression_of(select)?;
         let variables = self.variables(sql);
         let is_stored = self.loaded.callee.is_stored();
         self.binder.isolated(Some(variables), |binder| {
             if is_stored {
-                binder.origin = Origin::Stored;
+                binder.source.origin = TextOrigin::Stored;
             }
             binder.expr(&node)
         })
@@ -209,7 +201,9 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         ) {
             (Some(value), _) => value.clone(),
             (None, Some((ty, typmod))) => {
-                VariableValue::Scalar(Expr { typmod, ..variable(slot, ty) })
+                let domain = self.loaded.domains.get(&usize::from(slot)).and_then(cast_target);
+                let value = Expr { typmod, ..variable(slot, ty) };
+                VariableValue::Scalar(TypedExpr::new(value, DeclaredType::of_domain(domain)))
             }
             (None, None) => VariableValue::Unassigned,
         };
@@ -228,28 +222,28 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
 
     fn value(&mut self, sql: &Sql, wanted: (TypeId, i32)) -> Result<Expr> {
         let value = self.bind(sql)?;
-        self.converted(value, wanted)
+        self.converted(value.expr, wanted)
     }
 
     /// Converts a value, checks that it is pure, and makes it ready to run.
     pub(super) fn converted(&mut self, value: Expr, (ty, typmod): (TypeId, i32)) -> Result<Expr> {
         let value = self.binder.settle(value, -1)?;
         let mut value = self.binder.assigned_value(value, ty, typmod)?;
-        let name = |it: &Expr| match it.kind {
-            ExprKind::Call(oid, _) => catalog::procedure(oid).map_or("", |it| it.name),
+        let name = |expr: &Expr| match expr.kind {
+            ExprKind::Call(oid, _) => catalog::procedure(oid).map_or("", |function| function.name),
             _ => "",
         };
         // The statement must see these calls before it runs, and a handler could not undo a notification.
-        let has_effects = value.any(&mut |it| match it.kind {
+        let has_effects = value.any(&mut |node| match node.kind {
             ExprKind::Call(oid, _)
                 if oid == NEXTVAL || SETVAL.contains(&oid) || catalog::asks_catalog(oid) =>
             {
                 true
             }
             _ => {
-                phantom_statement::is_asked(it)
-                    || name(it).starts_with("pg_")
-                    || name(it).starts_with("phantom")
+                phantom_statement::is_asked(node)
+                    || name(node).starts_with("pg_")
+                    || name(node).starts_with("phantom")
             }
         });
         if has_effects
@@ -260,13 +254,13 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         {
             return Err(not_pure());
         }
-        self.binder.assign_each([&mut value])?;
+        self.binder.collations().assign_each([&mut value])?;
         collation::strip_from(&mut value);
         // An error is raised only if its expression is reached.
         drop(fold::fold(&mut value, self.binder.context.eval));
         depth::bound_alone(&mut value)?;
-        self.reads_clock |= value.any(&mut |it| {
-            OF_STATEMENT.contains(&name(it)) && volatility_of(it) != Volatility::Immutable
+        self.reads_clock |= value.any(&mut |node| {
+            OF_STATEMENT.contains(&name(node)) && volatility_of(node) != Volatility::Immutable
         });
         self.volatility = match (self.volatility, volatility_of(&value)) {
             (Volatility::Immutable, other) | (_, other @ Volatility::Volatile) => other,
@@ -277,7 +271,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
 
     /// Applies one of the casts of `Loaded::domains` to a converted value, unless that `had` the domain already.
     fn in_domain(&mut self, value: Expr, had: Option<u32>, cast: Option<&Expr>) -> Result<Expr> {
-        let is_needed = |cast: &&Expr| had.is_none() || had != domain_of(self.binder, cast);
+        let is_needed = |cast: &&Expr| had.is_none() || had != cast_target(cast);
         let Some(mut cast) = cast.filter(is_needed).cloned() else { return Ok(value) };
         if depth_of(&cast) > DEPTH_MAX {
             return Err(not_pure());
@@ -288,8 +282,9 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         Ok(cast)
     }
 
-    fn return_value(&mut self, mut value: Expr) -> Result<()> {
-        let had = domain_of(self.binder, &value);
+    fn return_value(&mut self, value: TypedExpr) -> Result<()> {
+        let had = value.declared.domain();
+        let mut value = value.expr;
 
         // The routine's own handlers do not catch a failed conversion of its result. At most this many blocks are open.
         let blocks = self.blocks.len();
@@ -309,8 +304,9 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         Ok(())
     }
 
-    fn assign(&mut self, slot: usize, value: Expr) -> Result<()> {
-        let value = self.binder.settle(value, -1)?;
+    fn assign(&mut self, slot: usize, value: TypedExpr) -> Result<()> {
+        let had = value.declared.domain();
+        let value = self.binder.settle(value.expr, -1)?;
         let declared = &self.loaded.program.variables[slot];
         if self.trigger_variables.contains_key(&slot)
             || self.types[slot].is_none()
@@ -319,7 +315,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             return Err(not_pure());
         }
         let wanted = *self.types[slot].get_or_insert((value.ty, NO_TYPMOD));
-        let had = domain_of(self.binder, &value);
+
         let value = self.converted(value, wanted)?;
         let value = self.in_domain(value, had, self.loaded.domains.get(&slot))?;
         self.code.push(PureOp::Set { slot: slot as u16, value });
@@ -363,7 +359,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
 
     /// `left operator right`, over hidden counters.
     fn counters(&mut self, left: u16, operator: &str, right: Expr) -> Result<Expr> {
-        self.binder.binary_operator(operator, variable(left, TypeId::INT8), right, -1)
+        self.binder.operator_by_name(operator, variable(left, TypeId::INT8), right)
     }
 
     fn start_loop(&mut self, number: usize, over: &Over) -> Result<()> {
@@ -379,7 +375,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
                 ];
                 for (slot, (sql, what)) in slots.iter_mut().zip(bounds) {
                     let value =
-                        sql.map_or(Ok(count(1)), |it| self.value(it, (TypeId::INT4, NO_TYPMOD)))?;
+                        sql.map_or(Ok(count(1)), |sql| self.value(sql, (TypeId::INT4, NO_TYPMOD)))?;
                     let value = self.converted(value, (TypeId::INT8, NO_TYPMOD))?;
                     *slot = self.hidden(value);
                     let message = format!("{what} of FOR loop cannot be null");
@@ -396,7 +392,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             Over::Array { array, slice: 0 } => {
                 let array = self.bind(array)?;
                 let ty = Some(array.ty).filter(|ty| ty.is_array()).ok_or_else(not_pure)?;
-                let array = self.converted(array, (ty, NO_TYPMOD))?;
+                let array = self.converted(array.expr, (ty, NO_TYPMOD))?;
                 let array = self.hidden(array);
                 self.fail_if(
                     is_null_test(variable(array, ty)),
@@ -409,7 +405,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         };
 
         // FOUND is set from this flag when the loop ends.
-        let has_run = self.hidden(Expr::constant(Datum::Bool(false), TypeId::BOOL));
+        let has_run = self.hidden(Expr::truth(false));
         self.loops.insert(number, (state, has_run));
         Ok(())
     }
@@ -446,13 +442,10 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         };
 
         // Assign the loop variable, and advance the hidden counter.
-        self.assign(plain(target)?, value)?;
+        self.assign(plain(target)?, value.into())?;
         let value = self.counters(counter, operator, step)?;
         self.code.push(PureOp::Set { slot: counter, value });
-        self.code.push(PureOp::Set {
-            slot: has_run,
-            value: Expr::constant(Datum::Bool(true), TypeId::BOOL),
-        });
+        self.code.push(PureOp::Set { slot: has_run, value: Expr::truth(true) });
         Ok(())
     }
 
@@ -466,15 +459,17 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             let mut parts = vec![text(first)];
             for (argument, piece) in raise.arguments.iter().zip(rest) {
                 let value = self.bind(argument)?;
-                let kind = ExprKind::CastByText(Box::new(self.binder.settle(value, -1)?));
+                let kind = ExprKind::CastByText(Box::new(self.binder.settle(value.expr, -1)?));
                 let shown = ExprKind::Coalesce(vec![Expr { kind, ..text("") }, text("<NULL>")]);
                 parts.extend([Expr { kind: shown, ..text("") }, text(piece)]);
             }
             let message = call_by_name(self.binder, "concat", parts, -1)?;
             texts[0] = self.converted(message, (TypeId::TEXT, NO_TYPMOD))?;
         }
-        for option in
-            raise.options.iter().filter(|it| it.name != "errcode" || raise.sqlstate.is_none())
+        for option in raise
+            .options
+            .iter()
+            .filter(|option| option.name != "errcode" || raise.sqlstate.is_none())
         {
             let at = ["message", "detail", "hint"].iter().position(|name| *name == option.name);
             texts[at.ok_or_else(not_pure)?] =

@@ -9,7 +9,6 @@
 mod lowering;
 mod trigger;
 
-use lowering::Lowering;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_catalog::{Declared, Language, Routine};
@@ -17,14 +16,14 @@ use phantom_ir::bound::{Expr, ExprKind, Pure, PureOp};
 use phantom_optimizer::simplify::fold::substitute;
 use phantom_statement::routine::{Callee, Loaded};
 use phantom_types::signature::Volatility;
-use phantom_types::{EvalContext, NO_TYPMOD, TimeZone, TypeId, quoted};
-pub(super) use trigger::pure_trigger;
+use phantom_types::{EvalContext, NO_TYPMOD, TimeZone, quoted};
 
 use super::inline::{always_evaluates, may_fail};
-use crate::bind::expr::collation;
-use crate::bind::expr::domains::domain_of;
+use crate::bind::expr::{collation, variable};
 use crate::bind::stored::{checks, domain_rules, generation};
-use crate::bind::{Binder, Context};
+use crate::bind::{Binder, DeclaredType, SessionContext, TypedExpr, exprs_of};
+use lowering::Lowering;
+pub(super) use trigger::pure_trigger;
 
 /// The limit on the nesting of a body's expression. The bodies that it calls add theirs on the same stack.
 pub(super) const DEPTH_MAX: usize = 40;
@@ -50,10 +49,6 @@ pub(super) fn depth_of(expr: &Expr) -> usize {
     deepest + 1
 }
 
-fn variable(slot: u16, ty: TypeId) -> Expr {
-    Expr { kind: ExprKind::Param(slot), ty, typmod: NO_TYPMOD }
-}
-
 /// The volatility of an expression over variables.
 fn volatility_of(expr: &Expr) -> Volatility {
     let mut closed = expr.clone();
@@ -67,21 +62,32 @@ fn volatility_of(expr: &Expr) -> Volatility {
 
 /// A routine without its instructions.
 pub(super) fn empty(routine: &Routine) -> Pure {
+    let is_variadic = routine.inputs().any(|input| input.mode == phantom_catalog::Mode::Variadic);
     Pure {
         routine: routine.oid,
-        is_variadic: routine.inputs().any(|it| it.mode == phantom_catalog::Mode::Variadic),
-        volatility: routine.volatility,
+        is_variadic,
         is_strict: routine.is_strict,
+        ..unnamed(routine.volatility, 0, Vec::new())
+    }
+}
+
+/// A routine that the binder writes itself.
+pub(crate) fn unnamed(volatility: Volatility, slots: u16, code: Vec<PureOp>) -> Pure {
+    Pure {
+        routine: 0,
+        is_variadic: false,
+        volatility,
+        is_strict: false,
         ignores_session: false,
         zone: None,
-        slots: 0,
-        code: Vec::new(),
+        slots,
+        code,
     }
 }
 
 /// Whether pure bodies may have domains here: in a CHECK or a generated column. The entries of an index must not
 /// change with a domain, and a query leaves such routines to its session.
-pub(in crate::bind) fn applies_domains(binder: &Binder<'_>) -> bool {
+pub(crate) fn applies_domains(binder: &Binder<'_>) -> bool {
     binder.routines.applies_domains
         || matches!(binder.level.no_aggregates_in, Some(checks::WHERE | generation::CLAUSE))
 }
@@ -90,18 +96,18 @@ pub(in crate::bind) fn applies_domains(binder: &Binder<'_>) -> bool {
 fn in_declared_domains(
     binder: &mut Binder<'_>,
     routine: &Routine,
-    arguments: &[Expr],
+    arguments: &[TypedExpr],
 ) -> Result<Vec<Expr>> {
     let mut arguments = arguments.to_vec();
     for (parameter, argument) in routine.inputs().zip(&mut arguments) {
         if let Declared::Domain(oid) = parameter.declared
             && applies_domains(binder)
-            && domain_of(binder, argument) != Some(oid)
+            && argument.declared != DeclaredType::Domain(oid)
         {
-            *argument = domain_rules::as_domain(binder, Some(argument.clone()), oid)?;
+            *argument = domain_rules::as_domain(binder, Some(argument.expr.clone()), oid)?;
         }
     }
-    Ok(arguments)
+    Ok(exprs_of(arguments))
 }
 
 /// Binds a routine's body under its own settings, and with `zone` under the fixed ones. `None` if it is not pure.
@@ -125,7 +131,7 @@ fn in_own_binder<T>(
         .settings
         .path()
         .iter()
-        .filter(|it| !is_stored && !phantom_types::is_temporary(it));
+        .filter(|schema| !is_stored && !phantom_types::is_temporary(schema));
     let schemas = of_session.map(String::as_str).chain([routine.schema.as_str(), "public"]);
     let own_path = schemas.map(quoted).collect::<Vec<_>>().join(", ");
     let fixed = FIXED_SETTINGS
@@ -141,13 +147,16 @@ fn in_own_binder<T>(
     let eval = EvalContext { format: Arc::clone(settings.format()), ..binder.context.eval.clone() };
     // A stored value must not depend on the schemas that its writer may use.
     let role = if is_stored { "" } else { binder.context.role };
-    let mut inner =
-        Binder::new("", &[], Context { settings: &settings, eval: &eval, role, ..binder.context })
-            .ok()?;
+    let mut inner = Binder::new(
+        "",
+        &[],
+        SessionContext { settings: &settings, eval: &eval, role, ..*binder.context },
+    )
+    .ok()?;
     (inner.routines.inlining, inner.routines.inlined) =
         (binder.routines.inlining.clone(), binder.routines.inlined + 1);
     inner.literals.is_in_storable_call =
-        binder.literals.is_in_storable_call || zone.is_some() || binder.is_kept();
+        binder.literals.is_in_storable_call || zone.is_some() || binder.level.is_table_expression();
     inner.routines.pinned.clone_from(&binder.routines.pinned);
     inner.routines.applies_domains = applies_domains(binder);
     inner.routines.domain_depth = binder.routines.domain_depth;
@@ -160,9 +169,9 @@ fn in_own_binder<T>(
     called.append(&mut inner.routines.indirect);
     if is_stored {
         // No dependency is recorded on the relations that a body names.
-        let mut routines = called.iter().filter_map(|it| binder.context.catalog.routine(*it));
+        let mut routines = called.iter().filter_map(|oid| binder.context.catalog.routine(*oid));
         if !inner.dependencies.named.is_empty()
-            || routines.any(|it| it.volatility != Volatility::Immutable)
+            || routines.any(|routine| routine.volatility != Volatility::Immutable)
         {
             return None;
         }
@@ -207,7 +216,7 @@ impl Binder<'_> {
     pub(super) fn pure_call(
         &mut self,
         callee: &Arc<Callee>,
-        arguments: &[Expr],
+        arguments: &[TypedExpr],
         is_stored: bool,
         zone: &TimeZone,
     ) -> Option<Expr> {
@@ -220,7 +229,7 @@ impl Binder<'_> {
                 inner.whole_body(callee, routine, arguments)
             });
             let reached = std::mem::replace(&mut binder.routines.indirect, around);
-            call.map(|it| (it, reached))
+            call.map(|expr| (expr, reached))
         };
         let (mut call, mut reached) = bind(self, is_stored)?;
 
@@ -244,8 +253,10 @@ impl Binder<'_> {
         routine: &Routine,
         arguments: &[Expr],
     ) -> Result<Expr> {
-        let variables: Vec<Expr> =
-            (0..).zip(arguments).map(|(slot, it)| variable(slot, it.ty)).collect();
+        let variables: Vec<TypedExpr> = (0..)
+            .zip(arguments)
+            .map(|(slot, argument)| variable(slot, argument.ty).into())
+            .collect();
         let call = |pure| Expr {
             kind: ExprKind::Pure(Arc::new(pure), arguments.to_vec()),
             ty: callee.columns[0].ty,
@@ -263,7 +274,7 @@ impl Binder<'_> {
                     .all(|(given, slot)| !may_fail(given) || always_evaluates(&value, slot)))
             && depth_of(&value) <= DEPTH_MAX
         {
-            self.assign_each([&mut value])?;
+            self.collations().assign_each([&mut value])?;
             collation::strip_from(&mut value);
             let (code, slots) = (vec![PureOp::Return(value)], arguments.len() as u16);
             return Ok(call(Pure {

@@ -3,19 +3,20 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_ir::bound::{Expr, ExprKind, Pure, PureOp, PureTrigger};
-use phantom_types::{NO_TYPMOD, TypeId};
-
-use super::lowering::{Lowering, text};
-use super::{empty, in_own_binder, not_pure, variable};
-use crate::bind::Binder;
-use crate::bind::expr::domains::matter_to_trigger;
-use crate::bind::routines::inline::expression_of;
-use crate::bind::routines::rows::RowValue;
-use crate::bind::routines::triggers::has_own_orders;
-use crate::bind::routines::triggers::when_over;
-use crate::bind::routines::variables::VariableValue;
 use phantom_statement::routine::program::{Op, Sql};
 use phantom_statement::routine::staged::{Event, Firing, Watched};
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use super::lowering::Lowering;
+use super::{empty, in_own_binder, not_pure, variable};
+use crate::bind::Binder;
+use crate::bind::expr::text;
+use crate::bind::routines::domains::matter_to_trigger;
+use crate::bind::routines::inline::expression_of;
+use crate::bind::routines::rows::RowValue;
+use crate::bind::routines::triggers::{has_own_orders, when_over};
+use crate::bind::routines::variables::VariableValue;
+use crate::bind::scope::NamedValue;
 
 const CONDITION: (TypeId, i32) = (TypeId::BOOL, NO_TYPMOD);
 
@@ -28,7 +29,7 @@ pub(in crate::bind::routines) fn pure_trigger(
     let routine = firing
         .callee
         .routine()
-        .filter(|_| !watched.fields.is_empty() && !has_own_orders(binder, watched))
+        .filter(|_| !watched.fields.is_empty() && !has_own_orders(&binder.context, watched))
         .filter(|_| !matter_to_trigger(binder.context.catalog, firing, &watched.table))?;
     in_own_binder(binder, routine, false, None, |binder| {
         binder.routines.inlining.push(routine.oid);
@@ -38,7 +39,8 @@ pub(in crate::bind::routines) fn pure_trigger(
         lowering.enter_trigger(firing, watched)?;
         let starts = lowering.lower_all()?;
 
-        let contexts = loaded.program.code.iter().map(|it| it.context(&loaded.name));
+        let contexts =
+            loaded.program.code.iter().map(|instruction| instruction.context(&loaded.name));
         let body = Pure {
             slots: u16::try_from(lowering.types.len()).map_err(|_| not_pure())?,
             code: lowering.code,
@@ -65,12 +67,13 @@ impl Lowering<'_, '_, '_> {
                 (name, _) if program.special(name) != Some(slot) => None,
                 ("old", _) => Some(VariableValue::Row(old.clone())),
                 ("new", _) => Some(VariableValue::Row(new.clone())),
-                (name, shape) => firing
-                    .variable(name, watched)
-                    .zip(shape)
-                    .map(|(value, (ty, _))| VariableValue::Scalar(Expr::constant(value, ty))),
+                (name, shape) => {
+                    firing.variable(name, watched).zip(shape).map(|(value, (ty, _))| {
+                        VariableValue::Scalar(Expr::constant(value, ty).into())
+                    })
+                }
             };
-            self.trigger_variables.extend(value.map(|it| (slot, it)));
+            self.trigger_variables.extend(value.map(|value| (slot, value)));
         }
 
         if let Some(condition) = when_over(self.binder, firing, [&new, &old])? {
@@ -93,9 +96,12 @@ impl Lowering<'_, '_, '_> {
             return RowValue { table, ..RowValue::null(&watched.fields) };
         }
         let first = self.types.len() as u16;
-        self.types.extend(watched.table.columns.iter().map(|it| Some((it.ty, it.typmod))));
-        let values = watched.fields.iter().map(|it| {
-            (it.name.clone(), Expr { typmod: it.typmod, ..variable(first + it.attnum - 1, it.ty) })
+        self.types
+            .extend(watched.table.columns.iter().map(|column| Some((column.ty, column.typmod))));
+        let values = watched.fields.iter().map(|field| {
+            let value =
+                Expr { typmod: field.typmod, ..variable(first + field.attnum - 1, field.ty) };
+            NamedValue { name: field.name.clone(), value: value.into() }
         });
         RowValue { table, ..RowValue::of(values.collect()) }
     }
@@ -108,9 +114,10 @@ impl Lowering<'_, '_, '_> {
                 if Some(target.slot) == self.loaded.program.special("new")
                     && target.subscripts.is_empty() =>
             {
-                let field = new.values.iter().find(|(name, _)| Some(name) == target.field.as_ref());
+                let field =
+                    new.values.iter().find(|field| Some(&field.name) == target.field.as_ref());
                 let value = self.bind(value)?;
-                self.set_field(&field.ok_or_else(not_pure)?.1, value)?;
+                self.set_field(&field.ok_or_else(not_pure)?.value, value.expr)?;
             }
             Op::Return { value } => self.return_row(value.as_ref().ok_or_else(not_pure)?, &new)?,
             Op::NoReturn => self
@@ -136,8 +143,9 @@ impl Lowering<'_, '_, '_> {
         let node = expression_of(&format!("SELECT {}", sql.text))?;
         let variables = self.variables(sql);
         let row = self.binder.isolated(Some(variables), |binder| binder.row_expression(&node))?;
-        let types = |row: &RowValue| row.values.iter().map(|(_, it)| it.ty).collect::<Vec<_>>();
-        let row = row.filter(|it| types(it) == types(new)).ok_or_else(not_pure)?;
+        let types =
+            |row: &RowValue| row.values.iter().map(|field| field.value.ty).collect::<Vec<_>>();
+        let row = row.filter(|row| types(row) == types(new)).ok_or_else(not_pure)?;
 
         // Compute all values first, because each may read the fields that the others replace.
         let mut presence = self.converted(row.presence, CONDITION)?;
@@ -145,9 +153,11 @@ impl Lowering<'_, '_, '_> {
             presence = variable(self.hidden(presence), TypeId::BOOL);
         }
         let mut changed = Vec::new();
-        for ((_, field), (_, value)) in new.values.iter().zip(row.values) {
+        for (NamedValue { value: field, .. }, NamedValue { value, .. }) in
+            new.values.iter().zip(row.values)
+        {
             if new.is_present() && value.kind != field.kind {
-                let value = self.converted(value, (field.ty, NO_TYPMOD))?;
+                let value = self.converted(value.expr, (field.ty, NO_TYPMOD))?;
                 changed.push((field, variable(self.hidden(value), field.ty)));
             }
         }

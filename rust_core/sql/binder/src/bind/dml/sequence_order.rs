@@ -6,12 +6,12 @@
 use pg_query::NodeEnum as Node;
 use pg_query::protobuf::SelectStmt;
 use phantom_ir::bound::{Expr, ExprKind};
-
-use crate::bind::inner;
 use phantom_statement::SessionUse;
 
+use crate::bind::inner;
+
 /// The positions of all columns in PostgreSQL's order, if the table's order could give other values.
-pub(super) fn draw_order(
+pub(super) fn sequence_order(
     values: &SelectStmt,
     rows: &[Vec<Expr>],
     wanted: &[u16],
@@ -19,7 +19,7 @@ pub(super) fn draw_order(
     let [first, _, ..] = rows else { return None };
     let Node::List(list) = inner(values.values_lists.first())? else { return None };
     let written = wanted.iter().take(list.items.len()).map(|attnum| usize::from(*attnum) - 1);
-    let defaults = (0..first.len()).filter(|at| !written.clone().any(|it| it == *at));
+    let defaults = (0..first.len()).filter(|at| !written.clone().any(|position| position == *at));
     let order: Vec<usize> = written.clone().chain(defaults).collect();
     (!order.is_sorted() && rows.iter().any(|row| is_reordered(row, &order))).then_some(order)
 }
@@ -34,8 +34,11 @@ fn is_reordered(row: &[Expr], order: &[usize]) -> bool {
             if SessionUse::of(expr) != Some(SessionUse::Sequence) && !expr.has_volatile_call() {
                 return false;
             }
-            let named = arguments.first().filter(|_| !expr.has_volatile_call()).map(|it| &it.kind);
-            let sequence = named.filter(|it| matches!(it, ExprKind::Const(_))).cloned();
+            let named = arguments
+                .first()
+                .filter(|_| !expr.has_volatile_call())
+                .map(|argument| &argument.kind);
+            let sequence = named.filter(|kind| matches!(kind, ExprKind::Const(_))).cloned();
             let may_be_same =
                 |other: &Option<_>| other.is_none() || sequence.is_none() || *other == sequence;
             let is_swapped = uses.iter().any(|(column, other)| *column > at && may_be_same(other));

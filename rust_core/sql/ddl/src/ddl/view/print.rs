@@ -8,15 +8,58 @@
 use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{ResTarget, SelectStmt};
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
+use phantom_binder::bind::view::bind_with_notes;
+use phantom_binder::bind::view::joins::{self, ColumnOrigin, free_name};
+use phantom_binder::bind::view::notes::{ColumnReference, FromSource, ViewLiteral, ViewNotes};
+use phantom_binder::bind::{inner, strings_of};
 use phantom_catalog::{CatalogSnapshot, Table};
 use phantom_functions::catalog::default_format;
-use phantom_types::{Array, Column, Datum, KEPT_ROUTINES, TypeId, always_quoted, format, quoted};
-
-use super::joins::{self, Origin, free_name};
-use super::notes::{Literal, Notes, Reference, Source};
-use crate::bind::{inner, strings_of};
 use phantom_parser::editor::Editor;
+use phantom_types::{
+    Array, CatalogView, Column, Datum, KEPT_ROUTINES, TypeId, always_quoted, format, quoted,
+    with_routine_names,
+};
+
+/// The query of a view, as `pg_get_viewdef` returns it; `None` for other relations. Without the `reader`'s search path,
+/// it is one line in which all tables are qualified. `width` is as for `in_lines`.
+pub fn view_definition(
+    catalog: &CatalogSnapshot,
+    view: &Arc<Table>,
+    reader: Option<&CatalogView>,
+    width: i32,
+) -> Option<String> {
+    let (stored, schemas) = (&view.view.as_ref()?.text, catalog);
+    if view.oid < phantom_types::FIRST_USER_OID {
+        return Some(format!(" {stored};"));
+    }
+    let tables = view
+        .view
+        .iter()
+        .flat_map(|view| &view.tables)
+        .filter_map(|table| catalog.table_by_oid(table.oid));
+    let visible: Set<u32> = tables
+        .filter(|table| {
+            reader.and_then(|view| view.relation_name(table.oid)) == Some(quoted(&table.name))
+        })
+        .map(|table| table.oid)
+        .collect();
+    let has_lines = reader.is_some();
+
+    let (catalog, view) = (catalog.clone(), Arc::clone(view));
+    let printed = phantom_parser::on_parser_thread(move || {
+        let (query, names, notes) = bind_with_notes(&catalog, &view)?;
+        let Node::SelectStmt(query) = &query else {
+            return Err(Error::internal("a view has no query"));
+        };
+        let text = Printer::new(&catalog, &view, &notes, visible)?.print(query, &names)?;
+        if has_lines { super::layout::in_lines(&text, width) } else { Ok(text) }
+    });
+    // A view that no longer binds shows its text, from which its owner can mend it.
+    let schema = |oid| schemas.routine(oid).map(|routine| quoted(&routine.schema));
+    Some(format!(" {};", with_routine_names(printed.as_ref().unwrap_or(stored), &schema)))
+}
 
 /// The current names of a table in FROM.
 struct Renamed {
@@ -27,23 +70,23 @@ struct Renamed {
 }
 
 /// The state for printing one view.
-pub(super) struct Printer<'a> {
+struct Printer<'a> {
     catalog: &'a CatalogSnapshot,
     view: &'a Table,
-    notes: &'a Notes,
+    notes: &'a ViewNotes,
     editor: Editor<'a>,
     renamed: Map<u16, Renamed>,
     /// See `joins::names_apart`.
-    apart: Map<Origin, String>,
+    apart: Map<ColumnOrigin, String>,
     /// The OIDs of the relations that the search path finds.
     visible: Set<u32>,
 }
 
 impl<'a> Printer<'a> {
-    pub fn new(
+    fn new(
         catalog: &'a CatalogSnapshot,
         view: &'a Table,
-        notes: &'a Notes,
+        notes: &'a ViewNotes,
         visible: Set<u32>,
     ) -> Result<Self> {
         let editor = Editor::new(view.view.as_ref().map_or("", |view| &view.text))?;
@@ -59,11 +102,11 @@ impl<'a> Printer<'a> {
     }
 
     /// Prints the query. `names` are the names that its result columns have without aliases.
-    pub fn print(mut self, query: &SelectStmt, names: &[String]) -> Result<String> {
+    fn print(mut self, query: &SelectStmt, names: &[String]) -> Result<String> {
         self.print_sources();
         joins::print_merged(&mut self.editor, self.notes, &self.apart);
-        joins::print_aliases(&mut self.editor, self.notes, |it| {
-            Some(&self.renamed.get(&it)?.columns)
+        joins::print_aliases(&mut self.editor, self.notes, |relation| {
+            Some(&self.renamed.get(&relation)?.columns)
         });
         self.print_references();
         self.print_catalog_names();
@@ -72,7 +115,8 @@ impl<'a> Printer<'a> {
         let has_names = self.name_results(query, names);
         let mut text = self.editor.finish();
         if !has_names {
-            let names: Vec<String> = self.view.columns.iter().map(|it| quoted(&it.name)).collect();
+            let names: Vec<String> =
+                self.view.columns.iter().map(|column| quoted(&column.name)).collect();
             text = format!("SELECT v.{} FROM ({text}) v({})", names.join(", v."), names.join(", "));
         }
         let statement = phantom_parser::parse(&text)?
@@ -85,9 +129,11 @@ impl<'a> Printer<'a> {
     /// Rewrites each table in FROM, and chooses the names of its columns.
     fn print_sources(&mut self) {
         let notes = self.notes;
-        let references = notes.columns.values().map(|(_, it)| it);
+        let references = notes.columns.values().map(|(_, reference)| reference);
         let references = references.chain(notes.stars.values().flat_map(|(_, all)| all));
-        let bare = references.filter(|it| it.item.is_none()).map(|it| &it.name);
+        let bare = references
+            .filter(|reference| reference.item.is_none())
+            .map(|reference| &reference.name);
         let fixed: Set<String> = bare.chain(&notes.fixed_names).cloned().collect();
         // A new name must not make a new pair of columns for a join that stays NATURAL.
         let is_natural =
@@ -116,7 +162,7 @@ impl<'a> Printer<'a> {
         }
     }
 
-    fn print_source(&mut self, source: &Source, table: &Table, renamed: &Renamed) {
+    fn print_source(&mut self, source: &FromSource, table: &Table, renamed: &Renamed) {
         let parts = if source.range.catalogname.is_empty() { 2 } else { 3 };
         let Some(mut tokens) = self.editor.name_at(source.range.location, parts) else { return };
         if let Some(alias) = &source.range.alias {
@@ -126,11 +172,11 @@ impl<'a> Printer<'a> {
         let differs = |(attnum, name): &(&u16, &String)| {
             table.column(**attnum).is_some_and(|column| column.name != **name)
         };
-        let has_aliases = renamed.columns.iter().any(|it| differs(&it));
+        let has_aliases = renamed.columns.iter().any(|column| differs(&column));
         let aliases: Vec<String> =
-            renamed.columns.values().filter(|_| has_aliases).map(|it| quoted(it)).collect();
+            renamed.columns.values().filter(|_| has_aliases).map(|name| quoted(name)).collect();
         let is_visible =
-            self.visible.contains(&table.oid) && !self.notes.common_names.contains(&table.name);
+            self.visible.contains(&table.oid) && !self.notes.cte_names.contains(&table.name);
         let schema = if is_visible { String::new() } else { quoted(&table.schema) + "." };
         let mut words = vec![schema + &quoted(&table.name)];
         if renamed.item != table.name || !aliases.is_empty() {
@@ -142,7 +188,7 @@ impl<'a> Printer<'a> {
         if let Some(merged) = self.notes.natural_joins.get(&source.range.location) {
             let word = self.natural_words(tokens.start).next().expect("the join is NATURAL");
             self.editor.replace(word..word + 1, String::new());
-            let merged: Vec<_> = merged.iter().map(|it| quoted(it)).collect();
+            let merged: Vec<_> = merged.iter().map(|name| quoted(name)).collect();
             words.push(format!("USING ({})", merged.join(", ")));
         }
         self.editor.replace(tokens, words.join(" "));
@@ -150,23 +196,23 @@ impl<'a> Printer<'a> {
 
     /// The tokens of NATURAL before another one, the nearest first.
     fn natural_words(&self, end: usize) -> impl Iterator<Item = usize> {
-        (0..end).rev().filter(|it| self.editor.word(*it) == "NATURAL")
+        (0..end).rev().filter(|at| self.editor.word(*at) == "NATURAL")
     }
 
     /// The current text of a reference, and the name that it gives to a result column.
-    fn reference(&self, reference: &Reference) -> (String, String) {
+    fn reference(&self, reference: &ColumnReference) -> (String, String) {
         let Some(item) = &reference.item else {
             let name = reference
                 .origins
                 .first()
-                .and_then(|it| self.apart.get(it))
+                .and_then(|origin| self.apart.get(origin))
                 .unwrap_or(&reference.name);
             return (quoted(name), name.clone());
         };
         let (relation, attnum) = reference.column.unzip();
         let renamed = relation.and_then(|relation| self.renamed.get(&relation));
-        let item = renamed.map_or(item, |it| &it.item);
-        let name = renamed.zip(attnum).and_then(|(it, attnum)| it.columns.get(&attnum));
+        let item = renamed.map_or(item, |renamed| &renamed.item);
+        let name = renamed.zip(attnum).and_then(|(renamed, attnum)| renamed.columns.get(&attnum));
         let name = name.unwrap_or(&reference.name);
         (format!("{}.{}", quoted(item), quoted(name)), name.clone())
     }
@@ -177,7 +223,7 @@ impl<'a> Printer<'a> {
         for first in 0..self.editor.token_count() {
             let oid = self.editor.word(first + 2).trim_matches('"').parse().ok();
             let oid = oid.filter(|_| self.editor.word(first) == KEPT_ROUTINES);
-            let Some(routine) = oid.and_then(|it| self.catalog.routine(it)) else { continue };
+            let Some(routine) = oid.and_then(|oid| self.catalog.routine(oid)) else { continue };
             let old = self.editor.word(first + 4);
             if old == quoted(&routine.name) || old == always_quoted(&routine.name) {
                 continue;
@@ -191,7 +237,7 @@ impl<'a> Printer<'a> {
             .notes
             .unaliased_calls
             .iter()
-            .filter_map(|it| self.editor.token_at(*it))
+            .filter_map(|location| self.editor.token_at(*location))
             .collect::<Vec<_>>()
         {
             let Some(old) = changed.remove(&first) else { continue };
@@ -208,7 +254,7 @@ impl<'a> Printer<'a> {
     fn print_function_columns(&mut self) {
         for (location, name) in &self.notes.function_columns {
             let Some(first) =
-                self.editor.token_at(*location).filter(|it| self.editor.word(it + 1) == "(")
+                self.editor.token_at(*location).filter(|at| self.editor.word(at + 1) == "(")
             else {
                 continue;
             };
@@ -225,7 +271,7 @@ impl<'a> Printer<'a> {
         let mut changed = self.print_calls();
         for (location, (parts, reference)) in &notes.columns {
             if reference.item.is_none()
-                && reference.origins.iter().all(|it| !self.apart.contains_key(it))
+                && reference.origins.iter().all(|origin| !self.apart.contains_key(origin))
             {
                 continue;
             }
@@ -248,7 +294,8 @@ impl<'a> Printer<'a> {
             }
         }
         for (location, (_, columns)) in &notes.stars {
-            let names: Vec<&str> = columns.iter().map(|it| it.name.as_str()).collect();
+            let names: Vec<&str> =
+                columns.iter().map(|reference| reference.name.as_str()).collect();
             self.print_star(*location, &names);
         }
         let has_values = self.editor.has_word("VALUES");
@@ -267,15 +314,16 @@ impl<'a> Printer<'a> {
     fn print_star(&mut self, location: i32, names: &[&str]) -> bool {
         let Some((parts, columns)) = self.notes.stars.get(&location) else { return false };
         // So does a query with a merged column that no name would single out.
-        let is_hidden = |bare: &Reference| {
+        let is_hidden = |bare: &ColumnReference| {
             let name = self.reference(bare).1;
-            columns.iter().filter(|it| self.reference(it).1 == name).count() > 1
+            columns.iter().filter(|reference| self.reference(reference).1 == name).count() > 1
         };
-        if columns.iter().any(|it| it.item.is_none() && is_hidden(it)) {
+        if columns.iter().any(|reference| reference.item.is_none() && is_hidden(reference)) {
             return false;
         }
-        let ambiguous = columns.iter().filter(|it| it.is_ambiguous);
-        let whole: Set<&String> = ambiguous.filter_map(|it| it.item.as_ref()).collect();
+        let ambiguous = columns.iter().filter(|reference| reference.is_ambiguous);
+        let whole: Set<&String> =
+            ambiguous.filter_map(|reference| reference.item.as_ref()).collect();
         let (mut targets, mut printed) = (Vec::with_capacity(columns.len()), Set::new());
         for (column, wanted) in columns.iter().zip(names) {
             match (column.item.as_ref().filter(|item| whole.contains(item)), self.reference(column))
@@ -298,7 +346,7 @@ impl<'a> Printer<'a> {
     /// Rewrites the names of types, and the literals that name labels and relations.
     fn print_catalog_names(&mut self) {
         for (location, ty) in &self.notes.types {
-            let found = ty.user_type().and_then(|it| self.catalog.user_type_by_oid(it.0));
+            let found = ty.user_type().and_then(|ty| self.catalog.user_type_by_oid(ty.0));
             if let Some((tokens, of)) = self.editor.name_at(*location, 2).zip(found) {
                 let brackets = if *ty == of.ty() { "" } else { "[]" };
                 let name = format!("{}.{}{brackets}", quoted(&of.schema), quoted(&of.name));
@@ -313,9 +361,9 @@ impl<'a> Printer<'a> {
         }
         for (location, literal) in &self.notes.literals {
             let text = match literal {
-                Literal::Row(text) => Some(text.clone()),
-                Literal::Labels(value) => self.labels(value),
-                Literal::Relation(name) => self.relation(name),
+                ViewLiteral::Row(text) => Some(text.clone()),
+                ViewLiteral::Labels(value) => self.labels(value),
+                ViewLiteral::Relation(name) => self.relation(name),
             };
             if let Some((tokens, text)) = self.editor.name_at(*location, 1).zip(text) {
                 self.editor.replace(tokens, format!("'{}'", text.replace('\'', "''")));
@@ -332,11 +380,14 @@ impl<'a> Printer<'a> {
             // A cast would rename a result column that has no alias.
             let is_target = self.notes.unnamed_targets.iter().any(|(at, _)| at == location);
             if let [ty, others @ ..] = types.as_slice()
-                && others.iter().all(|it| it == ty)
+                && others.iter().all(|other| other == ty)
                 && !is_target
                 && !ty.has_rows()
             {
-                match self.editor.string_at(*location).filter(|it| domains.contains(&(it.end + 1)))
+                match self
+                    .editor
+                    .string_at(*location)
+                    .filter(|span| domains.contains(&(span.end + 1)))
                 {
                     Some(tokens) => self.editor.append(tokens, format!("::{}", ty.sql_name())),
                     None => self.editor.cast_string(*location, ty.sql_name()),
@@ -350,12 +401,16 @@ impl<'a> Printer<'a> {
         match value {
             Datum::Registered(ty, position) => {
                 let labels = &self.catalog.user_type_by_oid(ty.0)?.labels;
-                labels.iter().find(|it| it.position == *position).map(|it| it.text.clone())
+                labels
+                    .iter()
+                    .find(|label| label.position == *position)
+                    .map(|label| label.text.clone())
             }
             Datum::Array(array) => {
                 let labels = (0..array.len()).map(|at| self.labels(&array.elements().datum(at)));
-                let labels: Vec<Datum> =
-                    labels.map(|it| it.map_or(Datum::Null, |it| Datum::text(&it))).collect();
+                let labels: Vec<Datum> = labels
+                    .map(|label| label.map_or(Datum::Null, |label| Datum::text(&label)))
+                    .collect();
                 let labels = Column::from_datums(TypeId::TEXT, &labels);
                 let array =
                     Array::new(TypeId::TEXT_ARRAY, array.dimensions().to_vec(), labels).ok()?;
@@ -375,14 +430,15 @@ impl<'a> Printer<'a> {
             None => self
                 .catalog
                 .tables()
-                .find(|it| it.schema == "public" && quoted(&it.name) == literal),
+                .find(|table| table.schema == "public" && quoted(&table.name) == literal),
         };
         table.map(|table| format!("{}.{}", quoted(&table.schema), quoted(&table.name)))
     }
 
     /// Gives the result columns the names of the view's columns. Returns false if the query has no place for them.
     fn name_results(&mut self, query: &SelectStmt, names: &[String]) -> bool {
-        let wanted: Vec<&str> = self.view.columns.iter().map(|it| it.name.as_str()).collect();
+        let wanted: Vec<&str> =
+            self.view.columns.iter().map(|column| column.name.as_str()).collect();
         let is_renamed = !names.iter().eq(&wanted);
         // A name in GROUP BY would mean a table's column, once one has that name.
         for (location, (at, is_of_grouping)) in &self.notes.outputs {
@@ -394,7 +450,7 @@ impl<'a> Printer<'a> {
         }
         let mut first = query;
         while let Some(left) = &first.larg {
-            first.rarg.iter().for_each(|it| self.name_later_results(it, &wanted));
+            first.rarg.iter().for_each(|select| self.name_later_results(select, &wanted));
             first = left;
         }
         if !is_renamed || !first.values_lists.is_empty() {
@@ -410,7 +466,7 @@ impl<'a> Printer<'a> {
                 continue;
             }
             if let Some(name) =
-                wanted.get(at).filter(|it| names.get(at).is_some_and(|own| own != *it))
+                wanted.get(at).filter(|name| names.get(at).is_some_and(|own| own != *name))
             {
                 self.name_target(target, name);
             }
@@ -425,7 +481,7 @@ impl<'a> Printer<'a> {
         if has_star
             || [&query.sort_clause, &query.group_clause, &query.distinct_clause]
                 .iter()
-                .any(|it| !it.is_empty())
+                .any(|clause| !clause.is_empty())
         {
             return;
         }
@@ -456,12 +512,12 @@ impl<'a> Printer<'a> {
 /// The names under which the printed query sees a table's columns. A column keeps its old name if that is an alias
 /// or among `fixed`. Any other column has its current name, with a suffix if that is new and `taken`.
 fn column_names(
-    source: &Source,
+    source: &FromSource,
     table: &Table,
     fixed: &Set<String>,
     taken: &Set<String>,
 ) -> Map<u16, String> {
-    let aliases = source.range.alias.as_ref().map_or_default(|it| strings_of(&it.colnames));
+    let aliases = source.range.alias.as_ref().map_or_default(|alias| strings_of(&alias.colnames));
     let columns = || (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped);
     let mut names: Map<u16, String> = Map::new();
     for (attnum, column) in columns() {
@@ -474,7 +530,8 @@ fn column_names(
         if names.contains_key(&attnum) {
             continue;
         }
-        let is_free = |name: &String| !taken.contains(name) && !names.values().any(|it| it == name);
+        let is_free =
+            |name: &String| !taken.contains(name) && !names.values().any(|other| other == name);
         let name = free_name(&column.name, is_free);
         names.insert(attnum, name);
     }

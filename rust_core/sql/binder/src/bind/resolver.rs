@@ -7,32 +7,47 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{Table, system};
+use phantom_statement::dependencies::Dependencies;
+use phantom_statement::schema::TableName;
 use phantom_types::TEMPORARY;
 
-use super::access::may_use;
-use super::{Binder, view};
-use phantom_statement::schema::TableName;
+use super::access::{Lookups, may_use};
+use super::stored::constants::TextOrigin;
+use super::{BindContext, view};
 
-impl Binder<'_> {
+/// The source of the text that is being bound.
+#[derive(Default)]
+pub struct TextSource {
+    pub(super) origin: TextOrigin,
+    /// The views being expanded, innermost last.
+    pub(super) views: Vec<Arc<Table>>,
+}
+
+/// The parts of a binder that look up names. They change nothing but the record of those look-ups.
+#[derive(Clone, Copy)]
+pub struct Resolver<'b> {
+    /// The statement's text, the catalog and the session.
+    pub context: &'b BindContext<'b>,
+    /// The source of the text that has the names.
+    pub source: &'b TextSource,
+    /// The facts that the plan relies on.
+    pub dependencies: &'b Dependencies,
+    pub(super) lookups: &'b Lookups,
+    /// Whether the text is that of a routine.
+    pub(super) is_in_routine: bool,
+}
+
+impl<'b> Resolver<'b> {
     /// The existing schemas of the search path, in order.
-    pub fn path(&self) -> Vec<&str> {
+    pub fn path(self) -> Vec<&'b str> {
         let names = self.context.settings.named_path().iter().map(String::as_str);
         // The plan is out of date once one of them is created or dropped.
         names.clone().for_each(|name| self.looked_for((String::new(), name.to_owned())));
         names.filter(|name| self.context.catalog.has_schema(name) && may_use(self, name)).collect()
     }
 
-    /// Resolves the alias `pg_temp` to the session's temporary schema, if it uses one.
-    pub fn schema_meant<'n>(&'n self, schema: &'n str) -> &'n str {
-        let settings = self.context.settings;
-        if schema == TEMPORARY && settings.uses_temporary() {
-            return settings.temporary_schema();
-        }
-        schema
-    }
-
     /// Looks a name up in the session's temporary schema, if that precedes the system schemas.
-    fn ahead<T>(&self, name: &str, find: impl Fn(&str) -> Option<T>) -> Option<T> {
+    fn ahead<T>(self, name: &str, find: impl Fn(&str) -> Option<T>) -> Option<T> {
         let schema = self.context.settings.leading_schema()?;
         let found = find(schema);
         if found.is_none() {
@@ -42,7 +57,7 @@ impl Binder<'_> {
     }
 
     /// Looks a name up along the search path, and returns the first match.
-    pub(super) fn along_path<T>(&self, name: &str, find: impl Fn(&str) -> Option<T>) -> Option<T> {
+    pub(super) fn along_path<T>(self, name: &str, find: impl Fn(&str) -> Option<T>) -> Option<T> {
         for schema in self.context.settings.path().iter() {
             if let Some(found) = find(schema).filter(|_| may_use(self, schema)) {
                 return Some(found);
@@ -52,7 +67,7 @@ impl Binder<'_> {
         None
     }
 
-    pub(super) fn looked_for(&self, name: TableName) {
+    pub(super) fn looked_for(self, name: TableName) {
         // The name may be held by another kind of object than the one looked for.
         let is_there = self.context.catalog.has_name(&name);
         let mut looked_for = self.dependencies.looked_for.borrow_mut();
@@ -62,10 +77,10 @@ impl Binder<'_> {
     }
 
     /// Resolves a relation name. System relations take precedence over the search path.
-    pub fn relation(&self, schema: &str, name: &str) -> Option<Arc<Table>> {
+    pub fn relation(self, schema: &str, name: &str) -> Option<Arc<Table>> {
         let catalog = self.context.catalog;
-        let schema = self.schema_meant(schema);
-        if let Some(seen) = view::table_at_creation(self, schema, name) {
+        let schema = self.context.schema_meant(schema);
+        if let Some(seen) = view::table_at_creation(self.context, self.source, schema, name) {
             return Some(seen);
         }
         if !schema.is_empty() {
@@ -73,14 +88,14 @@ impl Binder<'_> {
                 system::named(schema, name).is_some_and(system::Relation::is_internal);
             return catalog
                 .table(schema, name)
-                .filter(|_| !is_internal || view::is_system_text(self))
+                .filter(|_| !is_internal || view::is_system_text(self.context, self.source))
                 .cloned();
         }
-        if !self.views.is_empty() {
+        if !self.source.views.is_empty() {
             // A view has qualified the names of users' tables, so no table of this session may take a bare name.
             let found = ["pg_catalog", "information_schema"]
                 .into_iter()
-                .find_map(|it| system::named(it, name));
+                .find_map(|schema| system::named(schema, name));
             if let Some(found) = found {
                 return Some(Arc::clone(&found.table));
             }
@@ -91,10 +106,10 @@ impl Binder<'_> {
     }
 
     /// The qualified name of a relation to change, which need not exist.
-    pub fn whole_name(&self, schema: &str, name: &str) -> TableName {
+    pub fn whole_name(self, schema: &str, name: &str) -> TableName {
         let of = |schema: &str| (schema.to_owned(), name.to_owned());
         if !schema.is_empty() {
-            return of(self.schema_meant(schema));
+            return of(self.context.schema_meant(schema));
         }
         let has_it = |schema: &str| self.context.catalog.holder(schema, name).map(|_| of(schema));
         if let Some(found) = self.ahead(name, has_it) {
@@ -114,7 +129,7 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// `3F000` if there is none.
-    pub fn first_schema(&self) -> Result<String> {
+    pub fn first_schema(self) -> Result<String> {
         let settings = self.context.settings;
         for schema in settings.named_path() {
             // The temporary schema is created with its first table.
@@ -129,13 +144,24 @@ impl Binder<'_> {
         let message = "no schema has been selected to create in";
         Err(Error::new(sqlstate::INVALID_SCHEMA_NAME, message))
     }
+}
+
+impl BindContext<'_> {
+    /// Resolves the alias `pg_temp` to the session's temporary schema, if it uses one.
+    pub fn schema_meant<'n>(&'n self, schema: &'n str) -> &'n str {
+        let settings = self.settings;
+        if schema == TEMPORARY && settings.uses_temporary() {
+            return settings.temporary_schema();
+        }
+        schema
+    }
 
     /// Checks that a schema exists.
     ///
     /// # Errors
     /// `3F000` if it does not.
     pub fn check_schema(&self, schema: &str) -> Result<()> {
-        if self.context.catalog.has_schema(schema) {
+        if self.catalog.has_schema(schema) {
             return Ok(());
         }
         let message = format!("schema \"{schema}\" does not exist");

@@ -12,11 +12,10 @@ use super::rows::{column, set_named};
 use super::select::{TARGETS_MAX, too_many_targets};
 use crate::bind::calls::without_void_parameters;
 use crate::bind::expr::array::of_elements;
-use crate::bind::expr::domains::{domain_of, of_built_in};
 use crate::bind::expr::{collation, location_of};
 use crate::bind::names::column_name;
-use crate::bind::routines::Resolved;
 use crate::bind::routines::table_rows::TableRows;
+use crate::bind::routines::{ResolvedCall, Routines};
 use crate::bind::scope::{RangeColumn, Scope};
 use crate::bind::{Binder, inner, strings_of};
 
@@ -50,7 +49,7 @@ pub(super) fn functions<'r>(
         let Some(function) = inner(pair.items.first()) else { continue };
         match inner(pair.items.get(1)) {
             Some(Node::List(defined)) => all.push((Cow::Borrowed(function), &defined.items[..])),
-            _ => all.extend(side_by_side(function).into_iter().map(|it| (it, &[][..]))),
+            _ => all.extend(side_by_side(function).into_iter().map(|node| (node, &[][..]))),
         }
     }
 
@@ -79,7 +78,7 @@ pub(super) fn functions<'r>(
 }
 
 /// Binds a function if it is a user's routine.
-pub(super) fn resolve(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Resolved>> {
+pub(super) fn resolve(binder: &mut Binder<'_>, node: &Node) -> Result<Option<ResolvedCall>> {
     match node {
         Node::FuncCall(call) => binder.routine_call(call, None),
         _ => Ok(None),
@@ -90,41 +89,35 @@ pub(super) fn resolve(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Res
 pub(super) fn scalar(
     binder: &mut Binder<'_>,
     node: &Node,
-    resolved: Option<Resolved>,
+    resolved: Option<ResolvedCall>,
 ) -> Result<(Expr, RangeColumn)> {
     let (value, name) = match resolved {
-        Some(Resolved::Value(value, name)) => (value, name),
+        Some(ResolvedCall::Value(value, name)) => (value, name),
         _ => (binder.expr(node)?, String::new()),
     };
-    let mut value = binder.settle(value, location_of(node))?;
-    let domain = domain_of(binder, &value);
-    let collation = collation::common(binder, [&mut value])?;
-    let column = RangeColumn { collation, domain, ..column(&name, value.ty, value.typmod) };
-    Ok((value, column))
+    let mut value = binder.settle_typed(value, location_of(node))?;
+    let collation = collation::common(&mut binder.collations(), [&mut value.expr])?;
+    let column = RangeColumn { collation, ..RangeColumn::of(&name, &value) };
+    Ok((value.expr, column))
 }
 
 /// Binds any function as a set. A column that is named after the function has an empty name.
 pub(super) fn as_set(
     binder: &mut Binder<'_>,
     node: &Node,
-    resolved: Option<Resolved>,
+    resolved: Option<ResolvedCall>,
 ) -> Result<(SetCall, Vec<RangeColumn>)> {
     let location = location_of(node);
     match (resolved, node) {
-        (Some(Resolved::Rows { call, columns, .. }), _) => Ok((call, columns)),
+        (Some(ResolvedCall::Rows { call, columns, .. }), _) => Ok((call, columns)),
         (_, Node::FuncCall(call)) if set_named(call).is_some() => {
-            let (call, names) = binder.set_call(call)?;
-            if names.is_empty() {
+            let (call, columns) = binder.set_call(call)?;
+            if columns.is_empty() {
                 let message =
                     "a column definition list is required for functions returning \"record\"";
                 return Err(binder.error(sqlstate::SYNTAX_ERROR, location, message));
             }
-            let domain = of_built_in(binder, call.procedure, &call.arguments);
-            let columns = names
-                .iter()
-                .zip(&call.types)
-                .map(|(name, ty)| RangeColumn { domain, ..column(name, *ty, NO_TYPMOD) })
-                .collect();
+
             Ok((call, columns))
         }
         (resolved, _) => {
@@ -164,10 +157,12 @@ fn member(
         binder.defined_rows(node, defined)?
     } else {
         let resolved = resolve(binder, node)?;
-        is_row = matches!(resolved, Some(Resolved::Rows { is_row: true, .. }));
+        is_row = matches!(resolved, Some(ResolvedCall::Rows { is_row: true, .. }));
         // A new column of the table would shift those of the next function.
         if binder.routines.is_printed
-            && resolved.as_ref().is_some_and(|it| TableRows::of(binder, it).is_some())
+            && resolved.as_ref().is_some_and(|call| {
+                TableRows::of(&binder.context, &binder.routines, call).is_some()
+            })
         {
             return Err(Error::unsupported(
                 "a function of a table's rows beside others in a stored query",
@@ -175,29 +170,31 @@ fn member(
         }
         as_set(binder, node, resolved)?
     };
-    if is_row && columns.iter().any(|it| it.ty.is_composite()) {
+    if is_row && columns.iter().any(|column| column.ty.is_composite()) {
         return Err(Error::unsupported(
             "a function with a composite column beside others in ROWS FROM",
         ));
     }
-    for column in columns.iter_mut().filter(|it| it.name.is_empty()) {
+    for column in columns.iter_mut().filter(|column| column.name.is_empty()) {
         column.name = column_name(node);
     }
     Ok((call, columns))
 }
 
 /// All calls run again for each outer row. PostgreSQL keeps the rows of a call whose arguments read no column.
-fn refuse_repeated_effects(binder: &Binder<'_>, calls: &[SetCall]) -> Result<()> {
+fn refuse_repeated_effects(routines: &Routines, calls: &[SetCall]) -> Result<()> {
     let is_lateral = |call: &SetCall| call.arguments.iter().any(Expr::reads_columns);
     let is_volatile_routine = |call: &SetCall| {
-        binder.routines.callee(call.procedure).is_some()
+        routines.callee(call.procedure).is_some()
             && Expr::call(call.procedure, Vec::new(), TypeId::VOID).is_volatile()
     };
     let has_effects = |call: &SetCall| {
         is_volatile_routine(call)
-            || call.arguments.iter().any(|it| it.has_call() && it.is_volatile())
+            || call.arguments.iter().any(|argument| argument.has_call() && argument.is_volatile())
     };
-    if calls.iter().any(is_lateral) && calls.iter().any(|it| !is_lateral(it) && has_effects(it)) {
+    if calls.iter().any(is_lateral)
+        && calls.iter().any(|call| !is_lateral(call) && has_effects(call))
+    {
         return Err(Error::unsupported(
             "a volatile routine of constants beside a lateral function in ROWS FROM",
         ));
@@ -212,11 +209,12 @@ pub(super) fn bind(
     functions: &[Function<'_>],
 ) -> Result<(JoinTree, Scope)> {
     let around = binder.level.no_aggregates_in.replace("functions in FROM");
-    let members =
-        binder.looking_back(|binder| functions.iter().map(|it| member(binder, it)).collect());
+    let members = binder.with_lateral_scope(|binder| {
+        functions.iter().map(|function| member(binder, function)).collect()
+    });
     binder.level.no_aggregates_in = around;
     let (calls, columns): (Vec<_>, Vec<_>) = members?;
-    refuse_repeated_effects(binder, &calls)?;
+    refuse_repeated_effects(&binder.routines, &calls)?;
     let (rows, columns) = rows(calls, columns.concat(), range.ordinality);
     if columns.len() > TARGETS_MAX {
         return Err(too_many_targets(TARGETS_MAX));
@@ -225,7 +223,7 @@ pub(super) fn bind(
     let unnamed =
         || protobuf::Alias { aliasname: column_name(&functions[0].0), colnames: Vec::new() };
     let alias = range.alias.clone().unwrap_or_else(unnamed);
-    if columns.iter().all(|it| !it.ty.is_composite()) {
+    if columns.iter().all(|column| !column.ty.is_composite()) {
         return binder.range_of(rows, columns, Some(&alias));
     }
     let bare = protobuf::Alias { colnames: Vec::new(), ..alias.clone() };
