@@ -189,7 +189,7 @@ class Reactor:
         if isinstance(reply, Answered):
             self._core.close(reply.connection)
 
-    def say_last(self, connection: int, message: bytes) -> None:
+    def send_and_close(self, connection: int, message: bytes) -> None:
         """Send a last message on a connection that is not part of a link, then close it."""
         self._core.say_last(connection, message)
 

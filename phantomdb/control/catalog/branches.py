@@ -42,25 +42,27 @@ class WithBranches:
         """Return the new descriptors. Raises `InvalidForeignKey`, or as the wrapped change does."""
         return self._decide(iter(numbers))
 
-    def _decide(self, unused: Iterator[int]) -> Decision:
-        decision = self.change.decide([next(unused) for _ in range(self.change.oids_needed)])
+    def _decide(self, fresh_oids: Iterator[int]) -> Decision:
+        decision = self.change.decide([next(fresh_oids) for _ in range(self.change.oids_needed)])
         changed = {
             oid: table for oid, table in decision.objects.items() if isinstance(table, Table)
         }
         others = (table for table in self.related if table.oid not in decision.objects)
         draft = Draft([*others, *changed.values()])
-        older = {key.oid for table in self.related for key in table.foreign_keys}
+        old_key_oids = {key.oid for table in self.related for key in table.foreign_keys}
 
         children = {oid for table in changed.values() for oid in (table.oid, *table.referenced_by)}
         for child in filter(None, map(draft.get, sorted(children))):
-            keys = _with_branches(draft, child, unused)
+            keys = _with_branches(draft, child, fresh_oids)
             if keys != child.foreign_keys:
                 draft.put(replace(child, foreign_keys=keys))
-                _check_unique(draft, [key for key in keys if key.oid not in older])
+                _check_unique(draft, [key for key in keys if key.oid not in old_key_oids])
             if len(keys) < len(child.foreign_keys):
                 # The check of a detached partition needs the locks of the referenced tables.
-                lost = {key.oid for key in set(child.foreign_keys) - set(keys)}
-                parents = (key.parent for key in keys if key.oid in lost and not key.branch)
+                lost_key_oids = {key.oid for key in set(child.foreign_keys) - set(keys)}
+                parents = (
+                    key.parent for key in keys if key.oid in lost_key_oids and not key.branch
+                )
                 for parent in filter(None, map(draft.get, parents)):
                     draft.put(parent)
 
@@ -72,49 +74,49 @@ class WithBranches:
         return replace(decision, objects=objects)
 
 
-def _with_branches(draft: Draft, child: Table, unused: Iterator[int]) -> tuple[ForeignKey, ...]:
+def _with_branches(draft: Draft, child: Table, fresh_oids: Iterator[int]) -> tuple[ForeignKey, ...]:
     """Return a table's declared keys, followed by their present branches."""
-    # The change has only touched a table whose parents it was not sent.
+    # If the request lacks a parent of this table, the change has not altered the table's keys.
     if not all(draft.get(foreign_key.parent) for foreign_key in child.foreign_keys):
         return child.foreign_keys
 
     declared = [foreign_key for foreign_key in child.foreign_keys if not foreign_key.branch]
-    known = {
+    existing_branches = {
         (foreign_key.oid, foreign_key.parent): foreign_key
         for foreign_key in child.foreign_keys
         if foreign_key.branch
     }
-    taken: set[str] = set()
+    taken_names: set[str] = set()
     branches = []
     for key in declared:
         parent = draft.get(key.parent)
         assert parent is not None, "all parents were found"
         names = (
             candidate
-            for candidate in _names(child, key)
-            if not (candidate in taken or child.has_constraint(candidate))
+            for candidate in _branch_names(child, key)
+            if not (candidate in taken_names or child.has_constraint(candidate))
         )
         for partition in draft.tree(parent)[1:]:
-            own = known.get((key.oid, partition.oid)) or replace(
+            branch = existing_branches.get((key.oid, partition.oid)) or replace(
                 key,
                 name=next(names),
                 parent=partition.oid,
-                parent_columns=_columns_like(partition, parent, key.parent_columns),
+                parent_columns=_partition_columns(partition, parent, key.parent_columns),
                 flags=key.flags & ~PARENT_DISABLED,
-                branch=next(unused),
+                branch=next(fresh_oids),
             )
-            taken.add(own.name)
-            flags = key.flags & ~PARENT_DISABLED | own.flags & PARENT_DISABLED
-            branches.append(replace(own, flags=flags))
+            taken_names.add(branch.name)
+            flags = key.flags & ~PARENT_DISABLED | branch.flags & PARENT_DISABLED
+            branches.append(replace(branch, flags=flags))
     return (*declared, *branches)
 
 
-def _columns_like(partition: Table, parent: Table, columns: Sequence[int]) -> tuple[int, ...]:
+def _partition_columns(partition: Table, parent: Table, columns: Sequence[int]) -> tuple[int, ...]:
     numbers = {column.name: number for number, column in enumerate(partition.columns, 1)}
     return tuple(numbers[parent.columns[number - 1].name] for number in columns)
 
 
-def _names(child: Table, key: ForeignKey) -> Iterator[str]:
+def _branch_names(child: Table, key: ForeignKey) -> Iterator[str]:
     """Yield the names that a key's branches may get."""
     stem = "_".join([child.name, *(child.columns[number - 1].name for number in key.columns)])
     for number in count():

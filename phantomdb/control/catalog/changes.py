@@ -140,21 +140,25 @@ class CreateTable:
             return _decide_duplicate(self.table.name, if_not_exists=self.if_not_exists)
         holder = next((table for table in self.taken if table is not None), None)
         if holder is not None:
-            held = {holder.name, holder.primary_key_name, *(index.name for index in holder.indexes)}
-            name = next(index.name for index in self.indexes if index.name in held)
+            taken_names = {
+                holder.name,
+                holder.primary_key_name,
+                *(index.name for index in holder.indexes),
+            }
+            name = next(index.name for index in self.indexes if index.name in taken_names)
             raise DuplicateTable(f'relation "{name}" already exists')
-        unused = iter(numbers)
-        oid, storage_id = next(unused), next(unused)
+        fresh_oids = iter(numbers)
+        oid, storage_id = next(fresh_oids), next(fresh_oids)
         tables: dict[int, Descriptor | None] = {}
         columns = list(self.table.columns)
-        for own in self.sequences:
-            number = next(unused)
-            column = columns[own.column - 1]
-            columns[own.column - 1] = replace(column, default=(number, own.identity))
-            options = replace(own.options, owner=(oid, own.column))
-            tables[number] = _sequence(number, self.table.schema, own.name, options)
-        checks = tuple(replace(check, oid=next(unused)) for check in self.table.checks)
-        made = replace(
+        for sequence in self.sequences:
+            number = next(fresh_oids)
+            column = columns[sequence.column - 1]
+            columns[sequence.column - 1] = replace(column, default=(number, sequence.identity))
+            options = replace(sequence.options, owner=(oid, sequence.column))
+            tables[number] = _sequence(number, self.table.schema, sequence.name, options)
+        checks = tuple(replace(check, oid=next(fresh_oids)) for check in self.table.checks)
+        created = replace(
             with_checked_hints(self.table),
             oid=oid,
             version=1,
@@ -163,21 +167,22 @@ class CreateTable:
             columns=tuple(columns),
             checks=checks,
             statistics=tuple(
-                replace(extended, oid=next(unused)) for extended in self.table.statistics
+                replace(extended, oid=next(fresh_oids)) for extended in self.table.statistics
             ),
         )
-        check_documents(made)
+        check_documents(created)
         for index in self.indexes:
-            made = index.added_to(made, unused)
+            created = index.added_to(created, fresh_oids)
         for key in self.foreign_keys:
-            made = key.added_to(made, next(unused))
+            created = key.added_to(created, next(fresh_oids))
         draft = Draft(self.related)
         draft.put(
             replace(
-                made, comments=tuple(_with_object_oid(comment, made) for comment in made.comments)
+                created,
+                comments=tuple(_with_object_oid(comment, created) for comment in created.comments),
             )
         )
-        notices = tuple(children.merge_notices(made, self.related))
+        notices = tuple(children.merge_notices(created, self.related))
         return Decision({**draft.decision().objects, **tables}, notices)
 
 
@@ -273,25 +278,30 @@ class Drop:
         draft = Draft([*self.related, *self.existing])
         named = dropped
         dropped = {member.oid: member for table in named.values() for member in draft.family(table)}
-        heirs = {
+        dropped_children = {
             oid: (f"table {shown(dropped[oid])}", f"table {shown(parent)}")
             for parent in dropped.values()
             for oid in parent.inheritance.children
             if oid not in named
         }
-        lost = [reference for table in dropped.values() for reference in draft.references(table)]
-        lost = [(child, key) for child, key in lost if child.oid not in dropped]
+        broken_keys = [
+            reference for table in dropped.values() for reference in draft.references(table)
+        ]
+        broken_keys = [(child, key) for child, key in broken_keys if child.oid not in dropped]
         views = dependent_views([*self.related, *self.existing], list(dropped.values()))
-        what = MANY if len(self.names) > 1 else f"{self.kind} {self.names[0]}"
+        subject = MANY if len(self.names) > 1 else f"{self.kind} {self.names[0]}"
         removed = [*dropped.values(), *(table for table in self.related if table.oid in self.owned)]
         notices += drop_dependents(
             draft,
-            lost,
-            what,
+            broken_keys,
+            subject,
             lambda key: f"table {dropped[key.parent].name}",
             cascades=self.cascades,
             views=[(table, f"{read.kind} {read.name}") for table, read in views],
-            defaults=[*heirs.values(), *drop_dependent_defaults(draft, self.related, removed)],
+            defaults=[
+                *dropped_children.values(),
+                *drop_dependent_defaults(draft, self.related, removed),
+            ],
         )
         for table in dropped.values():
             draft.drop(table)
@@ -299,17 +309,17 @@ class Drop:
         return replace(decision, objects=decision.objects | dict.fromkeys(self.owned))
 
     def _check(self, name: str, table: Table) -> None:
-        found = table.kind if table.name == name else "index"
-        if found != self.kind:
-            hint = f"Use DROP {found.upper()} to remove a{'n' * (found == 'index')} {found}."
+        kind = table.kind if table.name == name else "index"
+        if kind != self.kind:
+            hint = f"Use DROP {kind.upper()} to remove a{'n' * (kind == 'index')} {kind}."
             raise WrongObjectType(f'"{name}" is not a {self.kind}', hint=hint)
         owner, attnum = (table.sequence and table.sequence.owner) or (0, 0)
         for other in (other for other in self.related if other.oid == owner):
             column = other.columns[attnum - 1]
             if isinstance(column.default, tuple) and column.default[1] != SERIAL:
-                of = f"column {column.name} of table {other.name}"
-                message = f"cannot drop sequence {table.name} because {of} requires it"
-                raise DependentObjectsExist(message, hint=f"You can drop {of} instead.")
+                description = f"column {column.name} of table {other.name}"
+                message = f"cannot drop sequence {table.name} because {description} requires it"
+                raise DependentObjectsExist(message, hint=f"You can drop {description} instead.")
 
 
 #: The dataclass or function that takes each kind of message.
@@ -358,22 +368,24 @@ class Request:
     """A bound change, with the descriptors that it may reach."""
 
     change: Message
-    #: The object that has each of its names. The name of an index finds its table.
+    #: The existing object for each name in the change. An index's name yields its table.
     existing: tuple[Descriptor | None, ...] = ()
-    #: Those tables, and the tables that foreign keys, partitions and views connect with them.
+    #: The tables of `existing`, and the tables that foreign keys, partitions and views connect with
+    #: them.
     related: tuple[Table, ...] = ()
-    #: The types that it moves or drops, and the types that depend on those or on its routines.
+    #: The types that the change moves or drops, and the types that depend on those types or on the
+    #: routines that it reaches.
     types: tuple[UserType, ...] = ()
     foreign_keys: tuple[NewForeignKey, ...] = ()
-    #: The temporary schema that it must create.
+    #: The temporary schema that the change must create.
     new_schema: str | None = None
     routines: tuple[ReachedRoutine, ...] = ()
-    #: The OIDs of the routines that it names.
+    #: The OIDs of the routines that the change names.
     target_routines: tuple[int, ...] = ()
     inherited: tuple[inheritance.Inherited, ...] = ()
-    #: Whether it is a step of another change.
+    #: Whether the change is a step of another change.
     is_step: bool = False
-    #: The home of the schema of its first name, or else of the database.
+    #: The home of the schema of the change's first name, or else the home of the database.
     schema_home: int | None = None
 
 
@@ -416,10 +428,10 @@ def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
         is_step=request.is_step,
         check_syntax=check_syntax,
     )
-    return _extended(change, request, tuple(reached.values()))
+    return _extend_change(change, request, tuple(reached.values()))
 
 
-def _extended(change: Change, request: Request, reached: tuple[Routine, ...]) -> Change:
+def _extend_change(change: Change, request: Request, reached: tuple[Routine, ...]) -> Change:
     """Extend a change to the routines, children, partitions and homes that it concerns."""
     inheritance.check(change, request.inherited)
     steps = partition_steps(change, request.related)

@@ -27,7 +27,7 @@ def _checks(table: Table) -> dict[str, int]:
 
 
 #: The errors for changing an inherited part, by action.
-_OF_INHERITED = {
+_INHERITED_ERRORS = {
     "drop_column": 'cannot drop inherited column "{name}"',
     "rename_column": 'cannot rename inherited column "{name}"',
     "set_type": 'cannot alter inherited column "{name}"',
@@ -36,7 +36,7 @@ _OF_INHERITED = {
     "rename_constraint": 'cannot rename inherited constraint "{name}"',
 }
 #: The errors for changing a part in ONLY a parent.
-_OF_ONLY = {
+_ONLY_PARENT_ERRORS = {
     "rename_column": 'inherited column "{name}" must be renamed in child tables too',
     "set_type": 'type of inherited column "{name}" must be changed in child tables too',
     "drop_expression": "ALTER TABLE / DROP EXPRESSION must be applied to child tables too",
@@ -84,12 +84,13 @@ def _check_action(alter: AlterTable, table: Table, action: Message) -> None:
     parts = _checks if kind.endswith("constraint") else _columns
     if name not in parts(table):
         return
-    if alter.is_only and table.inheritance.children and kind in _OF_ONLY:
-        raise InvalidDefinition(_OF_ONLY[kind].format(name=name))
-    if kind not in _OF_INHERITED:
+    if alter.is_only and table.inheritance.children and kind in _ONLY_PARENT_ERRORS:
+        raise InvalidDefinition(_ONLY_PARENT_ERRORS[kind].format(name=name))
+    if kind not in _INHERITED_ERRORS:
         return
 
-    # A descendant with a further parent keeps a dropped part, but cannot follow another change.
+    # A descendant that also inherits the part from another parent keeps it if it is dropped here,
+    # but cannot follow any other change of it.
     tables = Draft(alter.related)
     changed = [table] if kind in ("drop_column", "drop_constraint") else tables.family(table)
     oids = {member.oid for member in changed}
@@ -97,7 +98,7 @@ def _check_action(alter: AlterTable, table: Table, action: Message) -> None:
         if any(
             name in parts(parent) for parent in _parents(child, tables) if parent.oid not in oids
         ):
-            raise InvalidDefinition(_OF_INHERITED[kind].format(name=name, table=child.name))
+            raise InvalidDefinition(_INHERITED_ERRORS[kind].format(name=name, table=child.name))
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,41 +122,49 @@ class _WithInheritance:
             return decision
         tables = Draft(self.alter.related)
         inheritance = after.inheritance._replace(
-            columns=self._inherited(_columns, after.inheritance.columns, after, tables),
-            checks=self._inherited(_checks, after.inheritance.checks, after, tables),
+            columns=self._inherited_names(_columns, after.inheritance.columns, after, tables),
+            checks=self._inherited_names(_checks, after.inheritance.checks, after, tables),
         )
         objects[after.oid] = replace(after, inheritance=inheritance)
 
-        # The parts that ONLY a parent drops become its children's own.
+        # After a drop with ONLY, each child keeps the dropped part as one that it defines itself.
         for oid in after.inheritance.children if self.alter.is_only else ():
             old = tables.get(oid)
             child = objects.get(oid, old)
             if old and isinstance(child, Table):
                 kept = child.inheritance._replace(
-                    columns=self._kept(_columns, child.inheritance.columns, after, "column"),
-                    checks=self._kept(_checks, child.inheritance.checks, after, "constraint"),
+                    columns=self._names_still_inherited(
+                        _columns, child.inheritance.columns, after, "column"
+                    ),
+                    checks=self._names_still_inherited(
+                        _checks, child.inheritance.checks, after, "constraint"
+                    ),
                 )
                 if kept != child.inheritance:
                     objects[oid] = replace(child, inheritance=kept, version=old.version + 1)
         return replace(decision, objects=objects)
 
-    def _inherited(
+    def _inherited_names(
         self, parts: Parts, names: Sequence[str], after: Table, tables: Draft
     ) -> tuple[str, ...]:
         """Return the names that inherited parts have after the change. Steps add such parts."""
         before = parts(self.before)
-        own = {identity for name, identity in before.items() if name not in names}
-        inherited = [name for name, identity in parts(after).items() if identity not in own]
+        local_parts = {identity for name, identity in before.items() if name not in names}
+        inherited = [name for name, identity in parts(after).items() if identity not in local_parts]
         if self.is_step and after.inheritance.parents:
             return tuple(inherited)
         parents = [parts(table) for table in _parents(after, tables)]
         return tuple(
-            part for part in inherited if part in names and any(part in of for of in parents)
+            part
+            for part in inherited
+            if part in names and any(part in parent_parts for parent_parts in parents)
         )
 
-    def _kept(self, parts: Parts, names: Sequence[str], after: Table, what: str) -> tuple[str, ...]:
+    def _names_still_inherited(
+        self, parts: Parts, names: Sequence[str], after: Table, part_kind: str
+    ) -> tuple[str, ...]:
         """Return a child's inherited parts, after a change of only its parent."""
-        before, now = parts(self.before), parts(after)
-        if set(now.values()) - set(before.values()):
-            raise InvalidDefinition(f"{what} must be added to child tables too")
-        return tuple(name for name in names if name in now or name not in before)
+        before, remaining = parts(self.before), parts(after)
+        if set(remaining.values()) - set(before.values()):
+            raise InvalidDefinition(f"{part_kind} must be added to child tables too")
+        return tuple(name for name in names if name in remaining or name not in before)

@@ -86,7 +86,7 @@ class Decision:
     steps: tuple[str, ...] = ()
     #: The OID and name of a database that must have no sessions or prepared transactions.
     unused_database: tuple[int, str] | None = None
-    #: The role in whose name the sessions of that database are terminated, if they are.
+    #: The role in whose name the sessions of `unused_database` are terminated, if they are.
     terminating_role: str | None = None
     template: TemplateCopy | None = None
 
@@ -128,7 +128,7 @@ def skipped(message: str) -> Notice:
 
 
 @dataclass(frozen=True, slots=True)
-class Cascaded(Notice):
+class CascadeNotice(Notice):
     """The notice that lists the objects dropped by CASCADE."""
 
     dropped: tuple[str, ...] = ()
@@ -138,6 +138,6 @@ def cascaded(dropped: Sequence[str]) -> list[Notice]:
     """Return the notice that lists the objects dropped by CASCADE."""
     named = [f"drop cascades to {description}" for description in dropped]
     if len(named) <= 1:
-        return [Cascaded(SUCCESS, message, dropped=tuple(dropped)) for message in named]
+        return [CascadeNotice(SUCCESS, message, dropped=tuple(dropped)) for message in named]
     message = f"drop cascades to {len(named)} other objects"
-    return [Cascaded(SUCCESS, message, detail="\n".join(named), dropped=tuple(dropped))]
+    return [CascadeNotice(SUCCESS, message, detail="\n".join(named), dropped=tuple(dropped))]

@@ -35,7 +35,7 @@ FORMAT = 1
 #: The number of the first access method that builds an inverted index.
 FIRST_INVERTED_METHOD = 64
 #: The minimum number of fields in a descriptor that lists indexes and constraints.
-_FIELDS_WITH_RULES = 16
+_FIELDS_WITH_CONSTRAINTS = 16
 #: The OID of `pg_class`.
 PG_CLASS = 1259
 #: Makes the OID of a constraint from that of its table, index or trigger.
@@ -96,20 +96,20 @@ class Column:
         defaults: list[Any] = ["default", None, None, False]
         collation, default, missing, is_dropped = [*more, *defaults[len(more) :]]
         default = tuple(default) if isinstance(default, list) else default
-        own = (collation, default, missing, is_dropped)
+        optional = (collation, default, missing, is_dropped)
         generated = Formula.read(fields[8]) if fields[8:] and fields[8] else None
-        return cls(name, type_oid, typmod, not_null, *own, generated, *fields[9:10])
+        return cls(name, type_oid, typmod, not_null, *optional, generated, *fields[9:10])
 
     def fields(self) -> list[Any]:
         """Return the stored form, without trailing fields that have their default value."""
-        own: list[Any] = [self.collation, self.default, self.missing, self.is_dropped]
-        own.append(self.generated and [self.generated.text, self.generated.shown])
-        own.append(self.domain)
+        optional: list[Any] = [self.collation, self.default, self.missing, self.is_dropped]
+        optional.append(self.generated and [self.generated.text, self.generated.shown])
+        optional.append(self.domain)
         for omitted in (None, None, False, None, None, "default"):
-            if own[-1] != omitted:
+            if optional[-1] != omitted:
                 break
-            own.pop()
-        return [self.name, self.type_oid, self.typmod, self.not_null, *own]
+            optional.pop()
+        return [self.name, self.type_oid, self.typmod, self.not_null, *optional]
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,7 +147,8 @@ class Index:
     method: tuple[int | None, ...] | None = None
     #: The columns of INCLUDE.
     included: tuple[int, ...] = ()
-    #: Its values may repeat until such a constraint is checked, so it is not `is_unique`.
+    #: Set for a deferrable constraint. Values may repeat until it is checked, so such an index is
+    #: not `is_unique`.
     deferrable: DeferrableKey | None = None
     #: The COLLATE of each key, if any has one.
     collations: tuple[str | None, ...] = ()
@@ -192,14 +193,16 @@ class Index:
     @property
     def formulas(self) -> tuple[Formula, ...]:
         """The key expressions and the predicate."""
-        over = tuple(expression.formula for expression in self.expressions)
-        return over if self.condition is None else (*over, self.condition)
+        key_formulas = tuple(expression.formula for expression in self.expressions)
+        return key_formulas if self.condition is None else (*key_formulas, self.condition)
 
     @property
     def columns(self) -> frozenset[int]:
         """The numbers of all columns that the keys or the predicate read."""
-        own = (column for column, _ in self.keys if column)
-        return frozenset(own).union(*(columns_in(formula.text) for formula in self.formulas))
+        key_columns = (column for column, _ in self.keys if column)
+        return frozenset(key_columns).union(
+            *(columns_in(formula.text) for formula in self.formulas)
+        )
 
     def fields(self) -> list[Any]:
         """Return the stored form."""
@@ -274,7 +277,8 @@ class ForeignKey:
     set_columns: tuple[int, ...] = ()
     #: 1: DEFERRABLE, 2: INITIALLY DEFERRED, 4: MATCH FULL, 8: NOT VALID, 16 and 32: disabled.
     flags: int = 0
-    #: The OID of a branch (`branches`), whose `oid` is that of its foreign key.
+    #: For a copy that references one partition (see `branches`): the copy's own OID. Its `oid` is
+    #: that of the declared key.
     branch: int | None = None
 
     @classmethod
@@ -337,7 +341,11 @@ class Inheritance(NamedTuple):
 
 
 class Hint(NamedTuple):
-    """A storage parameter or the like. `of` is `TABLE_ITSELF`, `PRIMARY_KEY` or an index's OID."""
+    """A stored option of a table, index or column, such as a storage parameter. Not a planner hint.
+
+    `of` is `TABLE_ITSELF`, `PRIMARY_KEY` or an index's OID. `column` is a column number, or 0 for
+    an option of the whole object.
+    """
 
     of: int
     column: int
@@ -345,10 +353,10 @@ class Hint(NamedTuple):
     value: str
 
 
-#: The objects of hints that have no OID of their own.
+#: The values of `Hint.of` for the table itself and for its primary key.
 TABLE_ITSELF, PRIMARY_KEY = 0, 1
 #: The position of the hints in a descriptor.
-_HINTS = 22
+_HINTS_POSITION = 22
 
 
 @dataclass(frozen=True, slots=True)
@@ -384,9 +392,10 @@ class Table:
     triggers: tuple[Trigger, ...] = ()
     security: RowSecurity = field(default_factory=RowSecurity)
     partitioning: Partitioning | None = None
-    #: Of a partition: its parent's OID, the kind of its bound, and values that the core interprets.
+    #: For a partition: its parent's OID, the kind of its bound, and values that the core
+    #: interprets.
     partition: tuple[Any, ...] | None = None
-    #: Of a materialized view: whether it has been filled.
+    #: For a materialized view: whether it has been filled.
     is_populated: bool | None = None
     inheritance: Inheritance = field(default_factory=Inheritance)
     statistics: tuple[StatisticsObject, ...] = ()
@@ -430,7 +439,7 @@ class Table:
 
     @property
     def home(self) -> int | None:
-        """The set of the home that holds the table, if one does."""
+        """The colocation set of the table's home, if the table is in one."""
         return self.sharding.first_set if self.sharding and self.sharding.is_home else None
 
     @property
@@ -453,7 +462,7 @@ class Table:
 
     @property
     def schema_key_value(self) -> bytes:
-        """The row that each of its groups stores under its OID, to check statements against."""
+        """The value of its schema key, against which each of its groups checks statements."""
         return self.version.to_bytes(4, "big") + self.oid.to_bytes(4, "big")
 
     @property
@@ -484,8 +493,8 @@ class Table:
 
     def find(self, name: str) -> int | None:
         """Return the index of the column with this name, ignoring dropped columns."""
-        places = (at for at, column in enumerate(self.columns) if not column.is_dropped)
-        return next((at for at in places if self.columns[at].name == name), None)
+        positions = (at for at, column in enumerate(self.columns) if not column.is_dropped)
+        return next((at for at in positions if self.columns[at].name == name), None)
 
     def generated_from(self, at: int) -> list[int]:
         """Return the indexes of the generated columns that read the column at index `at`."""
@@ -542,10 +551,10 @@ class Table:
 
         # Older formats lack the later fields, which get defaults.
         defaults: list[Any] = [[], [], [], [], [], None, None]
-        stored: list[Any] = values[12:19] if len(values) >= _FIELDS_WITH_RULES else []
-        of_rules = [*stored, *defaults[len(stored) :]]
-        indexes, checks, foreign_keys, referenced_by, comments, view, access = of_rules
-        has_hints = values[0] >= FORMAT_WITH_GENERATED and len(values) > _HINTS
+        stored: list[Any] = values[12:19] if len(values) >= _FIELDS_WITH_CONSTRAINTS else []
+        padded = [*stored, *defaults[len(stored) :]]
+        indexes, checks, foreign_keys, referenced_by, comments, view, access = padded
+        has_hints = values[0] >= FORMAT_WITH_GENERATED and len(values) > _HINTS_POSITION
         has_partitions = values[0] >= FORMAT_WITH_PARTITIONS
         partitioning, partition = values[25:27] if has_partitions else (None, None)
         statistics = values[29] if values[0] >= FORMAT_WITH_STATISTICS else ()
@@ -571,8 +580,8 @@ class Table:
             read_distribution(values[19]) if values[0] >= FORMAT_DISTRIBUTED else None,
             tuple(values[20]) if values[0] >= FORMAT_WITH_PREFIXES else (None, None),
             values[21] if values[0] >= FORMAT_WITH_MAPPING else None,
-            tuple(Hint(*hint) for hint in values[_HINTS]) if has_hints else (),
-            tuple(map(Trigger.read, values[_HINTS + 1]))
+            tuple(Hint(*hint) for hint in values[_HINTS_POSITION]) if has_hints else (),
+            tuple(map(Trigger.read, values[_HINTS_POSITION + 1]))
             if values[0] >= FORMAT_WITH_ROUTINES
             else (),
             RowSecurity.read(values[24]) if values[0] >= FORMAT_WITH_POLICIES else RowSecurity(),
@@ -615,8 +624,8 @@ class Namespace:
     @classmethod
     def decode(cls, encoded: bytes) -> Namespace:
         """Decode a descriptor, ignoring fields that a newer release has appended."""
-        _, oid, version, _, _, _, _, name, *own = cbor2.loads(encoded)
-        padded: list[Any] = [*own, None, None]
+        _, oid, version, _, _, _, _, name, *rest = cbor2.loads(encoded)
+        padded: list[Any] = [*rest, None, None]
         comment, is_dropped, access, _, home = padded[:5]
         return cls(oid, version, name, comment, is_dropped, access and Access.read(access), home)
 
@@ -678,8 +687,8 @@ class UserType:
         _, oid, version, _, _, kind, schema, name, labels, comment, access = values[:11]
         columns, checks = ((), ()) if kind == ENUMERATION else values[11:13]
         parts = (tuple(map(Column.read, columns)), tuple(map(Check.read, checks)))
-        read = tuple(Label(*label[:3]) for label in labels)
-        return cls(oid, version, schema, name, read, comment, Access.read(access), *parts)
+        decoded_labels = tuple(Label(*label[:3]) for label in labels)
+        return cls(oid, version, schema, name, decoded_labels, comment, Access.read(access), *parts)
 
 
 #: Any catalog descriptor.

@@ -153,12 +153,12 @@ class AlterDomain:
             message = f'constraint "{action.new}" for domain {self.name} already exists'
             raise DuplicateObject(message)
         holders = {domain.oid, *(user_type.oid for user_type in self.types)}
-        users = (
+        using_tables = (
             table
             for table in self.related
-            if any(user_type_of(of) in holders for of in table.columns)
+            if any(user_type_of(column) in holders for column in table.columns)
         )
-        changed: list[Table | UserType] = [self._changed(numbers), *users]
+        changed: list[Table | UserType] = [self._altered_domain(numbers), *using_tables]
         return Decision(
             {
                 descriptor.oid: replace(descriptor, version=descriptor.version + 1)
@@ -166,7 +166,7 @@ class AlterDomain:
             }
         )
 
-    def _changed(self, numbers: Sequence[int]) -> UserType:
+    def _altered_domain(self, numbers: Sequence[int]) -> UserType:
         [base], checks = self.existing.columns, self.existing.checks
         match self.action:
             case SetDefault(text):
@@ -206,10 +206,12 @@ class SetAttributes:
 
     def decide(self, _numbers: Sequence[int]) -> Decision:
         """Return the new descriptor. Raises `Conflict` and `NotSupported`."""
-        it = self.existing
-        if it.columns != self.old:
-            raise Conflict(f'type "{it.name}" was altered concurrently')
+        composite = self.existing
+        if composite.columns != self.old:
+            raise Conflict(f'type "{composite.name}" was altered concurrently')
         if self.related:
             user = self.related[0].name
-            raise AbsentFeature(f'cannot alter type "{it.name}" because "{user}" uses it')
-        return Decision({it.oid: replace(it, columns=self.new, version=it.version + 1)})
+            raise AbsentFeature(f'cannot alter type "{composite.name}" because "{user}" uses it')
+        return Decision(
+            {composite.oid: replace(composite, columns=self.new, version=composite.version + 1)}
+        )

@@ -137,16 +137,18 @@ def user_type_of(column: Column) -> int:
     return (column.domain or column.type_oid) & ~1
 
 
-def derived_domains(types: Sequence[UserType], of: UserType) -> Iterator[tuple[UserType, str]]:
+def derived_domains(
+    types: Sequence[UserType], base_type: UserType
+) -> Iterator[tuple[UserType, str]]:
     """Yield the domains that are based on a type, directly or not, each with its base."""
     for user_type in types:
         if (
             user_type.kind != COMPOSITE
             and user_type.columns
-            and user_type_of(base := user_type.columns[0]) == of.oid
+            and user_type_of(base := user_type.columns[0]) == base_type.oid
         ):
-            is_array = of.oid not in (base.domain, base.type_oid)
-            yield user_type, f"type {shown(of)}{'[]' * is_array}"
+            is_array = base_type.oid not in (base.domain, base.type_oid)
+            yield user_type, f"type {shown(base_type)}{'[]' * is_array}"
             yield from derived_domains(types, user_type)
 
 
@@ -157,24 +159,24 @@ def parts_using(
 
     Raises `NotSupported` with CASCADE, since stored values would keep an attribute.
     """
-    gone = {
+    dropped_types = {
         user_type.oid + at: f"type {shown(user_type)}{'[]' * at}"
         for user_type in dropped
         for at in (0, 1)
     }
-    for of in (user_type for user_type in types if user_type.oid not in gone):
-        for column in of.columns:
-            texts = [str(column.default), *(check.condition for check in of.checks)]
-            own = {column.domain or column.type_oid}
-            named = own.union(*(named_in(text, "pg_type") for text in texts))
-            for oid in sorted(named & gone.keys()):
-                what = f"type {shown(of)}"
-                if of.kind == COMPOSITE:
-                    what = f"column {column.name} of composite {what}"
+    for holder in (user_type for user_type in types if user_type.oid not in dropped_types):
+        for column in holder.columns:
+            texts = [str(column.default), *(check.condition for check in holder.checks)]
+            column_type = {column.domain or column.type_oid}
+            named = column_type.union(*(named_in(text, "pg_type") for text in texts))
+            for oid in sorted(named & dropped_types.keys()):
+                description = f"type {shown(holder)}"
+                if holder.kind == COMPOSITE:
+                    description = f"column {column.name} of composite {description}"
                 if cascades:
-                    message = f"a drop that cascades to {what} is not supported"
-                    raise AbsentFeature(message, hint=f"Drop type {shown(of)} first.")
-                yield what, gone[oid]
+                    message = f"a drop that cascades to {description} is not supported"
+                    raise AbsentFeature(message, hint=f"Drop type {shown(holder)} first.")
+                yield description, dropped_types[oid]
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,12 +188,12 @@ class AddLabel:
     is_after: bool
     if_not_exists: bool
 
-    def __call__(self, of: UserType, numbers: Sequence[int]) -> UserType | Notice:
+    def __call__(self, enum: UserType, numbers: Sequence[int]) -> UserType | Notice:
         """Return the type with the label.
 
         Raises `DuplicateObject`, `UsageError` or `TooManyLabels`.
         """
-        texts = [label.text for label in of.labels]
+        texts = [label.text for label in enum.labels]
         if self.text in texts:
             message = f'enum label "{self.text}" already exists'
             if not self.if_not_exists:
@@ -200,17 +202,17 @@ class AddLabel:
         at = len(texts)
         if self.beside is not None:
             at = _label_index(texts, self.beside) + self.is_after
-        positions = [0, *(label.position for label in of.labels), _END]
+        positions = [0, *(label.position for label in enum.labels), _END]
         position = position_between(positions[at], positions[at + 1])
         if position is None:
             where = " and ".join(f'"{text}"' for text in texts[max(at - 1, 0) : at + 1])
             raise TooManyLabels(
-                f"no position is left for another label next to {where} of enum {of.name}",
+                f"no position is left for another label next to {where} of enum {enum.name}",
                 hint="Create a new type with all labels, and change the columns to it.",
             )
         [oid] = numbers
         label = Label(oid, position, self.text)
-        return replace(of, labels=(*of.labels[:at], label, *of.labels[at:]))
+        return replace(enum, labels=(*enum.labels[:at], label, *enum.labels[at:]))
 
 
 def _label_index(texts: Sequence[str], text: str) -> int:
@@ -219,13 +221,13 @@ def _label_index(texts: Sequence[str], text: str) -> int:
     return texts.index(text)
 
 
-def _rename_label(text: str, new: str, of: UserType) -> UserType:
-    texts = [label.text for label in of.labels]
+def _rename_label(text: str, new: str, enum: UserType) -> UserType:
+    texts = [label.text for label in enum.labels]
     at = _label_index(texts, text)
     if new in texts:
         raise DuplicateObject(f'enum label "{new}" already exists')
-    renamed = replace(of.labels[at], text=new)
-    return replace(of, labels=(*of.labels[:at], renamed, *of.labels[at + 1 :]))
+    renamed = replace(enum.labels[at], text=new)
+    return replace(enum, labels=(*enum.labels[:at], renamed, *enum.labels[at + 1 :]))
 
 
 @dataclass(frozen=True, slots=True)
@@ -257,13 +259,13 @@ class AlterType:
         """Return the new descriptors. Raises `UndefinedObject`, or the action's error."""
         if not isinstance(self.existing, UserType):
             raise _undefined(self.type_name)
-        changed = self._changed(self.existing, numbers)
+        changed = self._altered_type(self.existing, numbers)
         if isinstance(changed, Notice):
             return Decision(notices=(changed,))
         check_name_free(changed.name, self.taken)
         return updated(changed)
 
-    def _changed(self, old: UserType, numbers: Sequence[int]) -> UserType | Notice:
+    def _altered_type(self, old: UserType, numbers: Sequence[int]) -> UserType | Notice:
         match self.action:
             case AddLabel() as add:
                 return add(old, numbers)
@@ -306,53 +308,62 @@ class DropTypes:
             else:
                 raise _undefined(name)
         draft = Draft(self.related)
-        lost: list[tuple[str, str]] = []
-        for of in list(dropped.values()):
-            for derived, base in derived_domains(self.types, of):
+        dependents: list[tuple[str, str]] = []
+        for user_type in list(dropped.values()):
+            for derived, base in derived_domains(self.types, user_type):
                 if derived.oid not in dropped:
                     dropped[derived.oid] = derived
-                    lost.append((f"type {shown(derived)}", base))
-                    lost += drop_type_dependents(
+                    dependents.append((f"type {shown(derived)}", base))
+                    dependents += drop_type_dependents(
                         draft, self.related, derived, cascades=self.cascades
                     )
-            lost += drop_type_dependents(draft, self.related, of, cascades=self.cascades)
-        lost += parts_using(self.types, dropped.values(), cascades=self.cascades)
-        if lost and not self.cascades:
+            dependents += drop_type_dependents(
+                draft, self.related, user_type, cascades=self.cascades
+            )
+        dependents += parts_using(self.types, dropped.values(), cascades=self.cascades)
+        if dependents and not self.cascades:
             is_one = len(self.names) == 1
-            what, them = (f"type {self.names[0]}", "it") if is_one else (MANY, "them")
-            message = f"cannot drop {what} because other objects depend on {them}"
-            detail = "\n".join(f"{gone} depends on {why}" for gone, why in lost)
+            subject, them = (f"type {self.names[0]}", "it") if is_one else (MANY, "them")
+            message = f"cannot drop {subject} because other objects depend on {them}"
+            detail = "\n".join(f"{dependent} depends on {cause}" for dependent, cause in dependents)
             raise DependentObjectsExist(message, detail=detail, hint=CASCADE_HINT)
-        notices += cascaded([gone for gone, _ in lost])
+        notices += cascaded([dependent for dependent, _ in dependents])
         decision = draft.decision(notices)
         return replace(decision, objects={**decision.objects, **dict.fromkeys(dropped)})
 
 
 def drop_type_dependents(
-    draft: Draft, tables: Sequence[Table], of: UserType, *, cascades: bool
+    draft: Draft, tables: Sequence[Table], user_type: UserType, *, cascades: bool
 ) -> Iterator[tuple[str, str]]:
     """Drop a type's dependents in PostgreSQL's order, yielding each with its dependency.
 
     Raises `NotSupported` if a cascade reaches something that cannot be dropped.
     """
-    name = of.name if of.schema == "public" else f"{of.schema}.{of.name}"
-    before = sorted(tables, key=lambda table: table.oid)
-    for table in before:
-        if type_of(table) == of.oid:
+    name = (
+        user_type.name if user_type.schema == "public" else f"{user_type.schema}.{user_type.name}"
+    )
+    by_oid = sorted(tables, key=lambda table: table.oid)
+    for table in by_oid:
+        if type_of(table) == user_type.oid:
             yield from _drop_typed_table(draft, tables, table, f"type {name}")
     # A view that names the type is reported under it, even if it also reads a dropped column.
-    naming = [
-        table for table in before if table.view and any(ty.oid == of.oid for ty in table.view.types)
+    naming_views = [
+        table
+        for table in by_oid
+        if table.view and any(ty.oid == user_type.oid for ty in table.view.types)
     ]
-    others = [table for table in before if table not in naming]
-    for type_oid, description in ((of.oid + 1, f"type {name}[]"), (of.oid, f"type {name}")):
-        for table in before:
+    others = [table for table in by_oid if table not in naming_views]
+    for type_oid, description in (
+        (user_type.oid + 1, f"type {name}[]"),
+        (user_type.oid, f"type {name}"),
+    ):
+        for table in by_oid:
             if table.view is None:
                 ty = (type_oid, description)
                 yield from _drop_columns(draft, others, table, ty, cascades=cascades)
-            if type_oid == of.oid:
-                yield from drop_expressions(draft, table, of.stored_name, description)
-                views = [(table, description)] if table in naming else []
+            if type_oid == user_type.oid:
+                yield from drop_expressions(draft, table, user_type.stored_name, description)
+                views = [(table, description)] if table in naming_views else []
                 yield from drop_views(draft, tables, views)
 
 
@@ -360,66 +371,86 @@ def _drop_typed_table(
     draft: Draft, tables: Sequence[Table], typed: Table, description: str
 ) -> Iterator[tuple[str, str]]:
     """Drop a table with its children, its sequences, and all that depends on those."""
-    what = f"table {shown(typed)}"
-    gone = {table.oid: table for table in draft.family(typed)}
-    yield what, description
+    table_description = f"table {shown(typed)}"
+    dropped = {table.oid: table for table in draft.family(typed)}
+    yield table_description, description
     yield from (
-        (f"table {shown(table)}", what) for table in gone.values() if table.inheritance.parents
+        (f"table {shown(table)}", table_description)
+        for table in dropped.values()
+        if table.inheritance.parents
     )
     for other in tables:
-        if other.sequence and other.sequence.owner and other.sequence.owner[0] in gone:
-            gone[other.oid] = other
+        if other.sequence and other.sequence.owner and other.sequence.owner[0] in dropped:
+            dropped[other.oid] = other
 
-    relations = list(gone.values())
+    relations = list(dropped.values())
     yield from drop_dependent_defaults(draft, tables, relations)
     yield from drop_views(
-        draft, (), [(table, what) for table, _ in dependent_views(tables, relations)]
+        draft, (), [(table, table_description) for table, _ in dependent_views(tables, relations)]
     )
     for table in relations:
         for child, key in list(draft.references(table)):
-            if child.oid not in gone:
-                yield f"constraint {key.name} on table {shown(child)}", what
+            if child.oid not in dropped:
+                yield f"constraint {key.name} on table {shown(child)}", table_description
                 draft.put(without_keys(draft.get(child.oid) or child, [key]))
     for table in relations:
         draft.drop(table)
 
 
 def _drop_columns(
-    draft: Draft, tables: Sequence[Table], before: Table, of: tuple[int, str], *, cascades: bool
+    draft: Draft,
+    tables: Sequence[Table],
+    before: Table,
+    dropped_type: tuple[int, str],
+    *,
+    cascades: bool,
 ) -> Iterator[tuple[str, str]]:
-    type_oid, description = of
+    type_oid, description = dropped_type
     for at, column in reversed(list(enumerate(before.columns))):
-        names_it = column.generated and f'pg_type."{type_oid}"' in column.generated.text
-        if not column.is_dropped and (type_oid in (column.type_oid, column.domain) or names_it):
+        is_in_generation_expression = (
+            column.generated and f'pg_type."{type_oid}"' in column.generated.text
+        )
+        if not column.is_dropped and (
+            type_oid in (column.type_oid, column.domain) or is_in_generation_expression
+        ):
             yield from drop_column(draft, tables, before, (at, description), cascades=cascades)
 
 
 def drop_column(
-    draft: Draft, tables: Sequence[Table], before: Table, of: tuple[int, str], *, cascades: bool
+    draft: Draft,
+    tables: Sequence[Table],
+    before: Table,
+    column_and_cause: tuple[int, str],
+    *,
+    cascades: bool,
 ) -> Iterator[tuple[str, str]]:
-    """Drop a column and its dependents. `of` has its index, and the object that it depends on."""
-    (at, description), table = of, draft.get(before.oid)
+    """Drop a column and its dependents.
+
+    `column_and_cause` has its index, and the object that it depends on.
+    """
+    (at, description), table = column_and_cause, draft.get(before.oid)
     if table is None or table.columns[at].is_dropped:
         return
-    what = f"column {table.columns[at].name} of table {shown(table)}"
-    yield what, description
+    column_description = f"column {table.columns[at].name} of table {shown(table)}"
+    yield column_description, description
     if (at + 1 in table.primary_key or table.partitioning) and not cascades:
         return  # The drop fails anyway, with the dependency error.
     yield from (
-        (triggers.described(trigger, table), what) for trigger in triggers.using_column(table, at)
+        (triggers.described(trigger, table), column_description)
+        for trigger in triggers.using_column(table, at)
     )
-    now = without_column(table, at)
-    draft.put(now)
+    altered = without_column(table, at)
+    draft.put(altered)
     yield from (
-        (policy, what)
-        for policy in draft.drop_policies(lambda policy: policy.reads(now.oid, at + 1))
+        (policy, column_description)
+        for policy in draft.drop_policies(lambda policy: policy.reads(altered.oid, at + 1))
     )
-    for child, key in list(draft.references(now)):
-        if not has_unique_key(now, key.parent_columns):
+    for child, key in list(draft.references(altered)):
+        if not has_unique_key(altered, key.parent_columns):
             if not draft.is_inherited(child, key):
-                yield f"constraint {key.name} on table {shown(child)}", what
+                yield f"constraint {key.name} on table {shown(child)}", column_description
             draft.put(without_keys(draft.get(child.oid) or child, [key]))
-    views = [(view, what) for view in views_using_column(tables, before, at + 1)]
+    views = [(view, column_description) for view in views_using_column(tables, before, at + 1)]
     yield from drop_views(draft, tables, views)
 
 
@@ -444,7 +475,9 @@ def drop_expressions(
     for check in checks:
         yield f"constraint {check.name} on table {shown(table)}", description
     indexes = [
-        index for index in table.indexes if any(stored_name in of.text for of in index.formulas)
+        index
+        for index in table.indexes
+        if any(stored_name in formula.text for formula in index.formulas)
     ]
     # A partition's copies of its parent's indexes and triggers go without being listed.
     parent = draft.former_parent(table)
@@ -456,16 +489,16 @@ def drop_expressions(
     for trigger in conditional:
         if trigger.name not in copied:
             yield triggers.described(trigger, table), description
-    left = tuple(check for check in table.checks if check not in checks)
-    others = tuple(index for index in table.indexes if index not in indexes)
-    now = replace(table, columns=tuple(columns), checks=left, indexes=others)
-    now = without_triggers(now, conditional)
+    kept_checks = tuple(check for check in table.checks if check not in checks)
+    kept_indexes = tuple(index for index in table.indexes if index not in indexes)
+    altered = replace(table, columns=tuple(columns), checks=kept_checks, indexes=kept_indexes)
+    altered = without_triggers(altered, conditional)
     for statistics in table.statistics:
         if any(stored_name in expression.formula.text for expression in statistics.expressions):
             yield statistics.description, description
-            now = without_statistics(now, [statistics])
-    if now != table:
-        draft.put(now)
+            altered = without_statistics(altered, [statistics])
+    if altered != table:
+        draft.put(altered)
 
 
 def drop_views(

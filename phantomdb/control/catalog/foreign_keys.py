@@ -53,8 +53,10 @@ class Draft:
     def __init__(self, tables: Iterable[Table | None]) -> None:
         """Start from the existing descriptors."""
         self._before = {table.oid: table for table in tables if table is not None}
-        self._now: dict[int, Table | None] = {}
-        self._guarded = [oid for oid, table in self._before.items() if table.security.policies]
+        self._changed: dict[int, Table | None] = {}
+        self._oids_with_policies = [
+            oid for oid, table in self._before.items() if table.security.policies
+        ]
         #: The constraint triggers with their tables, by the OID of the table that their FROM names.
         self._triggers_from: dict[int, list[tuple[int, Trigger]]] = {}
         for oid, table in self._before.items():
@@ -66,38 +68,38 @@ class Draft:
 
     def get(self, oid: int) -> Table | None:
         """Return a table with the changes so far."""
-        return self._now.get(oid, self._before.get(oid))
+        return self._changed.get(oid, self._before.get(oid))
 
     def put(self, table: Table) -> None:
         """Add or replace a table, and update the parents of its foreign keys."""
         before = self.get(table.oid)
-        old = dict.fromkeys(() if before is None else before.foreign_keys)
-        self._now[table.oid] = table
+        old_keys = dict.fromkeys(() if before is None else before.foreign_keys)
+        self._changed[table.oid] = table
         parents = set(table.inheritance.parents)
         for parent in parents.symmetric_difference(before.inheritance.parents if before else ()):
-            self._adopt(table.oid, parent, is_child=parent in parents)
+            self._set_child(table.oid, parent, is_child=parent in parents)
         for key in table.foreign_keys:
-            if key not in old:
-                self._refer(table.oid, key.parent, refers=True)
-        left = {key.parent for key in table.foreign_keys}
-        for parent in dict.fromkeys(key.parent for key in old):
-            if parent not in left:
-                self._refer(table.oid, parent, refers=False)
+            if key not in old_keys:
+                self._set_referenced_by(table.oid, key.parent, refers=True)
+        remaining_parents = {key.parent for key in table.foreign_keys}
+        for parent in dict.fromkeys(key.parent for key in old_keys):
+            if parent not in remaining_parents:
+                self._set_referenced_by(table.oid, parent, refers=False)
 
     def drop(self, table: Table) -> None:
         """Remove a table with its descendants, and the policies and triggers that name them."""
         if table.partition and self.get(table.oid):
             self.set_partition(table, None)
-        for gone in self.family(table):
-            self._now[gone.oid] = None
-            for parent in gone.inheritance.parents:
-                self._adopt(gone.oid, parent, is_child=False)
-            for parent in dict.fromkeys(key.parent for key in gone.foreign_keys):
-                self._refer(gone.oid, parent, refers=False)
-            self.drop_policies(partial(Policy.reads, oid=gone.oid))
-            for oid, trigger in self._triggers_from.get(gone.oid, ()):
+        for dropped in self.family(table):
+            self._changed[dropped.oid] = None
+            for parent in dropped.inheritance.parents:
+                self._set_child(dropped.oid, parent, is_child=False)
+            for parent in dict.fromkeys(key.parent for key in dropped.foreign_keys):
+                self._set_referenced_by(dropped.oid, parent, refers=False)
+            self.drop_policies(partial(Policy.reads, oid=dropped.oid))
+            for oid, trigger in self._triggers_from.get(dropped.oid, ()):
                 if owner := self.get(oid):
-                    self._now[oid] = without_triggers(owner, [trigger])
+                    self._changed[oid] = without_triggers(owner, [trigger])
 
     def tree(self, table: Table) -> list[Table]:
         """Return a table and its partitions at all levels."""
@@ -106,33 +108,36 @@ class Draft:
 
     def family(self, table: Table) -> list[Table]:
         """Return a table and its partitions or descendants, each once."""
-        found = self.tree(table)
+        members = self.tree(table)
         seen = {table.oid}
-        for parent in found:  # The list grows during the loop.
+        for parent in members:  # The list grows during the loop.
             new = [oid for oid in parent.inheritance.children if oid not in seen]
             seen.update(new)
-            found.extend(filter(None, map(self.get, new)))
-        return found
+            members.extend(filter(None, map(self.get, new)))
+        return members
 
-    def _adopt(self, child: int, parent: int, *, is_child: bool) -> None:
+    def _set_child(self, child: int, parent: int, *, is_child: bool) -> None:
         if table := self.get(parent):
             others = set(table.inheritance.children) - {child}
             children = tuple(sorted(others | {child} if is_child else others))
             inheritance = table.inheritance._replace(children=children)
-            self._now[parent] = replace(table, inheritance=inheritance)
+            self._changed[parent] = replace(table, inheritance=inheritance)
             self._renew_ancestors(table)
 
     def _renew_ancestors(self, table: Table) -> None:
         """Give each ancestor a new version, so that a concurrent change sees its descendants."""
-        found = [table]
-        for child in found:  # The list grows during the loop.
+        lineage = [table]
+        for child in lineage:  # The list grows during the loop.
             parents = filter(None, map(self.get, child.inheritance.parents))
-            found.extend(parent for parent in parents if parent not in found)
-        self._now.update((member.oid, member) for member in found[1:])
+            lineage.extend(parent for parent in parents if parent not in lineage)
+        self._changed.update((member.oid, member) for member in lineage[1:])
 
-    def set_partition(self, table: Table, place: tuple[Any, ...] | None) -> None:
-        """Attach a table at a `place`, or detach it. Each table whose bound changes is renewed."""
-        parent = self.get((place or table.partition or (0,))[0])
+    def set_partition(self, table: Table, bound: tuple[Any, ...] | None) -> None:
+        """Attach a table with a `bound` as in `Table.partition`, or detach it if that is `None`.
+
+        Each table whose bound changes gets a new version.
+        """
+        parent = self.get((bound or table.partition or (0,))[0])
         if parent is None or parent.partitioning is None:
             return
         others = tuple(oid for oid in parent.partitions if oid != table.oid)
@@ -142,32 +147,38 @@ class Draft:
             for sibling in siblings
             if sibling.partition and sibling.partition[1] == "default"
         ]
-        for top in (replace(table, partition=place), *default):
-            self._now |= {member.oid: member for member in self.tree(top)}
-        listed = replace(parent.partitioning, partitions=(*others, table.oid) if place else others)
-        self._now[parent.oid] = replace(without_unattached(parent, table.oid), partitioning=listed)
+        for top in (replace(table, partition=bound), *default):
+            self._changed |= {member.oid: member for member in self.tree(top)}
+        partitioning = replace(
+            parent.partitioning, partitions=(*others, table.oid) if bound else others
+        )
+        self._changed[parent.oid] = replace(
+            without_unattached(parent, table.oid), partitioning=partitioning
+        )
 
     def drop_policies(
         self, depends: Callable[[Policy], bool], spared: Container[int] = ()
     ) -> list[str]:
         """Remove the policies that `depends` selects, except of `spared` tables, and name them."""
         names = []
-        for table in filter(None, (self.get(oid) for oid in self._guarded if oid not in spared)):
+        for table in filter(
+            None, (self.get(oid) for oid in self._oids_with_policies if oid not in spared)
+        ):
             if gone := sorted(
                 filter(depends, table.security.policies), key=lambda policy: policy.oid
             ):
                 names += [f"policy {policy.name} on table {shown(table)}" for policy in gone]
-                self._now[table.oid] = without_policies(table, gone)
+                self._changed[table.oid] = without_policies(table, gone)
         return names
 
-    def _refer(self, child: int, parent: int, *, refers: bool) -> None:
+    def _set_referenced_by(self, child: int, parent: int, *, refers: bool) -> None:
         table = self.get(parent)
         if table is None:
             return
         others = tuple(oid for oid in table.referenced_by if oid != child)
         # Even a known child gives the parent a new version, so that its writers see the new key.
         referenced_by = (*others, child) if refers else others
-        self._now[parent] = replace(table, referenced_by=referenced_by)
+        self._changed[parent] = replace(table, referenced_by=referenced_by)
 
     def former_parent(self, table: Table) -> Table | None:
         """Return a partition's parent as it was before the change."""
@@ -177,8 +188,8 @@ class Draft:
         """Return whether a foreign key is a partition's copy, which messages do not list."""
         parent = self.former_parent(table)
 
-        def definition(of: Table, it: ForeignKey) -> tuple[int, list[str]]:
-            return it.parent, [of.columns[number - 1].name for number in it.columns]
+        def definition(holder: Table, declared: ForeignKey) -> tuple[int, list[str]]:
+            return declared.parent, [holder.columns[number - 1].name for number in declared.columns]
 
         return parent is not None and any(
             definition(parent, foreign_key) == definition(table, key)
@@ -186,17 +197,20 @@ class Draft:
         )
 
     def listed(self, keys: Iterable[tuple[Table, ForeignKey]]) -> list[tuple[Table, ForeignKey]]:
-        """Return the keys that a message lists. A branch stands for its key, under that name."""
-        found: dict[int, tuple[Table, ForeignKey]] = {}
+        """Return the keys that a message lists.
+
+        A branch is listed as its declared key, under that key's name.
+        """
+        by_oid: dict[int, tuple[Table, ForeignKey]] = {}
         for child, key in keys:
-            if key.oid not in found and not self.is_inherited(child, key):
+            if key.oid not in by_oid and not self.is_inherited(child, key):
                 name = next(
                     foreign_key.name
                     for foreign_key in child.foreign_keys
                     if foreign_key.oid == key.oid
                 )
-                found[key.oid] = (child, replace(key, name=name))
-        return list(found.values())
+                by_oid[key.oid] = (child, replace(key, name=name))
+        return list(by_oid.values())
 
     def references(self, parent: Table) -> Iterator[tuple[Table, ForeignKey]]:
         """Yield the foreign keys that reference a table, each with its child table."""
@@ -208,7 +222,7 @@ class Draft:
     def decision(self, notices: Sequence[Notice] = ()) -> Decision:
         """Return all changed descriptors, each with its next version."""
         objects: dict[int, Descriptor | None] = {}
-        for oid, table in self._now.items():
+        for oid, table in self._changed.items():
             if table is not None:
                 check_partitioned(table)
                 check_inheriting(table)
@@ -295,9 +309,9 @@ def deferred(table: Table, name: str, deferral: int) -> tuple[Table, None]:
         else foreign_key
         for foreign_key in table.foreign_keys
     )
-    now = replace(table, foreign_keys=tuple(keys))
-    if any(foreign_key.name == name for foreign_key in now.foreign_keys):
-        return now, None
+    altered = replace(table, foreign_keys=tuple(keys))
+    if any(foreign_key.name == name for foreign_key in altered.foreign_keys):
+        return altered, None
     description = f'constraint "{name}" of relation "{table.name}"'
     if table.has_constraint(name):
         raise WrongObjectType(f"{description} is not a foreign key constraint")
@@ -319,11 +333,11 @@ def validated(table: Table, name: str) -> tuple[Table, None]:
         else foreign_key
         for foreign_key in table.foreign_keys
     )
-    now = replace(table, checks=tuple(checks), foreign_keys=tuple(keys))
-    if name in [check.name for check in now.checks] + [
-        foreign_key.name for foreign_key in now.foreign_keys
+    altered = replace(table, checks=tuple(checks), foreign_keys=tuple(keys))
+    if name in [check.name for check in altered.checks] + [
+        foreign_key.name for foreign_key in altered.foreign_keys
     ]:
-        return now, None
+        return altered, None
     description = f'constraint "{name}" of relation "{table.name}"'
     if table.has_constraint(name):
         raise WrongObjectType(f"{description} is not a foreign key or check constraint")
@@ -362,18 +376,18 @@ def has_unique_key(table: Table, columns: Sequence[int]) -> bool:
 
 
 def drop_dependent_defaults(
-    draft: Draft, tables: Iterable[Table], gone: Sequence[Table]
+    draft: Draft, tables: Iterable[Table], dropped: Sequence[Table]
 ) -> list[tuple[str, str]]:
-    """Drop the defaults and policies that name a relation in `gone`, except those of its tables.
+    """Drop the defaults and policies of remaining tables that name a relation in `dropped`.
 
-    Returns each of them and the relation that it depends on, in words.
+    Returns a description of each, and of the relation that it depends on.
     """
-    oids = {relation.oid for relation in gone}
+    oids = {relation.oid for relation in dropped}
     staying = sorted({table.oid for table in tables} - oids)
-    released = []
-    for relation in gone:
+    dependents = []
+    for relation in dropped:
         policies = draft.drop_policies(partial(Policy.reads, oid=relation.oid), oids)
-        released += [(policy, f"{relation.kind} {shown(relation)}") for policy in policies]
+        dependents += [(policy, f"{relation.kind} {shown(relation)}") for policy in policies]
         literal = f"'{relation.oid}'::regclass"
         for table in filter(None, map(draft.get, staying)):
             columns = list(table.columns)
@@ -382,11 +396,11 @@ def drop_dependent_defaults(
                 if is_named or column.default == (relation.oid, SERIAL):
                     described = f"{table.kind} {shown(table)}"
                     description = f"default value for column {column.name} of {described}"
-                    released.append((description, f"{relation.kind} {shown(relation)}"))
+                    dependents.append((description, f"{relation.kind} {shown(relation)}"))
                     columns[at] = replace(column, default=None)
             if tuple(columns) != table.columns:
                 draft.put(replace(table, columns=tuple(columns)))
-    return released
+    return dependents
 
 
 def drop_dependents(
@@ -411,17 +425,17 @@ def drop_dependents(
     named += [f"constraint {key.name} on table {child.name}" for child, key in listed]
     named += [f"{view.kind} {shown(view)}" for view, _ in views]
     if not cascades:
-        it = "them" if what == MANY else "it"
-        message = f"cannot drop {what} because other objects depend on {it}"
-        on_what = [relation for _, relation in defaults]
-        on_what += [on(key) for _, key in listed] + [read for _, read in views]
-        pairs = zip(named, on_what, strict=True)
+        pronoun = "them" if what == MANY else "it"
+        message = f"cannot drop {what} because other objects depend on {pronoun}"
+        causes = [relation for _, relation in defaults]
+        causes += [on(key) for _, key in listed] + [read for _, read in views]
+        pairs = zip(named, causes, strict=True)
         detail = "\n".join(f"{name} depends on {other}" for name, other in pairs)
         raise DependentObjectsExist(message, detail=detail, hint=CASCADE_HINT)
     for child, key in dependent:
-        now = draft.get(child.oid)
-        if now is not None:
-            draft.put(without_keys(now, [key]))
+        current = draft.get(child.oid)
+        if current is not None:
+            draft.put(without_keys(current, [key]))
     for view, _ in views:
         draft.drop(view)
     return cascaded(named)

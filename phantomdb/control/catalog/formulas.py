@@ -35,8 +35,8 @@ def columns_in(text: str) -> frozenset[int]:
 def with_names(text: str, names: Sequence[str]) -> str:
     """Write a table's column names into an expression, to compare it with another table's."""
 
-    def name_of(found: re.Match[str]) -> str:
-        return f"${names[int(found[1]) - 1]!r}" if found[1] else found[0]
+    def name_of(token: re.Match[str]) -> str:
+        return f"${names[int(token[1]) - 1]!r}" if token[1] else token[0]
 
     return re.sub(f"{_QUOTED.pattern}|{_COLUMN.pattern}", name_of, text)
 

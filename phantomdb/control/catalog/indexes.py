@@ -42,8 +42,8 @@ class NewIndexKey:
     @property
     def flags(self) -> int:
         """The stored form of its direction and its operator class."""
-        of_class = 0 if self.pattern_class is None else self.pattern_class + 1
-        return self.descending | self.nulls_first << 1 | of_class << 2
+        class_code = 0 if self.pattern_class is None else self.pattern_class + 1
+        return self.descending | self.nulls_first << 1 | class_code << 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,9 +74,9 @@ class NewIndex:
         if self.name in names or (table.primary_key and self.name == table.primary_key_name):
             raise DuplicateTable(f'relation "{self.name}" already exists')
         if self.is_constraint and table.has_constraint(self.name):
-            of = f'constraint "{self.name}" for relation "{table.name}"'
-            raise DuplicateObject(f"{of} already exists")
-        keys = [(self._number(table, key.column), key.flags) for key in self.keys]
+            description = f'constraint "{self.name}" for relation "{table.name}"'
+            raise DuplicateObject(f"{description} already exists")
+        keys = [(self._column_number(table, key.column), key.flags) for key in self.keys]
         collations = tuple(key.collation for key in self.keys)
         index = Index(
             next(numbers),
@@ -89,16 +89,16 @@ class NewIndex:
             self.expressions,
             self.condition,
             self.method,
-            tuple(self._number(table, name) for name in self.included),
+            tuple(self._column_number(table, name) for name in self.included),
             self.deferrable,
             collations if any(collations) else (),
             self.exclusion,
         )
-        stored = parameters.checked(self.parameters, parameters.of_index(self.method))
+        stored = parameters.checked(self.parameters, parameters.index_parameters(self.method))
         hints = (Hint(index.oid, 0, name, value) for name, value in stored.items())
         return replace(table, indexes=(*table.indexes, index), hints=(*table.hints, *hints))
 
-    def _number(self, table: Table, name: str) -> int:
+    def _column_number(self, table: Table, name: str) -> int:
         """Return a column's number, or 0 for the empty name of an expression."""
         at = table.find(name) if name else -1
         if at is None:
@@ -234,29 +234,35 @@ class DropIndex:
                     raise UndefinedObject(message)
                 notices.append(skipped(message))
                 continue
-            index = self._checked(name, table)
-            now = without_index(draft.get(table.oid) or table, index)
-            draft.put(now)
-            referring = draft.references(now)
-            lost = [
+            index = self._droppable_index(name, table)
+            altered = without_index(draft.get(table.oid) or table, index)
+            draft.put(altered)
+            referring = draft.references(altered)
+            broken_keys = [
                 reference
                 for reference in referring
-                if not has_unique_key(now, reference[1].parent_columns)
+                if not has_unique_key(altered, reference[1].parent_columns)
             ]
-            on = f"index {name}"
-            notices += drop_dependents(draft, lost, on, partial(_named, on), cascades=self.cascades)
+            description = f"index {name}"
+            notices += drop_dependents(
+                draft,
+                broken_keys,
+                description,
+                partial(_named, description),
+                cascades=self.cascades,
+            )
         return draft.decision(notices)
 
-    def _checked(self, name: str, table: Table) -> Index:
+    def _droppable_index(self, name: str, table: Table) -> Index:
         if table.name == name:
             kind = "table" if table.sequence is None else "sequence"
             hint = f"Use DROP {kind.upper()} to remove a {kind}."
             raise WrongObjectType(f'"{name}" is not an index', hint=hint)
         index = find_index(table, name)
         if index is None or index.is_constraint:
-            of = f"constraint {name} on table {table.name}"
-            message = f"cannot drop index {name} because {of} requires it"
-            raise DependentObjectsExist(message, hint=f"You can drop {of} instead.")
+            description = f"constraint {name} on table {table.name}"
+            message = f"cannot drop index {name} because {description} requires it"
+            raise DependentObjectsExist(message, hint=f"You can drop {description} instead.")
         return index
 
 

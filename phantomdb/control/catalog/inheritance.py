@@ -31,7 +31,7 @@ class Inherited:
 
     partition: int
     parent: Table
-    #: For each inherited index and constraint, the name of the parent's.
+    #: For each inherited index and constraint, the name of its counterpart in the parent.
     names: Mapping[str, str]
 
 
@@ -43,9 +43,9 @@ def check(change: Change, guarded: Sequence[Inherited]) -> None:
             for action in change.actions:
                 _check_not_branch(table, action)
                 if table.partitioning:
-                    _check_of_partitioned(change, table, action)
+                    _check_partitioned_action(change, table, action)
                 if table.oid in inherited:
-                    _check_of_partition(table, inherited[table.oid], action)
+                    _check_partition_action(table, inherited[table.oid], action)
         case CreateIndex(is_concurrent=True, existing=(Table() as table, *_)) if table.partitioning:
             raise NotSupported(
                 f'cannot create index on partitioned table "{table.name}" concurrently'
@@ -53,14 +53,14 @@ def check(change: Change, guarded: Sequence[Inherited]) -> None:
         case DropIndex():
             for name, holder in zip(change.names, change.existing, strict=True):
                 if holder and (parts := inherited.get(holder.oid)) and name in parts.names:
-                    raise _required(f"index {name}", f"index {parts.names[name]}")
+                    raise _required_by_parent(f"index {name}", f"index {parts.names[name]}")
         case ChangeTrigger(existing=Table() as table):
             _check_trigger(change, table, inherited.get(table.oid))
 
 
-def _required(own: str, parents: str) -> DependentObjectsExist:
-    message = f"cannot drop {own} because {parents} requires it"
-    return DependentObjectsExist(message, hint=f"You can drop {parents} instead.")
+def _required_by_parent(part: str, parent_part: str) -> DependentObjectsExist:
+    message = f"cannot drop {part} because {parent_part} requires it"
+    return DependentObjectsExist(message, hint=f"You can drop {parent_part} instead.")
 
 
 def _check_trigger(change: ChangeTrigger, table: Table, inherited: Inherited | None) -> None:
@@ -68,14 +68,16 @@ def _check_trigger(change: ChangeTrigger, table: Table, inherited: Inherited | N
     if inherited and any(
         trigger.name == name and trigger.is_for_each_row for trigger in inherited.parent.triggers
     ):
-        own, parents = (
+        part, parent_part = (
             f"trigger {name} on table {holder.name}" for holder in (table, inherited.parent)
         )
         match action:
             case DropTrigger():
-                raise _required(own, parents)
+                raise _required_by_parent(part, parent_part)
             case Rename() | CreateTrigger(replaces=True):
-                raise unsupported(f"changing inherited {own}", hint=f"Change {parents} instead.")
+                raise unsupported(
+                    f"changing inherited {part}", hint=f"Change {parent_part} instead."
+                )
 
     new = action.trigger if isinstance(action, CreateTrigger) else None
     if table.partitioning and new and new.is_for_each_row and (new.old_table or new.new_table):
@@ -114,7 +116,7 @@ def _check_trigger_names(parent: Table, tree: Sequence[Table]) -> None:
             raise DuplicateObject(f'trigger "{name}" for relation "{table.name}" already exists')
 
 
-def _check_of_partition(table: Table, inherited: Inherited, action: Message) -> None:
+def _check_partition_action(table: Table, inherited: Inherited, action: Message) -> None:
     name = action.fields.get("name", "")
     if name in inherited.names:
         _check_inherited_constraint(table, action)
@@ -139,7 +141,7 @@ def _check_of_partition(table: Table, inherited: Inherited, action: Message) -> 
     raise InvalidDefinition(message)
 
 
-def _check_of_partitioned(change: AlterTable, table: Table, action: Message) -> None:
+def _check_partitioned_action(change: AlterTable, table: Table, action: Message) -> None:
     if action.kind == "use_index":
         raise NotSupported(
             "ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables"

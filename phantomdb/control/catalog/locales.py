@@ -83,8 +83,8 @@ class Collation:
             if locale not in BYTE_ORDERS and not _LIBC_LOCALE.fullmatch(locale):
                 hint = "Name a language and a country, as in en_US.UTF-8."
                 raise InvalidLocale(f'could not create locale "{locale}"', hint=hint)
-        found = _LIBC_LOCALE.fullmatch(collate)
-        rules = f"{_VERSION}/true/{found[1]}-{found[2]}-{_LIKE_GLIBC}" if found else ""
+        parts = _LIBC_LOCALE.fullmatch(collate)
+        rules = f"{_VERSION}/true/{parts[1]}-{parts[2]}-{_LIKE_GLIBC}" if parts else ""
         return cls(collate=collate, ctype=ctype, rules=rules)
 
     @classmethod
@@ -108,14 +108,14 @@ class UserCollation(NamedTuple):
 
 def _language_tag(locale: str) -> str:
     """Check a locale such as `de-u-kn` or `de@colNumeric=yes`, and return it in the first form."""
-    tag, _, older = locale.lower().replace("_", "-").partition("@")
+    tag, _, old_style_keywords = locale.lower().replace("_", "-").partition("@")
     language, _, extension = tag.partition(".")[0].removesuffix("-x-icu").partition("-u-")
     language = "und" if language in {"", "root"} else language
     if not _LANGUAGE.fullmatch(language):
         raise AbsentFeature(f'the ICU locale "{locale}" is not supported')
 
     given = [keyword.partition("-") for keyword in re.split(r"-(?=\w\w\b)", extension) if keyword]
-    given += [keyword.partition("=") for keyword in older.split(";") if keyword]
+    given += [keyword.partition("=") for keyword in old_style_keywords.split(";") if keyword]
     keys = {name: key for key, (long, _) in _KEYWORDS.items() for name in (key, long)}
     options: dict[str, str] = {}
     for name, _, written in given:

@@ -50,7 +50,7 @@ def call[T](target: Callable[..., T], fields: Mapping[str, Any], /, **offered: o
 def call_with_node[T](target: Callable[..., T], node: Mapping[str, Any], /, **offered: object) -> T:
     """Like `call`, with only those fields of a syntax node that `target` takes.
 
-    A parameter may end in an underscore, so that it hides no name of Python's.
+    A parameter may end in an underscore, so that it shadows no Python builtin.
     """
     names = (name for name in parameters_of(target) if name not in offered)
     return call(target, {name: node[name.removesuffix("_")] for name in names}, **offered)

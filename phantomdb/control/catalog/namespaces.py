@@ -83,9 +83,11 @@ class CreateSchema:
             if not self.if_not_exists:
                 raise DuplicateSchema(message)
             return Decision(notices=(Notice(DuplicateSchema.sqlstate, f"{message}, skipping"),))
-        made = _next_version(self.name, self.existing, numbers)
-        access = made.access if self.owner is None else Access(self.owner)
-        return Decision({made.oid: replace(made, is_dropped=False, comment=None, access=access)})
+        schema = _next_version(self.name, self.existing, numbers)
+        access = schema.access if self.owner is None else Access(self.owner)
+        return Decision(
+            {schema.oid: replace(schema, is_dropped=False, comment=None, access=access)}
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +153,9 @@ class RenameSchema:
             replace(user_type, schema=new) for user_type in self.types if user_type.schema == old
         ]
         moved += [
-            now for table in self.related if (now := with_renamed_schema(table, old, new)) != table
+            altered
+            for table in self.related
+            if (altered := with_renamed_schema(table, old, new)) != table
         ]
         if any(collation.collation.schema == old for collation in self.database.collations):
             raise unsupported("renaming a schema that has collations")
@@ -160,12 +164,12 @@ class RenameSchema:
 
         objects = updated(*moved).objects
         source = _next_version(old, row, numbers[1:])
-        made = _next_version(new, taken, numbers[:1])
-        objects[made.oid] = replace(
-            made, is_dropped=False, comment=source.comment, access=self.access
+        renamed = _next_version(new, taken, numbers[:1])
+        objects[renamed.oid] = replace(
+            renamed, is_dropped=False, comment=source.comment, access=self.access
         )
         objects |= _removal(old, row, numbers[1:])
-        oids = (PUBLIC_OID, made.oid) if old == PUBLIC else (source.oid, PUBLIC_OID)
+        oids = (PUBLIC_OID, renamed.oid) if old == PUBLIC else (source.oid, PUBLIC_OID)
         steps = (public_schema.check_unused(old, oids[0]),)
         return Decision(objects | _move_references(self.database, *oids), steps=steps)
 
@@ -261,11 +265,11 @@ class DropSchema:
             table for table in self.related if table.schema in gone or table.oid in self.owned
         ]
         draft = Draft(self.related)
-        found = {member.oid: member for table in inside for member in draft.family(table)}
+        relations = {member.oid: member for table in inside for member in draft.family(table)}
         for other in self.related:
-            if other.sequence and other.sequence.owner and other.sequence.owner[0] in found:
-                found[other.oid] = other
-        inside = list(found.values())
+            if other.sequence and other.sequence.owner and other.sequence.owner[0] in relations:
+                relations[other.oid] = other
+        inside = list(relations.values())
         notices += self._drop_dependents(draft, inside)
         for table in inside:
             draft.drop(table)
@@ -275,31 +279,36 @@ class DropSchema:
         return replace(decision, objects={**decision.objects, **dropped})
 
     def _cause(self, draft: Draft, table: Table, dropped: Container[int]) -> str:
-        """Describe the dropped schema or parent that takes a table with it."""
+        """Describe the dropped schema or parent table whose drop cascades to `table`."""
         parents = (draft.get(parent) for parent in table.inheritance.parents if parent in dropped)
         if table.schema not in self.names and (parent := next(parents, None)):
             return f"table {shown(parent)}"
         return f"schema {table.schema}"
 
     def _drop_parts(self, draft: Draft, outside: Sequence[Table]) -> Iterator[tuple[str, str]]:
-        """Yield the contents that other descriptors store, with their schemas."""
+        """Yield the dropped schemas' collations and statistics objects, each with its schema.
+
+        Other descriptors store these.
+        """
         for collation, *_ in self.database.collations:
             if collation.schema in self.names:
                 yield f"collation {collation.schema}.{collation.name}", collation.schema
         for table in outside:
-            if lost := [extended for extended in table.statistics if extended.schema in self.names]:
-                draft.put(without_statistics(table, lost))
-                yield from ((extended.description, extended.schema) for extended in lost)
+            if dropped := [
+                extended for extended in table.statistics if extended.schema in self.names
+            ]:
+                draft.put(without_statistics(table, dropped))
+                yield from ((extended.description, extended.schema) for extended in dropped)
 
     def _drop_dependents(self, draft: Draft, inside: Sequence[Table]) -> list[Notice]:
         """Drop dependents outside the schemas, and return the CASCADE notices."""
         oids = {table.oid for table in inside}
-        gone, why = [], []
+        dependents, causes = [], []
         outside = [table for table in self.related if table.oid not in oids]
 
         for description, schema in self._drop_parts(draft, outside):
-            gone.append(description)
-            why.append(f"schema {schema}")
+            dependents.append(description)
+            causes.append(f"schema {schema}")
 
         # Collect the dependents of the tables, and then those of the types.
         for table in inside:
@@ -308,41 +317,41 @@ class DropSchema:
             # An owned sequence or a partition goes with its table, without a notice.
             is_part = table.partition or (table.sequence and table.sequence.owner)
             if not is_part and table.oid not in self.owned:
-                gone.append(description)
-                why.append(self._cause(draft, table, oids))
+                dependents.append(description)
+                causes.append(self._cause(draft, table, oids))
             for default, relation in drop_dependent_defaults(draft, outside, [table]):
-                gone.append(default)
-                why.append(relation)
+                dependents.append(default)
+                causes.append(relation)
             for child, key in draft.references(table):
                 if child.oid in oids:
                     continue
                 if not draft.is_inherited(child, key):
-                    gone.append(f"constraint {key.name} on table {shown(child)}")
-                    why.append(description)
+                    dependents.append(f"constraint {key.name} on table {shown(child)}")
+                    causes.append(description)
                 draft.put(without_keys(draft.get(child.oid) or child, [key]))
         for view, read in dependent_views(self.related, inside):
-            gone.append(f"{view.kind} {shown(view)}")
-            why.append(f"{read.kind} {shown(read)}")
+            dependents.append(f"{view.kind} {shown(view)}")
+            causes.append(f"{read.kind} {shown(read)}")
             draft.drop(view)
-        for of in self.types_inside:
-            if of.oid not in self.owned:
-                gone.append(f"type {of.schema}.{of.name}")
-                why.append(f"schema {of.schema}")
+        for user_type in self.types_inside:
+            if user_type.oid not in self.owned:
+                dependents.append(f"type {user_type.schema}.{user_type.name}")
+                causes.append(f"schema {user_type.schema}")
             for description, other in drop_type_dependents(
-                draft, outside, of, cascades=self.cascades
+                draft, outside, user_type, cascades=self.cascades
             ):
-                gone.append(description)
-                why.append(other)
-        for what, cause in parts_using(self.types, self.types_inside, cascades=self.cascades):
-            gone.append(what)
-            why.append(cause)
+                dependents.append(description)
+                causes.append(other)
+        for subject, cause in parts_using(self.types, self.types_inside, cascades=self.cascades):
+            dependents.append(subject)
+            causes.append(cause)
 
         # Without CASCADE, any dependent is an error.
-        if gone and not self.cascades:
+        if dependents and not self.cascades:
             is_one = len(self.names) == 1
-            what, it = (f"schema {self.names[0]}", "it") if is_one else (MANY, "them")
-            message = f"cannot drop {what} because other objects depend on {it}"
-            pairs = zip(gone, why, strict=True)
+            subject, pronoun = (f"schema {self.names[0]}", "it") if is_one else (MANY, "them")
+            message = f"cannot drop {subject} because other objects depend on {pronoun}"
+            pairs = zip(dependents, causes, strict=True)
             detail = "\n".join(f"{description} depends on {other}" for description, other in pairs)
             raise DependentObjectsExist(message, detail=detail, hint=CASCADE_HINT)
-        return cascaded(gone)
+        return cascaded(dependents)

@@ -81,8 +81,8 @@ class _Number:
             )
 
 
-#: The parameters of one kind of object.
-Known = Mapping[str, _Flag | _Choice | _Number]
+#: The valid values of each parameter of one kind of object, by the parameter's name.
+ParameterSpecs = Mapping[str, _Flag | _Choice | _Number]
 
 _COUNT = _Number(0, _INT_MAX)
 _FACTOR = _Number(0.0, 100.0)
@@ -91,7 +91,7 @@ _MIN_AGE = _Number(0, 1_000_000_000)
 _TABLE_AGE = _Number(0, 2_000_000_000)
 _DISTINCT = _Number(-1.0, sys.float_info.max)
 
-_OF_TABLES: Known = {
+_TABLE_PARAMETERS: ParameterSpecs = {
     "autovacuum_analyze_scale_factor": _FACTOR,
     "autovacuum_analyze_threshold": _COUNT,
     "autovacuum_enabled": _Flag(),
@@ -115,54 +115,63 @@ _OF_TABLES: Known = {
     "vacuum_index_cleanup": _Flag(allows_auto=True),
     "vacuum_truncate": _Flag(),
 }
-_OF_VIEWS: Known = {
+_VIEW_PARAMETERS: ParameterSpecs = {
     "check_option": _Choice(("local", "cascaded")),
     "security_barrier": _Flag(),
     "security_invoker": _Flag(),
 }
-_OF_BTREE: Known = {
+_BTREE_PARAMETERS: ParameterSpecs = {
     "deduplicate_items": _Flag(),
     "fillfactor": _FILLFACTOR,
     "vacuum_cleanup_index_scale_factor": _Number(0.0, 1e10),
 }
-#: Those of gin, gist, hash, brin and bloom.
-_OF_INVERTED: tuple[Known, ...] = (
+#: The parameters of gin, gist, hash, brin and bloom, in the order of their method numbers.
+_OTHER_METHOD_PARAMETERS: tuple[ParameterSpecs, ...] = (
     {"fastupdate": _Flag(), "gin_pending_list_limit": _Number(64, _INT_MAX)},
     {"buffering": _Flag(allows_auto=True), "fillfactor": _FILLFACTOR},
     {"fillfactor": _FILLFACTOR},
     {"autosummarize": _Flag(), "pages_per_range": _Number(1, 131_072)},
     {"length": _Number(1, 4096), **{f"col{number}": _Number(1, 4095) for number in range(1, 33)}},
 )
-OF_COLUMNS: Known = {"n_distinct": _DISTINCT, "n_distinct_inherited": _DISTINCT}
+COLUMN_PARAMETERS: ParameterSpecs = {"n_distinct": _DISTINCT, "n_distinct_inherited": _DISTINCT}
 
 
-def of_relation(table: Table) -> Known:
+def relation_parameters(table: Table) -> ParameterSpecs:
     """Return the parameters of a table or a view."""
-    return _OF_VIEWS if table.kind == "view" else _OF_TABLES
+    return _VIEW_PARAMETERS if table.kind == "view" else _TABLE_PARAMETERS
 
 
-def of_index(method: tuple[int | None, ...] | None) -> Known:
-    """Return the parameters of an index with this access method."""
+def index_parameters(method: tuple[int | None, ...] | None) -> ParameterSpecs:
+    """Return the parameters of an index.
+
+    `method` is as in `Index.method`: the access method's number and its options, or `None` for a
+    B-tree.
+    """
     number = (method and method[0]) or 0
-    is_inverted = number >= FIRST_INVERTED_METHOD
-    return _OF_INVERTED[number - FIRST_INVERTED_METHOD] if is_inverted else _OF_BTREE
+    is_other_method = number >= FIRST_INVERTED_METHOD
+    return (
+        _OTHER_METHOD_PARAMETERS[number - FIRST_INVERTED_METHOD]
+        if is_other_method
+        else _BTREE_PARAMETERS
+    )
 
 
-def checked(parameters: Iterable[tuple[str, str]], known: Known) -> dict[str, str]:
+def checked(parameters: Iterable[tuple[str, str]], specs: ParameterSpecs) -> dict[str, str]:
     """Return the parameters to store. Raises `UsageError`.
 
-    Those of the TOAST table are checked and left out, as PostgreSQL does for a table without one.
+    The parameters of the TOAST table are checked and left out, as PostgreSQL does for a table
+    without one.
     """
     stored = {}
     for qualified, value in parameters:
         namespace, _, name = qualified.rpartition(".")
-        if namespace and not (known is _OF_TABLES and namespace == "toast"):
+        if namespace and not (specs is _TABLE_PARAMETERS and namespace == "toast"):
             raise UsageError(f'unrecognized parameter namespace "{namespace}"')
-        if name == "oids" and known is _OF_TABLES and _boolean(value) is False:
+        if name == "oids" and specs is _TABLE_PARAMETERS and _boolean(value) is False:
             continue
-        if name not in known:
+        if name not in specs:
             raise UsageError(f'unrecognized parameter "{name}"')
-        known[name].check(name, value)
+        specs[name].check(name, value)
 
         if qualified in stored:
             raise UsageError(f'parameter "{name}" specified more than once')
@@ -172,13 +181,18 @@ def checked(parameters: Iterable[tuple[str, str]], known: Known) -> dict[str, st
 
 
 def with_checked_hints(table: Table) -> Table:
-    """Check the parameters of a new table or view, and of its primary key."""
-    # LIKE has copied the hints of columns. Names in capitals are not parameters.
+    """Check the storage parameters among the hints of a new table or view and its primary key."""
+    # Two kinds of hints need no check: the options of columns, which LIKE has copied, and those
+    # with names in capitals, such as UNLOGGED, which record other properties.
     hints = [hint for hint in table.hints if hint.column or hint.name.isupper()]
     parameters = [hint for hint in table.hints if not hint.column and not hint.name.isupper()]
-    for of, known in ((TABLE_ITSELF, of_relation(table)), (PRIMARY_KEY, _OF_BTREE)):
+    for owner, specs in (
+        (TABLE_ITSELF, relation_parameters(table)),
+        (PRIMARY_KEY, _BTREE_PARAMETERS),
+    ):
         written = (
-            (parameter.name, parameter.value) for parameter in parameters if parameter.of == of
+            (parameter.name, parameter.value) for parameter in parameters if parameter.of == owner
         )
-        hints += [Hint(of, 0, name, value) for name, value in checked(written, known).items()]
+        # The column number is 0, since these options belong to a whole object.
+        hints += [Hint(owner, 0, name, value) for name, value in checked(written, specs).items()]
     return replace(table, hints=tuple(hints))

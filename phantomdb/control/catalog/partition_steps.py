@@ -1,4 +1,4 @@
-"""The steps without expressions that keep partitions like their parents.
+"""Writes the steps that repeat a parent's change on its partitions, except for expressions.
 
 A step has steps in turn, so they reach all levels. After an addition, each partition gets the step
 `ALTER TABLE partition INHERIT parent`, which adds whatever it lacks. Steps that repeat or compare
@@ -45,48 +45,48 @@ def partition_steps(change: Change, related: Sequence[Table]) -> tuple[str, ...]
     tables = {table.oid: table for table in related}
     match change:
         case AlterTable(existing=(Table() as table, *_)) if table.name == change.names[0]:
-            return tuple(_of_alter(change, table, tables))
+            return tuple(_alter_steps(change, table, tables))
         case CreateIndex(is_only=False, existing=(Table() as table, *_)):
             older = _older_indexes(table, ())
-            return tuple(_inheriting(tables[oid], table, older) for oid in table.partitions)
+            return tuple(_inherit_step(tables[oid], table, older) for oid in table.partitions)
         case ChangeTrigger(existing=Table() as table) if change.name in _row_triggers(table):
             return tuple(
-                step for oid in table.partitions for step in _of_trigger(change, tables[oid])
+                step for oid in table.partitions for step in _trigger_steps(change, tables[oid])
             )
     return ()
 
 
-def _of_alter(change: AlterTable, table: Table, tables: Mapping[int, Table]) -> Iterator[str]:
+def _alter_steps(change: AlterTable, table: Table, tables: Mapping[int, Table]) -> Iterator[str]:
     partitions = [tables[oid] for oid in table.partitions]
     match change.actions:
         case [Message("set_partition", {"child": child, "bound": None})]:
-            yield from (_dropping_trigger(name, tables[child]) for name in _row_triggers(table))
+            yield from (_drop_trigger_step(name, tables[child]) for name in _row_triggers(table))
         case [Message("set_partition", {"child": child})]:
-            yield _inheriting(tables[child], table)
+            yield _inherit_step(tables[child], table)
         case [Message("rename_column", {"name": name, "new": new})]:
-            yield from (_renaming(partition, t"COLUMN", name, new) for partition in partitions)
+            yield from (_rename_step(partition, t"COLUMN", name, new) for partition in partitions)
         case [Message("rename_constraint", {"name": name, "new": new})]:
             if is_inherited_by_name(table, name):
                 yield from (
-                    _renaming(partition, t"CONSTRAINT", name, new) for partition in partitions
+                    _rename_step(partition, t"CONSTRAINT", name, new) for partition in partitions
                 )
         case actions if not change.is_only and any(action.kind in _ADDITIONS for action in actions):
             yield from (
-                _inheriting(partition, table, _older_indexes(table, actions))
+                _inherit_step(partition, table, _older_indexes(table, actions))
                 for partition in partitions
             )
 
 
-def _of_trigger(change: ChangeTrigger, partition: Table) -> Iterator[str]:
+def _trigger_steps(change: ChangeTrigger, partition: Table) -> Iterator[str]:
     """Yield any step for a change of an existing row trigger."""
     match change.action:
         case Rename(new):
             trigger = t"{change.name:i} ON {_name_of(partition):i}"
             yield render_text(t"ALTER TRIGGER {trigger:q} RENAME TO {new:i}")
         case DropTrigger():
-            yield _dropping_trigger(change.name, partition)
+            yield _drop_trigger_step(change.name, partition)
         case CreateTrigger(replacement) if not replacement.is_for_each_row:
-            yield _dropping_trigger(change.name, partition)
+            yield _drop_trigger_step(change.name, partition)
 
 
 def _row_triggers(table: Table) -> list[str]:
@@ -98,7 +98,7 @@ def _name_of(table: Table) -> tuple[str, str]:
 
 
 def _older_indexes(table: Table, actions: Sequence[Message]) -> list[int]:
-    """Return the indexes that precede a change, which ONLY may have kept from the partitions.
+    """Return the indexes that predate a change, which partitions may lack because of ONLY.
 
     The table's OID stands for its primary key.
     """
@@ -106,7 +106,7 @@ def _older_indexes(table: Table, actions: Sequence[Message]) -> list[int]:
     return [index.oid for index in table.indexes] + ([] if adds_key else [table.oid])
 
 
-def _inheriting(partition: Table, parent: Table, omitted: Sequence[int] = ()) -> str:
+def _inherit_step(partition: Table, parent: Table, omitted: Sequence[int] = ()) -> str:
     oids = join(" ", (t"{oid:l}" for oid in omitted))
     comment = t"/* except {oids:q} */ " if omitted else t""
     return render_text(
@@ -114,9 +114,9 @@ def _inheriting(partition: Table, parent: Table, omitted: Sequence[int] = ()) ->
     )
 
 
-def _renaming(table: Table, kind: Template, name: str, new: str) -> str:
+def _rename_step(table: Table, kind: Template, name: str, new: str) -> str:
     return render_text(t"ALTER TABLE {_name_of(table):i} RENAME {kind:q} {name:i} TO {new:i}")
 
 
-def _dropping_trigger(name: str, table: Table) -> str:
+def _drop_trigger_step(name: str, table: Table) -> str:
     return render_text(t"DROP TRIGGER IF EXISTS {name:i} ON {_name_of(table):i}")

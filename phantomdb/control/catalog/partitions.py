@@ -81,11 +81,15 @@ def check_not_in_key(table: Table, at: int, verb: str) -> None:
 
 
 def with_unattached(table: Table, before: Table) -> Table:
-    """Mark the indexes that a change with ONLY has added, so that they own none of a partition."""
+    """Mark the indexes that a change with ONLY has added as attached to no partition's index."""
     older = {index.oid for index in before.indexes}
     new = [index.oid for index in table.indexes if index.oid not in older]
     new += [PRIMARY_KEY] if table.primary_key and not before.primary_key else []
-    marks = (Hint(of, 0, _unattached(oid), "t") for of in new for oid in table.partitions)
+    marks = (
+        Hint(index_number, 0, _unattached_hint_name(oid), "t")
+        for index_number in new
+        for oid in table.partitions
+    )
     return replace(table, hints=(*table.hints, *marks))
 
 
@@ -94,30 +98,34 @@ def with_copied_keys(table: Table, before: Table) -> Table:
     older = {index.oid for index in before.indexes}
     new = [index.oid for index in table.indexes if index.is_constraint and index.oid not in older]
     new += [PRIMARY_KEY] if table.primary_key and not before.primary_key else []
-    return replace(table, hints=(*table.hints, *(Hint(of, 0, "COPIED KEY", "t") for of in new)))
+    return replace(
+        table,
+        hints=(*table.hints, *(Hint(index_number, 0, "COPIED KEY", "t") for index_number in new)),
+    )
 
 
 def without_unattached(table: Table, partition: int) -> Table:
-    """Remove those marks for one partition."""
+    """Remove the marks of `with_unattached` for one partition."""
     return replace(
-        table, hints=tuple(hint for hint in table.hints if hint.name != _unattached(partition))
+        table,
+        hints=tuple(hint for hint in table.hints if hint.name != _unattached_hint_name(partition)),
     )
 
 
 def with_concurrent_detach(table: Table, partition: int) -> Table:
-    """Record DETACH CONCURRENTLY, after which the table's open readers go on."""
+    """Record DETACH CONCURRENTLY, which lets the table's open readers continue."""
     kept = (hint for hint in table.hints if hint.name != DETACHED)
     return replace(table, hints=(*kept, Hint(TABLE_ITSELF, 0, DETACHED, str(partition))))
 
 
 def with_complete_indexes(table: Table) -> Table:
-    """Leave out the primary key and the indexes that have such a mark."""
-    marks = set(map(_unattached, table.partitions))
-    waiting = {hint.of for hint in table.hints if hint.name in marks}
+    """Leave out the primary key and the indexes that `with_unattached` has marked."""
+    marks = set(map(_unattached_hint_name, table.partitions))
+    incomplete = {hint.of for hint in table.hints if hint.name in marks}
     return replace(
         table,
-        primary_key=() if PRIMARY_KEY in waiting else table.primary_key,
-        indexes=tuple(index for index in table.indexes if index.oid not in waiting),
+        primary_key=() if PRIMARY_KEY in incomplete else table.primary_key,
+        indexes=tuple(index for index in table.indexes if index.oid not in incomplete),
     )
 
 
@@ -125,7 +133,7 @@ def own_indexes(table: Table, parent: Table | None) -> list[Index]:
     """Return a table's indexes, without a partition's copies of its parent's."""
     if parent is None:
         return list(table.indexes)
-    marked = {hint.of for hint in parent.hints if hint.name == _unattached(table.oid)}
+    marked = {hint.of for hint in parent.hints if hint.name == _unattached_hint_name(table.oid)}
     copied = [_definition(parent, index) for index in parent.indexes if index.oid not in marked]
     own = []
     for index in table.indexes:
@@ -143,5 +151,5 @@ def _definition(table: Table, index: Index) -> tuple[object, ...]:
     return columns, formulas, index.method, index.is_unique, index.is_constraint
 
 
-def _unattached(partition: int) -> str:
+def _unattached_hint_name(partition: int) -> str:
     return f"UNATTACHED {partition}"

@@ -3,7 +3,8 @@
 The core derives the OID of `public` from its name, so such a rename changes a schema's OID. Any
 object of the database may store the old one, and a change receives only the schema's contents. So a
 step searches the system catalogs, and the rows of columns that contain an `oid`. It runs as the
-user, to see the transaction's own rows. A column that it cannot read whole counts as a holder.
+user, to see the transaction's own rows. A column that the user cannot read in full is assumed to
+store the OID.
 """
 
 from string.templatelib import Template

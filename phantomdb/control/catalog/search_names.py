@@ -1,8 +1,8 @@
 """Keeps a role from taking the name or an alias of a search index that it does not own. Pure.
 
-An alias is an entry in each of its indexes' options, so the owner of any table could join it, or
-become its write index. The search API and SQL both set the option by a schema change, which is
-therefore the place of this rule. Names that no index has yet are free.
+An alias is an entry in each of its indexes' options, so the owner of any table could add that table
+to the alias, or make it the write index. The search API and SQL both set the option by a schema
+change, so the rule is enforced there. Names that no index has yet are free.
 """
 
 import hashlib
@@ -39,7 +39,7 @@ class Claim:
 
 @dataclass(frozen=True, slots=True)
 class Requirement:
-    """The privileges of one or all of some `owners`, which `claimant` needs for its `index`."""
+    """`claimant` needs the privileges of one or all of `owners` to give its `index` a name."""
 
     index: int
     claimant: int

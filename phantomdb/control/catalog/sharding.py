@@ -28,12 +28,12 @@ class Shard(NamedTuple):
 
 @lru_cache(maxsize=256)
 def shards_of(first_set: int, count: int, splits: Splits) -> tuple[Shard, ...]:
-    """Return the shards that `count` even ones have become, oldest first."""
+    """Return the shards that result from `count` equal shards and their splits, oldest first."""
     by_set: dict[int, Shard] = {}
 
     def add(first: int, bounds: Sequence[int]) -> None:
-        for own_set, bits in enumerate(pairwise(bounds), first):
-            by_set[own_set] = Shard(len(by_set), own_set + 1, range(*bits))
+        for shard_set, bits in enumerate(pairwise(bounds), first):
+            by_set[shard_set] = Shard(len(by_set), shard_set + 1, range(*bits))
 
     add(first_set, [math.ceil(at * HASH_BITS_END / count) for at in range(count + 1)])
     for parent, first_child, points in splits:
@@ -47,7 +47,8 @@ def shards_of(first_set: int, count: int, splits: Splits) -> tuple[Shard, ...]:
 class Reference:
     """Marks a reference table, whose rows are stored like those of a local table."""
 
-    #: Set for a table that only has children in homes, and is local to its users.
+    #: Set for a table that is marked only because tables in homes reference it. Users see it as a
+    #: local table.
     is_implied: bool = False
 
     def fields(self) -> list[Any]:

@@ -58,8 +58,8 @@ class View:
     def read(cls, fields: Sequence[Any]) -> View:
         """Decode the stored form."""
         text, tables, *types = fields[:3]
-        of_types = tuple(map(ViewType.read, types[0])) if types else ()
-        return cls(text, tuple(map(ViewTable.read, tables)), of_types)
+        view_types = tuple(map(ViewType.read, types[0])) if types else ()
+        return cls(text, tuple(map(ViewTable.read, tables)), view_types)
 
     def fields(self) -> list[Any]:
         """Return the stored form."""

@@ -33,8 +33,8 @@ class WithSchema:
         if not decision.objects:
             return decision
         # The session may use it under any role, and no role may grant privileges on it.
-        made = Namespace(oid, 1, self.schema, access=Access(FIRST_ROLE))
-        return replace(decision, objects={oid: made, **decision.objects})
+        schema = Namespace(oid, 1, self.schema, access=Access(FIRST_ROLE))
+        return replace(decision, objects={oid: schema, **decision.objects})
 
 
 @dataclass(frozen=True, slots=True)

@@ -37,8 +37,8 @@ class CreateView:
         notice = Notice(SUCCESS, f'view "{name}" will be a temporary view')
         notices = (notice,) if self.becomes_temporary else ()
         if existing is None:
-            made = replace(view, oid=oid, version=1, storage_id=oid, colocation=FIRST_SET)
-            return Decision({oid: made}, notices)
+            descriptor = replace(view, oid=oid, version=1, storage_id=oid, colocation=FIRST_SET)
+            return Decision({oid: descriptor}, notices)
         if self.if_not_exists:
             message = f'relation "{name}" already exists, skipping'
             return Decision(notices=(Notice(DuplicateTable.sqlstate, message),))
@@ -50,26 +50,30 @@ class CreateView:
         columns = tuple(
             replace(column, default=defaults.get(column.name)) for column in view.columns
         )
-        made = replace(existing, columns=columns, view=view.view, hints=view.hints)
-        return Decision({made.oid: replace(made, version=existing.version + 1)}, notices)
+        descriptor = replace(existing, columns=columns, view=view.view, hints=view.hints)
+        return Decision(
+            {descriptor.oid: replace(descriptor, version=existing.version + 1)}, notices
+        )
 
 
 def dependent_views(
-    tables: Iterable[Table | None], gone: Collection[Table]
+    tables: Iterable[Table | None], dropped: Collection[Table]
 ) -> list[tuple[Table, Table]]:
-    """Return the views that depend on `gone`, transitively, each with the relation it reads."""
+    """Return the views that depend on `dropped`, transitively, each with the relation it reads."""
     views = [table for table in tables if table is not None and table.view is not None]
-    known = {table.oid for table in gone}
-    found: list[tuple[Table, Table]] = []
-    left = list(gone)
-    for read in left:  # The list grows during the loop.
+    seen_oids = {table.oid for table in dropped}
+    dependents: list[tuple[Table, Table]] = []
+    queue = list(dropped)
+    for read in queue:  # The list grows during the loop.
         for view in views:
             assert view.view is not None
-            if view.oid not in known and any(table.oid == read.oid for table in view.view.tables):
-                known.add(view.oid)
-                found.append((view, read))
-                left.append(view)
-    return found
+            if view.oid not in seen_oids and any(
+                table.oid == read.oid for table in view.view.tables
+            ):
+                seen_oids.add(view.oid)
+                dependents.append((view, read))
+                queue.append(view)
+    return dependents
 
 
 def views_using_column(tables: Iterable[Table | None], table: Table, column: int) -> list[Table]:

@@ -16,7 +16,7 @@ from phantomdb.core import Node
 
 logger = logging.getLogger("phantomdb.node.analyzer")
 
-#: Each so many rounds, tables without counted writes are measured too.
+#: Once in this many rounds, tables without counted writes are measured too.
 SURVEY_ROUNDS = 60
 #: The limit of one ANALYZE, whose time does not grow with its table.
 ANALYZE_S = 300.0
@@ -37,9 +37,9 @@ class Analyzer:
     async def run(self) -> None:
         """Analyse stale tables until cancelled."""
         if self._interval_s:
-            await every("analyze tables", self._interval_s, self._look, sleeps_first=True)
+            await every("analyze tables", self._interval_s, self._check, sleeps_first=True)
 
-    async def _look(self) -> None:
+    async def _check(self) -> None:
         if self._is_in_charge():
             await self._round(of_all=self._rounds % SURVEY_ROUNDS == 0)
             self._rounds += 1
@@ -55,13 +55,14 @@ class Analyzer:
             if not self._is_in_charge():
                 return
             began, self._last_oid = trio.current_time(), table.oid
-            # After a failure it is still due in the next round.
+            # After a failure the table is still due in the next round.
             with self._troubles.logged(f"analyze table {table.oid}"):
                 await self._analyze(table)
             await trio.sleep(min(pause_s(trio.current_time() - began), ANALYZE_S))
 
     async def _analyze(self, table: Churn) -> None:
         with await self._node.connect(timeout_s=ANALYZE_S, database=table.database) as db:
-            # It gives way to schema changes. The core names tables by OID in this reserved schema.
+            # ANALYZE gives way to schema changes. The core names tables by OID in this reserved
+            # schema.
             await db.execute("SET lock_timeout = 100")
             await db.execute(t"ANALYZE pg_statistic.{str(table.oid):i}")

@@ -20,7 +20,7 @@ class Churn:
     oid: int
     #: The rows that were inserted, updated or deleted.
     written: int
-    #: Its rows then; None if it has no statistics.
+    #: The table's row count at that ANALYZE; None if it has no statistics.
     rows: float | None
     bytes_then: int
     bytes_now: int
@@ -30,14 +30,14 @@ class Churn:
     @property
     def is_due(self) -> bool:
         """Whether its statistics are stale, and its parameters allow an automatic ANALYZE."""
-        given = dict(self.parameters)
+        parameters = dict(self.parameters)
         # PostgreSQL accepts any prefix of false, no and off.
-        if given.get("autovacuum_enabled", "on").lower().startswith(("f", "n", "of", "0")):
+        if parameters.get("autovacuum_enabled", "on").lower().startswith(("f", "n", "of", "0")):
             return False
-        least = float(given.get("autovacuum_analyze_threshold", WRITTEN_MIN))
-        share = float(given.get("autovacuum_analyze_scale_factor", WRITTEN_SHARE))
+        threshold = float(parameters.get("autovacuum_analyze_threshold", WRITTEN_MIN))
+        share = float(parameters.get("autovacuum_analyze_scale_factor", WRITTEN_SHARE))
         has_grown = self.bytes_now > max(GROWN_BYTES_MIN, GROWTH_MAX * self.bytes_then)
-        return has_grown or self.written > least + share * (self.rows or 0)
+        return has_grown or self.written > threshold + share * (self.rows or 0)
 
 
 def due(tables: Iterable[Churn], last_oid: int) -> list[Churn]:

@@ -65,11 +65,11 @@ class Control:
     def received(self, event: ControlReceived) -> None:
         """Handle one message."""
         try:
-            self._take(event.peer, event.message)
+            self._dispatch(event.peer, event.message)
         except (MalformedMessage, TypeError, ValueError) as error:
             logger.warning("peer %d: %s", event.peer, error)
 
-    def _take(self, peer: int, message: bytes) -> None:
+    def _dispatch(self, peer: int, message: bytes) -> None:
         last = self._decoded.get(peer)
         match last[1] if last and last[0] == message else messages.decode(message):
             case GroupReport() as report:
@@ -81,16 +81,16 @@ class Control:
                 self.on_link_report(peer, report)
             case LoadReport() as report:
                 self.on_load_report(peer, report)
-            case HandOver() as wish:
-                self._switcher.heard(wish)
+            case HandOver() as request:
+                self._switcher.heard(request)
             case DiskReport() as report:
                 self._disks.heard(peer, report)
             case NodeListUpdate() as update:
                 self._membership.on_update(update)
             case other:
-                self._take_call(peer, other)
+                self._dispatch_call(peer, other)
 
-    def _take_call(self, peer: int, message: messages.Message) -> None:
+    def _dispatch_call(self, peer: int, message: messages.Message) -> None:
         """Pass on a request of a service, or its answer."""
         match message:
             case RepairRequest() | RepairAnswer():

@@ -46,10 +46,10 @@ class Dialler:
 
     async def locate(self, address: Address, probe: Message) -> Address:
         """Return a host's only IP address, or else one that echoes a probe. Raises `OSError`."""
-        found = await self._network.resolve(address)
-        for numeric in found:
+        resolved = await self._network.resolve(address)
+        for numeric in resolved:
             with suppress(OSError, MalformedMessage):
-                if len(found) == 1 or await self.ask(numeric, probe) == probe:
+                if len(resolved) == 1 or await self.ask(numeric, probe) == probe:
                     return numeric
         raise NobodyAnswers(f"{address} does not answer")
 

@@ -8,8 +8,9 @@
    lists that node's UUID. Otherwise it has to join: a wiped disk is a new node.
 4. Otherwise the node waits, and logs the missing addresses.
 
-One list cannot form two clusters, because each needs a majority and a node accepts only one.
-Nodes are numbered in the order of their addresses, or of their parts of a restore (`restored.py`).
+One list cannot form two clusters, because each needs a majority and a node accepts only one. Nodes
+are numbered in the order of their addresses, or, after a restore to several nodes, by the part that
+each holds (`restored.py`).
 """
 
 import hashlib
@@ -43,7 +44,8 @@ ASK_S = 2.0
 ROUND_S = 0.25
 #: The interval between log lines about missing nodes.
 SAY_S = 5.0
-#: The sizes that older releases form. They allow equal names, so this one does too.
+#: The cluster sizes that older releases can form. They allow equal node names, so this release does
+#: too at those sizes.
 _OLDER_SIZES = (1, 3)
 
 #: Sends a message and returns the response. Raises `OSError` or `MalformedMessage`.
@@ -143,12 +145,12 @@ class Formation:
         self._ask = ask
         self._form: Form | None = None
         self._formed = trio.Event()
-        self._heard: dict[Address, str] = {}
+        self._obstacles: dict[Address, str] = {}
 
     @property
     def missing(self) -> dict[str, str]:
         """Addresses that keep the cluster from being formed, and why."""
-        return {str(address): why for address, why in self._heard.items() if why}
+        return {str(address): why for address, why in self._obstacles.items() if why}
 
     def answer(self, message: Message) -> Message:
         """Respond to a `Probe` or `Form`. An accepted `Form` is made durable first."""
@@ -157,7 +159,7 @@ class Formation:
         if isinstance(message, Probe):
             return self._candidate()
         if isinstance(message, Form):
-            return Formed(cluster_of(message).to_bytes(8, "big"), self._take(message))
+            return Formed(cluster_of(message).to_bytes(8, "big"), self._try_accept(message))
         raise MalformedMessage(f"unexpected {type(message).__name__} before a cluster is formed")
 
     def _candidate(self) -> Candidate:
@@ -174,7 +176,7 @@ class Formation:
             str(own.admin),
         )
 
-    def _take(self, form: Form) -> bool:
+    def _try_accept(self, form: Form) -> bool:
         """Accept a formation that lists this node. Accepting the same one again does nothing."""
         if self._form is not None:
             return self._form == form
@@ -232,7 +234,7 @@ class Formation:
     async def _exchange(self, address: Address, message: Message) -> Message | None:
         answer = await try_asking(self._ask, address, message)
         if isinstance(answer, str):
-            self._heard[address] = answer
+            self._obstacles[address] = answer
             return None
         return answer
 
@@ -244,19 +246,19 @@ class Formation:
         candidates: dict[Address, Candidate] = {}
         for address, answer in answers.items():
             if isinstance(answer, Form):
-                if not self._take(answer):
+                if not self._try_accept(answer):
                     raise NotAMember(
                         f"cluster {cluster_of(answer):016x} was formed without this node"
                     )
                 return
             if isinstance(answer, Refusal):
-                self._heard[address] = answer.detail
+                self._obstacles[address] = answer.detail
             elif not isinstance(answer, Candidate):
-                self._heard[address] = f"answers with {type(answer).__name__}"
+                self._obstacles[address] = f"answers with {type(answer).__name__}"
             elif answer.list_hash != self._hash:
-                self._heard[address] = "was given another --join list"
+                self._obstacles[address] = "was given another --join list"
             else:
-                self._heard[address] = ""
+                self._obstacles[address] = ""
                 candidates[address] = answer
         if len(candidates) < len(self._members):
             return
@@ -270,26 +272,33 @@ class Formation:
             )
         names = [candidate.name for candidate in candidates.values()]
         if misfits := restored.misfits(self._own.uuid, uuids):
-            self._heard |= misfits
+            self._obstacles |= misfits
         elif len(set(names)) < len(names) and len(names) not in _OLDER_SIZES:
             for address, candidate in candidates.items():
                 if names.count(candidate.name) > 1:
-                    self._heard[address] = f"is not the only {candidate.name}; set --name"
+                    self._obstacles[address] = f"is not the only {candidate.name}; set --name"
         elif self._own.peer == min(self._members):
-            await self._lead(candidates)
+            await self._propose(candidates)
 
-    async def _lead(self, candidates: dict[Address, Candidate]) -> None:
+    async def _propose(self, candidates: dict[Address, Candidate]) -> None:
         """Propose the formation to all; this node accepts it first, so that it is not lost."""
         members = []
         for number, address in self._numbered(
             {str(at): candidate.uuid for at, candidate in candidates.items()}
         ):
-            it = candidates[address]
+            founder = candidates[address]
             members.append(
-                [number, it.uuid, it.name, str(address), it.pg_address, it.admin_address]
+                [
+                    number,
+                    founder.uuid,
+                    founder.name,
+                    str(address),
+                    founder.pg_address,
+                    founder.admin_address,
+                ]
             )
         form = Form(self._random.randbytes(16), self._hash, members)
-        assert self._take(form), "the lowest node is in its own member list"
+        assert self._try_accept(form), "the lowest node is in its own member list"
         async with trio.open_nursery() as nursery:
             for address in candidates:
                 if address != self._own.peer:

@@ -49,12 +49,12 @@ class Greetings:
     def heard(self, first: FirstMessage) -> None:
         """Handle the first message of a connection."""
         try:
-            self._take(first)
+            self._dispatch(first)
         except MalformedMessage as error:
             logger.warning("%s: %s", first.whence, error)
             self._reactor.close(first.connection)
 
-    def _take(self, first: FirstMessage) -> None:
+    def _dispatch(self, first: FirstMessage) -> None:
         message, services = messages.decode(first.message), self.services
         if not isinstance(message, Hello | Join | NodeListUpdate | LinkProbe | Splice):
             self._reply(first, self._answer(message))
@@ -76,4 +76,4 @@ class Greetings:
         self._reply(first, await admission.answer(join, first.certified))
 
     def _reply(self, first: FirstMessage, answer: Message) -> None:
-        self._reactor.say_last(first.connection, messages.encode(answer))
+        self._reactor.send_and_close(first.connection, messages.encode(answer))

@@ -53,11 +53,11 @@ class Journal:
         previous = _digest(heads[0].value) if heads else ""
         time = self.node.now().isoformat(timespec="milliseconds")
         value = json.dumps({"id": number, "time": time, **entry, "previous": previous}).encode()
-        gone = [RowWrite(self.relation, [number - KEPT], None, None)] if number > KEPT else []
+        expired = [RowWrite(self.relation, [number - KEPT], None, None)] if number > KEPT else []
         return [
             RowWrite(self.relation, [0], value, seen=heads[0].version if heads else 0),
             RowWrite(self.relation, [number], value, seen=0),
-            *gone,
+            *expired,
         ]
 
     async def read(self, count: int, *, upto: int | None = None) -> list[Entry]:

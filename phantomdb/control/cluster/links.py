@@ -59,7 +59,7 @@ class _Peer:
     advertised: Address | None = None
     #: When its last control message arrived.
     heard_at: float = -math.inf
-    #: The `life` of another process that claims to be this peer, and when it first did.
+    #: The process token of another process that claims to be this peer, and when it first did.
     rival: tuple[bytes, float] = (b"", 0.0)
     #: The ID of the link that is up.
     up: bytes | None = None
@@ -76,7 +76,7 @@ class _Peer:
 
 
 @dataclass(slots=True, eq=False)
-class _Arriving:
+class _PendingLink:
     """A link whose handshake is incomplete: the claimed peer, and the streams so far."""
 
     node: int
@@ -120,13 +120,14 @@ class Links:
         self._random = random
         self._limits = limits
         self._software = software
-        self._where = where
+        self._address_sources = where
         self._peers: defaultdict[int, _Peer] = defaultdict(_Peer)
-        self._arriving: dict[bytes, _Arriving] = {}
+        self._pending: dict[bytes, _PendingLink] = {}
         #: A random value that distinguishes this process from any other with the same directory.
-        self._life = random.randbytes(16)
-        #: Each peer's newest incarnation, with that process's random value.
-        self._lives: dict[int, tuple[int, bytes]] = {}
+        #: Messages call it `life`.
+        self._process_token = random.randbytes(16)
+        #: Each peer's newest incarnation, with that process's token.
+        self._newest_processes: dict[int, tuple[int, bytes]] = {}
         self._is_finishing = False
 
     @property
@@ -143,11 +144,11 @@ class Links:
             if peer.up is not None and max(peer.heard_at, peer.up_at) > since
         }
 
-    def is_linked_process(self, number: int, life: bytes, certified: str | None) -> bool:
-        """Whether a `life` and a certificate's name are those of a linked peer."""
+    def is_linked_process(self, number: int, process_token: bytes, certified: str | None) -> bool:
+        """Whether a process token and a certificate's name are those of a linked peer."""
         name, _ = self._node.members.get(number, ("", ""))
-        _, known = self._lives.get(number, (0, b""))
-        is_known = bool(known) and hmac.compare_digest(known, life)
+        _, linked_token = self._newest_processes.get(number, (0, b""))
+        is_known = bool(linked_token) and hmac.compare_digest(linked_token, process_token)
         return number in self.connected and is_known and certified in (None, name)
 
     async def finish(self) -> None:
@@ -165,7 +166,7 @@ class Links:
 
     def on_link_up(self, event: LinkUp) -> None:
         """Record that a link is up."""
-        link, peer = self._arriving.pop(event.link, None), self._peers[event.peer]
+        link, peer = self._pending.pop(event.link, None), self._peers[event.peer]
         peer.via, peer.up_at = link.via if link else DIRECT, trio.current_time()
         if peer.via == DIRECT:
             logger.info("peer %d is up", event.peer)
@@ -180,7 +181,7 @@ class Links:
 
     def on_link_down(self, event: LinkDown) -> None:
         """Record that a link is down, or failed during its handshake."""
-        self._arriving.pop(event.link, None)
+        self._pending.pop(event.link, None)
         peer = self._peers[event.peer]
         if peer.up == event.link:
             logger.info("peer %d is down: %s", event.peer, event.why)
@@ -206,23 +207,23 @@ class Links:
         elif not self._adopt(connection, hello, self._hello(hello.link, hello.stream)):
             refusal = Refusal("NOT_MEMBER", "this stream is already connected")
         if refusal is not None:
-            self._reactor.say_last(connection, messages.encode(refusal))
+            self._reactor.send_and_close(connection, messages.encode(refusal))
 
     def _adopt(self, connection: int, hello: Hello, answer: Hello | None) -> bool:
         """Add a connection to its link as a stream. Return false if it conflicts with another."""
-        link = self._arriving.get(hello.link)
+        link = self._pending.get(hello.link)
         if link is None:
-            link = _Arriving(hello.node, hello.incarnation, hello.life, hello.via)
+            link = _PendingLink(hello.node, hello.incarnation, hello.life, hello.via)
         is_same = (link.node, link.incarnation) == (hello.node, hello.incarnation)
         if hello.stream in link.streams or not is_same:
             return False
         if hello.address:
             self._peers[hello.node].advertised = Address.parse(hello.address)
-        self._arriving[hello.link] = link
+        self._pending[hello.link] = link
         self._node.announced[hello.node] = hello.features
         link.streams.add(hello.stream)
         if len(link.streams) == len(STREAMS):
-            self._lives[hello.node] = (link.incarnation, link.life)
+            self._newest_processes[hello.node] = (link.incarnation, link.life)
         stream = Stream(
             connection, hello.node, hello.incarnation, hello.features, hello.link, hello.stream
         )
@@ -233,7 +234,7 @@ class Links:
 
     async def run(self) -> None:
         """Keep a link to every other node of the list until cancelled. Raises as `keep` does."""
-        kept: dict[int, trio.CancelScope] = {}
+        scopes: dict[int, trio.CancelScope] = {}
 
         async def keep_in(scope: trio.CancelScope, number: int) -> None:
             with scope:
@@ -242,11 +243,11 @@ class Links:
         async with trio.open_nursery() as nursery:
             while True:
                 nodes = self._membership.nodes
-                for number in sorted(nodes.live.keys() - kept.keys() - {self._node.id}):
-                    kept[number] = trio.CancelScope()
-                    nursery.start_soon(keep_in, kept[number], number)
-                for number in sorted(kept.keys() - nodes.live.keys()):
-                    kept.pop(number).cancel()
+                for number in sorted(nodes.live.keys() - scopes.keys() - {self._node.id}):
+                    scopes[number] = trio.CancelScope()
+                    nursery.start_soon(keep_in, scopes[number], number)
+                for number in sorted(scopes.keys() - nodes.live.keys()):
+                    scopes.pop(number).cancel()
                 await self._membership.changed(nodes.version)
 
     async def keep(self, number: int) -> None:
@@ -291,17 +292,21 @@ class Links:
         entries = {
             entry.id: Address.parse(entry.address) for entry in self._membership.nodes.entries
         }
-        newest = [self._peers[number].advertised, self._where.in_rows(number), entries.get(number)]
-        others = {self._where.own, *(entries[n] for n in entries if n != number)}
+        newest = [
+            self._peers[number].advertised,
+            self._address_sources.in_rows(number),
+            entries.get(number),
+        ]
+        others = {self._address_sources.own, *(entries[n] for n in entries if n != number)}
         others |= {
             peer.advertised
             for n, peer in self._peers.items()
             if n != number and peer.advertised is not None
         }
-        listed = [address for address in self._where.join if address not in others]
+        listed = [address for address in self._address_sources.join if address not in others]
         # A later node may have been given the address of one that is down.
         in_use = {
-            self._where.own,
+            self._address_sources.own,
             *(self._peers[n].advertised for n in self.connected if n != number),
         }
         known = [address for address in newest if address is not None and address not in in_use]
@@ -322,7 +327,7 @@ class Links:
                     if via == DIRECT:
                         answers[sent.stream] = await self._dialler.dial(address, sent)
                     await self._on_answer(number, address, sent, answers[sent.stream])
-                while name in self._arriving:
+                while name in self._pending:
                     await peer.changed.wait()
         finally:
             if peer.up != name:
@@ -333,7 +338,7 @@ class Links:
         self, relay: Address, target: int, hellos: Sequence[Hello], answers: dict[int, Answered]
     ) -> None:
         """Dial all streams at once: one by one, they would miss the deadline on a slow network."""
-        request = Splice(self._node.id, self._life, target)
+        request = Splice(self._node.id, self._process_token, target)
 
         async def dial(hello: Hello) -> None:
             answers[hello.stream] = await self._dialler.dial_through(relay, request, hello)
@@ -350,14 +355,16 @@ class Links:
             ]
             raise (errors[0] if errors else group) from None
 
-    async def _on_answer(self, number: int, address: Address, sent: Hello, it: Answered) -> None:
-        answer = messages.decode(it.message)
+    async def _on_answer(
+        self, number: int, address: Address, sent: Hello, answered: Answered
+    ) -> None:
+        answer = messages.decode(answered.message)
         if isinstance(answer, Refusal) and self._may_know_other_nodes(answer):
             await self._exchange_lists(address)
-        checked = self._checked(answer, number, it.certified)
+        checked = self._checked_hello(answer, number, answered.certified)
         # The peer supplies its identity, but the dialler names the link.
         hello = replace(checked, link=sent.link, stream=sent.stream, via=sent.via)
-        if not self._adopt(it.connection, hello, None):
+        if not self._adopt(answered.connection, hello, None):
             raise LinkRefused("the peer restarted during the handshake")
 
     def _may_know_other_nodes(self, refusal: Refusal) -> bool:
@@ -382,12 +389,12 @@ class Links:
             link,
             stream,
             node.hlc(),
-            self._life,
-            str(self._where.own),
+            self._process_token,
+            str(self._address_sources.own),
             FEATURES,
         )
 
-    def _checked(self, answer: Message, peer: int, certified: str | None) -> Hello:
+    def _checked_hello(self, answer: Message, peer: int, certified: str | None) -> Hello:
         if isinstance(answer, Refusal) and answer.code == "TAKEN":
             raise IdentityTaken(
                 f"node {peer} is linked to another process with this identity: {answer.detail}",
@@ -431,13 +438,16 @@ class Links:
         if certified not in (None, name):
             why = f"the certificate is for {certified}, but node {hello.node} is {name}"
             return Refusal("NOT_MEMBER", why)
-        taken = self._taken(hello.node, hello.incarnation, hello.life)
-        return Refusal("TAKEN", taken) if taken else self._rivalry(hello)
+        taken = self._why_taken(hello.node, hello.incarnation, hello.life)
+        return Refusal("TAKEN", taken) if taken else self._refuse_rival(hello)
 
-    def _rivalry(self, hello: Hello) -> Refusal | None:
+    def _refuse_rival(self, hello: Hello) -> Refusal | None:
         """Refuse a second process while the linked one is alive. A restart ends the first."""
-        peer, (_, life) = self._peers[hello.node], self._lives.get(hello.node, (0, b""))
-        if peer.up is None or hello.life == life or peer.heard_at == -math.inf:
+        peer, (_, linked_token) = (
+            self._peers[hello.node],
+            self._newest_processes.get(hello.node, (0, b"")),
+        )
+        if peer.up is None or hello.life == linked_token or peer.heard_at == -math.inf:
             return None
         now = trio.current_time()
         if peer.rival[0] != hello.life:
@@ -448,11 +458,11 @@ class Links:
             return Refusal("TAKEN", f"node {hello.node} is running, so this is a copy of it")
         return Refusal("NOT_READY", f"another process of node {hello.node} is still linked")
 
-    def _taken(self, peer: int, incarnation: int, life: bytes) -> str:
+    def _why_taken(self, peer: int, incarnation: int, process_token: bytes) -> str:
         """Return why a process cannot be the peer's current one, or "" if it can."""
-        newest, its_life = self._lives.get(peer, (0, b""))
+        newest, newest_token = self._newest_processes.get(peer, (0, b""))
         if incarnation < newest:
             return f"node {peer} was started {newest} times, and this is start {incarnation}"
-        if incarnation == newest and its_life and life != its_life:
+        if incarnation == newest and newest_token and process_token != newest_token:
             return f"node {peer} was copied before its start {incarnation}"
         return ""

@@ -30,7 +30,7 @@ from phantomdb.core.rows import RowSpan, RowWrite
 
 logger = logging.getLogger("phantomdb.cluster.membership")
 
-#: The interval between reads of the members' rows, and the same while an address is unknown.
+#: The interval between reads of the members' rows, and the shorter one while an address is unknown.
 LEARN_S, ACQUAINT_S = 5.0, 0.5
 
 
@@ -242,7 +242,7 @@ class Membership:
                 return
             state = NodeState.UP if own.state == NodeState.JOINING else own.state
             wanted = replace(own, state=state, labels=own.labels if labels is None else labels)
-            # The formation stands for the list until an entry changes.
+            # Until an entry first changes, the list has no row, and the formation stands in for it.
             if nodes.version or wanted != own:
                 wanted = replace(wanted, address=self.own.peer, features=FEATURES)
             if wanted != own:

@@ -20,7 +20,7 @@ from phantomdb.core.messages import Form, MalformedMessage
 
 #: A replica's id has 16 bits for its node.
 ID_MAX = (1 << 16) - 1
-#: A pid holds the node's id modulo this, and must not be 0 there.
+#: A pid contains its node's id modulo this number, and that remainder must not be 0.
 _PID_NODES = 1_024
 #: How many removed nodes stay listed, so that their names can be shown.
 _REMOVED_KEPT = 32
@@ -146,12 +146,12 @@ class NodeList:
             version, next_id, rows = convert(fields[:3], tuple[int, int, list[list[object]]])
             entries = tuple(map(_entry, rows))
             ids = [0, *(entry.id for entry in entries), _number(next_id, ID_MAX + 1)]
-            made = cls(_number(version, (1 << 64) - 1), entries, next_id)
+            nodes = cls(_number(version, (1 << 64) - 1), entries, next_id)
         except (cbor2.CBORDecodeError, ValueError, RecursionError) as error:
             raise MalformedMessage(f"invalid list of nodes: {error}") from error
-        if ids != sorted(set(ids)) or not 0 < len(made.live) <= NODES_MAX:
+        if ids != sorted(set(ids)) or not 0 < len(nodes.live) <= NODES_MAX:
             raise MalformedMessage("invalid list of nodes: its ids are out of order or too many")
-        return made
+        return nodes
 
     def for_core(self) -> bytes:
         """Return the list as `Node.set_peers` takes it."""

@@ -1,9 +1,9 @@
 """Drops the temporary schemas of sessions that have ended.
 
 A schema's name identifies its node, incarnation and session. Each node drops its own orphans,
-including those from before a restart. The rows' leader drops those of a node that was removed or
-stays unreachable. If that node is in fact alive, its sessions end before they can run another
-statement (`rust_core/server/session/src/driver/temporary.rs`).
+including those from before a restart. The leader of the local tables drops those of a node that was
+removed or stays unreachable. If that node is in fact alive, its sessions end before they can run
+another statement (`rust_core/server/session/src/driver/temporary.rs`).
 """
 
 from collections.abc import Callable, Collection
@@ -24,7 +24,7 @@ GIVEN_UP_S = 30.0
 CHECK_S = 5.0
 
 
-def is_left(schema: TemporarySchema, own: int, given_up: Collection[int]) -> bool:
+def should_drop(schema: TemporarySchema, own: int, given_up: Collection[int]) -> bool:
     """Whether node `own` should drop a schema, given the nodes that it has `given_up` on."""
     if schema.node == own:
         return not schema.lives
@@ -73,7 +73,7 @@ class OrphanedSchemas:
             given_up = set()
         refusal: PhantomError | None = None
         for schema in schemas:
-            if is_left(schema, node.id, given_up):
+            if should_drop(schema, node.id, given_up):
                 try:
                     await node.run(render_text(t"DROP SCHEMA IF EXISTS {schema.name:i} CASCADE"))
                 except PhantomError as error:

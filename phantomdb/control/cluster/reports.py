@@ -52,7 +52,7 @@ class Reported:
     ready: frozenset[int]
     #: Bytes of all entries that the leader has applied.
     position: int
-    #: Bytes of snapshots that it has sent so far.
+    #: Bytes of snapshots that the leader has sent so far.
     sent_bytes: int
 
     @property
@@ -79,7 +79,7 @@ class Reports:
         #: The led groups of this node's last report, and that report.
         self._own: tuple[list[GroupStatus], GroupReport, bytes] = ([], GroupReport([]), b"")
         #: By group: the status and its entry in that report.
-        self._built: dict[int, tuple[GroupStatus, GroupEntry]] = {}
+        self._own_entries: dict[int, tuple[GroupStatus, GroupEntry]] = {}
         #: By node and group: the entry in its last report, and the same parsed.
         self._parsed: dict[int, dict[int, tuple[GroupEntry, Reported]]] = {}
         self._is_due = trio.Event()
@@ -120,12 +120,12 @@ class Reports:
         return encoded
 
     def _report_of(self, led: Sequence[GroupStatus]) -> GroupReport:
-        before, self._built = self._built, {}
+        before, self._own_entries = self._own_entries, {}
         for group in led:
             known = before.get(group.id)
             entry = known[1] if known and known[0] is group else _entry_of(group)
-            self._built[group.id] = group, entry
-        entries = [entry for _, entry in self._built.values()]
+            self._own_entries[group.id] = group, entry
+        entries = [entry for _, entry in self._own_entries.values()]
         return GroupReport(
             [entry[0] for entry in entries], cbor2.dumps([entry[1] for entry in entries])
         )
@@ -168,7 +168,7 @@ class Reports:
     def leaders(self, connected: frozenset[int]) -> dict[int, int]:
         """Return the leader of each group that has a known one. A local voter knows best."""
         now, node = trio.current_time(), self._node
-        found = {
+        leaders = {
             group.led.group: peer
             for peer, (_, groups, heard_at) in self._last.items()
             if peer in connected and now - heard_at < STALE_S
@@ -178,10 +178,10 @@ class Reports:
         for group in node.status():
             reported = self.groups.get(group.id)
             if group.leader and (reported is None or group.term >= reported.led.term):
-                found[group.id] = group.leader
+                leaders[group.id] = group.leader
             elif reported is None or group.term >= reported.led.term:
-                found.pop(group.id, None)
-        return found
+                leaders.pop(group.id, None)
+        return leaders
 
     def replicas(self, number: int) -> tuple[int, int, Mapping[int, int]]:
         """Return a group's term, its commit index, and each node's applied index.

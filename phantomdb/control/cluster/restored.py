@@ -1,8 +1,8 @@
 """The parts of a restore to several nodes, and the rule by which they form one cluster. Pure.
 
-Each part has groups 1 and 2, and the only copy of some shards. Its groups name it as the node with
-the part's number. The name of its directory says which part of which restore it is, so a formation
-learns that from the usual probes:
+Each part has groups 1 and 2, and the only copy of some shards. The part's groups know it as the
+node whose id is the part's number. The UUID of its directory, also called its name, says which part
+of which restore it is, so a formation learns that from the usual probes:
 
     "shares" | number u8 | count u8 | 4 bytes of a hash of the backup and the time | 4 random bytes
 """
@@ -55,14 +55,14 @@ def misfits[Key](own: bytes, uuids: Mapping[Key, bytes]) -> dict[Key, str]:
         why = "of a restore, and this node has none"
         return {key: f"has {part} {why}" for key, part in parts.items() if part}
 
-    found = {}
+    reasons = {}
     for key, part in parts.items():
         if part is None:
-            found[key] = "has no part of the restore"
+            reasons[key] = "has no part of the restore"
         elif (part.count, part.source) != (wanted.count, wanted.source):
-            found[key] = (
+            reasons[key] = (
                 f"has {part} of another restore; all need the same backup, --at and release"
             )
         elif list(parts.values()).count(part) > 1:
-            found[key] = f"is not the only node with {part}"
-    return found
+            reasons[key] = f"is not the only node with {part}"
+    return reasons

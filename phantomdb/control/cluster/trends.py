@@ -1,4 +1,4 @@
-"""The history of each node's figures, as rows of the system group, which outlive the node.
+"""The history of each node's metrics, as rows of the system group, which outlive the node.
 
 A step of time keeps only its peak. So a short stall still shows after a week, and merging a value
 twice changes nothing. Without a quorum the peaks wait in memory. Old rows are deleted, so a node
@@ -128,6 +128,8 @@ class Trends:
 
     async def read(self, span: Span) -> list[bytes]:
         """Return the JSON of all blocks. This node's unsaved ones may overlap its stored ones."""
-        unsaved = [block.encode() for (of, _), block in self._unsaved.items() if of == span]
+        unsaved = [
+            block.encode() for (block_span, _), block in self._unsaved.items() if block_span == span
+        ]
         [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(span.relation)])
         return [row.value for row in rows] + unsaved

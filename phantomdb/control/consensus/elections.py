@@ -67,9 +67,9 @@ def plan(
     beat_s = network.heartbeat_s
     ranked: dict[int, list[int]] = {}
     for group in sorted(set(due)):
-        of_group = voters.get(group, ()) if isinstance(voters, Mapping) else voters
-        if node in of_group:
-            ranked.setdefault(succession(group, of_group).index(node), []).append(group)
+        group_voters = voters.get(group, ()) if isinstance(voters, Mapping) else voters
+        if node in group_voters:
+            ranked.setdefault(succession(group, group_voters).index(node), []).append(group)
     waves = []
     for rank, groups in sorted(ranked.items()):
         for at in range(0, len(groups), WAVE_GROUPS):
@@ -113,13 +113,13 @@ class ElectionController:
         """Campaign in queued groups until cancelled."""
         async with trio.open_nursery() as nursery:
             async for groups in self._receive:
-                draw, is_fit = self._world.random.random, self._is_fit()
+                jitter, is_fit = self._world.random.random, self._is_fit()
                 waves = plan(
-                    groups, self._node, self._voters(), draw, is_fit=is_fit, network=self.network
+                    groups, self._node, self._voters(), jitter, is_fit=is_fit, network=self.network
                 )
                 for wave in waves:
-                    nursery.start_soon(self._ride, wave)
+                    nursery.start_soon(self._run_wave, wave)
 
-    async def _ride(self, wave: Wave) -> None:
+    async def _run_wave(self, wave: Wave) -> None:
         await trio.sleep(wave.delay_s)
         self._campaign(list(wave.groups))

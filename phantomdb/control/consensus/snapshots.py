@@ -1,4 +1,4 @@
-"""Carries snapshots to this node's replicas that are new or too far behind, and from it to others.
+"""Transfers snapshots in both directions, for replicas that are new or too far behind.
 
 The receiver drives a transfer. It has its replica emptied, and asks the group's leader, or any
 other member while nobody leads. The sender answers with chunks, a few ahead of the
@@ -34,18 +34,18 @@ logger = logging.getLogger("phantomdb.consensus.snapshots")
 
 #: How many snapshots a node installs at once, and how many it sends.
 TRANSFERS_MAX = 2
-#: The interval between looks at the duration of the log's syncs.
+#: The interval between checks of the duration of the log's syncs.
 SYNCS_LOOK_S = 0.05
 #: How many chunks may be unacknowledged.
 WINDOW = 4
 #: A transfer is abandoned after this much silence, or at once if the link goes down.
 SILENCE_S = 30.0
-#: The interval between looks at the status, and at the link of a silent peer.
+#: The interval between checks of the groups' status, and of the link to a silent peer.
 LOOK_S = 0.5
 #: How long a sender tries to catch up with its receiver's commit index, and the interval.
 OPEN_S = 2.0
 OPEN_AGAIN_S = 0.02
-#: The pause after a failed attempt doubles from the first to the second.
+#: The first and the longest pause after a failed attempt. The pause doubles in between.
 RETRY_S = (0.1, 2.0)
 
 DISPUTED = "the replicas differ, and no majority agrees"
@@ -64,7 +64,7 @@ class Pace:
         self._free_at = float("-inf")
 
     async def take(self, size_bytes: int) -> None:
-        """Wait until the earlier bytes have had their time, and book this many."""
+        """Wait until the rate allows more bytes, and then count `size_bytes` against it."""
         now = trio.current_time()
         if now >= self._looked_at + SYNCS_LOOK_S:
             self._looked_at = now
@@ -108,11 +108,11 @@ class Snapshots:
         self._is_due = Wakeup()
         self._nursery: trio.Nursery | None = None
         #: The groups that a task is bringing up to date.
-        self._healing: set[int] = set()
+        self._catching_up: set[int] = set()
         self._installs = trio.CapacityLimiter(TRANSFERS_MAX)
         self._pace_in, self._pace_out = Pace(node, bytes_per_s), Pace(node, bytes_per_s)
-        #: Numbers never repeat, so that chunks meant for an earlier process are ignored.
-        self._numbers = count(node.incarnation << 32)
+        #: Transfer numbers never repeat, so that chunks meant for an earlier process are ignored.
+        self._transfer_numbers = count(node.incarnation << 32)
         #: The running transfers, by peer and number.
         self._incoming: dict[tuple[int, int], trio.MemorySendChannel[SnapshotMessage]] = {}
         self._outgoing: dict[tuple[int, int], trio.MemorySendChannel[SnapshotMessage]] = {}
@@ -139,20 +139,20 @@ class Snapshots:
         try:
             async with trio.open_nursery() as nursery:
                 self._nursery = nursery
-                look = partial(self._start_healing, nursery)
+                look = partial(self._start_catching_up, nursery)
                 await every("look for lagging replicas", LOOK_S, look, wake=self._is_due.wait)
         finally:
             self._nursery = None
 
-    def _start_healing(self, nursery: trio.Nursery) -> None:
+    def _start_catching_up(self, nursery: trio.Nursery) -> None:
         for group in self._node.status():
-            if group.too_far_behind and group.id not in self._healing:
-                self._healing.add(group.id)
-                nursery.start_soon(self._heal, group.id)
+            if group.too_far_behind and group.id not in self._catching_up:
+                self._catching_up.add(group.id)
+                nursery.start_soon(self._catch_up, group.id)
 
     # The receiver.
 
-    async def _heal(self, group: int) -> None:
+    async def _catch_up(self, group: int) -> None:
         """Install snapshots until the replica is no longer too far behind, or is gone."""
         pauses, reported = doubling(*RETRY_S), ""
         for attempt in count():
@@ -166,7 +166,7 @@ class Snapshots:
                     reported = error.message
                     logger.info("group %d waits for a snapshot: %s", group, reported)
                 await trio.sleep(next(pauses))
-        self._healing.discard(group)
+        self._catching_up.discard(group)
 
     def _sender(self, group: int, attempt: int) -> int:
         status = self._node.find_group(group)
@@ -186,7 +186,7 @@ class Snapshots:
         request = await node.prepare_install(group)
         async with self._installs:
             peer = self._sender(group, attempt)
-            wanted = SnapshotWanted(next(self._numbers), group, *request)
+            wanted = SnapshotWanted(next(self._transfer_numbers), group, *request)
             began = trio.current_time()
             with _inbox(self._incoming, peer, wanted.transfer) as inbox:
                 node.send_control(peer, messages.encode(wanted))
@@ -254,14 +254,14 @@ class Snapshots:
     async def _serve(self, peer: int, wanted: SnapshotWanted, scope: trio.CancelScope) -> None:
         try:
             with scope, _inbox(self._outgoing, peer, wanted.transfer) as inbox:
-                name = await self._open(wanted)
+                snapshot_id = await self._open(wanted)
                 is_sent = False
                 try:
-                    is_sent = await self._send_chunks(peer, wanted.transfer, name, inbox)
+                    is_sent = await self._send_chunks(peer, wanted.transfer, snapshot_id, inbox)
                 finally:
                     # After a whole snapshot the core keeps the entries that follow it.
                     if not is_sent:
-                        self._node.close_snapshot(name)
+                        self._node.close_snapshot(snapshot_id)
         except PhantomError as error:
             self._refuse(peer, wanted, error.message)
         finally:
@@ -280,14 +280,14 @@ class Snapshots:
                 opened = await self._node.open_snapshot(wanted.group, request)
         return opened
 
-    async def _send_chunks(self, peer: int, transfer: int, name: int, inbox: _Inbox) -> bool:
+    async def _send_chunks(self, peer: int, transfer: int, snapshot_id: int, inbox: _Inbox) -> bool:
         """Send all chunks; return false if the receiver gives up first."""
         for number in count():
             if number >= WINDOW:
                 ack = await self._receive(peer, inbox)
                 if not isinstance(ack, SnapshotAck) or ack.is_last:
                     break
-            chunk, is_last = await self._node.read_snapshot(name)
+            chunk, is_last = await self._node.read_snapshot(snapshot_id)
             await self._pace_out.take(len(chunk))
             self._node.send_bulk(peer, messages.encode(SnapshotChunk(transfer, chunk)))
             if is_last:

@@ -20,7 +20,8 @@ BATCH_ROWS = 500
 _COLUMN = """
     SELECT adrelid::regclass::text, pg_get_expr(adbin, adrelid)
     FROM pg_attrdef WHERE adrelid = $1 AND adnum = $2"""
-#: These return pairs of ALTER TABLE actions: one turns a rule off, and the other restores it.
+#: The next two queries return pairs of ALTER TABLE actions: one turns forced row security or a
+#: trigger off, and the other restores it.
 _FORCED_SECURITY = """
     SELECT 'NO FORCE ROW LEVEL SECURITY', 'FORCE ROW LEVEL SECURITY'
     FROM pg_class WHERE oid = $1::text::regclass AND relrowsecurity AND relforcerowsecurity"""
@@ -75,9 +76,12 @@ def _row(values: Sequence[str]) -> Template:
 
 
 @asynccontextmanager
-async def _suspended(db: SqlSession, name: str, rules: str) -> AsyncIterator[None]:
-    """Turn off the rules that a query lists. After an error, the rollback restores them."""
-    actions = (await db.execute(rules, name)).rows
+async def _suspended(db: SqlSession, name: str, actions_query: str) -> AsyncIterator[None]:
+    """Turn off the security or triggers that a query lists.
+
+    After an error, the rollback restores them.
+    """
+    actions = (await db.execute(actions_query, name)).rows
     for off, _ in actions:
         await db.execute(t"ALTER TABLE ONLY {Template(name):q} {Template(off):q}")
     yield

@@ -25,7 +25,10 @@ _DEFINITION = "SELECT quote_ident(relname), pg_get_indexdef(oid) FROM pg_class W
 
 
 def with_marks(decision: Decision, numbers: Sequence[int]) -> Decision:
-    """Mark the new indexes that would otherwise count as outdated. Their OIDs are in `numbers`."""
+    """Mark as current the new indexes that would otherwise count as outdated.
+
+    `numbers` has the OIDs of the new indexes.
+    """
     objects = dict(decision.objects)
     for oid, table in decision.objects.items():
         if isinstance(table, Table):

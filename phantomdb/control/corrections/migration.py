@@ -36,7 +36,8 @@ logger = logging.getLogger("phantomdb.node.corrections")
 
 #: The interval at which a node checks whether it is in charge.
 POLL_S = 1.0
-#: The interval at which a node looks for further indexes that need no rebuild.
+#: The interval at which a node looks for further indexes that need no rebuild, and clears them for
+#: use.
 CLEAR_S = 30.0
 #: The delay after a lasting failure. After transient ones, the delay doubles up to this.
 RETRY_S = 3_600.0

@@ -47,7 +47,8 @@ def stale_indexes(table: Table, routines: Mapping[int, Routine]) -> list[Index]:
 def indexes_of_moved_rows(table: Table, tables: Mapping[int, Table]) -> list[Index]:
     """Return the indexes in which an earlier release may have kept the entries of moved rows.
 
-    It removed them all only if the update assigned a column of the partition's primary key.
+    That release removed all such entries only if the update assigned a column of the partition's
+    primary key.
     """
     routing: set[str] = set()
     parent = table

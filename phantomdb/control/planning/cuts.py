@@ -1,4 +1,4 @@
-"""Cuts one query into a fragment, which each task runs, and the rest, which reads their rows.
+"""Cuts one query into a fragment, which each task runs, and the rest, which reads the tasks' rows.
 
 Each function takes the number of the relation under which the rest reads those rows. The rest has
 no FROM yet. These are rewrites only: the planner decides which one is valid and worth its cost.
@@ -83,12 +83,12 @@ def inside_aggregates(
     keys = tuple(dict.fromkeys((*grouping.keys, *distinct)))
     calls = tuple(dict.fromkeys(call for call in grouping.aggregates if call in mergeable))
     partial = Grouping(keys, tuple(replace(call, phase=Phase.PARTIAL) for call in calls))
-    shown = [
+    outputs = [
         Expr(Tag.GROUP_KEY, expression.type, expression.typmod, (at,))
         for at, expression in enumerate(keys)
     ]
-    shown += [Expr(Tag.AGGREGATE, BYTEA, head=(at,)) for at in range(len(calls))]
-    fragment = Query(query.items, tuple(map(Target, shown or [_TRUE])), query.filter, partial)
+    outputs += [Expr(Tag.AGGREGATE, BYTEA, head=(at,)) for at in range(len(calls))]
+    fragment = Query(query.items, tuple(map(Target, outputs or [_TRUE])), query.filter, partial)
     sent: tuple[Expr | Call, ...] = (*keys, *calls)
     columns = dict(zip(sent, columns_of(fragment, relation), strict=False))
     final = tuple(
@@ -103,8 +103,8 @@ def inside_aggregates(
 
 def above_joins(query: Query, relation: int) -> Cut:
     """Join and filter in tasks, which send only the columns that the rest reads."""
-    own = {item.relation for item in query.nodes() if not isinstance(item, Join)}
-    targets, rest = gather_columns(_rest(query), own, relation)
+    relations = {item.relation for item in query.nodes() if not isinstance(item, Join)}
+    targets, rest = gather_columns(_rest(query), relations, relation)
     is_streaming = not (query.grouping or query.windows or query.is_distinct or query.sort)
     limit = _rows_wanted(query) if is_streaming else None
     return Cut(Query(query.items, targets, query.filter, limit=limit), rest)
@@ -113,7 +113,10 @@ def above_joins(query: Query, relation: int) -> Cut:
 def gather_columns(
     query: Query, sources: Collection[int], relation: int
 ) -> tuple[tuple[Target, ...], Query]:
-    """Return the columns of `sources` that a query reads, and the query reading them gathered."""
+    """Return the columns of `sources` that a query reads, and the query rewritten.
+
+    The rewritten query reads those columns from `relation`.
+    """
     numbers: dict[Column, int] = {}
     targets: list[Target] = []
 
@@ -127,7 +130,7 @@ def gather_columns(
         return replace(expr, head=(relation, numbers[column]))
 
     rest = query.map(lambda expr: expr.rewrite(gathered))
-    # Rows without columns would have no size, which flow control goes by.
+    # Rows without columns would have no size, and flow control counts sizes.
     return tuple(targets) or (Target(_TRUE),), rest
 
 

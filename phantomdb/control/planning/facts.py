@@ -36,8 +36,8 @@ class Table:
     name: str
     #: An estimate.
     rows: int
-    #: A number that tables with the same shards share, and the count of those. None for a local
-    #: or reference table.
+    #: The colocation, a number that is equal for tables with the same shards, and the shard count.
+    #: None for a local or reference table.
     shards: tuple[int, int] | None
     #: The column that it can be split by: the distribution column, or else the first column of the
     #: primary key. 0 if there is none.
@@ -69,7 +69,7 @@ class Facts:
     #: The functions of <, <=, > and >=.
     comparisons: frozenset[int] = frozenset()
     volatile: frozenset[int] = frozenset()
-    #: Aggregates whose value shows the order of their rows, such as `array_agg`.
+    #: Aggregates whose value depends on the order of their rows, such as `array_agg`.
     listing: frozenset[int] = frozenset()
     #: The aggregates `min` and `max`.
     extremes: frozenset[int] = frozenset()

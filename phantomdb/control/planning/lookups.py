@@ -1,8 +1,8 @@
-"""Finds the statements that unique keys lead to a few shards.
+"""Finds the statements whose unique keys confine them to a few shards.
 
 Those shards are known only while the statement runs: an entry of a global index names the shard of
-its row, and a row that of its parent. The core then asks each shard at its first use. A wrong
-guess only costs time.
+its row, and a row names the shard of its parent. The core then asks each shard at its first use. A
+wrong guess only costs time.
 """
 
 from phantomdb.control.planning.bound.tree import (
@@ -34,11 +34,11 @@ def _visit(query: Query, given: set[Column], facts: Facts, scans: Scans) -> bool
         for source in sources_of(query, facts)
         if isinstance(source.item, Scan)
     }
-    of_one_row: set[int] = set()
+    single_row_relations: set[int] = set()
 
     def has_one_value(expr: Expr) -> bool:
         columns = (expression.column for expression in expr.walk() if expression.column)
-        return all(column in given or column[0] in of_one_row for column in columns)
+        return all(column in given or column[0] in single_row_relations for column in columns)
 
     def fixed_columns(source: Source) -> set[int]:
         return {
@@ -56,12 +56,12 @@ def _visit(query: Query, given: set[Column], facts: Facts, scans: Scans) -> bool
         is_fixed = table.key in fixed_columns(tables[relation])
         return is_fixed and (relation in scans.pins or table.key in table.indexed)
 
-    while found := {
+    while added := {
         relation
-        for relation in tables.keys() - of_one_row
+        for relation in tables.keys() - single_row_relations
         if any(key <= fixed_columns(tables[relation]) for key in facts.tables[relation].unique_keys)
     }:
-        of_one_row |= found
+        single_row_relations |= added
 
     derived = (
         subquery
@@ -73,7 +73,7 @@ def _visit(query: Query, given: set[Column], facts: Facts, scans: Scans) -> bool
         *((subquery.queries[0], outer_values(subquery)) for subquery in derived),
     ]
     return (
-        all(map(is_confined, tables.keys() - of_one_row))
+        all(map(is_confined, tables.keys() - single_row_relations))
         and all(_visit(part, given, facts, scans) for part in query.parts())
         and all(
             _visit(

@@ -38,9 +38,10 @@ FRAGMENTS_MAX = 16
 _LAST_NUMBER = 0xFFFE
 #: A table with an index is probed, not gathered, by a relation that is so many times smaller.
 _PROBE_RATIO = 100
-#: A follower reads so many rows itself. For fewer, a read barrier saves the leader little.
+#: A follower runs a query itself if it reads at least this many rows. For fewer, a read barrier
+#: saves the leader little.
 _MANY_ROWS = 100
-#: The source of an INSERT is cut if it reads so many rows of all shards.
+#: The source of an INSERT is cut if it reads at least this many rows from all shards.
 _INSERT_ROWS_MIN = 1_000
 
 
@@ -83,9 +84,9 @@ def plan(query: Query, facts: Facts) -> Plan:
         return Plan(None, f"the statement has more than {SCANS_MAX} scans")
     scans = pruning.analyze(query, facts)
     is_small = lookups.reads_few_shards(query, facts, scans)
-    if (source := _large_source(query, facts, scans)) and _only_joins(source):
+    if (source := _large_source(query, facts, scans)) and _has_only_joins(source):
         cut = _Planner(source, facts, scans).plan()
-        if cut.gateway and _only_joins(cut.gateway):
+        if cut.gateway and _has_only_joins(cut.gateway):
             return replace(cut, pins=())  # The checks of the new rows may need any shard.
     if any(nested.takes_locks for nested in query.walk()):
         return Plan(None, "the statement locks rows", _pins(scans), reads_few_shards=is_small)
@@ -98,26 +99,33 @@ def plan(query: Query, facts: Facts) -> Plan:
 
 def _large_source(query: Query, facts: Facts, scans: pruning.Scans) -> Query | None:
     """Return the SELECT that computes the rows of an INSERT, if that reads much of all shards."""
-    spread = (row for row in scans.rows if facts.tables[row].shards and row not in scans.pins)
-    if not query.inserted or sum(scans.rows[relation] for relation in spread) < _INSERT_ROWS_MIN:
+    unpinned = (
+        relation
+        for relation in scans.rows
+        if facts.tables[relation].shards and relation not in scans.pins
+    )
+    if not query.inserted or sum(scans.rows[relation] for relation in unpinned) < _INSERT_ROWS_MIN:
         return None
 
     # Only the new row's values may depend on the source, but MERGE can return its columns.
     returned, values = query.targets[: -query.inserted], query.targets[-query.inserted :]
-    read = {
+    read_relations = {
         expression.column[0]
         for target in returned
         for expression in target.expr.walk()
         if expression.column
     }
-    if any(not isinstance(source, Join) and source.relation in read for source in query.nodes()):
+    if any(
+        not isinstance(source, Join) and source.relation in read_relations
+        for source in query.nodes()
+    ):
         return None
     targets = tuple(Target(value.expr) for value in values)
     source = replace(query, targets=targets, takes_locks=False, inserted=0)
     return None if any(nested.takes_locks for nested in source.walk()) else source
 
 
-def _only_joins(query: Query) -> bool:
+def _has_only_joins(query: Query) -> bool:
     """Whether a query has no clause that an INSERT lacks."""
     return query == Query(query.items, query.targets, query.filter, commons=query.commons)
 
@@ -144,12 +152,12 @@ class _Planner:
         self._splitter = Splitter(facts, self._scans)
         self._fragments: list[Fragment] = []
         #: Queries of WITH that keep gathered rows for readers that run more than once.
-        self._kept: list[Cte] = []
+        self._buffer_ctes: list[Cte] = []
         self._reasons: list[str] = []
 
     def plan(self) -> Plan:
         gateway = self._route() or self._visit(self._query, runs_once=True)
-        gateway = replace(gateway, commons=(*self._kept, *gateway.commons))
+        gateway = replace(gateway, commons=(*self._buffer_ctes, *gateway.commons))
         return Plan(
             gateway if self._fragments else None,
             next(iter(self._reasons), "no part of the query can be divided"),
@@ -166,13 +174,17 @@ class _Planner:
         """Make the whole statement one fragment if all its distributed rows lie in one shard."""
         query, tables = self._query, self._facts.tables
         distributed = sorted(relation for relation in query.tables() if tables[relation].shards)
-        places = {
+        shard_keys = {
             (tables[relation].colocation, self._scans.pins.get(relation, ()))
             for relation in distributed
         }
-        if len(places) != 1 or not cuts.columns_of(query, 0) or not is_closed(query, self._facts):
+        if (
+            len(shard_keys) != 1
+            or not cuts.columns_of(query, 0)
+            or not is_closed(query, self._facts)
+        ):
             return None
-        ((_, values),) = places
+        ((_, values),) = shard_keys
         if len(values) != 1 or values[0].is_array:
             return None
         driver, relation = distributed[0], self._next_relation
@@ -190,8 +202,8 @@ class _Planner:
         if runs_once:
             return rows
         numbers = [cte.number for query in self._query.walk() for cte in query.commons]
-        number = max(numbers, default=-1) + 1 + len(self._kept)
-        self._kept.append(Cte(number, Query((rows,), tuple(map(Target, columns)))))
+        number = max(numbers, default=-1) + 1 + len(self._buffer_ctes)
+        self._buffer_ctes.append(Cte(number, Query((rows,), tuple(map(Target, columns)))))
         return replace(rows, rows=Rows.COMMON, head=(number,))
 
     def _add_split(self, choice: Choice, split: Split, *, runs_once: bool) -> Derived:
@@ -227,15 +239,15 @@ class _Planner:
                 item, queries=tuple(self._visit(nested, runs_once=once) for nested in item.queries)
             )
 
-        commons = tuple(
+        ctes = tuple(
             replace(
-                common,
-                query=self._visit(common.query, runs_once=runs_once),
-                recursion=common.recursion and self._visit(common.recursion, runs_once=False),
+                cte,
+                query=self._visit(cte.query, runs_once=runs_once),
+                recursion=cte.recursion and self._visit(cte.recursion, runs_once=False),
             )
-            for common in query.commons
+            for cte in query.commons
         )
-        query = replace(query, commons=commons, items=tuple(map(in_item, query.items)))
+        query = replace(query, commons=ctes, items=tuple(map(in_item, query.items)))
         return query.map(lambda expr: expr.rewrite(in_expr))
 
     def _cut(self, query: Query, *, runs_once: bool) -> Query | None:
@@ -293,13 +305,13 @@ class _Planner:
     def _gather_inner_side(self, query: Query, scan: Scan) -> Query:
         join = next(join for join in query.nodes() if isinstance(join, Join) and join.right == scan)
         movable = [] if join.kind == JoinKind.FULL else conjuncts(join.on)
-        own = self._own_conditions(scan, movable)
-        if not self._is_worth_gathering(query, scan, has_filter=bool(own)):
+        pushed = self._single_table_conditions(scan, movable)
+        if not self._is_worth_gathering(query, scan, has_filter=bool(pushed)):
             return query
-        on = all_of(expression for expression in conjuncts(join.on) if expression not in own)
+        on = all_of(expression for expression in conjuncts(join.on) if expression not in pushed)
         query = _with_right_side(query, scan, scan, on)
         query, rows = self._gather(
-            query, scan, own, "the gateway joins, since unmatched rows matter"
+            query, scan, pushed, "the gateway joins, since unmatched rows matter"
         )
         join = next(node for node in query.nodes() if isinstance(node, Join) and node.right == scan)
         return _with_right_side(query, scan, rows, join.on)
@@ -311,28 +323,28 @@ class _Planner:
             return query
         if strategies.lists_rows(query, self._facts) or self._facts.has_volatile_call(query):
             return query
-        own = self._own_conditions(scan, conjuncts(query.filter))
+        pushed = self._single_table_conditions(scan, conjuncts(query.filter))
         is_large = self._scans.rows[scan.relation] >= strategies.LOCAL_ROWS_MIN
-        if not own or not is_large or scan.relation in self._scans.undivided:
+        if not pushed or not is_large or scan.relation in self._scans.undivided:
             return query
         if query.limit and not query.grouping:
             return query  # The gateway may need only the first rows.
         query = replace(
             query,
             filter=all_of(
-                expression for expression in conjuncts(query.filter) if expression not in own
+                expression for expression in conjuncts(query.filter) if expression not in pushed
             ),
         )
-        query, rows = self._gather(query, scan, own, "the gateway joins the larger tables")
+        query, rows = self._gather(query, scan, pushed, "the gateway joins the larger tables")
         return replace(query, items=(_with_outer_side(query.items[0], rows),))
 
-    def _own_conditions(self, scan: Scan, conditions: Iterable[Expr]) -> list[Expr]:
+    def _single_table_conditions(self, scan: Scan, conditions: Iterable[Expr]) -> list[Expr]:
         """Return the conditions that tasks can test with one table alone."""
-        alone = ((condition, Query((scan,), filter=condition)) for condition in conditions)
+        probes = ((condition, Query((scan,), filter=condition)) for condition in conditions)
         return [
             expression
-            for expression, of in alone
-            if of.tables() == [scan.relation] and is_closed(of, self._facts)
+            for expression, probe in probes
+            if probe.tables() == [scan.relation] and is_closed(probe, self._facts)
         ]
 
     def _gather(

@@ -32,7 +32,7 @@ from phantomdb.control.planning.sources import (
 type Values = tuple[Value, ...]
 
 _READS_ROWS = (Tag.COLUMN, Tag.GROUP_KEY, Tag.AGGREGATE, Tag.SUBQUERY)
-#: A range of an index is taken to hold one in so many rows of a distributed table.
+#: A range of an index is taken to hold one in this many rows of a distributed table.
 _RANGE_SHARE = 10
 #: The operands of an operator that an index can serve.
 _SIDES = 2
@@ -63,32 +63,38 @@ def analyze(query: Query, facts: Facts) -> Scans:
 def _visit(query: Query, given: dict[Column, Values], facts: Facts, scans: Scans) -> None:
     """Analyze one query, some of whose own or outer columns can only have the `given` values."""
     sources = sources_of(query, facts)
-    known = _known_values(sources, given, facts)
+    known_values = _known_values(sources, given, facts)
     indexed = _indexed_columns(sources, facts)
-    united = _united_columns(query, indexed, facts)
-    first = _first_columns(query, facts)
-    direct = united.union(first) if indexed.issuperset(first) else united
+    or_columns = _or_lookup_columns(query, indexed, facts)
+    leading_columns = _top_n_columns(query, facts)
+    direct = (
+        or_columns.union(leading_columns) if indexed.issuperset(leading_columns) else or_columns
+    )
     scanned = {source.item.relation for source in sources if isinstance(source.item, Scan)}
     searched = _searched_tables(query.filter, scanned, facts) if query.filter else set()
-    few = _with_few_rows(sources, {column[0] for column in direct if column} | searched, facts)
+    few_row_tables = _with_few_rows(
+        sources, {column[0] for column in direct if column} | searched, facts
+    )
     scans.undivided.update(
-        relation for relation, at in united if at in facts.tables[relation].globally_indexed
+        relation for relation, at in or_columns if at in facts.tables[relation].globally_indexed
     )
     for source in sources:
         item = source.item
         if isinstance(item, Scan):
-            _note_scan(source, known, facts, scans)
-            if item.relation in few:
+            _record_scan(source, known_values, facts, scans)
+            if item.relation in few_row_tables:
                 scans.rows[item.relation] = 0
             if item.relation not in scans.pins and _walks_global_index(query, item, facts):
                 scans.undivided.add(item.relation)
         elif item.rows == Rows.QUERY:
-            inner = _handed(outer_values(item), known, facts) | _through_targets(item, known)
+            inner = _known_outer_values(outer_values(item), known_values, facts) | _through_targets(
+                item, known_values
+            )
             _visit(item.queries[0], inner, facts, scans)
     for part in query.parts():
         _visit(part, {}, facts, scans)
     for subquery, outer in query.subqueries():
-        _visit(subquery, _handed(outer, known, facts), facts, scans)
+        _visit(subquery, _known_outer_values(outer, known_values, facts), facts, scans)
 
 
 def _is_constant(expr: Expr, facts: Facts) -> bool:
@@ -127,7 +133,7 @@ def _known_values(
             return known
 
 
-def _handed(
+def _known_outer_values(
     outer: dict[Column, Expr], known: dict[Column, Values], facts: Facts
 ) -> dict[Column, Values]:
     """Return the values of a subquery's outer columns, as far as they are known."""
@@ -136,7 +142,7 @@ def _handed(
 
 
 def _through_targets(item: Derived, known: dict[Column, Values]) -> dict[Column, Values]:
-    """Return the known values of a subquery's output as those of the columns that it shows."""
+    """Map the known values of a subquery's outputs to the columns that those outputs show."""
     query = item.queries[0]
     if query.limit or query.offset or query.windows or query.distinct_on:
         return {}
@@ -147,7 +153,7 @@ def _through_targets(item: Derived, known: dict[Column, Values]) -> dict[Column,
     }
 
 
-def _note_scan(source: Source, known: dict[Column, Values], facts: Facts, scans: Scans) -> None:
+def _record_scan(source: Source, known: dict[Column, Values], facts: Facts, scans: Scans) -> None:
     relation = source.item.relation
     table = facts.tables[relation]
     rows = table.rows
@@ -185,7 +191,7 @@ def _indexed_columns(sources: list[Source], facts: Facts) -> set[Column]:
     }
 
 
-def _united_columns(query: Query, indexed: set[Column], facts: Facts) -> set[Column]:
+def _or_lookup_columns(query: Query, indexed: set[Column], facts: Facts) -> set[Column]:
     """Return the columns by which all arms of some OR look up the rows of one table."""
 
     def looked_up(arm: Expr) -> set[Column]:
@@ -199,13 +205,13 @@ def _united_columns(query: Query, indexed: set[Column], facts: Facts) -> set[Col
         )
         return {constraint.column for constraint in constant} & indexed
 
-    found: set[Column] = set()
+    columns: set[Column] = set()
     for condition in conjuncts(query.filter):
         if condition.tag == Tag.OR:
             arms = [looked_up(arm) for arm in condition.operands]
             tables = set.intersection(*({term[0] for term in arm} for arm in arms))
-            found.update(term for arm in arms for term in arm if term[0] in tables)
-    return found
+            columns.update(term for arm in arms for term in arm if term[0] in tables)
+    return columns
 
 
 def _searched_tables(condition: Expr, scanned: set[int], facts: Facts) -> set[int]:
@@ -217,20 +223,20 @@ def _searched_tables(condition: Expr, scanned: set[int], facts: Facts) -> set[in
     is_any = condition.tag == Tag.ANY_OF and not condition.head[1]
     if not (is_any or condition.tag == Tag.CALL) or len(operands) != _SIDES:
         return set()
-    found: set[int] = set()
+    searched: set[int] = set()
     for side, value in enumerate(operands):
         column = bare(value).column
         search = (condition.head[0], side, column[1] if column else 0)
         read = {expression.column[0] for expression in value.walk() if expression.column}
         if len(read) == 1 and _is_constant(operands[1 - side], facts):
-            found.update(
+            searched.update(
                 relation for relation in read & scanned if search in facts.tables[relation].searches
             )
-    return found
+    return searched
 
 
-def _first_columns(query: Query, facts: Facts) -> list[Column | None]:
-    """Return the columns in whose orders a query needs only its first rows."""
+def _top_n_columns(query: Query, facts: Facts) -> list[Column | None]:
+    """Return the columns whose order decides the few first rows that a query needs."""
     grouping = query.grouping
     if grouping and not grouping.keys and len(query.tables()) == 1:
         return [
@@ -246,7 +252,7 @@ def _first_columns(query: Query, facts: Facts) -> list[Column | None]:
 
 def _walks_global_index(query: Query, scan: Scan, facts: Facts) -> bool:
     """Whether a query needs only the first entries of a global index, which tasks cannot read."""
-    first = set(_first_columns(query, facts))
+    first = set(_top_n_columns(query, facts))
     indexed = {(scan.relation, column) for column in facts.tables[scan.relation].globally_indexed}
     if not first or not first <= indexed or len(query.tables()) > 1:
         return False
@@ -261,7 +267,7 @@ def _walks_global_index(query: Query, scan: Scan, facts: Facts) -> bool:
 
 
 def _with_few_rows(sources: list[Source], few: set[int], facts: Facts) -> set[int]:
-    """Add the tables that are looked up by index: by constants, outer columns or such tables."""
+    """Add the tables that an index looks up by constants, outer columns or tables with few rows."""
     many = {source.item.relation for source in sources} - few
 
     def finds_few(constraint: Constraint, table: Table) -> bool:
@@ -271,7 +277,7 @@ def _with_few_rows(sources: list[Source], few: set[int], facts: Facts) -> set[in
         is_indexed = not constraint.is_bound and constraint.column[1] in table.indexed
         return is_indexed and not any(column and column[0] in many for column in read)
 
-    while found := {
+    while added := {
         source.item.relation
         for source in sources
         if isinstance(source.item, Scan)
@@ -281,6 +287,6 @@ def _with_few_rows(sources: list[Source], few: set[int], facts: Facts) -> set[in
             for constraint in source.constraints
         )
     }:
-        few = few | found
-        many -= found
+        few = few | added
+        many -= added
     return few

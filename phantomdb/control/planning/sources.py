@@ -55,7 +55,8 @@ class Source:
     """A relation of a FROM."""
 
     item: Scan | Derived
-    #: Whether each result row stems from exactly one of its rows. Only such a relation can drive.
+    #: Whether each result row stems from exactly one row of the relation. Only such a relation can
+    #: be the driving table of a split.
     is_preserved: bool
     #: The governing conditions on its columns.
     constraints: tuple[Constraint, ...]
@@ -66,10 +67,10 @@ def sources_of(query: Query, facts: Facts) -> list[Source]:
 
     def visit(item: Item, governing: list[Constraint], *, is_preserved: bool) -> Iterator[Source]:
         if not isinstance(item, Join):
-            own = tuple(
+            constraints = tuple(
                 constraint for constraint in governing if constraint.column[0] == item.relation
             )
-            yield Source(item, is_preserved, own)
+            yield Source(item, is_preserved, constraints)
             return
         is_inner, is_full = item.kind == JoinKind.INNER, item.kind == JoinKind.FULL
         with_on = governing if is_full else governing + constraints_of(item.on, facts)
@@ -96,19 +97,19 @@ def _implied(condition: Expr, facts: Facts) -> list[Constraint]:
     if condition.tag not in (Tag.CALL, Tag.IN, Tag.ANY_OF):
         return []
     is_equality = condition.head[0] in facts.equalities
-    found: list[tuple[Expr, list[Value]]] = []
+    sides: list[tuple[Expr, list[Value]]] = []
     if condition.tag == Tag.CALL and (is_equality or condition.head[0] in facts.comparisons):
         left, right = operands
-        found = [(left, [Value(right)]), (right, [Value(left)])]
+        sides = [(left, [Value(right)]), (right, [Value(left)])]
     elif condition.tag == Tag.IN and is_equality:
-        found = [(operands[0], [Value(operand) for operand in operands[1:]])]
+        sides = [(operands[0], [Value(operand) for operand in operands[1:]])]
     elif condition.tag == Tag.ANY_OF and is_equality and not condition.head[1]:
-        found = [(operands[0], [Value(operands[1], is_array=True)])]
-    is_collated = any(without_collation(side) is not side for side, _ in found)
+        sides = [(operands[0], [Value(operands[1], is_array=True)])]
+    is_collated = any(without_collation(side) is not side for side, _ in sides)
     is_bound = is_collated or not is_equality
     return [
         Constraint(column, tuple(values), is_bound, is_collated and is_equality)
-        for side, values in found
+        for side, values in sides
         if (column := bare(without_collation(side)).column)
         # The core checks the type of an array's elements.
         and all(

@@ -52,22 +52,22 @@ class Splitter:
     def __init__(self, facts: Facts, scans: Scans) -> None:
         self._facts = facts
         self._scans = scans
-        self._of_subqueries: dict[int, list[Split]] = {}
+        self._splits_by_subquery: dict[int, list[Split]] = {}
 
     def splits(self, query: Query) -> list[Split]:
         """Return a split of a query's FROM for each table that can drive it."""
         sources = sources_of(query, self._facts)
-        found: list[Split] = []
+        splits: list[Split] = []
         for source in sources:
-            for start in self._starts(source) if source.is_preserved else ():
+            for start in self._base_splits(source) if source.is_preserved else ():
                 is_covered = start.keys and any(
-                    start.keys <= split.grouping_keys for split in found
+                    start.keys <= split.grouping_keys for split in splits
                 )
                 if not is_covered:
-                    found.append(self._extend(start, query, sources))
-        return found
+                    splits.append(self._extend(start, query, sources))
+        return splits
 
-    def _starts(self, source: Source) -> list[Split]:
+    def _base_splits(self, source: Source) -> list[Split]:
         """Return the splits of one relation alone."""
         item = source.item
         if isinstance(item, Scan):
@@ -77,9 +77,9 @@ class Splitter:
             return [Split(item.relation, frozenset([item.relation]), keys, keys)] * is_divisible
         if item.rows != Rows.QUERY or item.head:
             return []
-        if item.relation not in self._of_subqueries:
-            self._of_subqueries[item.relation] = self._subquery_splits(item)
-        return self._of_subqueries[item.relation]
+        if item.relation not in self._splits_by_subquery:
+            self._splits_by_subquery[item.relation] = self._subquery_splits(item)
+        return self._splits_by_subquery[item.relation]
 
     def _subquery_splits(self, item: Derived) -> list[Split]:
         """Return the splits under which a subquery's rows are those of all its tasks together."""
@@ -89,13 +89,13 @@ class Splitter:
             return []
         compared = query.distinct_on or range(len(query.targets))
         distinct = tuple(query.targets[at].expr for at in compared)
-        shown = [
+        output_columns = [
             input_column(query, target.expr) for target in query.targets if not target.is_hidden
         ]
 
         def outputs(keys: frozenset[Column]) -> frozenset[Column]:
             return frozenset(
-                (item.relation, at) for at, column in enumerate(shown, 1) if column in keys
+                (item.relation, at) for at, column in enumerate(output_columns, 1) if column in keys
             )
 
         return [
@@ -128,7 +128,7 @@ class Splitter:
         return split
 
     def _is_in(self, source: Source, split: Split) -> bool:
-        return any(start.driver in split.relations for start in self._starts(source))
+        return any(start.driver in split.relations for start in self._base_splits(source))
 
     def _join(self, split: Split, source: Source) -> Split | None:
         """Return the split with a relation added, if that is colocated and joined on a key."""
@@ -138,7 +138,7 @@ class Splitter:
             for constraint in source.constraints
             if constraint.partner in split.keys
         }
-        for start in self._starts(source) if joined else ():
+        for start in self._base_splits(source) if joined else ():
             is_colocated = tables[start.driver].colocation == tables[split.driver].colocation
             if is_colocated and joined & start.grouping_keys:
                 grouping_keys = start.grouping_keys if source.is_preserved else frozenset()

@@ -67,7 +67,7 @@ class Size:
 def is_closed(query: Query, facts: Facts) -> bool:
     """Whether a query can run by itself on any node, any number of times, with the same result."""
     queries = list(query.walk())
-    defined = {common.number for inner in queries for common in inner.commons}
+    defined = {cte.number for inner in queries for cte in inner.commons}
     for item in (item for inner in queries for item in inner.nodes()):
         if isinstance(item, Derived) and item.rows == Rows.COMMON and item.head[0] not in defined:
             return False
@@ -83,8 +83,8 @@ def _outer_relations(query: Query) -> set[int]:
         if expression.column
     }
     read = read.union(*map(_outer_relations, query.parts()))
-    own = {item.relation for item in query.nodes() if not isinstance(item, Join)}
-    return read - own - {window.relation for window in query.windows}
+    own_relations = {item.relation for item in query.nodes() if not isinstance(item, Join)}
+    return read - own_relations - {window.relation for window in query.windows}
 
 
 def lists_rows(query: Query, facts: Facts) -> bool:
@@ -125,7 +125,7 @@ def choose(query: Query, split: Split, relation: int, facts: Facts, scans: Scans
             if _has_mergeable_state(aggregate, split, facts)
         }
         if len(mergeable) < len(set(grouping.aggregates)):
-            # Tasks then have finer groups, in several of which one value may be distinct.
+            # Tasks then group more finely, so one value could count as distinct in several groups.
             mergeable = {call for call in mergeable if not call.is_distinct}
         others = set(grouping.aggregates) - mergeable
         if all(call.is_distinct and not call.filter and not call.keys for call in others):
@@ -154,8 +154,8 @@ def _has_mergeable_state(call: Call, split: Split, facts: Facts) -> bool:
     if call.sort or not call.is_distinct:
         return not call.sort
     # Tasks see disjoint values of a key, but a list of distinct values must also come sorted.
-    is_of_key = any(bare(argument).column in split.grouping_keys for argument in call.arguments)
-    return is_of_key and call.function not in facts.listing
+    is_on_key = any(bare(argument).column in split.grouping_keys for argument in call.arguments)
+    return is_on_key and call.function not in facts.listing
 
 
 def _ends_early(query: Query, facts: Facts) -> bool:

@@ -79,14 +79,14 @@ class _Tokens:
 
     def options(self) -> dict[str, str]:
         """Take a list in brackets, if there is one."""
-        found: dict[str, str] = {}
-        while self.take("," if found else "("):
-            if (name := self.word()) in found:
+        options: dict[str, str] = {}
+        while self.take("," if options else "("):
+            if (name := self.word()) in options:
                 raise InvalidSyntax("conflicting or redundant options")
-            found[name] = "on" if self.is_at(",", ")") else self.word()
-        if found and not self.take(")"):
+            options[name] = "on" if self.is_at(",", ")") else self.word()
+        if options and not self.take(")"):
             raise self.error()
-        return found
+        return options
 
 
 def parse(text: str) -> Command:
@@ -163,7 +163,7 @@ def start_with(name: str, lsn: int, options: dict[str, str]) -> Start:
         raise unsupported('pgoutput option "origin"')
     _take_switch(
         options, "streaming"
-    )  # It permits sending open transactions, and requires nothing.
+    )  # This option only permits sending open transactions, so it can be ignored.
     publications = _names(options.pop("publication_names", ""))
     has_messages = _take_switch(options, "messages")
     if options:

@@ -74,7 +74,7 @@ class Connection:
             await self._end_stream()
 
     async def close(self) -> None:
-        """Release all that the session held. If that fails, its leases run out."""
+        """Release all that the session held. If that fails, the leases of its slots run out."""
         with self._logging_failed_end():
             await self._end_stream()
         with self._logging_failed_end():
@@ -113,11 +113,11 @@ class Connection:
                 return await self._start(start, wanted)
 
     async def _create(self, command: commands.Create, wanted: ReplicationWanted) -> Reply:
-        shown = f"CREATE_REPLICATION_SLOT ... (SNAPSHOT '{command.snapshot}')"
+        description = f"CREATE_REPLICATION_SLOT ... (SNAPSHOT '{command.snapshot}')"
         if command.snapshot == "export" and wanted.is_in_block:
-            raise by_sqlstate("25001", f"{shown} must not be called inside a transaction")
+            raise by_sqlstate("25001", f"{description} must not be called inside a transaction")
         if command.snapshot == "use" and not (wanted.is_in_block and wanted.may_import_snapshot):
-            raise Refused(f"{shown} must be called first in a REPEATABLE READ transaction")
+            raise Refused(f"{description} must be called first in a REPEATABLE READ transaction")
 
         slot = await self.holder.create(
             command.slot,

@@ -39,7 +39,7 @@ SNAPSHOT_TTL_S = 120
 class Head:
     """The extent of the journal."""
 
-    #: It has all commits up to this timestamp, which is 0 while no slot needs any.
+    #: The journal has all commits up to this timestamp. It is 0 while no slot needs any.
     mark: int = 0
     end_lsn: int = _FIRST_LSN
     first_chunk: int = 0
@@ -71,14 +71,17 @@ def chunk_writes(number: int, data: bytes, lsn: int, restart: tuple[int, int]) -
 def chunk_deletions(numbers: range) -> list[RowWrite]:
     """Return the writes that delete chunks."""
     return [
-        RowWrite(JOURNAL_CHUNKS, [number, of], None, None)
+        RowWrite(JOURNAL_CHUNKS, [number, part], None, None)
         for number in numbers
-        for of in (_DATA, _ENTRY)
+        for part in (_DATA, _ENTRY)
     ]
 
 
 class Journal:
-    """Reads and writes those rows. Its methods raise as `Node.read_rows` and `write_rows` do."""
+    """Reads and writes the journal's rows.
+
+    Its methods raise as `Node.read_rows` and `write_rows` do.
+    """
 
     def __init__(self, node: Node) -> None:
         self._node = node

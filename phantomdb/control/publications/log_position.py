@@ -32,9 +32,9 @@ class LogPosition:
     def count(self) -> Count:
         """Return the sum. It lags as this node's replicas do."""
         node, reports = self._survey.node, self._survey.reports
-        own = node.status()
+        local_groups = node.status()
         positions = {group: report.position or 0 for group, report in reports.groups.items()}
-        for group in own:
+        for group in local_groups:
             is_arriving = group.id > ROWS_GROUP and node.id not in group.committed.voters
             reported = positions.get(group.id, 0) if is_arriving else 0
             positions[group.id] = max(group.position, reported)
@@ -43,7 +43,7 @@ class LogPosition:
 
         placed = self._survey.store.placements.keys()
         self._is_complete |= bool(placed) and placed <= self._highest.keys()
-        return Count(sum(self._highest.values()), sum(group.position for group in own))
+        return Count(sum(self._highest.values()), sum(group.position for group in local_groups))
 
     async def wait_complete(self) -> bool:
         """Return whether the sum has included every group. Only the first calls wait for that."""

@@ -81,7 +81,7 @@ class Rounds:
         self._head = Head()
         #: The end of the last window. It is ahead of the stored mark while nothing is published.
         self._mark = 0
-        #: The number and LSN of the next chunk, and of the last one that began a transaction.
+        #: The number and LSN of the next chunk, and of the last chunk that began a transaction.
         self._next = self._restart = (0, 0)
         self._unwritten: list[RowWrite] = []
 
@@ -112,14 +112,14 @@ class Rounds:
             await self._write(self._head, [])  # This fences a former decoder.
             for slot in started:
                 if slot.database == error.database:
-                    await self._lose(slot, error.message)
+                    await self._invalidate(slot, error.message)
             raise
         except PhantomError as error:
             if error.sqlstate == _SNAPSHOT_TOO_OLD:
                 # This fails if the window is gone only because another decoder has passed it.
                 await self._write(self._head, [])
                 for slot in started:
-                    await self._lose(slot, f"its changes are gone: {error.message}")
+                    await self._invalidate(slot, f"its changes are gone: {error.message}")
             raise
         self._mark = upto
 
@@ -134,7 +134,7 @@ class Rounds:
         """Start, drop and invalidate slots. Returns those that need the journal."""
         store = self._service.slots
         head = self._head
-        start = partial(_started, head)
+        start = partial(_started_at_head, head)
         live = []
         for slot in await store.read():
             room = room_bytes(slot, head, self._service.limit_bytes())
@@ -144,7 +144,7 @@ class Rounds:
                     await store.remove(slot)
                     continue
             if room is not None and room < 0:
-                await self._lose(slot, "it exceeded the maximum reserved size")
+                await self._invalidate(slot, "it exceeded the maximum reserved size")
             elif slot.key in head.starting and not slot.confirmed_lsn:
                 with suppress(UndefinedObject):
                     live.append(await store.update(slot, start))
@@ -152,7 +152,7 @@ class Rounds:
                 live.append(slot)
         return live
 
-    async def _lose(self, slot: Slot, why: str) -> None:
+    async def _invalidate(self, slot: Slot, why: str) -> None:
         with suppress(UndefinedObject):
             await self._service.slots.update(slot, lambda stored: replace(stored, loss=why))
             logger.error("replication_slot_lost %s: %s", slot.name, why)
@@ -275,7 +275,7 @@ class Rounds:
             return (await db.execute(_TYPE_NAMES, FIRST_USER_OID)).rows
 
 
-def _started(head: Head, slot: Slot) -> Slot:
+def _started_at_head(head: Head, slot: Slot) -> Slot:
     if slot.confirmed_lsn:
         return slot
     return replace(

@@ -42,7 +42,8 @@ class Sender:
         #: The position in the last keepalive, or 0 if the consumer has requested one.
         self._announced_lsn = 0
         self._keepalive_at = trio.current_time() + _KEEPALIVE_S
-        #: They are counted instead of timed, because this node may have been the one that waited.
+        #: The keepalives without a reply. They are counted instead of timed, because the delay may
+        #: have been this node's.
         self._unanswered = 0
 
     def on_feedback(self, data: bytes) -> None:

@@ -90,10 +90,10 @@ class SlotService:
 
     def limit_bytes(self) -> int | None:
         """Return the value of `max_slot_wal_keep_size`, unless it is unlimited."""
-        given = {
+        parameters = {
             name.lower(): text for name, text in self.survey.configured.known.parameters.items()
         }
-        megabytes = int(check_setting(_KEEP_SIZE, given.get(_KEEP_SIZE, _KEEP_SIZE_DEFAULT)))
+        megabytes = int(check_setting(_KEEP_SIZE, parameters.get(_KEEP_SIZE, _KEEP_SIZE_DEFAULT)))
         return None if megabytes < 0 else megabytes << 20
 
     async def idle_lsn(self, head: Head) -> int:
@@ -146,7 +146,7 @@ class SlotService:
         except PhantomError as error:
             self.node.fail_session(session, event, error)
         except Exception:
-            # A bug here costs its statement, and not the node.
+            # A bug here fails its statement, and not the node.
             logger.exception("a request on replication slots failed")
             self.node.fail_session(session, event, PhantomError("logical replication failed"))
 
@@ -188,7 +188,7 @@ class SlotService:
         self.node.answer_call(session, wanted.event, [], [])
 
     async def _refresh(self) -> None:
-        """Read the slots, and without any, the end that former ones have left."""
+        """Read the slots. Without any, read the journal's head, where former slots have left it."""
         if not await self.slots.read():
             with trio.move_on_after(_NO_QUORUM_S), suppress(PhantomError):
                 await self.journal.follow()
@@ -230,8 +230,8 @@ class SlotService:
         rows = []
         for stored in slots:
             slot = replace(stored, database_name=names.get(stored.database, stored.database_name))
-            own = views.view_rows(slot, head, self.limit_bytes(), self.node.hlc())
-            rows += [[None if value is None else str(value) for value in row] for row in own]
+            slot_rows = views.view_rows(slot, head, self.limit_bytes(), self.node.hlc())
+            rows += [[None if value is None else str(value) for value in row] for row in slot_rows]
         is_read = any(
             slot.confirmed_lsn or slot.key in head.starting for slot in slots if not slot.loss
         )

@@ -31,7 +31,8 @@ class Slot:
     """A slot. It is stored as JSON, so a field may be added with a default, but never renamed."""
 
     name: str
-    #: The timestamp of its creation, which tells it from a former slot of its name.
+    #: The timestamp of its creation, which distinguishes it from an earlier slot with the same
+    #: name.
     created: int
     #: The cluster that created it. A restored cluster is another one.
     cluster: int
@@ -87,7 +88,10 @@ class Slot:
 
 
 class Slots:
-    """Reads and writes those rows. Its methods raise as `Node.read_rows` and `write_rows` do."""
+    """Reads and writes the slots' rows.
+
+    Its methods raise as `Node.read_rows` and `write_rows` do.
+    """
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -152,10 +156,10 @@ class Slots:
 
     async def inactive_in(self, database: int, name: str) -> list[Slot]:
         """Return the slots of a database that is being dropped. Raises `InUse` if one is active."""
-        own = [slot for slot in await self.read() if slot.database == database]
-        if any(slot.is_active(self._node.hlc()) for slot in own):
+        slots = [slot for slot in await self.read() if slot.database == database]
+        if any(slot.is_active(self._node.hlc()) for slot in slots):
             raise InUse(f'database "{name}" is used by an active logical replication slot')
-        return own
+        return slots
 
     async def drop_all_in(self, database: int, name: str) -> None:
         """Drop the slots that `inactive_in` returns."""

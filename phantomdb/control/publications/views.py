@@ -53,9 +53,9 @@ def view_rows(slot: Slot, head: Head, limit_bytes: int | None, now: int) -> Iter
     yield ["pg_stat_replication_slots", slot.name, *spilled_and_streamed, *totals, None]
 
     if is_active and slot.sender:
-        known = {**slot.sender, "pid": slot.pid, "sync_priority": 0, "sync_state": "async"}
-        known |= dict.fromkeys(("write_lsn", "flush_lsn", "replay_lsn"), confirmed)
-        yield ["pg_stat_replication", *map(known.get, _SENDER_COLUMNS.split())]
+        sender_columns = {**slot.sender, "pid": slot.pid, "sync_priority": 0, "sync_state": "async"}
+        sender_columns |= dict.fromkeys(("write_lsn", "flush_lsn", "replay_lsn"), confirmed)
+        yield ["pg_stat_replication", *map(sender_columns.get, _SENDER_COLUMNS.split())]
 
 
 def summary(slot: Slot, head: Head, limit_bytes: int | None, now: int) -> dict[str, object]:

@@ -12,7 +12,7 @@ from phantomdb.control.repair.files import log_damage
 from phantomdb.control.repair.peers import Peers
 from phantomdb.core.integrity import Integrity
 
-#: How long one call waits for the end of an audit, and how often it looks.
+#: How long one call waits for the end of an audit, and how often it checks.
 WAIT_S = 10.0
 LOOK_S = 0.05
 

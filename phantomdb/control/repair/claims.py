@@ -18,7 +18,10 @@ class Claims:
         self._granted: dict[int, tuple[frozenset[int], float]] = {}
 
     def grant(self, node: int, groups: Collection[int], now: float) -> bool:
-        """Replace a node's claim, unless another holds one of the groups. No groups release it."""
+        """Replace a node's claim, unless another holds one of the groups.
+
+        An empty `groups` releases the claim.
+        """
         self._granted = {n: grant for n, grant in self._granted.items() if now < grant[1]}
         if any(n != node and not held.isdisjoint(groups) for n, (held, _) in self._granted.items()):
             return False

@@ -1,8 +1,8 @@
 """Compares the replicas of a group by digests of their rows, one key range at a time.
 
 Each range gets a timestamp of its own, which the replicas hold while they read. So a long
-comparison keeps no old versions. The first replica ends the range, and the others read the same.
-A replica with a damaged file votes only on the ranges that it can read.
+comparison keeps no old versions. The first replica decides where the range ends, and the others
+read that same range. A replica with a damaged file votes only on the ranges that it can read.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
@@ -28,7 +28,7 @@ NARROWED_MAX = 4
 #: How often a range is tried before a failing replica is left out, and the pause in between.
 ATTEMPTS = 4
 AGAIN_S = 0.5
-#: How long a replica waits for the prepared parts below the timestamp, and how often it looks.
+#: How long a replica waits for the prepared parts below the timestamp, and how often it checks.
 SETTLE_S = 2.0
 SETTLE_AGAIN_S = 0.02
 _UNSETTLED = SqlStates(Refused.sqlstate)
@@ -42,7 +42,7 @@ _FIRST_USER_RELATION = 16_384
 class Digest:
     """A replica's rows in one range."""
 
-    #: The first key behind the range; `None` at the requested end.
+    #: The first key after the range; `None` at the requested end.
     rest: bytes | None
     read_bytes: int
     #: The count of rows and their hash, by the relation's number.
@@ -138,14 +138,14 @@ class Comparison:
         errors: dict[int, PhantomError] = {}
         if finding or is_conclusive:
             losers = [] if self._is_disputed else sorted(self.outvoted)
-            spans = await self._narrowed() if self._is_disputed else []
+            spans = await self._narrow_disputed_spans() if self._is_disputed else []
             verdict = self._group, finding, losers, is_conclusive, spans
             # A dispute also concerns a replica that was left out.
             told = filter(self._peers.reaches, self._members())
             _, errors = await self._peers.call_all(told, "verdict", *verdict)
             self.failures += [error.message for error in errors.values()]
         if not (is_conclusive or self._is_disputed or errors):
-            await self._settle()
+            await self._settle_disputes()
         for name in map(self._peers.name_of, sorted(self.damaged)):
             self.failures.append(f"{name}: some rows are in a damaged file")
         return finding
@@ -163,25 +163,25 @@ class Comparison:
 
     async def _rescan(self, span: Span, range_bytes: int) -> Comparison:
         """Compare only a span, among the replicas that are left, and send no verdict."""
-        part = Comparison(self._peers, self._group, self._members)
-        part._nodes = list(self._nodes)
-        part._range_bytes = range_bytes
-        part._nodes_min = 1  # Even the last replica counts only for rows that it can read.
+        rescan = Comparison(self._peers, self._group, self._members)
+        rescan._nodes = list(self._nodes)
+        rescan._range_bytes = range_bytes
+        rescan._nodes_min = 1  # Even the last replica counts only for rows that it can read.
         keys = KeyRange(self._group, bytes.fromhex(span.start), bytes.fromhex(span.end))
-        await part._scan(keys, unpaced)
-        return part
+        await rescan._scan(keys, unpaced)
+        return rescan
 
-    async def _narrowed(self) -> list[Span]:
+    async def _narrow_disputed_spans(self) -> list[Span]:
         """Return the disputed spans, so small that later damage nearby leaves them readable."""
         spans = self.differing[NARROWED_MAX:]
         for span in self.differing[:NARROWED_MAX]:
-            part = await self._rescan(span, NARROW_BYTES)
-            is_located = part.differing and all(map(part.has_covered, span.witnesses))
-            spans += part.differing if is_located else [span]
+            rescan = await self._rescan(span, NARROW_BYTES)
+            is_located = rescan.differing and all(map(rescan.has_covered, span.witnesses))
+            spans += rescan.differing if is_located else [span]
         return bounded(spans)
 
-    async def _settle(self) -> None:
-        """End the recorded disputes whose rows agree now, although others were not compared."""
+    async def _settle_disputes(self) -> None:
+        """End the recorded disputes whose rows now agree, even if other rows were not compared."""
         reached = filter(self._peers.reaches, self._members())
         recorded, errors = await self._peers.call_all(reached, "spans", self._group)
         if errors:
@@ -190,18 +190,21 @@ class Comparison:
         spans = read_spans(span for spans in recorded.values() for span in spans)
         settled = []
         for span in spans:
-            part = await self._rescan(span, RANGE_BYTES)
+            rescan = await self._rescan(span, RANGE_BYTES)
             agreeing = {
-                node for node in self._nodes if part.has_covered(node) and not part.is_suspect(node)
+                node
+                for node in self._nodes
+                if rescan.has_covered(node) and not rescan.is_suspect(node)
             }
             # A replica that still differs must have received that verdict.
-            if part.outvoted <= self.outvoted and span.is_settled_by(agreeing, self._copies):
+            if rescan.outvoted <= self.outvoted and span.is_settled_by(agreeing, self._copies):
                 settled.append(span)
         has_ended = settled == spans
         if not has_ended:
-            # Some span must name each absent witness until the end, which rejects it.
-            known = witnesses_of(set(spans) - set(settled)).union(recorded)
-            settled = [span for span in settled if known.issuperset(span.witnesses)]
+            # Until the dispute ends, some span must keep naming each absent witness, because the
+            # end rejects those witnesses.
+            named_witnesses = witnesses_of(set(spans) - set(settled)).union(recorded)
+            settled = [span for span in settled if named_witnesses.issuperset(span.witnesses)]
         if not settled:
             return
         try:
@@ -237,13 +240,13 @@ class Comparison:
         readers = set(reached)
         damaged: set[int] = set()
         for span in spans:
-            part = await self._rescan(span, RANGE_BYTES)
-            await part.check_agreement()
-            readers = set(filter(part.has_covered, readers))
-            damaged |= part.damaged
+            rescan = await self._rescan(span, RANGE_BYTES)
+            await rescan.check_agreement()
+            readers = set(filter(rescan.has_covered, readers))
+            damaged |= rescan.damaged
 
         await self._reject_absent(spans, reached)
-        # The damage may pass, and the rejected rows would then be read again.
+        # The damage may be transient, and the rejected rows would then be read again.
         finding = f"the dispute in group {self._group} has ended against its rows"
         for node in sorted(damaged) if readers else ():
             await self._peers.call(node, "verdict", self._group, finding, [node], 0)
@@ -343,8 +346,8 @@ class Comparison:
             if results[first]:
                 span = [keys.group, keys.start, Digest(*results[first]).rest or keys.end]
                 others = self._nodes[count:]
-                of_others, errors = await self._peers.call_all(others, "digest", span, at, 0)
-                results |= of_others
+                other_results, errors = await self._peers.call_all(others, "digest", span, at, 0)
+                results |= other_results
                 return {node: Digest(*fields) for node, fields in results.items() if fields}, errors
         raise Refused("all reachable replicas are damaged")
 
@@ -363,7 +366,7 @@ class Comparison:
 
         # Each replica collects the rows of dropped relations at its own pace.
         base = (self._group - 1) << 32
-        names = await self._names(base + min(differing), base + max(differing))
+        names = await self._table_names(base + min(differing), base + max(differing))
         differs = False
         for number, losers in differing.items():
             if number in names or number < _FIRST_USER_RELATION:
@@ -376,7 +379,7 @@ class Comparison:
             span = Span(keys.start.hex(), end.hex(), tuple(sorted(digests)))
             self.differing.append(span)
 
-    async def _names(self, first: int, last: int) -> dict[int, str]:
+    async def _table_names(self, first: int, last: int) -> dict[int, str]:
         """Ask the catalog's leader, since the local catalog may be damaged or emptied."""
         node = self._peers.node
         catalog = node.find_group(ROWS_GROUP)

@@ -10,7 +10,7 @@ type SpanFields = tuple[str, str, Sequence[int]]
 
 
 class Span(NamedTuple):
-    """Disputed keys, in hexadecimal, and the nodes whose replicas were compared there."""
+    """Disputed keys, in hexadecimal, and their witnesses: the nodes that were compared there."""
 
     start: str
     end: str

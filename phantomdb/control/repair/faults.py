@@ -18,7 +18,7 @@ logger = logging.getLogger("phantomdb.repair")
 
 #: A job that keeps failing is logged this often.
 FAILURE_AGAIN_S = 60.0
-#: How long a node waits for the release of a damaged log segment, and how often it looks.
+#: How long a node waits for the release of a damaged log segment, and how often it checks.
 RELEASE_S = 10.0
 RELEASE_LOOK_S = 0.5
 #: The incident of `Catalog::lose_shard` in the core.
@@ -35,7 +35,7 @@ class Faults:
         self._stored = stored
         self._record = stored.record
         #: The tables that were damaged before the start, until they have been verified again.
-        self._inherited = list(stored.record.tables)
+        self._damaged_before_start = list(stored.record.tables)
         #: The damaged tables by number, each with a message that names its SQL tables.
         self._tables: dict[int, tuple[DamagedTable, str]] = {}
         self._incident_count = 0
@@ -76,8 +76,8 @@ class Faults:
 
     async def refresh(self) -> None:
         """Log the core's new incidents, and update the record."""
-        while self._inherited:
-            await self._files.verify(File("table", self._inherited.pop()))
+        while self._damaged_before_start:
+            await self._files.verify(File("table", self._damaged_before_start.pop()))
         stats = self._node.stats()
         count = stats.get("damaged_files_found", 0) + stats.get("background_errors", 0)
         if count != self._incident_count or self._record.tables:
@@ -85,9 +85,7 @@ class Faults:
             await self.read_core()
         record = self._record
         for findings in (record.diverged, record.disputed, record.spans, record.judged_at):
-            for group in [
-                finding for finding in findings if not self._node.find_group(int(finding))
-            ]:
+            for group in [key for key in findings if not self._node.find_group(int(key))]:
                 del findings[group]
         lost = filter(None, map(self._node.find_group, self.lost_shards))
         self.lost_shards = {group.id for group in lost if not group.is_installing}
@@ -170,8 +168,8 @@ class Faults:
     ) -> list[object]:
         """Forget some spans of a dispute. It `has_ended` if no reachable replica has others."""
         record, key = self._record, str(int(group))
-        if left := set(read_spans(record.spans.get(key, ()))) - set(read_spans(settled)):
-            record.spans[key] = sorted(left)
+        if remaining := set(read_spans(record.spans.get(key, ()))) - set(read_spans(settled)):
+            record.spans[key] = sorted(remaining)
         else:
             record.end_dispute(group, self._node.hlc() if has_ended else 0)
         await self._stored.save()
@@ -187,7 +185,7 @@ class Faults:
     ) -> list[object]:
         """Record the result of a comparison. A finding that outvotes no node has no majority."""
         record, key = self._record, str(int(group))
-        known = record.disputed.get(key) or record.diverged.get(key)
+        old_finding = record.disputed.get(key) or record.diverged.get(key)
         if is_conclusive:
             record.end_dispute(group)
         if spans:
@@ -200,7 +198,7 @@ class Faults:
         elif self._node.id in outvoted or not outvoted:
             findings = record.diverged if outvoted else record.disputed
             findings[key] = str(finding)
-            if finding != known:
+            if finding != old_finding:
                 log_damage(finding)
         await self._stored.save()
         return []

@@ -60,14 +60,17 @@ class Files:
         self._stored = stored
         self._core = core
         #: The files when the latest pass began, in order, and the bytes before each.
-        self._listed: list[File] = []
+        self._pass_files: list[File] = []
         self._offsets = [0]
         #: How many damaged log segments were found since the start.
         self.segments_found = 0
         self.read_bytes = 0
 
     async def verify(self, file: File) -> str:
-        """Verify one file, and return its damage. The core reports all but that of the log."""
+        """Verify one file, and return its damage.
+
+        The core reports the damage itself, except in the log.
+        """
         damage = await self._core.verify(file)
         self.read_bytes += file.size_bytes
         if file.kind == "log":
@@ -83,10 +86,10 @@ class Files:
 
     async def step(self, after: list[str | int], groups: list[int]) -> list[object]:
         """Return the fields of the `Step` after a position."""
-        if not after or not self._listed:
-            self._listed = sorted(await self._core.files(), key=_position)
-            self._offsets = [0, *accumulate(file.size_bytes for file in self._listed)]
-        listed, offsets = self._listed, self._offsets
+        if not after or not self._pass_files:
+            self._pass_files = sorted(await self._core.files(), key=_position)
+            self._offsets = [0, *accumulate(file.size_bytes for file in self._pass_files)]
+        listed, offsets = self._pass_files, self._offsets
 
         step = Step([])
         for at in range(bisect_right(listed, after, key=_position), len(listed)):

@@ -53,7 +53,7 @@ BEHIND_SUBLEVELS = 8
 REPORTED_MAX = 5
 #: Stands for the node's own files among its damaged groups.
 _OWN_FILES = 0
-#: So many voters survive no failure, as with a stand-in.
+#: A group with this many voters survives no failure. A stand-in's promotion leads to one.
 _PAIR = 2
 
 
@@ -78,14 +78,14 @@ class Healer:
         self._random = random
         self._claims = Claims()
         #: Each claim replaces the node's last one, so only one task at a time may claim and empty.
-        self._turn = trio.Lock()
+        self._claim_lock = trio.Lock()
         #: Returns why the cluster allows no repair now, if it does not.
         self.hindrance: Callable[[], str] = str
         #: Restarts the process, which then finds its files damaged, and rejoins.
         self.restart: Callable[[], None] = lambda: None
         #: Receives `Plan.withheld` whenever that or the damaged groups have changed.
         self.on_damage: Callable[[Collection[int]], None] = lambda _: None
-        self._announced: tuple[set[int], set[int]] = (set(), set())
+        self._announced_damage: tuple[set[int], set[int]] = (set(), set())
         #: The repairs that have ended since the start.
         self.repair_count = 0
         #: The groups that were emptied, until their snapshots are installed.
@@ -177,8 +177,8 @@ class Healer:
         for group in sorted(self._faults.lost_shards):
             lines.append(f"group {group} has lost its list of tables")
         self._roster.set_damage(lines[:REPORTED_MAX], groups, self.disputed.suspects())
-        if (groups, steps.withheld) != self._announced:
-            self._announced = groups, steps.withheld
+        if (groups, steps.withheld) != self._announced_damage:
+            self._announced_damage = groups, steps.withheld
             self.on_damage(steps.withheld)
 
         for why in sorted(set(steps.obstacles.values()) - self._obstacles):
@@ -190,7 +190,7 @@ class Healer:
     async def repair(self) -> None:
         """Replace the replicas that the plan names. Raises `PhantomError` if a peer objects."""
         if self._emptied:
-            async with self._turn:
+            async with self._claim_lock:
                 await self._follow_installs()
         if self._faults.current():
             await self._stored.save()
@@ -209,19 +209,19 @@ class Healer:
             return
 
         await self._verify_sources(sources)
-        async with self._turn:
+        async with self._claim_lock:
             await self._replace(sources)
 
     async def before_purge(self, status: GroupStatus, sender: int) -> None:
         """Raise `PhantomError` if a replica that awaits a snapshot must stay. Empty a suspect."""
         if not await self.disputed.verify_sender(status, sender):
             return
-        async with self._turn:
+        async with self._claim_lock:
             await self.disputed.check_hindrance(status)
             # The claim names no source, or two rejected replicas would refuse each other.
             await self._claim({}, rejected=[status.id])
-            now = self._node.find_group(status.id)
-            if now is None or now.leader != sender or not now.too_far_behind:
+            current = self._node.find_group(status.id)
+            if current is None or current.leader != sender or not current.too_far_behind:
                 await self._renew_claim()
                 raise Refused("the group has changed while its leader's files were verified")
             await self._core.empty(status.id)
@@ -258,9 +258,11 @@ class Healer:
             position = step.position
         await self._faults.read_core()
 
-        seen = self._situation()
+        situation = self._situation()
         wanted = [
-            Source(group.id, sources[group.id], group.committed.nodes, seen.whole_voters(group.id))
+            Source(
+                group.id, sources[group.id], group.committed.nodes, situation.whole_voters(group.id)
+            )
             for group in self._node.status()
             if group.id in sources
         ]
@@ -273,7 +275,8 @@ class Healer:
         began = trio.current_time()
         _, errors = await self._peers.call_all(nodes, "claim", *claim)
         if trio.current_time() > began + CLAIM_S / 2:
-            # A grant lasts from its making, and its answer may have been lost and repeated.
+            # A grant's time runs from when it was made, and its answer may have been lost and
+            # repeated.
             errors.setdefault(self._node.id, Refused("the other nodes answered too late"))
         if errors:
             await self._renew_claim()

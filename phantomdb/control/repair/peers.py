@@ -28,7 +28,7 @@ _LONG_PROCEDURES = ("files", "digest")
 REPEAT_S = 5.0
 #: How long a call waits for a new link to a peer that was just reachable.
 RELINK_S = 3.0
-#: The interval between looks at the link of a peer that has not answered.
+#: The interval between checks of the link to a peer that has not answered.
 LOOK_S = 0.5
 #: The most answers that a node keeps for repeated requests.
 ANSWERS_MAX = 1_024
@@ -131,7 +131,7 @@ class Peers:
         elif key in self._answers:
             self.node.send_bulk(peer, self._answers[key])
         elif key in self._running:
-            # The stream of the result, so that this answer cannot arrive after it.
+            # This uses the same stream as the result, so that it cannot arrive after the result.
             self.node.send_bulk(peer, messages.encode(RepairAnswer(message.token, [], RUNNING)))
         else:
             self._running.add(key)

@@ -1,4 +1,7 @@
-"""Decides how a node responds to its damage, and which replicas a comparison outvotes. Pure."""
+"""Decides how a node responds to its damage, and which replicas a comparison outvotes.
+
+Pure. A copy of a group is *whole* if it has no damage.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
@@ -27,7 +30,7 @@ class Fault:
     is_of_node: bool = False
     #: Whether the table is set aside, so that each group can be repaired without the others.
     is_set_aside: bool = False
-    #: Whether some of them are repaired, so that the file has already counted against the disk.
+    #: Whether some of `groups` are repaired, so that the file has already counted against the disk.
     is_partly_repaired: bool = False
 
     def parts(self) -> list[Fault]:
@@ -151,19 +154,21 @@ class Plan:
 
 
 def blames_disk(repairs: Iterable[int], now_s: float) -> bool:
-    """Whether a node with repairs at these times is repaired no more."""
+    """Whether a node has had so many recent repairs, at these times, that it gets no more."""
     return sum(now_s - at < REPAIRS_WINDOW_S for at in repairs) >= REPAIRS_MAX
 
 
-def plan(seen: Situation) -> Plan:
+def plan(situation: Situation) -> Plan:
     """Return the next steps of a node."""
-    split = replace(seen, faults=[part for fault in seen.faults for part in fault.parts()])
+    split = replace(
+        situation, faults=[part for fault in situation.faults for part in fault.parts()]
+    )
     steps = Plan(obstacles=_obstacles(split), withheld=_withheld(split))
-    promoted = seen.after_promotions(steps.withheld)
+    promoted = situation.after_promotions(steps.withheld)
 
     # Leave the affected groups to whole copies, whether or not a repair is possible.
-    steps.transfers = _transfers(seen)
-    for fault in seen.faults:
+    steps.transfers = _transfers(situation)
+    for fault in situation.faults:
         if fault.table is None:
             steps.quarantine |= fault.groups
             continue
@@ -172,21 +177,21 @@ def plan(seen: Situation) -> Plan:
         # Until a leadership has moved, a failed read may be of rows that have another copy.
         if served != fault.groups and served.isdisjoint(steps.transfers):
             steps.last_copies.add(fault.table)
-        if all(seen.replicas[group].is_installing for group in fault.groups):
+        if all(situation.replicas[group].is_installing for group in fault.groups):
             steps.discards.append(fault.table)
         elif _must_set_aside(
-            seen, fault, is_last_copy=served != fault.groups, waits=fault in steps.obstacles
+            situation, fault, is_last_copy=served != fault.groups, waits=fault in steps.obstacles
         ):
             steps.to_set_aside.append(fault.table)
     steps.quarantine -= {
-        group for group, replica in seen.replicas.items() if replica.leader == seen.node
+        group for group, replica in situation.replicas.items() if replica.leader == situation.node
     }
 
     # Replace the replicas once whole copies lead them all.
     repairable = [fault for fault in split.faults if fault not in steps.obstacles]
-    groups = {group for fault in repairable for group in _to_replace(seen, fault)}
-    leaders = {group: seen.replicas[group].leader for group in groups}
-    if all(leader in seen.whole_voters(group) for group, leader in leaders.items()):
+    groups = {group for fault in repairable for group in _to_replace(situation, fault)}
+    leaders = {group: situation.replicas[group].leader for group in groups}
+    if all(leader in situation.whole_voters(group) for group, leader in leaders.items()):
         steps.sources = leaders
         steps.rejoins = any(fault.is_of_node for fault in repairable)
     return steps
@@ -203,91 +208,98 @@ def status_line(fault: Fault, steps: Plan, has_two_voters: Callable[[int], bool]
     return line
 
 
-def _must_set_aside(seen: Situation, fault: Fault, *, is_last_copy: bool, waits: bool) -> bool:
-    """Whether a damaged table holds up enough to leave its level, which cannot be undone."""
-    if fault.is_set_aside or seen.hindrance not in ("", BAD_DISK):
+def _must_set_aside(situation: Situation, fault: Fault, *, is_last_copy: bool, waits: bool) -> bool:
+    """Whether a damaged table blocks enough work to be taken out of its LSM level.
+
+    That cannot be undone.
+    """
+    if fault.is_set_aside or situation.hindrance not in ("", BAD_DISK):
         return False
-    if waits and seen.is_compaction_behind:
+    if waits and situation.is_compaction_behind:
         return True
     # A last copy holds up the repair of its other groups, and the removal of dropped rows.
-    return is_last_copy and (seen.has_lasted or bool(seen.peers and len(fault.groups) > 1))
+    return is_last_copy and (
+        situation.has_lasted or bool(situation.peers and len(fault.groups) > 1)
+    )
 
 
-def _withheld(seen: Situation) -> set[int]:
+def _withheld(situation: Situation) -> set[int]:
     """Return the groups that a second voter would only make depend on a second node."""
-    stuck = _obstacles(seen.after_promotions())
-    repairable = {group for fault in seen.faults if fault not in stuck for group in fault.groups}
+    stuck = _obstacles(situation.after_promotions())
+    repairable = {
+        group for fault in situation.faults if fault not in stuck for group in fault.groups
+    }
     groups = {group for fault in stuck for group in fault.groups}
     # A damaged catalog calls for stand-ins in the node's other groups too.
     if any(group <= ROWS_GROUP for group in groups) and all(
         number > ROWS_GROUP for number in repairable
     ):
-        groups = seen.replicas.keys() - repairable
-    return {group for group in groups if len(seen.replicas[group].voters) == 1}
+        groups = situation.replicas.keys() - repairable
+    return {group for group in groups if len(situation.replicas[group].voters) == 1}
 
 
-def _to_replace(seen: Situation, fault: Fault) -> list[int]:
+def _to_replace(situation: Situation, fault: Fault) -> list[int]:
     if fault.is_of_node:
-        return sorted(seen.replicas)
-    return sorted(group for group in fault.groups if not seen.replicas[group].is_installing)
+        return sorted(situation.replicas)
+    return sorted(group for group in fault.groups if not situation.replicas[group].is_installing)
 
 
-def _transfers(seen: Situation) -> dict[int, int]:
+def _transfers(situation: Situation) -> dict[int, int]:
     """Choose leaders for the affected groups. The catalog and the node's own files affect all."""
-    affected = {group for fault in seen.faults for group in fault.groups}
-    leaves_all = any(fault.is_of_node for fault in seen.faults) or any(
+    affected = {group for fault in situation.faults for group in fault.groups}
+    leaves_all = any(fault.is_of_node for fault in situation.faults) or any(
         g <= ROWS_GROUP for g in affected
     )
     # A failed read is better than a disputed row. Groups 1 and 2 keep one leader.
-    kept = {max(group, ROWS_GROUP) for group in affected if group in seen.disputed}
+    kept_groups = {max(group, ROWS_GROUP) for group in affected if group in situation.disputed}
     transfers = {}
-    for group, replica in seen.replicas.items():
-        if max(group, ROWS_GROUP) in kept:
+    for group, replica in situation.replicas.items():
+        if max(group, ROWS_GROUP) in kept_groups:
             continue
-        if replica.leader == seen.node and (leaves_all or group in affected):
-            whole = seen.successors(replica.voters, group)
-            eligible = [peer for peer in whole if seen.peers[peer].is_eligible]
+        if replica.leader == situation.node and (leaves_all or group in affected):
+            whole = situation.successors(replica.voters, group)
+            eligible = [peer for peer in whole if situation.peers[peer].is_eligible]
             # Two damaged nodes must not pass an unaffected group back and forth.
             if targets := eligible or (whole if group in affected else []):
                 transfers[group] = targets[max(group, ROWS_GROUP) % len(targets)]
     return transfers
 
 
-def _obstacles(seen: Situation) -> dict[Fault, str]:
-    found = {fault: why for fault in seen.faults if (why := _obstacle(seen, fault))}
+def _obstacles(situation: Situation) -> dict[Fault, str]:
+    obstacles = {fault: why for fault in situation.faults if (why := _obstacle(situation, fault))}
     # A replica cannot be purged while one of its damaged files must stay.
-    pending = list(found)
+    pending = list(obstacles)
     while pending:
         stuck = pending.pop()
-        for fault in seen.faults:
-            if fault not in found and fault.groups & stuck.groups:
-                found[fault] = found[stuck]
+        for fault in situation.faults:
+            if fault not in obstacles and fault.groups & stuck.groups:
+                obstacles[fault] = obstacles[stuck]
                 pending.append(fault)
-    return found
+    return obstacles
 
 
-def _obstacle(seen: Situation, fault: Fault) -> str:
-    groups = _to_replace(seen, fault)
-    is_exempt = seen.hindrance == BAD_DISK and fault.is_partly_repaired
-    hindrance = "" if is_exempt else seen.hindrance
-    if disputed := [group for group in groups if group in seen.disputed]:
+def _obstacle(situation: Situation, fault: Fault) -> str:
+    groups = _to_replace(situation, fault)
+    is_exempt = situation.hindrance == BAD_DISK and fault.is_partly_repaired
+    hindrance = "" if is_exempt else situation.hindrance
+    if disputed := [group for group in groups if group in situation.disputed]:
         return f"the replicas of group {disputed[0]} differ, and no majority agrees"
-    if lost := [group for group in groups if not seen.whole_voters(group)]:
-        group = min(reversed(lost), key=seen.has_whole_learner)
-        if seen.has_whole_learner(group):
+    if lost := [group for group in groups if not situation.whole_voters(group)]:
+        group = min(reversed(lost), key=situation.has_whole_learner)
+        if situation.has_whole_learner(group):
             return hindrance or f"only a learner has a whole copy of group {group}"
         return f"no other node has a whole copy of group {group}"
     if len(groups) < len(fault.groups):
         return ""  # An emptied replica is waiting for the end of this repair.
     for group in groups:
-        voters = seen.replicas[group].voters
+        voters = situation.replicas[group].voters
         # A group of two voters can never spare one, so its writes pause during the repair.
         awaits_voter = any(
-            voter != seen.node and not seen.can_append(voter, group) for voter in voters
+            voter != situation.node and not situation.can_append(voter, group) for voter in voters
         )
-        if (fault.is_of_node or awaits_voter) and not seen.can_spare(group):
+        if (fault.is_of_node or awaits_voter) and not situation.can_spare(group):
             return f"group {group} would have no majority without this node"
-    if fault.is_of_node and not seen.has_room:
+    if fault.is_of_node and not situation.has_room:
         return NO_ROOM
     return hindrance
 

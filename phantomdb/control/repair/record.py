@@ -36,7 +36,7 @@ class Record:
     node: int = 0
     #: The UUID, in hexadecimal, under which an unfinished rejoin may have been admitted.
     next_uuid: str = ""
-    #: Whether it was, as the node has learned after opening under its former id.
+    #: Whether that rejoin was admitted, as the node has learned after opening under its former id.
     is_admitted: bool = False
     #: The errors of the damaged log segments, by number.
     segments: dict[str, str] = field(default_factory=dict)
@@ -53,7 +53,7 @@ class Record:
     unconfirmed: list[int] = field(default_factory=list)
     #: When the latest repairs began.
     repairs: list[int] = field(default_factory=list)
-    #: Whether the last of them is still going on, so that its rejoin does not count again.
+    #: Whether the latest repair is still going on, so that its rejoin does not count again.
     is_repairing: bool = False
     #: When the last scrub ended, or else when the node first started.
     scrubbed_at: int = 0
@@ -89,7 +89,7 @@ class RecordFile:
         self._core = core
         self.record = record
         self._stored = record.encode()
-        self._turn = trio.Lock()
+        self._write_lock = trio.Lock()
         self._paused_until = float("-inf")
 
     @property
@@ -99,7 +99,7 @@ class RecordFile:
 
     async def save(self) -> None:
         """Make the record durable. A failure is only logged: it must not prevent a repair."""
-        async with self._turn:
+        async with self._write_lock:
             encoded = self.record.encode()
             if encoded == self._stored or trio.current_time() < self._paused_until:
                 return

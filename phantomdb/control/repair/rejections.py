@@ -17,7 +17,7 @@ from phantomdb.control.repair.sources import verify_files
 from phantomdb.core import GroupStatus, Node
 from phantomdb.core.status import Step
 
-#: How long a leader waits for the commit of a rejection, and how often it looks.
+#: How long a leader waits for the commit of a rejection, and how often it checks.
 COMMIT_S = 10.0
 COMMIT_LOOK_S = 0.02
 #: A disputed replica that passes no barrier for this long may have been rejected.
@@ -85,7 +85,7 @@ class DisputedReplicas:
         return {*record.unconfirmed, *map(int, record.disputed)}
 
     def suspects(self) -> set[int]:
-        """Return the groups whose local replicas may have been rejected, which no sole voter is."""
+        """Return the groups whose local replicas may have been rejected. A sole voter never is."""
         replicas = filter(None, map(self._node.find_group, self._stored.record.unconfirmed))
         return {group.id for group in replicas if group.voters != (self._node.id,)}
 
@@ -151,14 +151,20 @@ class DisputedReplicas:
 
     async def _check_copy(self, status: GroupStatus, sender: int) -> None:
         """Raise `PhantomError` unless a sender has a whole copy that is not in dispute."""
-        group, name, seen = status.id, self._peers.name_of(sender), self._roster.member(sender)
+        group, name, sender_view = (
+            status.id,
+            self._peers.name_of(sender),
+            self._roster.member(sender),
+        )
         leads = sender == status.leader
         # A leader has all committed entries, but may learn of their commit only from the request
         # for a snapshot. Another sender is asked at each attempt, until it catches up or one leads.
         if not leads and await self._peers.call(sender, "has_copy", group, status.commit) != [True]:
             raise Refused(f"{name} has no whole copy")
         # A suspect leader may need this replica for the barrier that clears it.
-        if group in seen.damaged_groups and not (leads and group in seen.suspect_groups):
+        if group in sender_view.damaged_groups and not (
+            leads and group in sender_view.suspect_groups
+        ):
             raise Refused(f"the copy on {name} is damaged too")
         [newer_dispute] = await self._peers.call(sender, "dispute", group)
         if newer_dispute:
@@ -166,7 +172,7 @@ class DisputedReplicas:
 
         source, until = self._verified.get(group, (None, 0.0))
         is_recent = source == (sender, status.term) and trio.current_time() < until
-        if not is_recent or group in seen.damaged_groups:
+        if not is_recent or group in sender_view.damaged_groups:
             await verify_files(self._peers, sender, [group])
             self._verified[group] = (sender, status.term), trio.current_time() + VERIFIED_S
 

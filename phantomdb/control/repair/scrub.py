@@ -20,7 +20,7 @@ logger = logging.getLogger("phantomdb.repair")
 #: The lowest rate of a scrub. A large node reads its files within this part of the interval.
 BYTES_PER_S_MIN = 8 << 20
 INTERVAL_PART = 4
-#: The longest pause between two looks at the schedule.
+#: The longest pause between two checks of the schedule.
 LOOK_S = 60.0
 
 
@@ -39,7 +39,7 @@ class Scrub:
         self._record = record
         self.interval_s = interval_s
         self.look_s = min(LOOK_S, interval_s or LOOK_S)
-        #: The groups that this scrub has compared, behind one that it could not.
+        #: The groups that this scrub has compared after one that it could not compare.
         self._compared: set[int] = set()
 
     def age_s(self) -> int:
@@ -73,22 +73,22 @@ class Scrub:
 
     async def _compare_groups(self, *, awaits_absent: bool) -> str:
         """Compare the groups in which this node campaigns first. Return why any is left."""
-        left = ""
+        why_left = ""
         for group in self._node.status():
             is_own = succession(group.id, group.voters)[0] == self._node.id
             if not is_own or group.id < self._record.scrub_group or group.id in self._compared:
                 continue
             if awaits_absent and not all(map(self._peers.reaches, group.committed.nodes)):
-                left = left or f"a replica of group {group.id} is unreachable"
+                why_left = why_left or f"a replica of group {group.id} is unreachable"
                 continue
             comparison = Comparison(self._peers, group.id, partial(self._members, group.id))
             await comparison.run(self._pause)
             for failure in comparison.failures:
                 logger.warning("the scrub has not compared all of group %d: %s", group.id, failure)
             self._compared.add(group.id)
-            if not left:
+            if not why_left:
                 self._record.scrub_group = group.id + 1
-        return left
+        return why_left
 
     def _members(self, group: int) -> tuple[int, ...]:
         status = self._node.find_group(group)

@@ -28,15 +28,15 @@ def block(program: Program, label: str) -> None:
     with program.scope(Scope(label, "block")) as scope:
         if reader.accept("declare"):
             declarations(program)
-        place = StatementLocation(reader.peek().line, "statement block")
+        location = StatementLocation(reader.peek().line, "statement block")
         reader.expect("begin")
-        start = program.emit(place, "try")
+        start = program.emit(location, "try")
         scope.savepoint = [start]
         _statements(program)
         savepoint, scope.savepoint = scope.savepoint, None
         if reader.accept("exception"):
-            program.emit(place, "end_try")
-            _handlers(program, scope, place, start)
+            program.emit(location, "end_try")
+            _handlers(program, scope, location, start)
         else:
             program.cancel(savepoint)
         reader.expect("end")
@@ -44,7 +44,7 @@ def block(program: Program, label: str) -> None:
     _end_label(program, label)
 
 
-def _handlers(program: Program, scope: Scope, place: StatementLocation, start: Json) -> None:
+def _handlers(program: Program, scope: Scope, location: StatementLocation, start: Json) -> None:
     """Compile a block's handlers, and list them in its `try` instruction."""
     reader = program.reader
     handlers: list[Json] = []
@@ -56,7 +56,7 @@ def _handlers(program: Program, scope: Scope, place: StatementLocation, start: J
         program.constants.add(start[name])
     reader.expect("when")
     while True:
-        scope.exits.append(program.emit(place, "jump"))
+        scope.exits.append(program.emit(location, "jump"))
         handlers.append({"conditions": read_conditions(program), "to": len(program.code)})
         _statements(program)
         if not reader.accept("when"):
@@ -102,36 +102,36 @@ def _statement(program: Program) -> None:
 
 def _loop(program: Program, label: str) -> None:
     with program.scope(Scope(label, "loop")) as scope:
-        place = loops.loop_head(program, scope)
+        location = loops.loop_head(program, scope)
         _statements(program)
         program.reader.expect("end")
         program.reader.expect("loop")
-        loops.loop_tail(program, scope, place)
+        loops.loop_tail(program, scope, location)
     _end_label(program, label)
 
 
 def _arm(
-    program: Program, place: StatementLocation, condition: Json, *, is_exhaustive: bool
+    program: Program, location: StatementLocation, condition: Json, *, is_exhaustive: bool
 ) -> list[Json]:
     """Compile THEN and the statements that a condition guards. Return the jump past later arms.
 
     An IF without ELSE is not exhaustive, so its last arm needs no jump.
     """
     program.reader.expect("then")
-    skip = program.emit(place, "branch", condition=condition, when=False)
+    skip = program.emit(location, "branch", condition=condition, when=False)
     _statements(program)
     is_last = not is_exhaustive and program.reader.peek().key == "end"
-    jumps = [] if is_last else [program.emit(place, "jump")]
+    jumps = [] if is_last else [program.emit(location, "jump")]
     program.land(skip)
     return jumps
 
 
 def _if(program: Program) -> None:
     reader = program.reader
-    place = StatementLocation(reader.take().line, "IF")
-    jumps = _arm(program, place, program.read_expression("then"), is_exhaustive=False)
+    location = StatementLocation(reader.take().line, "IF")
+    jumps = _arm(program, location, program.read_expression("then"), is_exhaustive=False)
     while reader.accept("elsif", "elseif"):
-        jumps += _arm(program, place, program.read_expression("then"), is_exhaustive=False)
+        jumps += _arm(program, location, program.read_expression("then"), is_exhaustive=False)
     if reader.accept("else"):
         _statements(program)
     reader.expect("end")
@@ -141,7 +141,7 @@ def _if(program: Program) -> None:
 
 def _case(program: Program) -> None:
     reader = program.reader
-    place = StatementLocation(reader.take().line, "CASE")
+    location = StatementLocation(reader.take().line, "CASE")
     with program.scope(Scope("", "block")):
         # A simple CASE evaluates its operand once, into a variable of the operand's type.
         operand = ""
@@ -149,17 +149,17 @@ def _case(program: Program) -> None:
             value = program.read_expression("when")
             operand = f"CASE operand {len(program.variables)}"
             slot = program.declare(operand, "inferred")
-            program.emit(place, "assign", target=whole(slot), value=value)
+            program.emit(location, "assign", target=whole(slot), value=value)
         jumps = []
         while reader.accept("when"):
             text = reader.text_until({"then"}, "THEN")
             condition = program.expression(f'"{operand}" IN ({text})' if operand else text)
-            jumps += _arm(program, place, condition, is_exhaustive=True)
+            jumps += _arm(program, location, condition, is_exhaustive=True)
         if reader.accept("else"):
             _statements(program)
         else:
             hint = "CASE statement is missing ELSE part."
-            emit_error(program, place, "20000", "case not found", hint)
+            emit_error(program, location, "20000", "case not found", hint)
     reader.expect("end")
     reader.expect("case")
     program.land(*jumps)

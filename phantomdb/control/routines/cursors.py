@@ -11,36 +11,38 @@ from phantomdb.control.routines.targets import read_targets, whole
 #: The count of `MOVE ALL`.
 _ALL = str(2**63 - 1)
 #: The directions that have no count of their own, as a direction and a count.
-_FIXED = {
+_FIXED_DIRECTIONS = {
     "next": ("relative", None),
     "prior": ("relative", "-1"),
     "first": ("absolute", None),
     "last": ("absolute", "-1"),
     "all": ("forward", _ALL),
 }
-_DIRECTIONS = (*_FIXED, "absolute", "relative", "forward", "backward")
+_DIRECTIONS = (*_FIXED_DIRECTIONS, "absolute", "relative", "forward", "backward")
 
 
 def open_cursor(program: Program, line: int) -> None:
     """Compile OPEN."""
-    place, slot = StatementLocation(line, "OPEN"), _read_cursor(program)
+    location, slot = StatementLocation(line, "OPEN"), _read_cursor(program)
     if slot in program.cursors:
         scroll = program.cursors[slot].scroll
-        query = bound_query(program, place, slot)
+        query = bound_query(program, location, slot)
         program.reader.expect(";")
     else:
         scroll = read_scroll(program)
         program.reader.expect("for", message='syntax error, expected "FOR"')
         query = program.read_query(";")
-    program.emit(place, "open", slot=slot, query=query, scroll=scroll)
+    program.emit(location, "open", slot=slot, query=query, scroll=scroll)
 
 
-def bound_query(program: Program, place: StatementLocation, slot: int) -> Json:
+def bound_query(program: Program, location: StatementLocation, slot: int) -> Json:
     """Read and assign the arguments of a bound cursor, and return its query."""
     reader, cursor = program.reader, program.cursors[slot]
-    title = f'cursor "{program.variables[slot]["name"]}"'
+    description = f'cursor "{program.variables[slot]["name"]}"'
     if bool(reader.accept("(")) != bool(cursor.arguments):
-        raise program.error(SYNTAX, f"{title} has {'' if cursor.arguments else 'no '}arguments")
+        raise program.error(
+            SYNTAX, f"{description} has {'' if cursor.arguments else 'no '}arguments"
+        )
     given: set[str] = set()
     for positional in cursor.arguments:
         name = positional
@@ -48,17 +50,17 @@ def bound_query(program: Program, place: StatementLocation, slot: int) -> Json:
             name = reader.take().value
             reader.take()
         if name not in cursor.arguments:
-            raise program.error(SYNTAX, f'{title} has no argument named "{name}"')
+            raise program.error(SYNTAX, f'{description} has no argument named "{name}"')
         if name in given:
-            message = f'value for parameter "{name}" of {title} specified more than once'
+            message = f'value for parameter "{name}" of {description} specified more than once'
             raise program.error(SYNTAX, message)
         given.add(name)
         value = program.read_expression(",", ")")
-        program.emit(place, "assign", target=whole(cursor.arguments[name]), value=value)
+        program.emit(location, "assign", target=whole(cursor.arguments[name]), value=value)
         is_last = len(given) == len(cursor.arguments)
         if (reader.take().key == ")") != is_last:
             amount = "too many" if is_last else "not enough"
-            raise program.error(SYNTAX, f"{amount} arguments for {title}")
+            raise program.error(SYNTAX, f"{amount} arguments for {description}")
     program.charge(cursor.query["sql"]["text"])
     return cursor.query
 
@@ -72,8 +74,8 @@ def fetch(program: Program, line: int) -> None:
     program.reader.expect(";")
     if direction in {"forward", "backward"}:
         raise program.error(UNSUPPORTED, "FETCH statement cannot return multiple rows")
-    place = StatementLocation(line, "FETCH")
-    program.emit(place, "fetch", slot=slot, targets=targets, direction=direction, count=count)
+    location = StatementLocation(line, "FETCH")
+    program.emit(location, "fetch", slot=slot, targets=targets, direction=direction, count=count)
 
 
 def move(program: Program, line: int) -> None:
@@ -81,8 +83,8 @@ def move(program: Program, line: int) -> None:
     direction, count = _read_direction(program)
     slot = _read_cursor(program)
     program.reader.expect(";")
-    place = StatementLocation(line, "MOVE")
-    program.emit(place, "fetch", slot=slot, targets=[], direction=direction, count=count)
+    location = StatementLocation(line, "MOVE")
+    program.emit(location, "fetch", slot=slot, targets=[], direction=direction, count=count)
 
 
 def close(program: Program, line: int) -> None:
@@ -101,12 +103,12 @@ def _read_direction(program: Program) -> tuple[str, Json | None]:
     if reader.accept("from", "in"):
         return "relative", None
     word = reader.accept(*_DIRECTIONS)
-    fixed = _FIXED.get(word)
+    fixed = _FIXED_DIRECTIONS.get(word)
     if word in {"forward", "backward"}:
         if reader.accept("all"):
             fixed = (word, _ALL)
         elif reader.peek().key in {"from", "in"}:
-            fixed = _FIXED["next" if word == "forward" else "prior"]
+            fixed = _FIXED_DIRECTIONS["next" if word == "forward" else "prior"]
     if fixed is None:
         direction, count = word or "forward", program.read_expression("from", "in")
         reader.take()

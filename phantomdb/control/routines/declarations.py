@@ -36,13 +36,13 @@ def _new_name(program: Program) -> Token:
 def _alias(program: Program, name: str) -> None:
     program.reader.expect("for")
     names = program.reader.dotted_name()
-    found = program.find(names)
+    variable = program.find(names)
     if names == ["$0"]:
         raise program.unsupported("the result variable $0")
-    if found is None or found[1]:
+    if variable is None or variable[1]:
         raise program.error(UNDEFINED, f'variable "{".".join(names)}" does not exist')
     program.reader.expect(";")
-    program.alias(name, found[0])
+    program.alias(name, variable[0])
 
 
 def _variable(program: Program, name: Token) -> None:
@@ -91,10 +91,12 @@ def _copied_type(program: Program, names: list[str]) -> Json:
     is_row = reader.expect("type", "rowtype") == "rowtype"
     if is_row and len(names) <= _TABLE_PARTS_MAX:
         return {"kind": "row_type", "names": names}
-    found = None if is_row else program.find(names)
+    variable = None if is_row else program.find(names)
     # In `users users.id%TYPE; name users.name%TYPE`, the second `users` is still the table.
-    if found is not None and (not found[1] or (len(found[1]) == 1 and program.is_record(found[0]))):
-        slot, fields = found
+    if variable is not None and (
+        not variable[1] or (len(variable[1]) == 1 and program.is_record(variable[0]))
+    ):
+        slot, fields = variable
         if not fields and program.variables[slot]["kind"] in {"cursor", "record"}:
             return {"kind": program.variables[slot]["kind"]}
         return {"kind": "variable_type", "slot": slot, "field": fields[0] if fields else None}
@@ -104,7 +106,7 @@ def _copied_type(program: Program, names: list[str]) -> Json:
 
 
 def _cursor(program: Program, name: Token) -> None:
-    reader, place = program.reader, StatementLocation(name.line, "initialization")
+    reader, location = program.reader, StatementLocation(name.line, "initialization")
     scroll = read_scroll(program)
     reader.expect("cursor")
     with program.scope(Scope(name.value, "block")) as scope:
@@ -112,7 +114,7 @@ def _cursor(program: Program, name: Token) -> None:
             while True:
                 argument = _new_name(program).value
                 slot = program.declare(argument, **_type(program))
-                program.emit(place, "init", slot=slot, value=None)
+                program.emit(location, "init", slot=slot, value=None)
                 if reader.expect(",", ")") == ")":
                     break
         reader.expect("for", "is")
@@ -122,7 +124,7 @@ def _cursor(program: Program, name: Token) -> None:
     program.cursors[slot] = BoundCursor(query, scope.slots, scroll)
     # A bound cursor's portal has the name of its variable.
     literal = "'" + name.value.replace("'", "''") + "'"
-    program.emit(place, "init", slot=slot, value=program.sql(literal))
+    program.emit(location, "init", slot=slot, value=program.sql(literal))
 
 
 def read_scroll(program: Program) -> bool | None:

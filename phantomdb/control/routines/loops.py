@@ -13,33 +13,33 @@ def loop_head(program: Program, scope: Scope) -> StatementLocation:
     """Compile a loop up to the keyword LOOP, and set the scope's `top` and `loop`."""
     reader = program.reader
     first = reader.take()
-    place = StatementLocation(first.line, first.key.upper())
+    location = StatementLocation(first.line, first.key.upper())
     scope.top = len(program.code)
     if first.key == "while":
         condition = program.read_expression("loop")
         reader.take()
-        scope.exits.append(program.emit(place, "branch", condition=condition, when=False))
+        scope.exits.append(program.emit(location, "branch", condition=condition, when=False))
     elif first.key != "loop":
-        place, over, targets = (_for if first.key == "for" else _foreach)(program, first.line)
+        location, over, targets = (_for if first.key == "for" else _foreach)(program, first.line)
         scope.loop = program.loops
         program.loops += 1
-        program.emit(place, "loop_start", loop=scope.loop, over=over)
+        program.emit(location, "loop_start", loop=scope.loop, over=over)
         scope.top = len(program.code)
-        program.emit(place, "loop_next", loop=scope.loop, targets=targets)
-    return place
+        program.emit(location, "loop_next", loop=scope.loop, targets=targets)
+    return location
 
 
-def loop_tail(program: Program, scope: Scope, place: StatementLocation) -> None:
+def loop_tail(program: Program, scope: Scope, location: StatementLocation) -> None:
     """Emit the end of a loop's body, and the place that its exits jump to."""
-    program.emit(place, "jump", to=scope.top)
+    program.emit(location, "jump", to=scope.top)
     program.land(*scope.exits)
     if scope.loop is not None:
         program.code[scope.top]["exit"] = len(program.code)
-        program.emit(place, "loop_end", loop=scope.loop)
+        program.emit(location, "loop_end", loop=scope.loop)
 
 
 def _read_variables(program: Program) -> tuple[str | None, list[Json] | None]:
-    """Read a loop's variables, which the kind of loop decides how to use.
+    """Read a loop's variables, whose use depends on the kind of loop.
 
     Return the name, if there is just one, and the targets, if it names assignable variables.
     """
@@ -48,8 +48,8 @@ def _read_variables(program: Program) -> tuple[str | None, list[Json] | None]:
     if not first.is_identifier or reader.peek(1).key in {",", "."}:
         return None, read_targets(program)
     reader.take()
-    found = program.find([first.value])
-    return first.value, None if found is None else [whole(found[0])]
+    variable = program.find([first.value])
+    return first.value, None if variable is None else [whole(variable[0])]
 
 
 def _assignable(program: Program, targets: list[Json]) -> list[Json]:
@@ -62,24 +62,24 @@ def _for(program: Program, line: int) -> tuple[StatementLocation, Json, list[Jso
     name, targets = _read_variables(program)
     reader.expect("in")
     first = reader.peek()
-    found = program.find([first.value]) if first.is_identifier else None
-    if found is not None and program.variables[found[0]]["kind"] == "cursor":
-        return _for_cursor(program, StatementLocation(line, "FOR over cursor"), name, found[0])
+    variable = program.find([first.value]) if first.is_identifier else None
+    if variable is not None and program.variables[variable[0]]["kind"] == "cursor":
+        return _for_cursor(program, StatementLocation(line, "FOR over cursor"), name, variable[0])
     if first.key == "execute":
-        what, sqlstate = "FOR over EXECUTE statement", MISMATCH
+        statement_kind, sqlstate = "FOR over EXECUTE statement", MISMATCH
         query = program.read_query("loop")
     else:
-        is_reversed = found is None and bool(reader.accept("reverse"))
+        is_reversed = variable is None and bool(reader.accept("reverse"))
         text = reader.text_until({"..", "loop"}, "LOOP")
         if reader.take().key == "..":
-            place = StatementLocation(line, "FOR with integer loop variable")
+            location = StatementLocation(line, "FOR with integer loop variable")
             over = _range(program, text) | {"reverse": is_reversed}
             if name is None:
                 raise program.error(SYNTAX, "integer FOR loop must have only one target variable")
-            return place, over, [whole(program.declare(name, "type", text="integer"))]
+            return location, over, [whole(program.declare(name, "type", text="integer"))]
         if is_reversed:
             raise program.error(SYNTAX, "cannot specify REVERSE in query FOR loop")
-        what, sqlstate = "FOR over SELECT rows", SYNTAX
+        statement_kind, sqlstate = "FOR over SELECT rows", SYNTAX
         query = program.static_query(text)
     if targets is None:
         message = (
@@ -87,7 +87,7 @@ def _for(program: Program, line: int) -> tuple[StatementLocation, Json, list[Jso
         )
         raise program.error(sqlstate, message)
     return (
-        StatementLocation(line, what),
+        StatementLocation(line, statement_kind),
         {"kind": "query", "query": query},
         _assignable(program, targets),
     )
@@ -103,17 +103,17 @@ def _range(program: Program, lower: str) -> Json:
 
 
 def _for_cursor(
-    program: Program, place: StatementLocation, name: str | None, slot: int
+    program: Program, location: StatementLocation, name: str | None, slot: int
 ) -> tuple[StatementLocation, Json, list[Json]]:
     if name is None:
         raise program.error(SYNTAX, "cursor FOR loop must have only one target variable")
     if slot not in program.cursors:
         raise program.error(SYNTAX, "cursor FOR loop must use a bound cursor variable")
     program.reader.take()
-    query = bound_query(program, place, slot)
+    query = bound_query(program, location, slot)
     program.reader.expect("loop")
     over = {"kind": "query", "query": query, "cursor": slot}
-    return place, over, [whole(program.declare(name, "record"))]
+    return location, over, [whole(program.declare(name, "record"))]
 
 
 def _foreach(program: Program, line: int) -> tuple[StatementLocation, Json, list[Json]]:
@@ -142,27 +142,27 @@ def leave(program: Program) -> None:
     """Compile EXIT or CONTINUE, which first ends the loops and savepoints that it jumps out of."""
     reader = program.reader
     first = reader.take()
-    place = StatementLocation(first.line, first.key.upper())
+    location = StatementLocation(first.line, first.key.upper())
     label = reader.take().value if reader.peek().is_identifier else None
     condition = program.read_expression(";") if reader.accept("when") else None
     reader.expect(";")
-    left = _scopes_left(program, place.what, label)
-    target = left[-1]
-    ends = [
+    exited_scopes = _scopes_left(program, location.what, label)
+    target = exited_scopes[-1]
+    scopes_to_close = [
         scope
-        for scope in left
+        for scope in exited_scopes
         if scope.savepoint or (scope is not target and scope.loop is not None)
     ]
-    if condition is not None and not ends:
-        jump = program.emit(place, "branch", condition=condition, when=True)
+    if condition is not None and not scopes_to_close:
+        jump = program.emit(location, "branch", condition=condition, when=True)
     else:
-        skip = condition and program.emit(place, "branch", condition=condition, when=False)
-        for scope in ends:
+        skip = condition and program.emit(location, "branch", condition=condition, when=False)
+        for scope in scopes_to_close:
             if scope.savepoint:
-                scope.savepoint.append(program.emit(place, "end_try"))
+                scope.savepoint.append(program.emit(location, "end_try"))
             else:
-                program.emit(place, "loop_end", loop=scope.loop)
-        jump = program.emit(place, "jump")
+                program.emit(location, "loop_end", loop=scope.loop)
+        jump = program.emit(location, "jump")
         if skip:
             program.land(skip)
     if first.key == "continue":
@@ -171,20 +171,20 @@ def leave(program: Program) -> None:
         target.exits.append(jump)
 
 
-def _scopes_left(program: Program, what: str, label: str | None) -> list[Scope]:
+def _scopes_left(program: Program, keyword: str, label: str | None) -> list[Scope]:
     """Return the scopes from the innermost one to the one that EXIT or CONTINUE names."""
-    left = []
+    exited_scopes = []
     for scope in reversed(program.scopes):
-        left.append(scope)
+        exited_scopes.append(scope)
         if scope.kind == "loop" if label is None else scope.label == label:
-            if what == "CONTINUE" and scope.kind != "loop":
+            if keyword == "CONTINUE" and scope.kind != "loop":
                 raise program.error(SYNTAX, f'block label "{label}" cannot be used in CONTINUE')
-            return left
+            return exited_scopes
     if label is not None:
         message = (
             f'there is no label "{label}" attached to any block or loop enclosing this statement'
         )
-    elif what == "EXIT":
+    elif keyword == "EXIT":
         message = "EXIT cannot be used outside a loop, unless it has a label"
     else:
         message = "CONTINUE cannot be used outside a loop"

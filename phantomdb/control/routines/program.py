@@ -62,7 +62,7 @@ class Scope:
     label: str
     kind: Literal["block", "loop"]
     slots: dict[str, int] = field(default_factory=dict)
-    #: The jumps to its end, whose target is not known yet.
+    #: The jumps to the scope's end, whose target is not known yet.
     exits: list[Json] = field(default_factory=list)
     #: The instruction that CONTINUE jumps to.
     top: int = 0
@@ -198,12 +198,12 @@ class Program:
             (scope.error for scope in reversed(self.scopes) if scope.error is not None), None
         )
 
-    def emit(self, place: StatementLocation, op: str, **fields: object) -> Json:
+    def emit(self, location: StatementLocation, op: str, **fields: object) -> Json:
         """Append an instruction, and return it so that its jump can be filled in later."""
         if len(self.code) == INSTRUCTIONS_MAX:
             message = f"a routine can have at most {INSTRUCTIONS_MAX} instructions"
             raise self.error(TOO_LARGE, message)
-        self.code.append({"op": op, "line": place.line, "what": place.what, **fields})
+        self.code.append({"op": op, "line": location.line, "what": location.what, **fields})
         return self.code[-1]
 
     def land(self, *jumps: Json) -> None:
@@ -269,7 +269,7 @@ class Program:
         """Read the name of a variable, and return its slot and the fields that follow it."""
         start = self.reader.peek().start
         names = self.reader.dotted_name()
-        found = self.find(names)
-        if found is None:
+        variable = self.find(names)
+        if variable is None:
             raise CompileError(SYNTAX, f'"{".".join(names)}" is not a known variable', start)
-        return found
+        return variable

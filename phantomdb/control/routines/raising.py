@@ -25,19 +25,19 @@ _PLACEHOLDER = re.compile(r"(%%?)")
 
 
 def emit_error(
-    program: Program, place: StatementLocation, sqlstate: str, message: str, hint: str = ""
+    program: Program, location: StatementLocation, sqlstate: str, message: str, hint: str = ""
 ) -> None:
     """Emit an instruction that raises a fixed error. The hint must not contain a quote."""
     options = [{"name": "hint", "value": program.sql(f"'{hint}'")}] if hint else []
     fields = {"sqlstate": sqlstate, "condition": None, "pieces": [message], "arguments": []}
-    program.emit(place, "raise", level="exception", options=options, **fields)
+    program.emit(location, "raise", level="exception", options=options, **fields)
 
 
 def raise_(program: Program, line: int) -> None:
     """Compile RAISE."""
-    reader, place = program.reader, StatementLocation(line, "RAISE")
+    reader, location = program.reader, StatementLocation(line, "RAISE")
     if reader.accept(";"):
-        program.emit(place, "reraise", error=program.handled_error())
+        program.emit(location, "reraise", error=program.handled_error())
         return
     level = reader.accept(*_LEVELS) or "exception"
     fields: Json = {"sqlstate": None, "condition": None, "pieces": None, "arguments": []}
@@ -54,9 +54,9 @@ def raise_(program: Program, line: int) -> None:
         amount = "many" if excess > 0 else "few"
         raise program.error(SYNTAX, f"too {amount} parameters specified for RAISE")
     if mistake is None:
-        program.emit(place, "raise", level=level, options=options, **fields)
+        program.emit(location, "raise", level=level, options=options, **fields)
     else:
-        emit_error(program, place, *mistake)
+        emit_error(program, location, *mistake)
 
 
 def _pieces(template: str) -> list[str]:
@@ -135,12 +135,14 @@ def diagnostics(program: Program, line: int) -> None:
     reader = program.reader
     is_stacked = reader.accept("current", "stacked") == "stacked"
     reader.expect("diagnostics")
-    place = StatementLocation(line, "GET STACKED DIAGNOSTICS" if is_stacked else "GET DIAGNOSTICS")
+    location = StatementLocation(
+        line, "GET STACKED DIAGNOSTICS" if is_stacked else "GET DIAGNOSTICS"
+    )
     error = program.handled_error() if is_stacked else None
     is_misplaced = is_stacked and error is None
     if is_misplaced:
         message = "GET STACKED DIAGNOSTICS cannot be used outside an exception handler"
-        emit_error(program, place, "0Z002", message)
+        emit_error(program, location, "0Z002", message)
     while True:
         target = check_scalar(program, read_target(program))
         reader.expect("=", ":=")
@@ -151,6 +153,6 @@ def diagnostics(program: Program, line: int) -> None:
             message = f"diagnostics item {item.upper()} is not allowed in GET {area} DIAGNOSTICS"
             raise program.error(SYNTAX, message)
         if not is_misplaced:
-            program.emit(place, "diagnostics", target=target, item=item, error=error)
+            program.emit(location, "diagnostics", target=target, item=item, error=error)
         if reader.expect(",", ";") == ";":
             return

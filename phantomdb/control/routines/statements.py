@@ -37,7 +37,7 @@ def simple_statement(program: Program) -> None:
         raise reader.error()
 
 
-def _emit_run(program: Program, place: StatementLocation, query: Json, **fields: object) -> None:
+def _emit_run(program: Program, location: StatementLocation, query: Json, **fields: object) -> None:
     defaults: Json = {
         "into": None,
         "strict": False,
@@ -45,7 +45,7 @@ def _emit_run(program: Program, place: StatementLocation, query: Json, **fields:
         "outputs": [],
         "named_outputs": {},
     }
-    program.emit(place, "run", query=query, **(defaults | fields))
+    program.emit(location, "run", query=query, **(defaults | fields))
 
 
 def _read_into(program: Program) -> Json:
@@ -118,8 +118,8 @@ def _call(program: Program) -> None:
         else:
             outputs.append(_output(program, argument))
     reader.take()
-    place = StatementLocation(first.line, first.key.upper())
-    _emit_run(program, place, query, outputs=outputs, named_outputs=named)
+    location = StatementLocation(first.line, first.key.upper())
+    _emit_run(program, location, query, outputs=outputs, named_outputs=named)
 
 
 def _arguments(call: list[Token]) -> list[list[Token]]:
@@ -142,10 +142,10 @@ def _output(program: Program, argument: list[Token]) -> Json | None:
     if len(names) != len(dots) + 1 or any(dot.key != "." for dot in dots):
         return None
     is_name = all(name.is_identifier for name in names)
-    found = program.find([name.value for name in names]) if is_name else None
-    if found is None or found[0] in program.constants or len(found[1]) > 1:
+    variable = program.find([name.value for name in names]) if is_name else None
+    if variable is None or variable[0] in program.constants or len(variable[1]) > 1:
         return None
-    return {"slot": found[0], "field": found[1][0] if found[1] else None, "subscripts": []}
+    return {"slot": variable[0], "field": variable[1][0] if variable[1] else None, "subscripts": []}
 
 
 def _return(program: Program, line: int) -> None:
@@ -172,28 +172,31 @@ def _return(program: Program, line: int) -> None:
     program.emit(StatementLocation(line, "RETURN"), "return", value=value)
 
 
-def _return_rows(program: Program, place: StatementLocation) -> None:
+def _return_rows(program: Program, location: StatementLocation) -> None:
     if program.signature.returns != "set":
-        raise program.error(MISMATCH, f"cannot use {place.what} in a non-SETOF function")
-    if place.what == "RETURN QUERY":
-        program.emit(place, "return_query", query=program.read_query(";"))
+        raise program.error(MISMATCH, f"cannot use {location.what} in a non-SETOF function")
+    if location.what == "RETURN QUERY":
+        program.emit(location, "return_query", query=program.read_query(";"))
         return
     has_outputs = any(is_output for _, is_output in program.signature.parameters)
     value = None if has_outputs else program.read_expression(";")
     if not program.reader.accept(";"):
         message = "RETURN NEXT cannot have a parameter in function with OUT parameters"
         raise program.error(MISMATCH, message)
-    program.emit(place, "return_next", value=value)
+    program.emit(location, "return_next", value=value)
 
 
-def _end_transaction(what: str, program: Program, line: int) -> None:
+def _end_transaction(keyword: str, program: Program, line: int) -> None:
     reader, chain = program.reader, False
     if reader.accept("and"):
         chain = not reader.accept("no")
         reader.expect("chain")
     reader.expect(";")
     program.emit(
-        StatementLocation(line, what), "end_transaction", commits=what == "COMMIT", chain=chain
+        StatementLocation(line, keyword),
+        "end_transaction",
+        commits=keyword == "COMMIT",
+        chain=chain,
     )
 
 

@@ -73,12 +73,12 @@ def tokenize(source: str) -> list[Token]:
     """Return the tokens of `source`. The last one has the kind `end`."""
     tokens: list[Token] = []
     at, line = 0, 1
-    while found := _TOKEN.match(source, at):
-        end = found.end()
-        if found.lastgroup == "comment":
+    while lexeme := _TOKEN.match(source, at):
+        end = lexeme.end()
+        if lexeme.lastgroup == "comment":
             end = _comment_end(source, at)
-        elif found.lastgroup != "blank":
-            kind, value, end = _token(source, found)
+        elif lexeme.lastgroup != "blank":
+            kind, value, end = _token(source, lexeme)
             if kind == "word" and tokens and tokens[-1].key == ".":
                 kind = "name"
             key = value if kind in {"word", "symbol"} else ""
@@ -88,10 +88,10 @@ def tokenize(source: str) -> list[Token]:
     return [*tokens, Token("end", "", "", at, at, line)]
 
 
-def _token(source: str, found: re.Match[str]) -> tuple[Kind, str, int]:
-    """Return the kind, the value and the end of the token that begins with `found`."""
-    text, start, end = found[0], found.start(), found.end()
-    match found.lastgroup:
+def _token(source: str, lexeme: re.Match[str]) -> tuple[Kind, str, int]:
+    """Return the kind, the value and the end of the token that begins with `lexeme`."""
+    text, start, end = lexeme[0], lexeme.start(), lexeme.end()
+    match lexeme.lastgroup:
         case "word":
             return "word", _truncated(text.translate(_LOWER)), end
         case "quoted":

@@ -25,7 +25,8 @@ from phantomdb.control.scaling.store import ScalingStore, decision
 
 logger = logging.getLogger("phantomdb.cluster.scaling.controller")
 
-#: A decision stands at least this long, so that load near a mark does not flood the journal.
+#: A decision stands at least this long, so that load near a high or low mark does not flood the
+#: journal.
 STANDS_S = 10.0
 
 #: The next state, and the decision row that explains it.
@@ -58,13 +59,15 @@ class Controller:
     async def _copies(self) -> int:
         """Return the most copies that a shard in use should have."""
         placements = self._survey.store.placements.values()
-        many = {
+        copies_by_group = {
             placement.group: placement.copies
             for placement in placements
             if placement.copies > NODES_MIN
         }
-        sizes = await self._survey.node.shard_sizes() if many else []
-        return max((many.get(group, NODES_MIN) for _, group, _ in sizes), default=NODES_MIN)
+        sizes = await self._survey.node.shard_sizes() if copies_by_group else []
+        return max(
+            (copies_by_group.get(group, NODES_MIN) for _, group, _ in sizes), default=NODES_MIN
+        )
 
     async def step(self) -> None:
         """Decide once, if this node leads. Raises as `Node.write_rows` does."""

@@ -45,7 +45,7 @@ class Monitor:
 
     def _sample(self) -> None:
         self._roster.set_usage(self._measure())
-        total = Usage.total(seen.usage for _, seen in self.members() if seen.usage)
+        total = Usage.total(member.usage for _, member in self.members() if member.usage)
         is_steady = not self.obstacle()
         self.samples.append(Sample(trio.current_time(), self.nodes(), total, is_steady))
 
@@ -79,13 +79,13 @@ class Monitor:
     def obstacle(self) -> str:
         """Return why the cluster must keep its size for now, or "" if it need not."""
         survey, moves = self.survey, self.survey.store.state
-        for entry, seen in self.members():
+        for entry, member in self.members():
             if entry.state is NodeState.JOINING or entry.id in moves.leaving:
                 return f"{entry.name} is {entry.state}"
             # A full disk is no reason to wait: more nodes are its remedy.
-            if entry.state is NodeState.UP and seen.state not in ("running", "degraded"):
-                return f"{entry.name} is {seen.state}"
-            if entry.state is NodeState.UP and seen.usage is None:
+            if entry.state is NodeState.UP and member.state not in ("running", "degraded"):
+                return f"{entry.name} is {member.state}"
+            if entry.state is NodeState.UP and member.usage is None:
                 return f"{entry.name} has reported no usage yet"
         if survey.configured.known.is_paused:
             return "maintenance mode is on"
@@ -94,17 +94,21 @@ class Monitor:
         if job := moves.running:
             return f"job {job.id} is moving shards"
         balanced = survey.node.founders if moves.balanced is None else moves.balanced
-        for entry, seen in self.members():
-            if entry.state is NodeState.UP and seen.state == "running" and entry.id not in balanced:
+        for entry, member in self.members():
+            if (
+                entry.state is NodeState.UP
+                and member.state == "running"
+                and entry.id not in balanced
+            ):
                 return f"{entry.name} is about to get its share of the shards"
         return ""
 
     def risk(self) -> str:
         """Return why the loss of a node could cost a quorum now, or "" if it could not."""
-        for entry, seen in self.members():
-            if entry.state is NodeState.UP and seen.state != "running":
-                return f"{entry.name} is {seen.state}"
-            if entry.state is NodeState.UP and (seen.lag is None or seen.lag.ms > LAG_MS_MAX):
+        for entry, member in self.members():
+            if entry.state is NodeState.UP and member.state != "running":
+                return f"{entry.name} is {member.state}"
+            if entry.state is NodeState.UP and (member.lag is None or member.lag.ms > LAG_MS_MAX):
                 return f"{entry.name} lags"
         leaders, nodes = self.survey.leaders(), self.nodes()
         for group, placement in self.survey.store.placements.items():

@@ -46,13 +46,13 @@ class Operations:
         self.controller = Controller(monitor, self.store)
         self._rebalancing = rebalancing
 
-    async def _write(self, author: Author, new: Scaling, seen: int, entry: Entry | None) -> None:
-        await author.commit(await self.store.writes(new, seen, entry))
+    async def _write(self, author: Author, new: Scaling, version: int, entry: Entry | None) -> None:
+        await author.commit(await self.store.writes(new, version, entry))
         await self.store.read()
 
     async def set_policy(self, policy: Policy, author: Author) -> None:
         """Create or replace a policy, which also resumes it. Raises `UsageError`."""
-        state, seen = await self.store.read()
+        state, version = await self.store.read()
         policies.check(policy, state.policies.values())
         new = _resumed(replace(state, policies=state.policies | {policy.name: policy}), policy.name)
         what = (
@@ -60,34 +60,34 @@ class Operations:
             f"on {policy.min_nodes} to {policy.max_nodes} nodes"
         )
         entry = decision(policy.name, what, author.why)
-        await self._write(author, _undecided(new), seen, entry)
+        await self._write(author, _without_unbegun_action(new), version, entry)
 
     async def drop_policy(self, name: str, author: Author) -> None:
         """Drop a policy. An action that a provider has begun goes on."""
-        state, seen = await self._read_policy(name)
+        state, version = await self._read_policy(name)
         kept = {other: policy for other, policy in state.policies.items() if other != name}
-        new = _undecided(_resumed(replace(state, policies=kept), name))
-        await self._write(author, new, seen, decision(name, "dropped", author.why))
+        new = _without_unbegun_action(_resumed(replace(state, policies=kept), name))
+        await self._write(author, new, version, decision(name, "dropped", author.why))
 
     async def resume(self, name: str, author: Author) -> None:
         """Let a paused policy decide again."""
-        state, seen = await self._read_policy(name)
+        state, version = await self._read_policy(name)
         if (new := _resumed(state, name)) != state:
-            await self._write(author, new, seen, decision(name, "resumed", author.why))
+            await self._write(author, new, version, decision(name, "resumed", author.why))
 
     async def cancel(self, author: Author) -> Action:
         """Abandon and return the action, and pause its policy. Machines and drains are left."""
-        state, seen = await self.store.read()
+        state, version = await self.store.read()
         if (action := state.action) is None:
             raise NotFound("no change of size is under way")
         why = f"{author.role} has cancelled the decision to {action}"
         new = replace(state, action=None).with_pause(action.policy, why)
-        await self._write(author, new, seen, decision(action.policy, "paused", why))
+        await self._write(author, new, version, decision(action.policy, "paused", why))
         return action
 
-    async def begin(self, number: int, victim: str, author: Author) -> None:
+    async def begin(self, action_id: int, victim: str, author: Author) -> None:
         """Begin an action. For a shrink, the victim's drain begins in the same entry."""
-        state, seen, action = await self._read_action(number, Stage.DECIDED)
+        state, version, action = await self._read_action(action_id, Stage.DECIDED)
         monitor = self.monitor
         await monitor.survey.store.refresh()
         await monitor.survey.membership.read()
@@ -96,53 +96,55 @@ class Operations:
             raise Refused(f"cannot {action} now: {obstacle or 'the size has changed'}")
         if action.is_growth:
             new = replace(state, action=replace(action, stage=Stage.GROWING, waiting=None))
-            await self._write(author, new, seen, None)
+            await self._write(author, new, version, None)
             return
         if (entry := self._rebalancing.member(victim)).state is not NodeState.UP:
             raise Refused(f"{victim} is {entry.state} already")
         begun = replace(action, stage=Stage.DRAINING, victim=victim, waiting=None)
-        rows = await self.store.writes(replace(state, action=begun), seen)
+        rows = await self.store.writes(replace(state, action=begun), version)
         await author.commit([])
         await self._rebalancing.drain(victim, f"policy {action.policy}", removes=True, beside=rows)
 
-    async def postpone(self, number: int, why: str, author: Author) -> None:
+    async def postpone(self, action_id: int, why: str, author: Author) -> None:
         """Note why a provider cannot begin an action."""
-        state, seen, action = await self._read_action(number, Stage.DECIDED)
+        state, version, action = await self._read_action(action_id, Stage.DECIDED)
         if action.waiting != why:
             new = replace(state, action=replace(action, waiting=why))
-            await self._write(author, new, seen, decision(action.policy, f"waits to {action}", why))
+            await self._write(
+                author, new, version, decision(action.policy, f"waits to {action}", why)
+            )
 
-    async def finish(self, number: int, author: Author) -> None:
+    async def finish(self, action_id: int, author: Author) -> None:
         """End a shrink whose machine is released."""
-        state, seen, action = await self._read_action(number, Stage.REMOVED)
+        state, version, action = await self._read_action(action_id, Stage.REMOVED)
         new = replace(state, action=None, ended_s=self.monitor.survey.node.now().timestamp())
         what = f"shrunk to {action.after} nodes, and released {action.victim}"
-        await self._write(author, new, seen, decision(action.policy, what, action.why))
+        await self._write(author, new, version, decision(action.policy, what, action.why))
 
-    async def fail(self, number: int, error: str, author: Author) -> None:
+    async def fail(self, action_id: int, error: str, author: Author) -> None:
         """Pause the policy of an action that a provider could not carry out."""
         stages = Stage.DECIDED, Stage.GROWING, Stage.REMOVED
-        state, seen, action = await self._read_action(number, *stages)
+        state, version, action = await self._read_action(action_id, *stages)
         # A removed node's machine still has to be released, whatever the load is by then.
         is_kept = action.stage is Stage.REMOVED and action.policy in state.policies
         new = replace(state, action=replace(action, error=error) if is_kept else None)
         entry = decision(action.policy, f"paused, as it could not {action}", error)
-        await self._write(author, new.with_pause(action.policy, error), seen, entry)
+        await self._write(author, new.with_pause(action.policy, error), version, entry)
 
     async def _read_policy(self, name: str) -> tuple[Scaling, int]:
-        state, seen = await self.store.read()
+        state, version = await self.store.read()
         if name not in state.policies:
-            known = ", ".join(state.policies) or "none"
-            raise NotFound(f"there is no policy {name[:100]!r}; the policies are: {known}")
-        return state, seen
+            names = ", ".join(state.policies) or "none"
+            raise NotFound(f"there is no policy {name[:100]!r}; the policies are: {names}")
+        return state, version
 
-    async def _read_action(self, number: int, *stages: Stage) -> tuple[Scaling, int, Action]:
-        state, seen = await self.store.read()
-        if state.action is None or state.action.id != number:
-            raise NotFound(f"action {number} is not under way")
+    async def _read_action(self, action_id: int, *stages: Stage) -> tuple[Scaling, int, Action]:
+        state, version = await self.store.read()
+        if state.action is None or state.action.id != action_id:
+            raise NotFound(f"action {action_id} is not under way")
         if state.action.stage not in stages:
-            raise Refused(f"action {number} is in the state {state.action.stage}")
-        return state, seen, state.action
+            raise Refused(f"action {action_id} is in the state {state.action.stage}")
+        return state, version, state.action
 
 
 def _resumed(state: Scaling, name: str) -> Scaling:
@@ -151,7 +153,7 @@ def _resumed(state: Scaling, name: str) -> Scaling:
     return state.with_pause(name, None)
 
 
-def _undecided(state: Scaling) -> Scaling:
+def _without_unbegun_action(state: Scaling) -> Scaling:
     """Withdraw an action that has not begun, since it rests on the former policies."""
     is_open = state.action is not None and state.action.stage is Stage.DECIDED
     return replace(state, action=None) if is_open else state

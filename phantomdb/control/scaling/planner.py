@@ -4,8 +4,8 @@
 - Growth goes at once to the size that brings the mean to the target.
 - Shrinking goes one node at a time, only if the rest would still meet the target, and never while
   a quorum is at risk. So a constant load comes to rest, and no change is undone.
-- Of several automatic policies the largest wish wins, within the bounds of all. A node is released
-  only if every other policy would still meet its target.
+- Of several automatic policies the one that wants the most nodes wins, within the bounds of all. A
+  node is released only if every other policy would still meet its target.
 """
 
 import math
@@ -127,13 +127,13 @@ def _advise(policy: Policy, steady: Sequence[Sample], situation: Situation) -> A
     if wanted != nodes and situation.rested_s < policy.cooldown_s:
         left_s = math.ceil(policy.cooldown_s - situation.rested_s)
         wanted, why = nodes, f"{why}, but the cooldown lasts another {left_s} s"
-    can_spare = nodes > policy.min_nodes and _range(values)[1] * nodes <= policy.target * (
-        nodes - 1
-    )
+    can_spare = nodes > policy.min_nodes and _range_without_outliers(values)[
+        1
+    ] * nodes <= policy.target * (nodes - 1)
     return Advice(policy, wanted, why, value, can_spare)
 
 
-def _range(values: Sequence[float]) -> tuple[float, float]:
+def _range_without_outliers(values: Sequence[float]) -> tuple[float, float]:
     """Return the lowest and highest value without outliers. The newest value always counts."""
     ordered, skipped = sorted(values), len(values) // _OUTLIERS
     return min(ordered[skipped], values[0]), max(ordered[-1 - skipped], values[0])
@@ -142,7 +142,7 @@ def _range(values: Sequence[float]) -> tuple[float, float]:
 def _size_for(policy: Policy, values: Sequence[float], situation: Situation) -> tuple[int, str]:
     """Return the size that a full window of values calls for, and why."""
     nodes, show = situation.nodes, policy.metric.describe
-    (lowest, highest), mean = _range(values), sum(values) / len(values)
+    (lowest, highest), mean = _range_without_outliers(values), sum(values) / len(values)
     measured = f"{policy.metric}: {show(mean)} per node for {policy.for_s:g} s"
     if lowest > policy.high:
         why = f"{measured}, above the high mark of {show(policy.high)}"

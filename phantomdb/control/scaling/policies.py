@@ -1,4 +1,4 @@
-"""A scaling policy: a metric's target and marks, the bounds of the cluster's size, and timing."""
+"""A scaling policy: a metric's target, high and low marks, the bounds of the size, and timing."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -47,7 +47,7 @@ class Policy:
     #: The least time between the end of one change and the next decision.
     cooldown_s: float = COOLDOWN_S_DEFAULT
     mode: Mode = Mode.RECOMMEND
-    #: Why it takes no decisions until an operator resumes it, if so.
+    #: Why the policy is paused, if it is. It takes no decisions until an operator resumes it.
     paused: str | None = None
 
 

@@ -60,7 +60,7 @@ def describe_change(before: int, after: int) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Scaling:
-    """The row."""
+    """The policies and the current action, as the row stores them."""
 
     policies: dict[str, Policy] = field(default_factory=dict)
     action: Action | None = None

@@ -34,13 +34,13 @@ def favours_homes(members: int) -> bool:
 
 def join_split(request: ShardRequest, unfit: Collection[int]) -> ShardRequest:
     """Make a request name its default colocation, if that has been split."""
-    even = _existing(request, unfit)
+    unsplit_first_set = _existing_colocation(request, unfit)
     for colocation in sorted(request.joinable):
         is_alike = (colocation.count, colocation.type_oid) == (request.count, request.type_oid)
         if (
             is_alike
             and colocation.sets()[0] not in unfit
-            and (even is None or colocation.first_set <= even)
+            and (unsplit_first_set is None or colocation.first_set <= unsplit_first_set)
         ):
             return replace(request, colocate_with=colocation.first_set, splits=colocation.splits)
     return request
@@ -51,11 +51,11 @@ def choose(request: ShardRequest, unfit: Collection[int] = ()) -> range:
 
     The sets in `unfit` are chosen only if the request names them.
     """
-    first = _existing(request, unfit) or _unused(request, unfit)
+    first = _existing_colocation(request, unfit) or _first_unused_run(request, unfit)
     return range(first, first + request.count)
 
 
-def _existing(request: ShardRequest, unfit: Collection[int]) -> int | None:
+def _existing_colocation(request: ShardRequest, unfit: Collection[int]) -> int | None:
     if isinstance(request.colocate_with, int):
         return request.colocate_with
     if request.colocate_with == "none":
@@ -65,16 +65,16 @@ def _existing(request: ShardRequest, unfit: Collection[int]) -> int | None:
         return min(sorted(tenants), key=tenants.__getitem__) if len(tenants) >= HOMES_MAX else None
     unfit = {*unfit, *request.homes}
     wanted = request.count, request.type_oid
-    even = (colocation for colocation in request.in_use if not colocation.splits)
+    unsplit = (colocation for colocation in request.in_use if not colocation.splits)
     alike = (
         colocation.first_set
-        for colocation in even
+        for colocation in unsplit
         if (colocation.count, colocation.type_oid) == wanted
     )
     return min((first for first in alike if first not in unfit), default=None)
 
 
-def _unused(request: ShardRequest, unfit: Collection[int]) -> int:
+def _first_unused_run(request: ShardRequest, unfit: Collection[int]) -> int:
     """Return the start of the first run of unused sets that is long enough."""
     first = FIRST_SHARD_SET
     for taken in sorted(request.used_sets().union(unfit)):

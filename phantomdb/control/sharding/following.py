@@ -27,7 +27,7 @@ def follow(cluster: ClusterState, due: Collection[int]) -> list[Move]:
     # The lightest homes gain the least, and are left out first.
     wanted.sort(key=lambda home: cluster.loads[home].of_leader)
     while True:
-        placed = _placed(cluster, wanted)
+        placed = _placed_at_senders(cluster, wanted)
         excess = _first_excess(cluster, placed)
         if excess is None:
             break
@@ -61,7 +61,7 @@ def _weight(cluster: ClusterState, group: int) -> int:
     return BASE_BYTES + cluster.sizes.get(group, 0)
 
 
-def _stored(cluster: ClusterState, placements: Mapping[int, Placement]) -> Counter[int]:
+def _stored_weights(cluster: ClusterState, placements: Mapping[int, Placement]) -> Counter[int]:
     """Return the weight of each node's copies."""
     stored: Counter[int] = Counter()
     for placement in placements.values():
@@ -70,9 +70,9 @@ def _stored(cluster: ClusterState, placements: Mapping[int, Placement]) -> Count
     return stored
 
 
-def _placed(cluster: ClusterState, groups: Collection[int]) -> dict[int, Placement]:
-    """Place each home at its sender. A sender without a copy gets that of the fullest node."""
-    stored = _stored(cluster, cluster.placements)
+def _placed_at_senders(cluster: ClusterState, groups: Collection[int]) -> dict[int, Placement]:
+    """Place each home at its sender. A sender without a copy takes over the fullest node's."""
+    stored = _stored_weights(cluster, cluster.placements)
     for group in groups:
         if (sender := cluster.loads[group].sender) not in cluster.placements[group].nodes:
             stored[sender] += _weight(cluster, group)
@@ -104,8 +104,8 @@ def _first_excess(cluster: ClusterState, placed: Mapping[int, Placement]) -> int
     placements = {**cluster.placements, **placed}
     before = NodeLoads(cluster.hosts, cluster.placements.values(), cluster.loads)
     after = NodeLoads(cluster.hosts, placements.values(), cluster.loads)
-    stored_before = _stored(cluster, cluster.placements)
-    stored = _stored(cluster, placements)
+    stored_before = _stored_weights(cluster, cluster.placements)
+    stored = _stored_weights(cluster, placements)
     share = (1 + THRESHOLD) * stored.total() / len(after.by_node)
 
     for group, new in placed.items():

@@ -66,7 +66,7 @@ class ShardGroups:
         self._node = node
         self._store = store
         self._cluster = cluster
-        #: The groups that this process need not found any more, each with its `additions`.
+        #: The groups that this process no longer needs to found, each with its `additions`.
         self._considered: set[tuple[int, int]] = set()
         #: The homes that this node has chosen lately, each with its expiry.
         self._reserved: dict[int, float] = {}
@@ -82,7 +82,7 @@ class ShardGroups:
             request = change.target
             if request.joinable:
                 await self._store.refresh()
-                request = colocation.join_split(request, self._unfit(request))
+                request = colocation.join_split(request, self._unfit_sets(request))
             first_set, copies = await self.place(request)
             return replace(change, target=replace(request, copies=copies), first_set=first_set)
         return change
@@ -133,12 +133,14 @@ class ShardGroups:
         for _ in range(ALLOCATE_TRIES):
             await store.refresh()
             hosts = self._cluster.hosts()
-            sets = colocation.choose(self._with_reserved(request), self._unfit(request))
+            sets = colocation.choose(self._with_reserved(request), self._unfit_sets(request))
             if sets.stop <= store.end:
                 if request.colocate_with == "home":
                     self._reserved[sets.start] = trio.current_time() + RESERVED_S
                 return sets
-            placed = self._founded(range(store.end + 1, sets.stop + 1), request.copies, hosts)
+            placed = self._new_placements(
+                range(store.end + 1, sets.stop + 1), request.copies, hosts
+            )
             await self._append(placed, hosts)
         raise Conflict(_CONTENDED)
 
@@ -155,7 +157,7 @@ class ShardGroups:
         with suppress(Conflict, UnknownOutcome):
             await self._node.write_rows(SYSTEM_GROUP, rows)
 
-    def _unfit(self, request: ShardRequest) -> set[int]:
+    def _unfit_sets(self, request: ShardRequest) -> set[int]:
         hosts = self._cluster.hosts()
         shards = (placement for placement in self._store.placements.values() if placement.is_shard)
         return {shard.group - 1 for shard in shards if not _fits(shard, request.copies, hosts)}
@@ -167,7 +169,7 @@ class ShardGroups:
         self._reserved = {first_set: end for first_set, end in self._reserved.items() if now < end}
         return replace(request, homes=(*request.homes, *self._reserved.keys() - set(request.homes)))
 
-    def _founded(self, groups: range, copies: int, hosts: Hosts) -> list[Placement]:
+    def _new_placements(self, groups: range, copies: int, hosts: Hosts) -> list[Placement]:
         existing, policy = list(self._store.placements.values()), self._store.state.policy
         placed = planner.found(groups, copies, hosts, existing, policy)
         if not placed:
@@ -179,7 +181,7 @@ class ShardGroups:
 
         The core never creates a replica twice, so a group that has moved away stays away.
         """
-        node, own, errors = self._node, set[int](), list[PhantomError]()
+        node, to_lead, errors = self._node, set[int](), list[PhantomError]()
         eligible = {host.id for host in self._cluster.hosts().values() if host.can_lead}
 
         async def found(placement: Placement) -> None:
@@ -191,7 +193,7 @@ class ShardGroups:
                 errors.append(error)
                 return
             if is_new and preferred_leader(placement, eligible) == node.id:
-                own.add(group)
+                to_lead.add(group)
             self._considered.add((group, additions))
 
         shards = (placement for placement in self._store.placements.values() if placement.is_shard)
@@ -202,14 +204,14 @@ class ShardGroups:
             async with trio.open_nursery() as nursery:
                 for placement in missing[at : at + FOUNDED_AT_ONCE]:
                     nursery.start_soon(found, placement)
-        await self._campaign(own)
+        await self._campaign(to_lead)
         if errors:
             raise errors[0]
 
-    async def _campaign(self, own: set[int]) -> None:
+    async def _campaign(self, to_lead: set[int]) -> None:
         pause_s = CAMPAIGN_AGAIN_S
         with trio.move_on_after(CAMPAIGN_S):
-            while own and (waiting := sorted(own - self._cluster.leaders().keys())):
+            while to_lead and (waiting := sorted(to_lead - self._cluster.leaders().keys())):
                 self._node.campaign(waiting)
                 await trio.sleep(pause_s)
                 pause_s *= 1.5

@@ -67,11 +67,11 @@ class Job:
 
     def moves(self, state: Progress) -> dict[int, list[Move]]:
         """Return the moves in one state, by group."""
-        found: dict[int, list[Move]] = {}
+        by_group: dict[int, list[Move]] = {}
         for task in self.tasks:
             if task.state is state:
-                found.setdefault(task.move.group, []).append(task.move)
-        return found
+                by_group.setdefault(task.move.group, []).append(task.move)
+        return by_group
 
     def marked(self, groups: Sequence[int], old: Progress, new: Progress) -> Job:
         """Return the job with the moves of `groups` changed from one state to another."""
@@ -101,7 +101,8 @@ class Rebalancing:
     #: The nodes whose drains are under way, each with whether it is then removed.
     leaving: Mapping[int, bool] = field(default_factory=dict)
     policy: Policy = DEFAULT_POLICY
-    #: The groups that an operator has moved since the last `rebalance start`. Load moves none.
+    #: The groups that an operator has moved since the last `rebalance start`. Balancing by load
+    #: moves none of them.
     pinned: frozenset[int] = frozenset()
 
     @property
@@ -138,7 +139,7 @@ class ClusterState:
         return plan(self.hosts, placements, self.sizes, rules, self.policy, loads=self.loads)
 
     def needed(self) -> list[Placement]:
-        """Return the placements, but for groups that no table uses and that have no quorum."""
+        """Return the placements, except for groups that no table uses and that have no quorum."""
         return [
             placement
             for placement in self.placements.values()
@@ -161,7 +162,7 @@ class ClusterState:
         voters = [
             actual.voters if actual else set(placement.voters) for actual in self.reports(placement)
         ]
-        return all(2 * len(voter & reachable) > len(voter) for voter in voters)
+        return all(2 * len(voter_set & reachable) > len(voter_set) for voter_set in voters)
 
 
 def basis(hosts: Hosts, excused: frozenset[int]) -> str:
@@ -197,12 +198,12 @@ def cancel(job: Job, cluster: ClusterState) -> tuple[Job, list[Placement]]:
 
     A group whose new copy votes already is left to finish, since its old copy may be gone.
     """
-    late = [
+    past_cancelling = [
         group
         for group, old in job.previous.items()
         if any(actual and actual.voters != set(old.voters) for actual in cluster.reports(old))
     ]
-    job = job.marked(late, Progress.RUNNING, Progress.FINISHED)
+    job = job.marked(past_cancelling, Progress.RUNNING, Progress.FINISHED)
     restored = list(job.previous.values())
     groups = [task.move.group for task in job.tasks]
     for state in (Progress.RUNNING, Progress.SCHEDULED):

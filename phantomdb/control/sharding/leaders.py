@@ -119,7 +119,7 @@ class LeaderBalancer:
         if moves and node.stats()["open_intents"]:
             moves = {}  # A large transaction is open, and would have to start over.
         targets = {group: target for target, groups in moves.items() for group in groups}
-        # Spreading is not worth the sessions that would lose their advisory locks in a home.
+        # Spreading leaders is not worth ending the sessions that hold advisory locks in a home.
         targets = {
             moving: to
             for moving, to in targets.items()

@@ -88,7 +88,8 @@ class Placement:
     founders: tuple[int, ...]
     #: The first of the groups that were allocated together. Each family is spread evenly.
     family: int
-    #: For a group that was founded again: the additions at which its replica ids began.
+    #: For a group that was founded again: the count of replica additions from which its new replica
+    #: ids begin.
     additions: int = 0
     #: The timestamp at which its rows were given up; 0 if they never were.
     emptied_at: int = 0

@@ -17,7 +17,7 @@ from phantomdb.control.sharding.load import Load, NodeLoads
 from phantomdb.control.sharding.placement import Condition, Host, Hosts, Placement, has_quorum
 from phantomdb.control.sharding.policy import DEFAULT_POLICY, Policy, members
 
-#: Each copy weighs this much beyond its size, so small shards are spread by their number.
+#: Each copy's weight is its size plus this much, so small shards are spread by their number.
 BASE_BYTES = 64 << 20
 #: Balancing begins once a node is this far from the mean, and ends at half the distance.
 THRESHOLD = 0.1
@@ -89,20 +89,20 @@ def plan(
     this node's, so only drains and removals are planned.
     """
     board = _Board(hosts, placements, sizes, policy, loads or {})
-    listed = [host.id for host in hosts.values() if host.condition is not Condition.REMOVED]
-    is_calm = has_quorum(listed, hosts)
+    member_ids = [host.id for host in hosts.values() if host.condition is not Condition.REMOVED]
+    is_majority_reachable = has_quorum(member_ids, hosts)
     movable = [placement.group for placement in placements if has_quorum(placement.voters, hosts)]
-    for group in movable if is_calm else ():
+    for group in movable if is_majority_reachable else ():
         _restore(board, group)
     for group in movable:
         _evacuate(board, group)
-    for group in movable if is_calm else ():
+    for group in movable if is_majority_reachable else ():
         _drop_surplus(board, group)
         # Without a policy, spreading is part of balancing, so it does not undo an operator's moves.
         is_balanced = rules.balances and (rules.groups is None or group in rules.groups)
         if is_balanced or not policy.ignores_location:
             _spread(board, group)
-    if not (is_calm and rules.balances):
+    if not (is_majority_reachable and rules.balances):
         return board.moves()
     groups = [group for group in board.shards if rules.groups is None or group in rules.groups]
     _balance_copies(board, groups, rules)
@@ -139,14 +139,14 @@ def found(
         for _ in range(min(count, len(order))):
             chosen |= {board.least_crowded(chosen, order)[0]}
         placed = Placement.founded(group, [*chosen, *spare], groups.start, copies)
-        # Unfit nodes count too: `leaders.py` finds stand-ins until they are fit again.
+        # Unfit nodes count too: `leaders.py` finds other leaders until they are fit again.
         board.put(replace(placed, leader=board.by_leaderships(placed)[0]))
     _balance_leaders(board, groups)
     return [board.placements[group] for group in groups]
 
 
 class _Board:
-    """The placements as planned so far, with each node's load."""
+    """A draft of the plan: the placements so far, with each node's load."""
 
     def __init__(
         self,
@@ -159,7 +159,8 @@ class _Board:
         self.hosts = hosts
         self.policy = policy
         self.preferred = {host.id for host in hosts.values() if policy.is_preferred(host)}
-        #: For each node, one node with the same location. The policy cannot tell those apart.
+        #: For each node, one representative node with the same region and zone. The policy cannot
+        #: tell such nodes apart.
         self.place: dict[int, int] = {}
         firsts: dict[tuple[str, str], int] = {}
         for host in hosts.values():
@@ -181,11 +182,11 @@ class _Board:
         #: By group, in the order of planning: why each node gains or loses its copy.
         self._reasons: dict[int, dict[int, str]] = {}
         #: The groups by family and by size, in units of `BASE_BYTES`.
-        self._alike: dict[tuple[int, int], set[int]] = {}
+        self._by_family_and_size: dict[tuple[int, int], set[int]] = {}
         for placement in placements:
             self.put(placement)
             kind = placement.family, sizes.get(placement.group, 0) // BASE_BYTES
-            self._alike.setdefault(kind, set()).add(placement.group)
+            self._by_family_and_size.setdefault(kind, set()).add(placement.group)
 
     def weight(self, group: int) -> int:
         return BASE_BYTES + self._sizes.get(group, 0)
@@ -253,8 +254,8 @@ class _Board:
             family, units = kind
             return self.held[family, target] - self.held[family, source], -units
 
-        for kind in sorted(self._alike, key=rank):
-            for group in sorted(self._alike[kind] & groups):
+        for kind in sorted(self._by_family_and_size, key=rank):
+            for group in sorted(self._by_family_and_size[kind] & groups):
                 if self.weight(group) <= weight_max and self._may_move(group, source, target):
                     return group
         return 0
@@ -413,11 +414,11 @@ def _balance_copies(board: _Board, groups: Sequence[int], rules: Rules) -> None:
     begins_at = rules.threshold / 2 if rules.is_under_way else rules.threshold
     if all(abs(amount - mean) <= begins_at * mean for amount in load.values()):
         return
-    first = dict(load)
+    initial_load = dict(load)
     for group, source, target in _copy_moves(board, load, movable, mean, rules.threshold / 2):
-        node = max(source, target, key=lambda node: abs(first[node] - mean))
-        share = abs(first[node] / mean - 1)
-        side = "above" if first[node] > mean else "below"
+        node = max(source, target, key=lambda node: abs(initial_load[node] - mean))
+        share = abs(initial_load[node] / mean - 1)
+        side = "above" if initial_load[node] > mean else "below"
         reason = f"{board.hosts[node].name} is {share:.0%} {side} the mean"
         board.shift(group, source, target, reason)
         movable[source].remove(group)
@@ -427,7 +428,11 @@ def _balance_copies(board: _Board, groups: Sequence[int], rules: Rules) -> None:
 
 
 def _copy_moves(
-    board: _Board, load: dict[int, int], movable: dict[int, set[int]], mean: float, margin: float
+    board: _Board,
+    load: dict[int, int],
+    movable: dict[int, set[int]],
+    mean: float,
+    margin: float,
 ) -> Iterator[tuple[int, int, int]]:
     """Yield the group, source and target of the most useful move, while any is needed."""
     place = board.place
@@ -443,8 +448,10 @@ def _copy_moves(
                 )
                 if is_even or (source, place[target]) in blocked:
                     continue
-                most = (load[source] - load[target]) * _GAP_SHARE
-                if group := board.choose(movable[source] - movable[target], source, target, most):
+                weight_max = (load[source] - load[target]) * _GAP_SHARE
+                if group := board.choose(
+                    movable[source] - movable[target], source, target, weight_max
+                ):
                     return group, source, target
                 if place[source] != place[target]:
                     blocked.add((source, place[target]))

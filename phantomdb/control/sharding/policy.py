@@ -67,12 +67,15 @@ class Policy:
 
     def crowding(self, nodes: Iterable[int], hosts: Hosts) -> tuple[int, ...]:
         """Rank a group's nodes. Lower is better, and all sets of unlabelled nodes rank alike."""
-        held = [hosts[node] for node in nodes]
-        first, second = _pairs(host.region for host in held), _pairs(host.zone for host in held)
+        group_hosts = [hosts[node] for node in nodes]
+        first, second = (
+            _pairs(host.region for host in group_hosts),
+            _pairs(host.zone for host in group_hosts),
+        )
         if self.survive is Survive.ZONE:
             first, second = second, first
-        unlabelled = sum(not self.domain(host) for host in held) if self.needs_labels else 0
-        return unlabelled, first, not any(map(self.is_preferred, held)), second
+        unlabelled = sum(not self.domain(host) for host in group_hosts) if self.needs_labels else 0
+        return unlabelled, first, not any(map(self.is_preferred, group_hosts)), second
 
     def survives(self, voters: Collection[int], hosts: Hosts) -> bool:
         """Whether a group keeps a quorum after the failure that it must survive."""
@@ -92,27 +95,27 @@ class Policy:
 
     def obstacles(self, hosts: Hosts) -> list[str]:
         """Return why the members cannot meet the policy, even if all of them are running."""
-        staying, found = members(hosts), []
+        staying, reasons = members(hosts), []
         if self.survive is Survive.TWO_NODES and len(staying) < COPIES_MAX:
-            found.append(f"surviving the loss of two nodes takes five nodes, not {len(staying)}")
+            reasons.append(f"surviving the loss of two nodes takes five nodes, not {len(staying)}")
         if self.needs_labels:
             if unlabelled := [host.name for host in staying if not self.domain(host)]:
-                found.append(f"the label {self.survive} is missing on {', '.join(unlabelled)}")
+                reasons.append(f"the label {self.survive} is missing on {', '.join(unlabelled)}")
             domains = sorted(filter(None, {self.domain(host) for host in staying}))
             if len(domains) < DOMAINS_MIN:
                 listed = f" ({', '.join(domains)})" if domains else ""
-                found.append(
+                reasons.append(
                     f"surviving the loss of a {self.survive} takes nodes in {DOMAINS_MIN} "
                     f"{self.survive}s, not {len(domains)}{listed}"
                 )
         preferred = [host for host in staying if self.is_preferred(host)]
         if self.prefer and not preferred:
-            found.append(f"no node has the label region={self.prefer}")
+            reasons.append(f"no node has the label region={self.prefer}")
         elif self.prefer and not any(host.may_lead for host in preferred):
-            found.append(f"all nodes in {self.prefer} are tagged nofailover")
+            reasons.append(f"all nodes in {self.prefer} are tagged nofailover")
         elif self.prefer and len(preferred) < len(staying) == _PAIR:
-            found.append("in a cluster of two nodes only one votes, so leaders cannot move")
-        return found
+            reasons.append("in a cluster of two nodes only one votes, so leaders cannot move")
+        return reasons
 
 
 #: The policy of a cluster that has set none.
@@ -129,7 +132,7 @@ def members(hosts: Hosts) -> list[Host]:
 
 
 def catalog_copies(used: Iterable[Placement], hosts: Hosts) -> int:
-    """Return the voters that groups 1 and 2 need to last as long as the best of the `used` shards.
+    """Return how many voters groups 1 and 2 need to survive as many failures as any `used` shard.
 
     More would slow down local commits for nothing, and four survive no more than three.
     """
@@ -144,5 +147,5 @@ def spare_voters(voters: Collection[int], working: Collection[int]) -> int:
 
 def _pairs(labels: Iterable[str]) -> int:
     """Count the pairs of nodes that share a label's value."""
-    known = [label for label in labels if label]
-    return (sum(map(known.count, known)) - len(known)) // 2
+    values = [label for label in labels if label]
+    return (sum(map(values.count, values)) - len(values)) // 2

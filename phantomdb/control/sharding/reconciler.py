@@ -54,33 +54,33 @@ class Reconciler:
     async def step(self) -> bool:
         """Return whether some group is still changing. Raises as `Node.read_rows` does."""
         await self._node.look()
-        differing = self._differing()
+        differing = self._differing_groups()
         self._transfers.keep_only({group.id for group, _ in differing})
         due = {(group.id, *step) for group, step in differing if step}
         self._refusals = {key: trouble for key, trouble in self._refusals.items() if key in due}
         if due:
             await self._store.refresh()
-            for group, step in self._differing():
+            for group, step in self._differing_groups():
                 if step is not None and group.can_change:
-                    await self._take(group, *step)
+                    await self._take_step(group, *step)
         return bool(differing)
 
-    def _differing(self) -> list[tuple[GroupStatus, tuple[Action, int] | None]]:
-        hosts, found = self._hosts(), []
+    def _differing_groups(self) -> list[tuple[GroupStatus, tuple[Action, int] | None]]:
+        hosts, differing = self._hosts(), []
         job = self._store.state.running
         damage = self._damage()
         for group in self._node.status():
-            if group.leader != self._node.id or not (wanted := self._wanted(group, hosts)):
+            if group.leader != self._node.id or not (wanted := self._wanted_members(group, hosts)):
                 continue
             actual = actual_of(group)
             may_vote = group.id not in self.withheld
             wanted = with_stand_in(group.id, wanted, actual, hosts, damage, may_vote=may_vote)
             step = next_step(wanted, actual)
             if step or wanted.voters != actual.voters or (job and group.id in job.previous):
-                found.append((group, step))
-        return found
+                differing.append((group, step))
+        return differing
 
-    def _wanted(self, group: GroupStatus, hosts: Hosts) -> TargetMembers | None:
+    def _wanted_members(self, group: GroupStatus, hosts: Hosts) -> TargetMembers | None:
         placement = self._store.placements.get(group.id if group.id > ROWS_GROUP else SYSTEM_GROUP)
         if placement is None:
             return None
@@ -95,7 +95,7 @@ class Reconciler:
         is_due = job is not None and group.id in job.previous and leader.can_lead
         return TargetMembers(voters, frozenset(placement.learners), leader.id if is_due else 0)
 
-    async def _take(self, group: GroupStatus, action: Action, node: int) -> None:
+    async def _take_step(self, group: GroupStatus, action: Action, node: int) -> None:
         if action is Action.TRANSFER:
             await self._transfer(group.id, node)
             return

@@ -21,7 +21,7 @@ _COPY_GAIN_MIN = 0.02
 
 
 class HotNodes:
-    """Tells which nodes have stayed hot for long enough, or which homes away from their clients."""
+    """Tracks which nodes have stayed hot for long enough, or which homes have stayed remote."""
 
     def __init__(self, after_s: float) -> None:
         self._after_s = after_s
@@ -36,13 +36,13 @@ class HotNodes:
 def relieve(cluster: ClusterState, due: Collection[int], pinned: Collection[int]) -> list[Move]:
     """Return the moves that take load from the nodes `due`. The `pinned` groups stay."""
     loads = NodeLoads(cluster.hosts, cluster.placements.values(), cluster.loads)
-    first = dict(loads.by_node)
+    initial_loads = dict(loads.by_node)
     movable = {
         placement.group: placement
         for placement in cluster.placements.values()
         if placement.is_shard and loads.is_busy(placement.group) and placement.group not in pinned
         if not cluster.loads[placement.group].has_locks
-        if placement.nodes <= first.keys()
+        if placement.nodes <= initial_loads.keys()
         and placement.leader == cluster.loads[placement.group].leader
     }
 
@@ -54,7 +54,7 @@ def relieve(cluster: ClusterState, due: Collection[int], pinned: Collection[int]
             break
         old = movable.pop(new.group)
         loads.change(old, new)
-        excess = first[source] / loads.mean - 1
+        excess = initial_loads[source] / loads.mean - 1
         reason = f"the load of {cluster.hosts[source].name} is {excess:.0%} above the mean"
         size_bytes = cluster.sizes.get(old.group, 0)
         moves += [
@@ -64,7 +64,9 @@ def relieve(cluster: ClusterState, due: Collection[int], pinned: Collection[int]
         if new.leader != old.leader:
             moves.append(Move(old.group, MoveKind.LEAD, source, new.leader, reason))
 
-    is_worth_it = moves and max(loads.by_node.values()) <= (1 - GAIN_MIN) * max(first.values())
+    is_worth_it = moves and max(loads.by_node.values()) <= (1 - GAIN_MIN) * max(
+        initial_loads.values()
+    )
     return moves if is_worth_it else []
 
 
@@ -72,26 +74,30 @@ def _best_change(
     cluster: ClusterState, loads: NodeLoads, movable: dict[int, Placement], source: int
 ) -> Placement | None:
     """Return the new placement after which the busier of its two nodes has the least load."""
-    now = loads.by_node[source]
+    source_load = loads.by_node[source]
 
     def peak(new: Placement) -> float:
-        return max(loads.after(movable[new.group], new).values(), default=now)
+        return max(loads.after(movable[new.group], new).values(), default=source_load)
 
-    own = [placement for placement in movable.values() if source in placement.nodes]
+    source_placements = [placement for placement in movable.values() if source in placement.nodes]
     # Of two equal changes, the one of the lighter group disturbs fewer clients.
-    own.sort(key=lambda placement: cluster.loads[placement.group].of_leader)
+    source_placements.sort(key=lambda placement: cluster.loads[placement.group].of_leader)
     transfers = (
         replace(placement, leader=node)
-        for placement in own
+        for placement in source_placements
         if placement.leader == source
         for node in placement.voters
         if may_take_over(cluster, source, node)
     )
     targets = sorted(loads.by_node, key=loads.by_node.__getitem__)
     copies = filter(
-        None, (next(_copy_moves(cluster, placement, source, targets), None) for placement in own)
+        None,
+        (
+            next(_copy_moves(cluster, placement, source, targets), None)
+            for placement in source_placements
+        ),
     )
-    for changes, bound in ((transfers, now), (copies, (1 - _COPY_GAIN_MIN) * now)):
+    for changes, bound in ((transfers, source_load), (copies, (1 - _COPY_GAIN_MIN) * source_load)):
         best = min(changes, key=peak, default=None)
         if best and peak(best) < bound:
             return best

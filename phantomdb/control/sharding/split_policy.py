@@ -69,7 +69,7 @@ def families_of(
 ) -> list[Family]:
     """Group the tables that can gain a shard.
 
-    `tables` come after their databases, and `sizes` are by OID and group.
+    `tables` pairs each database's name with a table, and `sizes` are by OID and group.
     """
     colocations: dict[tuple[str, Sharding, frozenset[int]], list[Table]] = defaultdict(list)
     for database, table in tables:
@@ -91,13 +91,13 @@ def families_of(
 def large_shards(families: Iterable[Family], limit_bytes: int) -> list[Proposal]:
     """Return the shards over a size that halving would shrink, the largest first."""
     reason = f"it has over {limit_bytes:,} bytes"
-    found = [
+    proposals = [
         Proposal(family, shard, shard.bits[len(shard.bits) // 2], reason)
         for family in families
         for shard, size_bytes in family.sizes.items()
         if size_bytes > limit_bytes and _is_divisible(shard, family.sharding, family.sizes)
     ]
-    return sorted(found, key=lambda proposal: -proposal.size_bytes)
+    return sorted(proposals, key=lambda proposal: -proposal.size_bytes)
 
 
 def _is_divisible(shard: Shard, sharding: Sharding, sizes: Mapping[Shard, int]) -> bool:
@@ -131,10 +131,13 @@ def unplaceable_groups(
 
 
 def hot_shards(families: Iterable[Family], group: int, samples: Collection[int]) -> list[Proposal]:
-    """Return the shards of a group whose sampled requests a point divides. One tenant's do not."""
+    """Return the shards of a group whose sampled requests a split point can divide.
+
+    The requests of a single tenant cannot be divided.
+    """
     if len(samples) < _SAMPLES_MIN:
         return []
-    sampled, found = [divmod(sample, HASH_BITS_END) for sample in samples], []
+    sampled, proposals = [divmod(sample, HASH_BITS_END) for sample in samples], []
     for family in families:
         for shard in (shard for shard in family.sizes if shard.group == group):
             oids = {table.oid for table in family.tables}
@@ -144,5 +147,5 @@ def hot_shards(families: Iterable[Family], group: int, samples: Collection[int])
             sides = ((min(count, len(used) - count), point) for point, count in below.items())
             smaller, point = max(sides, default=(0, 0))
             if smaller >= _CHILD_SHARE_MIN * len(samples):
-                found.append(Proposal(family, shard, point, "it is too busy for any one node"))
-    return found
+                proposals.append(Proposal(family, shard, point, "it is too busy for any one node"))
+    return proposals

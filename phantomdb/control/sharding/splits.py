@@ -46,7 +46,7 @@ def place_children(
 
 
 def _child(parent: Placement, group: int, leader: int, hosts: Hosts) -> Placement:
-    """Place a child like its parent. A `leader` without a copy takes that of the parent's."""
+    """Place a child like its parent. A `leader` without a copy takes over the parent leader's."""
     nodes = {node for node in parent.nodes if hosts[node].condition is not Condition.REMOVED}
     if leader and leader not in nodes:
         nodes = nodes - {parent.leader} | {leader}

@@ -4,9 +4,9 @@
     PLACEMENTS   [group]      `Placement.to_wire`
     REBALANCING  [0]          the job, the state of automatic rebalancing, and the policy
 
-Every write includes the last row, conditional on its version. So a writer whose copy is stale
-changes nothing. A group without a placement row belongs on the cluster's founders, as all groups of
-older releases do.
+Every write includes the `REBALANCING` row, conditional on its version. So a writer whose copy is
+stale changes nothing. A group without a placement row belongs on the cluster's founders, as all
+groups of older releases do.
 """
 
 from collections.abc import Callable, Sequence

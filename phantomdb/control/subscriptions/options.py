@@ -31,7 +31,7 @@ _CHOICES = {
 }
 #: The options of ALTER SUBSCRIPTION .. SET, and of CREATE SUBSCRIPTION.
 SETTABLE = ("slot_name", *_CHOICES, *_FIXED)
-OF_CREATE = ("connect", "enabled", "create_slot", "copy_data", *SETTABLE)
+CREATE_OPTIONS = ("connect", "enabled", "create_slot", "copy_data", *SETTABLE)
 
 
 def word_of(node: Fields) -> str:

@@ -30,7 +30,13 @@ from phantomdb.control.catalog.decisions import (
 )
 from phantomdb.control.catalog.roles.changes import Denied
 from phantomdb.control.catalog.statements.syntax import RoleSpecType
-from phantomdb.control.subscriptions.options import OF_CREATE, SETTABLE, Fields, Options, word_of
+from phantomdb.control.subscriptions.options import (
+    CREATE_OPTIONS,
+    SETTABLE,
+    Fields,
+    Options,
+    word_of,
+)
 from phantomdb.control.subscriptions.positions import Positions
 from phantomdb.control.subscriptions.store import Store, Stored
 from phantomdb.core.sql import SqlSession
@@ -101,12 +107,12 @@ class Statement:
         return Positions(self.db)
 
     async def _find(self, name: str) -> Stored | None:
-        own = (
+        in_database = (
             stored
             for stored in await self.store.read()
             if stored.subscription.database == self.database
         )
-        return next((stored for stored in own if stored.subscription.name == name), None)
+        return next((stored for stored in in_database if stored.subscription.name == name), None)
 
     async def _check_unused(self, name: str) -> None:
         if await self._find(name):
@@ -132,11 +138,11 @@ class Statement:
             changed, shown_conninfo=cast("str", await self.ask("show_conninfo", changed))
         )
 
-    async def _published(self, subscription: Subscription) -> list[int]:
+    async def _published_tables(self, subscription: Subscription) -> list[int]:
         names = cast("list[list[str]]", await self.ask("list_tables", subscription))
         return await self._positions.resolve(names)
 
-    async def _defined(self, node: Fields, options: Options) -> Subscription:
+    async def _new_definition(self, node: Fields, options: Options) -> Subscription:
         """Return a new definition, which is disabled."""
         name = node["subname"]
         if not options.is_on("connect"):
@@ -165,10 +171,10 @@ class Statement:
 
     async def _create(self, node: Fields) -> None:
         # Check all that can be checked before anything is stored.
-        options = Options(node["options"], OF_CREATE)
-        new = await self._defined(node, options)
+        options = Options(node["options"], CREATE_OPTIONS)
+        new = await self._new_definition(node, options)
         copies = options.is_on("copy_data")
-        tables = await self._published(new) if options.is_on("connect") else []
+        tables = await self._published_tables(new) if options.is_on("connect") else []
         if options.is_on("create_slot") and await self.ask("has_slot", new):
             raise DuplicateObject(
                 f'replication slot "{new.slot}" already exists on the publisher',
@@ -218,17 +224,21 @@ class Statement:
             case _Alter.ENABLED:
                 return replace(old, is_enabled=False)
             case _Alter.SKIP:
-                return await self._skipping(old, Options(node["options"], ["lsn"]).words["lsn"])
+                return await self._with_skip_lsn(
+                    old, Options(node["options"], ["lsn"]).words["lsn"]
+                )
 
         known = ["copy_data"] if kind is _Alter.REFRESH else ["copy_data", "refresh"]
         options = Options(node["options"], known)
         new = replace(old, publications=_changed_publications(old, kind, _publications(node)))
         copies = options.is_on("copy_data")
         if options.is_on("refresh"):
-            await self._positions.set_tables(new.oid, await self._published(new), copies=copies)
+            await self._positions.set_tables(
+                new.oid, await self._published_tables(new), copies=copies
+            )
         return new
 
-    async def _skipping(self, old: Subscription, word: str) -> Subscription:
+    async def _with_skip_lsn(self, old: Subscription, word: str) -> Subscription:
         if word == "none":
             return replace(old, skip_lsn=0)
         lsn = parse_lsn(word)

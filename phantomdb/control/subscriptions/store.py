@@ -76,7 +76,10 @@ def _encode(value: Subscription | Report) -> bytes:
 
 
 class Store:
-    """Reads and writes those rows. Its methods raise as `Node.read_rows` and `write_rows` do."""
+    """Reads and writes the rows of subscriptions.
+
+    Its methods raise as `Node.read_rows` and `write_rows` do.
+    """
 
     def __init__(self, node: Node) -> None:
         self._node = node

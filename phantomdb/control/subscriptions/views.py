@@ -36,7 +36,7 @@ async def view_rows(
         subscription = stored.subscription
         is_local = subscription.database == database
         reported_lsn = stored.report.progress.applied_lsn
-        shown = _Shown(
+        shown = _SubscriptionView(
             stored,
             now_s,
             applied.get(subscription.oid, 0) if is_local else reported_lsn,
@@ -59,7 +59,7 @@ def _time(unix_s: float) -> str | None:
 
 
 @dataclass(frozen=True, slots=True)
-class _Shown:
+class _SubscriptionView:
     """One subscription, as one role sees it."""
 
     stored: Stored
@@ -75,30 +75,41 @@ class _Shown:
         return reported if self.stored.state(self.now_s) == reported.state else Progress()
 
     def definition(self, owner: int) -> list[object]:
-        it = self.stored.subscription
-        escaped = (name.replace("\\", "\\\\").replace('"', '\\"') for name in it.publications)
+        subscription = self.stored.subscription
+        escaped = (
+            name.replace("\\", "\\\\").replace('"', '\\"') for name in subscription.publications
+        )
         columns = {
-            "oid": it.oid,
-            "subdbid": it.database,
-            "subskiplsn": format_lsn(it.skip_lsn if it.skip_lsn >= self.applied_lsn else 0),
-            "subname": it.name,
+            "oid": subscription.oid,
+            "subdbid": subscription.database,
+            "subskiplsn": format_lsn(
+                subscription.skip_lsn if subscription.skip_lsn >= self.applied_lsn else 0
+            ),
+            "subname": subscription.name,
             "subowner": owner,
-            "subenabled": it.is_enabled,
+            "subenabled": subscription.is_enabled,
             "subbinary": False,
             "substream": False,
             "subtwophasestate": "d",
             "subdisableonerr": True,
-            "subconninfo": it.shown_conninfo if self.is_superuser else "",
-            "subslotname": it.slot,
-            "subsynccommit": it.synchronous_commit,
+            "subconninfo": subscription.shown_conninfo if self.is_superuser else "",
+            "subslotname": subscription.slot,
+            "subsynccommit": subscription.synchronous_commit,
             "subpublications": '{"' + '","'.join(escaped) + '"}',
         }
         return ["pg_subscription", *columns.values()]
 
     def statistics(self) -> Iterator[list[object]]:
-        it = self.stored.subscription
+        subscription = self.stored.subscription
         progress = self.progress
-        yield ["pg_stat_subscription_stats", it.oid, it.name, it.apply_errors, it.copy_errors, None]
+        yield [
+            "pg_stat_subscription_stats",
+            subscription.oid,
+            subscription.name,
+            subscription.apply_errors,
+            subscription.copy_errors,
+            None,
+        ]
         columns = {
             "pid": progress.pid if progress.state in ("copying", "streaming") else None,
             "relid": progress.copying_table or None,
@@ -108,7 +119,7 @@ class _Shown:
             "latest_end_lsn": _lsn(progress.applied_lsn),
             "latest_end_time": _time(progress.confirmed_at),
         }
-        yield ["pg_stat_subscription", it.oid, it.name, *columns.values()]
+        yield ["pg_stat_subscription", subscription.oid, subscription.name, *columns.values()]
 
     def relations(self) -> Iterator[list[object]]:
         copying = self.progress.copying_table

@@ -67,9 +67,9 @@ class CommitState:
     is_strict: bool
     #: The participants with a request in flight.
     waiting: frozenset[int] = frozenset()
-    #: Those that are known to have prepared.
+    #: The participants that are known to have prepared.
     voted: frozenset[int] = frozenset()
-    #: Those that hold no prepared part and never will.
+    #: The participants that hold no prepared part and never will.
     finished: frozenset[int] = frozenset()
     is_committed: bool = False
     has_veto: bool = False

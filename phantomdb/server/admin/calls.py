@@ -11,7 +11,7 @@ from phantomdb.base.errors import UsageError
 from phantomdb.base.world import Random
 from phantomdb.control.catalog.keys import AUDIT
 from phantomdb.control.cluster.activity.sessions import Sessions
-from phantomdb.control.cluster.availability.configuration import Configured
+from phantomdb.control.cluster.availability.configuration import CachedConfiguration
 from phantomdb.control.cluster.availability.switchover import Switcher
 from phantomdb.control.cluster.journal import Journal
 from phantomdb.control.cluster.trends import Trends
@@ -50,7 +50,7 @@ class Services:
     """The node's services that route handlers use."""
 
     node: Node
-    configured: Configured
+    configured: CachedConfiguration
     switcher: Switcher
     process: Process
     random: Random

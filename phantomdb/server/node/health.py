@@ -11,7 +11,7 @@ from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.base.settings import Network
 from phantomdb.base.world import Address
 from phantomdb.control.cluster.availability.candidates import LAG_MS_MAX
-from phantomdb.control.cluster.availability.configuration import Configured
+from phantomdb.control.cluster.availability.configuration import CachedConfiguration
 from phantomdb.control.cluster.availability.roster import AWAY, MemberView, Roster
 from phantomdb.control.cluster.detours.service import ImpairedLink
 from phantomdb.control.cluster.disks import Disks
@@ -93,7 +93,7 @@ class NodeHealth:
         disks: Disks,
         *,
         roster: Roster,
-        configured: Configured,
+        configured: CachedConfiguration,
         network: Callable[[], Network],
     ) -> None:
         self._node = node

@@ -17,7 +17,7 @@ from phantomdb.control.cluster.activity.databases import DatabaseUsers
 from phantomdb.control.cluster.activity.sessions import Sessions
 from phantomdb.control.cluster.activity.statements import Statements
 from phantomdb.control.cluster.analyzer import Analyzer
-from phantomdb.control.cluster.availability.configuration import Configured
+from phantomdb.control.cluster.availability.configuration import CachedConfiguration
 from phantomdb.control.cluster.availability.event_history import EventHistory
 from phantomdb.control.cluster.availability.roster import Roster
 from phantomdb.control.cluster.availability.switchover import Switcher
@@ -123,7 +123,7 @@ class NodeServices:
         # Availability and sharding, which depend on the members' reports.
         first = _first_report(software, read_port, settings)
         roster = self.roster = Roster(node, disks, self.links, first)
-        self.configured = Configured(node)
+        self.configured = CachedConfiguration(node)
         self.switcher = Switcher(node, roster, self.configured)
         self.event_history = EventHistory(node, roster)
         survey = self._make_survey(settings)

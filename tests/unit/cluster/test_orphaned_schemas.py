@@ -9,7 +9,7 @@ import trio.testing
 
 from phantomdb.base.errors import NoLeader
 from phantomdb.control.cluster.availability.absences import Absences
-from phantomdb.control.cluster.orphaned_schemas import GIVEN_UP_S, OrphanedSchemas, is_left
+from phantomdb.control.cluster.orphaned_schemas import GIVEN_UP_S, OrphanedSchemas, should_drop
 from phantomdb.core.node import TemporarySchema
 
 
@@ -18,15 +18,15 @@ def schema(node: int, life: int, *, lives: bool = False) -> TemporarySchema:
 
 
 def test_a_node_drops_the_schemas_of_its_ended_sessions_of_any_incarnation() -> None:
-    assert is_left(schema(1, 4), 1, ())
-    assert is_left(schema(1, 3), 1, ())
-    assert not is_left(schema(1, 4, lives=True), 1, ())
+    assert should_drop(schema(1, 4), 1, ())
+    assert should_drop(schema(1, 3), 1, ())
+    assert not should_drop(schema(1, 4, lives=True), 1, ())
 
 
 def test_schemas_of_other_nodes_are_orphaned_once_those_are_given_up() -> None:
-    assert not is_left(schema(2, 4), 1, ())
-    assert not is_left(schema(2, 4), 1, {3})
-    assert is_left(schema(2, 4), 1, {2, 3})
+    assert not should_drop(schema(2, 4), 1, ())
+    assert not should_drop(schema(2, 4), 1, {3})
+    assert should_drop(schema(2, 4), 1, {2, 3})
 
 
 def test_an_absence_lasts_until_the_node_is_back() -> None:

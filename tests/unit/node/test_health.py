@@ -11,7 +11,7 @@ from kit.unit.status import a_group, a_report
 
 from phantomdb.base.settings import Network
 from phantomdb.base.world import Address
-from phantomdb.control.cluster.availability.configuration import Configured
+from phantomdb.control.cluster.availability.configuration import CachedConfiguration
 from phantomdb.control.cluster.availability.roster import SILENT_S, Roster
 from phantomdb.control.cluster.disks import Disks
 from phantomdb.control.cluster.formation import LocalIdentity
@@ -73,7 +73,7 @@ class HealthRig:
         self.reports = Reports(node, self.disks)
         links: Any = SimpleNamespace(connected={2})
         self.roster = Roster(node, self.disks, links, REPORT)
-        membership, configured = Membership(node, OWN), Configured(node)
+        membership, configured = Membership(node, OWN), CachedConfiguration(node)
         self.health = NodeHealth(
             node,
             membership,

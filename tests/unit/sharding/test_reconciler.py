@@ -28,7 +28,7 @@ async def test_a_lasting_refusal_is_logged_once(steps, count, caplog, autojump_c
     node = Mock(look=AsyncMock(), change_members=AsyncMock(side_effect=Refused("it lags")))
     reconciler = Reconciler(node, AsyncMock(), Mock(), Mock(), Mock())
     for step in steps:
-        reconciler._differing = Mock(return_value=[(Mock(id=3), step)])
+        reconciler._differing_groups = Mock(return_value=[(Mock(id=3), step)])
         await reconciler.step()
         await trio.sleep(1)
     line = "cannot change the members of group 3 (promote, node 4) yet: 55000: it lags"

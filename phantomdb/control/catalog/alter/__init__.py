@@ -119,7 +119,7 @@ class AlterTable:
     related: tuple[Table, ...] = ()
     foreign_keys: tuple[NewForeignKey, ...] = ()
     is_only: bool = False
-    #: Whether it is a step of another change.
+    #: Whether the statement is a step of another change.
     is_step: bool = False
 
     @property
@@ -144,16 +144,16 @@ class AlterTable:
         if before.name != name and kinds == {"rename"}:
             return RenameIndex(name, self.names[1], self.if_exists, self.existing).decide(numbers)
         if before.name != name and "set_owner" in kinds:
-            return self._index_with_owner(before, numbers)
+            return self._ignore_index_owner(before, numbers)
         if kinds & {"set_partition", "refresh"}:
-            return self._lone_action(before, iter(numbers))
+            return self._decide_lone_action(before, iter(numbers))
         # The table's own indexes may be dropped first, so the actions check those names.
         adds_keys = bool(kinds & {"add_index", "add_key", "use_index"})
         taken = [None if adds_keys and table == before else table for table in self.existing[1:]]
         check_names_free(self.names[1:], taken)
-        return self._applied(before, numbers)
+        return self._apply_actions(before, numbers)
 
-    def _lone_action(self, table: Table, unused: Iterator[int]) -> Decision:
+    def _decide_lone_action(self, table: Table, fresh_oids: Iterator[int]) -> Decision:
         """Decide ATTACH PARTITION, DETACH PARTITION or REFRESH, which the core has checked."""
         draft = Draft([*self.related, table])
         [action] = self.actions
@@ -161,8 +161,8 @@ class AlterTable:
             case {"keeps_rows": True}:
                 draft.put(table)  # The new version makes other refreshes wait.
             case {"is_populated": is_populated}:
-                emptied = replace(table, storage_id=next(unused), is_populated=is_populated)
-                draft.put(_with_new_entries(emptied, table.indexes, unused))
+                emptied = replace(table, storage_id=next(fresh_oids), is_populated=is_populated)
+                draft.put(_with_new_index_storage(emptied, table.indexes, fresh_oids))
             case {"child": oid, "bound": bound}:
                 child = next(other for other in self.related if other.oid == oid)
                 draft.set_partition(child, convert(bound, tuple[Any, ...]))
@@ -170,7 +170,7 @@ class AlterTable:
                     draft.put(partitions.with_concurrent_detach(parent, oid))
         return draft.decision()
 
-    def _index_with_owner(self, table: Table, numbers: Sequence[int]) -> Decision:
+    def _ignore_index_owner(self, table: Table, numbers: Sequence[int]) -> Decision:
         """Ignore OWNER TO with a warning, since an index belongs to the owner of its table."""
         owner = (table.access or Access(FIRST_ROLE)).owner
         others = tuple(action for action in self.actions if action.kind != "set_owner")
@@ -183,19 +183,19 @@ class AlterTable:
         hint = "Change the ownership of the index's table, instead."
         return replace(decision, notices=(Notice(WARNING, message, hint=hint),))
 
-    def _applied(self, before: Table, numbers: Sequence[int]) -> Decision:
+    def _apply_actions(self, before: Table, numbers: Sequence[int]) -> Decision:
         """Apply the actions in order."""
         draft = Draft([*self.related, before])
         notices: list[Notice] = []
-        unused, keys = iter(numbers), iter(self.foreign_keys)
+        fresh_oids, keys = iter(numbers), iter(self.foreign_keys)
         changed: dict[int, Descriptor | None] = {}
-        grouping: list[Table] = []
+        grouping_views: list[Table] = []
 
         # Each action sees the table as the previous one left it.
         for action in self.actions:
             kind, fields = action.kind, dict(action.fields)
             if kind == "key_is_used_by":
-                grouping = [table for table in self.related if table.oid in fields["views"]]
+                grouping_views = [table for table in self.related if table.oid in fields["views"]]
                 continue
             if kind == "invalidate":
                 draft.put(invalidated(draft.get(fields["table"]) or before, fields["key"]))
@@ -206,31 +206,39 @@ class AlterTable:
             # These fields concern other tables, so the action's function does not take them.
             cascades = fields.pop("cascades", False)
             fields.pop("fills_rows", None)
-            oids = {name: next(unused) for name in _NEW_OIDS.get(kind, ())}
-            now, notice, *others = call(_ACTIONS[kind], fields, table=table, keys=keys, **oids)
+            oids = {name: next(fresh_oids) for name in _NEW_OIDS.get(kind, ())}
+            altered, notice, *others = call(_ACTIONS[kind], fields, table=table, keys=keys, **oids)
             for other in others:
                 changed |= other
 
             if kind == "move_rows":
-                now = _with_new_entries(now, before.indexes, unused)
+                altered = _with_new_index_storage(altered, before.indexes, fresh_oids)
             notices += [] if notice is None else [notice]
-            if now == table:
+            if altered == table:
                 continue
             _check_readers(self.related, table, kind, fields)
             if self.is_step and table.partition and kind in ("add_key", "add_index"):
-                now = partitions.with_copied_keys(now, table)
-            draft.put(partitions.with_unattached(now, table) if self.is_only else now)
+                altered = partitions.with_copied_keys(altered, table)
+            draft.put(partitions.with_unattached(altered, table) if self.is_only else altered)
             if kind in ("drop_column", "drop_constraint"):
                 notices += _drop_dependents(
-                    draft, self.related, table, kind, fields["name"], grouping, cascades=cascades
+                    draft,
+                    self.related,
+                    table,
+                    kind,
+                    fields["name"],
+                    grouping_views,
+                    cascades=cascades,
                 )
             if kind == "drop_column":
-                gone = [other for other in self.related if changed.get(other.oid, other) is None]
+                dropped_sequences = [
+                    other for other in self.related if changed.get(other.oid, other) is None
+                ]
                 tree = draft.family(before)[1:]  # Their columns are dropped next.
                 _check_sequences_unused(
                     draft,
                     [other for other in self.related if other not in tree],
-                    gone,
+                    dropped_sequences,
                     f"column {fields['name']} of table {before.name}",
                 )
 
@@ -239,11 +247,13 @@ class AlterTable:
         return replace(decision, objects=decision.objects | changed)
 
 
-def _with_new_entries(table: Table, old: Sequence[Index], unused: Iterator[int]) -> Table:
+def _with_new_index_storage(
+    table: Table, old_indexes: Sequence[Index], fresh_oids: Iterator[int]
+) -> Table:
     """Give the existing indexes new storage, since their entries hold the old row keys."""
-    oids = {index.oid for index in old}
+    oids = {index.oid for index in old_indexes}
     indexes = (
-        replace(index, storage_id=next(unused)) if index.oid in oids else index
+        replace(index, storage_id=next(fresh_oids)) if index.oid in oids else index
         for index in table.indexes
     )
     return replace(table, indexes=tuple(indexes))
@@ -303,38 +313,40 @@ def _drop_dependents(
 ) -> list[Notice]:
     """Drop the views, foreign keys, generated columns and triggers that need a column or key.
 
-    `grouping` are the views that rely on the primary key.
+    `grouping` has the views whose GROUP BY relies on the primary key.
     """
     table = draft.get(before.oid) or before
-    what = f"constraint {name} on table {table.name}"
-    on = f"index {name}"
+    subject = f"constraint {name} on table {table.name}"
+    dependency = f"index {name}"
     views: dict[int, tuple[Table, str]] = {}
     columns = []
     if kind == "drop_column":
-        what = on = f"column {name} of table {table.name}"
+        subject = dependency = f"column {name} of table {table.name}"
         at = column_index(before, name)
         generated = before.generated_from(at)
         columns = [
-            (f"column {before.columns[position].name} of table {table.name}", on)
+            (f"column {before.columns[position].name} of table {table.name}", dependency)
             for position in generated
         ]
-        used = {
+        column_triggers = {
             trigger.oid: trigger
-            for of in (at, *generated)
-            for trigger in triggers.using_column(before, of)
+            for column_at in (at, *generated)
+            for trigger in triggers.using_column(before, column_at)
         }
-        columns += [(triggers.described(trigger, table), on) for trigger in used.values()]
+        columns += [
+            (triggers.described(trigger, table), dependency) for trigger in column_triggers.values()
+        ]
         numbers = [position + 1 for position in (at, *generated)]
-        reading = draft.drop_policies(
-            lambda policy: any(policy.reads(table.oid, of) for of in numbers)
+        dropped_policies = draft.drop_policies(
+            lambda policy: any(policy.reads(table.oid, column_at) for column_at in numbers)
         )
-        columns += [(policy, on) for policy in reading]
+        columns += [(policy, dependency) for policy in dropped_policies]
         views = {
             dependent[0].oid: dependent
-            for of in (at, *generated)
-            for dependent in _views_of(related, before, of)
+            for column_at in (at, *generated)
+            for dependent in _views_of(related, before, column_at)
         }
-    lost = [
+    broken_keys = [
         reference
         for reference in draft.references(table)
         if not has_unique_key(table, reference[1].parent_columns)
@@ -346,9 +358,15 @@ def _drop_dependents(
             reader.oid: (reader, f"view {read.name}")
             for reader, read in dependent_views(related, grouping)
         }
-    found = list(views.values())
+    dependents = list(views.values())
     return drop_dependents(
-        draft, lost, what, lambda _: on, cascades=cascades, views=found, defaults=columns
+        draft,
+        broken_keys,
+        subject,
+        lambda _: dependency,
+        cascades=cascades,
+        views=dependents,
+        defaults=columns,
     )
 
 
@@ -378,12 +396,12 @@ def _set_schema(
 def _set_owner(
     table: Table, owner: int, sequences: tuple[Table, ...], linked: str | None
 ) -> Altered:
-    reowned: Others = {
+    owned_sequences: Others = {
         sequence.oid: _with_owner(sequence, owner, sequence.version + 1) for sequence in sequences
     }
     if (table.access or Access(FIRST_ROLE)).owner != owner:
         _check_not_owned(table, linked, f'cannot change owner of sequence "{table.name}"')
-    return _with_owner(table, owner, table.version), None, reowned
+    return _with_owner(table, owner, table.version), None, owned_sequences
 
 
 def _set_prefix(table: Table, option: str, prefix: str | None) -> Altered:
@@ -456,10 +474,10 @@ def without_column(table: Table, at: int) -> Table:
     if rules.is_in_key(table, at + 1):
         raise AbsentFeature("DROP COLUMN of a primary key is not supported")
     column = table.columns[at]
-    gone = f"........pg.dropped.{at + 1}........"
+    dropped_name = f"........pg.dropped.{at + 1}........"
     dropped = replace(
         column,
-        name=gone,
+        name=dropped_name,
         not_null=False,
         default=None,
         is_dropped=True,

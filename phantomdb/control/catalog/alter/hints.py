@@ -10,17 +10,17 @@ from phantomdb.control.catalog.decisions import UndefinedObject, WrongObjectType
 from phantomdb.control.catalog.descriptors import PRIMARY_KEY, TABLE_ITSELF, Hint, Table
 from phantomdb.control.catalog.indexes import find_index
 from phantomdb.control.catalog.parameters import (
-    OF_COLUMNS,
+    COLUMN_PARAMETERS,
     checked,
-    of_index,
-    of_relation,
+    index_parameters,
+    relation_parameters,
 )
 from phantomdb.control.catalog.publishing import CONVERTED, PERSISTENCE, UNLISTED
 
 #: The hint of CLUSTER ON, which at most one index has.
 CLUSTER = "CLUSTER"
 #: The hints that a column loses with its type.
-_OF_TYPES = ("STORAGE", "COMPRESSION")
+_TYPE_HINTS = ("STORAGE", "COMPRESSION")
 #: The largest statistics target. Larger ones are lowered to it.
 TARGET_MAX = 10_000
 #: The letters of `attstorage` and `attcompression`.
@@ -29,7 +29,7 @@ _COMPRESSIONS = {"default": None, "pglz": "p", "lz4": "l"}
 
 
 @dataclass(frozen=True, slots=True)
-class Hinted:
+class HintTarget:
     """The object of a hint: the table itself, or its column or index with this name."""
 
     kind: Literal["table", "column", "index"]
@@ -37,20 +37,20 @@ class Hinted:
 
 
 def set_parameters(
-    table: Table, on: Hinted, parameters: tuple[tuple[str, str], ...], *, resets: bool
+    table: Table, on: HintTarget, parameters: tuple[tuple[str, str], ...], *, resets: bool
 ) -> Altered:
     """SET (..) or RESET (..). Raises `UsageError`."""
-    known = of_relation(table)
+    specs = relation_parameters(table)
     if on.kind == "column":
         column_index(table, on.name)  # Refuses a missing column, whatever the parameters.
-        known = OF_COLUMNS
+        specs = COLUMN_PARAMETERS
     elif on.kind == "index":
         index = find_index(table, on.name)
-        known = of_index(index.method if index else None)
+        specs = index_parameters(index.method if index else None)
 
-    for name, value in parameters if resets else checked(parameters, known).items():
+    for name, value in parameters if resets else checked(parameters, specs).items():
         # RESET takes any name, but must not remove a hint that is no parameter.
-        if name in known or name == UNLISTED:
+        if name in specs or name == UNLISTED:
             table = set_hint(table, on, name, None if resets else value)[0]
     return table, None
 
@@ -58,7 +58,10 @@ def set_parameters(
 def set_column_hint(
     table: Table, column: str, name: str, word: str, fixed_type: str | None
 ) -> Altered:
-    """SET STORAGE, COMPRESSION or STATISTICS. `fixed_type` is any type of fixed length."""
+    """SET STORAGE, COMPRESSION or STATISTICS.
+
+    `fixed_type` names the column's type if that type has a fixed length.
+    """
     match name:
         case "STORAGE":
             if word.lower() not in _STORAGES:
@@ -77,31 +80,31 @@ def set_column_hint(
             if target < -1:
                 raise UsageError(f"statistics target {target} is too low")
             value = None if target == -1 else str(min(target, TARGET_MAX))
-    return set_hint(table, Hinted("column", column), name, value)
+    return set_hint(table, HintTarget("column", column), name, value)
 
 
-def set_hint(table: Table, on: Hinted, name: str, value: str | None) -> Altered:
+def set_hint(table: Table, on: HintTarget, name: str, value: str | None) -> Altered:
     """Set a hint, or remove it if there is no value."""
-    of = _index_number(table, on.name) if on.kind == "index" else TABLE_ITSELF
+    owner = _index_number(table, on.name) if on.kind == "index" else TABLE_ITSELF
     if table.sequence and name != PERSISTENCE:
         raise WrongObjectType(f'"{table.name}" is not a table')
     if name == CLUSTER and table.partitioning:
         raise NotSupported("cannot mark index clustered in partitioned table")
     if name == replica_identity.HINT and value:
-        return replica_identity.with_identity(table, value, of), None
+        return replica_identity.with_identity(table, value, owner), None
     attnum = column_index(table, on.name) + 1 if on.kind == "column" else 0
 
     def is_replaced(hint: Hint) -> bool:
-        return hint.name == name and (name == CLUSTER or (hint.of, hint.column) == (of, attnum))
+        return hint.name == name and (name == CLUSTER or (hint.of, hint.column) == (owner, attnum))
 
     kept = [hint for hint in table.hints if not is_replaced(hint)]
-    added = [] if value is None else [Hint(of, attnum, name, value)]
+    added = [] if value is None else [Hint(owner, attnum, name, value)]
     return replace(table, hints=(*kept, *added)), None
 
 
 def with_conversion(table: Table, column: str) -> Table:
     """Record, for publications, that the rewrite to this storage may change a column's values."""
-    return set_hint(table, Hinted("column", column), CONVERTED, str(table.storage_id))[0]
+    return set_hint(table, HintTarget("column", column), CONVERTED, str(table.storage_id))[0]
 
 
 def _index_number(table: Table, name: str) -> int:
@@ -115,7 +118,7 @@ def _index_number(table: Table, name: str) -> int:
 
 def without_type_hints(table: Table, attnum: int) -> Table:
     """Return `table` without the hints that depend on a column's type."""
-    kept = (hint for hint in table.hints if hint.column != attnum or hint.name not in _OF_TYPES)
+    kept = (hint for hint in table.hints if hint.column != attnum or hint.name not in _TYPE_HINTS)
     return replace(table, hints=tuple(kept))
 
 

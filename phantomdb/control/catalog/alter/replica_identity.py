@@ -13,35 +13,38 @@ from phantomdb.control.catalog.descriptors import PRIMARY_KEY, TABLE_ITSELF, Hin
 HINT = "REPLICA IDENTITY"
 
 
-def with_identity(table: Table, letter: str, of: int) -> Table:
-    """Return a table with another identity. `of` is the number of the index, as in a hint."""
+def with_identity(table: Table, letter: str, index_number: int) -> Table:
+    """Return a table with another replica identity. `index_number` is as in `Hint.of`."""
     if table.view and table.is_populated is None:
         message = f'ALTER action {HINT} cannot be performed on relation "{table.name}"'
         raise WrongObjectType(message, detail="This operation is not supported for views.")
     for index in table.indexes:
-        if index.oid == of:
+        if index.oid == index_number:
             _check_index(table, index)
     kept = [hint for hint in table.hints if hint.name != HINT]
-    marked = [] if letter == "d" else sorted({TABLE_ITSELF, of})
-    return replace(table, hints=(*kept, *(Hint(oid, 0, HINT, letter) for oid in marked)))
+    hint_owners = [] if letter == "d" else sorted({TABLE_ITSELF, index_number})
+    return replace(table, hints=(*kept, *(Hint(oid, 0, HINT, letter) for oid in hint_owners)))
 
 
 def identity_of(table: Table) -> tuple[str, frozenset[int]]:
     """Return the letter of a table's identity, and the numbers of its index's columns."""
-    marked = {hint.of: hint.value for hint in table.hints if hint.name == HINT}
-    letter = marked.get(TABLE_ITSELF, "d")
-    if letter == "d" or PRIMARY_KEY in marked:
+    letters = {hint.of: hint.value for hint in table.hints if hint.name == HINT}
+    letter = letters.get(TABLE_ITSELF, "d")
+    if letter == "d" or PRIMARY_KEY in letters:
         return letter, frozenset(table.primary_key)
     return letter, next(
-        (index.columns for index in table.indexes if index.oid in marked), frozenset()
+        (index.columns for index in table.indexes if index.oid in letters), frozenset()
     )
 
 
 def check_nullable(table: Table, attnum: int) -> None:
     """Refuse DROP NOT NULL of a column in the identity's index."""
-    marked = {hint.of for hint in table.hints if hint.name == HINT}
+    hint_owners = {hint.of for hint in table.hints if hint.name == HINT}
     if any(
-        key[0] == attnum for index in table.indexes if index.oid in marked for key in index.keys
+        key[0] == attnum
+        for index in table.indexes
+        if index.oid in hint_owners
+        for key in index.keys
     ):
         name = table.columns[attnum - 1].name
         raise InvalidDefinition(f'column "{name}" is in index used as replica identity')

@@ -32,7 +32,7 @@ Others = dict[int, Table | None]
 #: The result of an action: the table, an optional notice, and any other changed relations.
 Altered = tuple[Table, Notice | None] | tuple[Table, Notice | None, Others]
 #: The first columns of a search index's table: name, type OID and NOT NULL.
-_DOCUMENT = [
+_DOCUMENT_COLUMNS = [
     ("_id", 25, True),
     ("_source", 114, True),
     ("_version", 20, True),
@@ -54,9 +54,14 @@ def with_column(table: Table, at: int, column: Column) -> Table:
 
 
 def with_comment(table: Table, comment: Comment) -> Table:
-    """Return `table` with a comment in place of its object's old one. No text removes it."""
-    of = (comment.class_oid, comment.oid, comment.column)
-    others = [other for other in table.comments if (other.class_oid, other.oid, other.column) != of]
+    """Return `table` with a comment in place of its object's old one.
+
+    An empty comment only removes the old one.
+    """
+    target = (comment.class_oid, comment.oid, comment.column)
+    others = [
+        other for other in table.comments if (other.class_oid, other.oid, other.column) != target
+    ]
     return replace(table, comments=(*others, *([comment] if comment.text else [])))
 
 
@@ -92,15 +97,17 @@ def add_identity(
 ) -> Altered:
     """ADD GENERATED .. AS IDENTITY, with a new sequence."""
     at = column_index(table, name)
-    column, of = table.columns[at], _describe(table, name)
+    column, description = table.columns[at], _describe(table, name)
     if not column.not_null:
-        raise Refused(f"{of} must be declared NOT NULL before identity can be added")
+        raise Refused(f"{description} must be declared NOT NULL before identity can be added")
     if _identity_sequence(column) is not None:
-        raise Refused(f"{of} is already an identity column")
+        raise Refused(f"{description} is already an identity column")
     if column.default is not None or column.generated is not None:
-        raise Refused(f"{of} already has a default value")
-    own = replace(options, owner=(table.oid, at + 1))
-    sequence = Table(oid, 1, oid, table.colocation, table.schema, sequence_name, (), (), "", own)
+        raise Refused(f"{description} already has a default value")
+    owned_options = replace(options, owner=(table.oid, at + 1))
+    sequence = Table(
+        oid, 1, oid, table.colocation, table.schema, sequence_name, (), (), "", owned_options
+    )
     changed = with_column(table, at, replace(column, default=(oid, identity)))
     return changed, None, {oid: sequence}
 
@@ -129,13 +136,13 @@ def drop_identity(table: Table, name: str, *, if_exists: bool) -> Altered:
     return table, skipped(message)
 
 
-def _including(number: int) -> Hint:
+def _include_hint(number: int) -> Hint:
     return Hint(PRIMARY_KEY, number, "INCLUDE", "")
 
 
 def is_in_key(table: Table, number: int) -> bool:
     """Return whether a column is in the primary key, or in its INCLUDE."""
-    return number in table.primary_key or _including(number) in table.hints
+    return number in table.primary_key or _include_hint(number) in table.hints
 
 
 def add_key(
@@ -161,7 +168,7 @@ def add_key(
     distribution.check_primary_key(table, key)
     for column in (column for column in included if table.find(column) is None):
         raise UndefinedColumn(f'column "{column}" named in key does not exist')
-    hints = (*table.hints, *(_including(column_index(table, column) + 1) for column in included))
+    hints = (*table.hints, *(_include_hint(column_index(table, column) + 1) for column in included))
     return replace(keyed, primary_key=tuple(key), primary_key_name=name, hints=hints), None
 
 
@@ -214,12 +221,12 @@ def drop_expression(table: Table, name: str, *, if_exists: bool) -> Altered:
 def check_documents(table: Table, before: Table | None = None) -> None:
     """Refuse a change that leaves a search index without the columns of its documents."""
 
-    def is_broken(of: Table) -> bool:
-        found = [
+    def is_broken(version: Table) -> bool:
+        first_columns = [
             (column.name, column.type_oid, column.not_null)
-            for column in of.columns[: len(_DOCUMENT)]
+            for column in version.columns[: len(_DOCUMENT_COLUMNS)]
         ]
-        return of.search_mapping is not None and found != _DOCUMENT
+        return version.search_mapping is not None and first_columns != _DOCUMENT_COLUMNS
 
     # Earlier releases allowed such changes, and a repair may take several statements.
     if is_broken(table) and not (before and is_broken(before)):

@@ -50,37 +50,39 @@ class Truncate:
     #: Whether a subscription applies it. Its worker then checks the foreign keys.
     is_replicated: bool = False
 
-    def _emptied(self) -> list[Table]:
+    def _tables_to_empty(self) -> list[Table]:
         """Return the named tables, their partitions, and with CASCADE the referencing tables."""
         draft = Draft([*self.related, *self.existing])
         tables = {table.oid: table for table in self.existing if table is not None}
-        found = list(tables.values())
-        for table in found:  # The list grows during the loop.
+        emptied = list(tables.values())
+        for table in emptied:  # The list grows during the loop.
             referring = [child for child, _ in draft.references(table) if self.cascades]
             for child in (*draft.tree(table), *referring):
                 if child.oid not in tables:
                     tables[child.oid] = child
-                    found.append(child)
-        return found
+                    emptied.append(child)
+        return emptied
 
-    def _restarted(self, emptied: Sequence[Table]) -> list[Table]:
+    def _sequences_to_restart(self, emptied: Sequence[Table]) -> list[Table]:
         """Return the sequences to restart."""
         oids = {table.oid for table in emptied}
         owners = [table.sequence.owner if table.sequence else None for table in self.sequences]
-        of = zip(self.sequences, owners, strict=True)
-        return [sequence for sequence, owner in of if owner is not None and owner[0] in oids]
+        pairs = zip(self.sequences, owners, strict=True)
+        return [sequence for sequence, owner in pairs if owner is not None and owner[0] in oids]
 
     @property
     def oids_needed(self) -> int:
         """The OIDs needed: one for the new storage of each table, index and sequence."""
-        emptied = self._emptied()
-        return sum(1 + len(table.indexes) for table in (*emptied, *self._restarted(emptied)))
+        emptied = self._tables_to_empty()
+        return sum(
+            1 + len(table.indexes) for table in (*emptied, *self._sequences_to_restart(emptied))
+        )
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the descriptors. Raises `UndefinedTable`, `WrongObjectType`, `NotSupported`."""
         for name, existing in zip(self.names, self.existing, strict=True):
             require_table(name, existing)
-        emptied = self._emptied()
+        emptied = self._tables_to_empty()
         oids = [table.oid for table in emptied]
         draft = Draft([*self.related, *self.existing])
         for table in emptied:
@@ -92,13 +94,15 @@ class Truncate:
                     detail = f'Table "{child.name}" references "{table.name}".'
                     raise NotSupported(message, hint=hint, detail=detail)
         tables: dict[int, Descriptor | None] = {}
-        unused = iter(numbers)
-        for table in (*emptied, *self._restarted(emptied)):
+        fresh_oids = iter(numbers)
+        for table in (*emptied, *self._sequences_to_restart(emptied)):
             new = replace(
                 table,
                 version=table.version + 1,
-                storage_id=next(unused),
-                indexes=tuple(replace(index, storage_id=next(unused)) for index in table.indexes),
+                storage_id=next(fresh_oids),
+                indexes=tuple(
+                    replace(index, storage_id=next(fresh_oids)) for index in table.indexes
+                ),
                 sequence=table.sequence and replace(table.sequence, restart=None),
             )
             # The first publication may be created before this transaction commits.
@@ -106,8 +110,9 @@ class Truncate:
                 new = with_truncation(new, cascades=self.cascades, restarts=self.restarts)
             tables[table.oid] = new
         named = {member.oid for table in self.existing if table for member in draft.tree(table)}
-        others = [table for table in emptied if table.oid not in named]
+        cascaded_tables = [table for table in emptied if table.oid not in named]
         notices = (
-            Notice(SUCCESS, f'truncate cascades to table "{table.name}"') for table in others
+            Notice(SUCCESS, f'truncate cascades to table "{table.name}"')
+            for table in cascaded_tables
         )
         return Decision(tables, tuple(notices))

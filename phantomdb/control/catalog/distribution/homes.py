@@ -34,15 +34,15 @@ class WithHome:
             return replace(copied, notices=self.target.warnings(subject))
 
         decision = self.creation.decide(numbers)
-        homed = {
+        with_homes = {
             oid: _with_home(container, self.first_set)
             for oid, container in decision.objects.items()
             if isinstance(container, Namespace | Database)
         }
         notices = decision.notices
-        for unit in homed.values():
+        for unit in with_homes.values():
             notices += self.target.warnings(f'the home of "{unit.name}"')
-        return replace(decision, objects={**decision.objects, **homed}, notices=notices)
+        return replace(decision, objects={**decision.objects, **with_homes}, notices=notices)
 
 
 def _with_home(unit: Namespace | Database, home: int) -> Namespace | Database:

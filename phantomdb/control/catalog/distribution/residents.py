@@ -40,8 +40,9 @@ class WithResidents:
 def with_marked_parents(decision: Decision, related: Iterable[Table]) -> Decision:
     """Extend a decision to the local tables that gain a referencing table in a home.
 
-    The writers of that table then lock proxies in their own group, and need no commit across
-    groups. `related` has the tables as they were before the decision.
+    The writers of the referencing table then lock proxies, stand-ins for the referenced rows, in
+    their own group, and need no commit across groups. `related` has the tables as they were before
+    the decision.
     """
     before = {table.oid: table for table in related}
     parents: set[int] = set()
@@ -50,7 +51,7 @@ def with_marked_parents(decision: Decision, related: Iterable[Table]) -> Decisio
             continue
         parents |= _parents_from_home(table) - _parents_from_home(before.get(oid))
         if oid in before and before[oid].sharding:
-            # It may become local while its children stay in their homes.
+            # The table may become local while its children stay in their homes.
             children = (
                 decision.objects.get(child_oid, before.get(child_oid))
                 for child_oid in table.referenced_by

@@ -22,7 +22,7 @@ _ROUNDED = Notice(
 
 @dataclass(frozen=True, slots=True)
 class SplitRequest:
-    """The set of a shard, and the first hash bits of each of its children but the first."""
+    """The set of the shard to split, and the hash bits at which each later child begins."""
 
     parent: int
     points: tuple[int, ...]

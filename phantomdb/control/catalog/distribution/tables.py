@@ -116,21 +116,21 @@ class Distribute:
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors."""
-        unused = iter(numbers)
+        fresh_oids = iter(numbers)
         objects: dict[int, Descriptor | None] = {
             child.oid: replace(child, version=child.version + 1) for child in self.children
         }
-        for changed in self.tables:
-            table = changed.table
-            if changed.hidden is not None:
-                hidden = old_rows(table, changed.hidden, next(unused))
+        for move in self.tables:
+            table = move.table
+            if move.hidden is not None:
+                hidden = old_rows(table, move.hidden, next(fresh_oids))
                 objects[hidden.oid] = hidden
                 # The steps encode each row anew, with all of its columns.
                 columns = tuple(replace(column, missing=None) for column in table.columns)
-                table = _emptied(replace(table, columns=columns), unused)
-            elif changed.is_online:
-                table = _emptied(table, unused)
-            distribution = self._distribution(changed.column)
+                table = _with_new_storage(replace(table, columns=columns), fresh_oids)
+            elif move.is_online:
+                table = _with_new_storage(table, fresh_oids)
+            distribution = self._distribution(move.column)
             objects[table.oid] = replace(
                 table, version=table.version + 1, distribution=distribution
             )
@@ -188,11 +188,11 @@ def old_rows(table: Table, name: str, oid: int) -> Table:
     )
 
 
-def _emptied(table: Table, unused: Iterator[int]) -> Table:
+def _with_new_storage(table: Table, fresh_oids: Iterator[int]) -> Table:
     return replace(
         table,
-        storage_id=next(unused),
-        indexes=tuple(replace(index, storage_id=next(unused)) for index in table.indexes),
+        storage_id=next(fresh_oids),
+        indexes=tuple(replace(index, storage_id=next(fresh_oids)) for index in table.indexes),
     )
 
 
@@ -214,9 +214,11 @@ def check_new_type(table: Table, attnum: int, type_oid: int) -> None:
     column = table.columns[attnum - 1]
     hashes_alike = type_oid in hash_family(column.type_oid)
     if table.sharding and table.sharding.column == attnum and not hashes_alike:
-        of = f'distribution column "{column.name}" of table "{table.name}"'
+        description = f'distribution column "{column.name}" of table "{table.name}"'
         detail = "Values of the new type would belong to other shards."
-        raise AbsentFeature(f"cannot change the type of {of}", detail=detail, hint=_UNDISTRIBUTE)
+        raise AbsentFeature(
+            f"cannot change the type of {description}", detail=detail, hint=_UNDISTRIBUTE
+        )
 
 
 def check_primary_key(table: Table, key: Sequence[int]) -> None:

@@ -86,14 +86,14 @@ class Access:
 
         Such a cycle would survive any revocation by the owner.
         """
-        left = self
+        remaining = self
         for old in self.all_grants(all_rights):
             if old.grantee == new.grantee and old.options:
-                left = left.revoked(replace(old, rights=0), all_rights, cascades=True)
+                remaining = remaining.revoked(replace(old, rights=0), all_rights, cascades=True)
         missing = new.options
-        for held in left.all_grants(all_rights):
-            if held.grantee == new.grantor:
-                missing &= ~held.options
+        for grant in remaining.all_grants(all_rights):
+            if grant.grantee == new.grantor:
+                missing &= ~grant.options
         return new.grantor != self.owner and missing != 0
 
     def revoked(self, revoked: Grant, all_rights: int, *, cascades: bool) -> Access:
@@ -102,22 +102,22 @@ class Access:
         Raises `DependentGrants` if there are dependent grants and `cascades` is not set.
         """
         grants = []
-        lost = 0
+        lost_options = 0
         for old in self.all_grants(all_rights):
             if (old.grantee, old.grantor) == (revoked.grantee, revoked.grantor):
                 left = replace(
                     old, rights=old.rights & ~revoked.rights, options=old.options & ~revoked.options
                 )
-                lost = old.options & ~left.options
+                lost_options = old.options & ~left.options
                 grants += [left] if left.rights else []
             else:
                 grants.append(old)
         access = replace(self, grants=tuple(grants))
         # Another grantor may have given the same grant option.
-        held = (grant.options for grant in grants if grant.grantee == revoked.grantee)
-        for options in held:
-            lost &= ~options
-        for other in access.granted_by(revoked.grantee, lost):
+        held_options = (grant.options for grant in grants if grant.grantee == revoked.grantee)
+        for options in held_options:
+            lost_options &= ~options
+        for other in access.granted_by(revoked.grantee, lost_options):
             if not cascades:
                 raise DependentGrants
             access = access.revoked(other, all_rights, cascades=True)
@@ -134,11 +134,11 @@ class Access:
         """Return a copy with a new owner, who takes the old one's place in all grants."""
         grants: dict[tuple[int, int], Grant] = {}
         for old in self.grants or ():
-            of = {self.owner: owner}
+            renaming = {self.owner: owner}
             new = replace(
                 old,
-                grantee=of.get(old.grantee, old.grantee),
-                grantor=of.get(old.grantor, old.grantor),
+                grantee=renaming.get(old.grantee, old.grantee),
+                grantor=renaming.get(old.grantor, old.grantor),
             )
             key = (new.grantee, new.grantor)
             same = grants.get(key, replace(new, rights=0, options=0))

@@ -101,18 +101,18 @@ class Roles:
     def __init__(self, found: Iterable[Role], caller: str, session: str) -> None:
         """Start from the existing roles."""
         self._before = {role.oid: role for role in found}
-        self._now: dict[int, Role | None] = {}
+        self._changed: dict[int, Role | None] = {}
         self.caller = self.find(caller)
         self.session = self.find(session)
         self._is_called_by_admin = self.caller is not None and self.is_admin(self.caller)
 
     def get(self, oid: int) -> Role | None:
         """Return a role with the changes so far."""
-        return self._now.get(oid, self._before.get(oid))
+        return self._changed.get(oid, self._before.get(oid))
 
     def all(self) -> list[Role]:
         """Return all roles, with the changes so far."""
-        return [role for oid in {**self._before, **self._now} if (role := self.get(oid))]
+        return [role for oid in {**self._before, **self._changed} if (role := self.get(oid))]
 
     def find(self, name: str) -> Role | None:
         """Return the role with this name, if there is one."""
@@ -127,11 +127,11 @@ class Roles:
 
     def put(self, role: Role) -> None:
         """Add or replace a role."""
-        self._now[role.oid] = role
+        self._changed[role.oid] = role
 
     def drop(self, role: Role) -> None:
         """Remove a role, and all memberships in it."""
-        self._now[role.oid] = None
+        self._changed[role.oid] = None
         for other in self.all():
             left = tuple(
                 membership for membership in other.member_of if membership.role != role.oid
@@ -149,16 +149,16 @@ class Roles:
         if not self.may(attribute):
             raise Denied(otherwise)
 
-    def is_member(self, role: Role, of: Role) -> bool:
-        """Return whether `role` is `of`, or a direct or indirect member of it."""
-        seen, left = set(), [role.oid]
-        while left:
-            oid = left.pop()
-            if oid == of.oid:
+    def is_member(self, role: Role, group: Role) -> bool:
+        """Return whether `role` is `group`, or a direct or indirect member of it."""
+        seen, to_visit = set(), [role.oid]
+        while to_visit:
+            oid = to_visit.pop()
+            if oid == group.oid:
                 return True
-            found = self.get(oid)
-            if oid not in seen and found is not None:
-                left += [membership.role for membership in found.member_of]
+            member = self.get(oid)
+            if oid not in seen and member is not None:
+                to_visit += [membership.role for membership in member.member_of]
             seen.add(oid)
         return False
 
@@ -180,7 +180,7 @@ class Roles:
     def decision(self, notices: Sequence[Notice] = ()) -> Decision:
         """Return all changed roles, each with its next version."""
         objects: dict[int, Descriptor | None] = {}
-        for oid, role in self._now.items():
+        for oid, role in self._changed.items():
             before = self._before.get(oid)
             version = 0 if before is None else before.version
             objects[oid] = None if role is None else replace(role, version=version + 1)
@@ -192,13 +192,15 @@ def _check_members(roles: Roles, role: Role) -> None:
     if role.has(Attribute.SUPERUSER):
         roles.check(Attribute.SUPERUSER, "must be superuser to alter superusers")
         return
-    own = () if roles.caller is None else roles.caller.member_of
-    if not any(membership.role == role.oid and membership.is_admin for membership in own):
+    caller_memberships = () if roles.caller is None else roles.caller.member_of
+    if not any(
+        membership.role == role.oid and membership.is_admin for membership in caller_memberships
+    ):
         roles.check(Attribute.CREATEROLE, f'must have admin option on role "{role.name}"')
         roles.check_may_manage(role, "change the members of")
 
 
-def _add(roles: Roles, name: str, members: Iterable[str], **options: bool) -> list[Notice]:
+def _add_members(roles: Roles, name: str, members: Iterable[str], **options: bool) -> list[Notice]:
     """Make roles members of another. Raises `UndefinedObject`, `Denied`, `InvalidGrant`."""
     members = list(members)
     role = roles.named(name)
@@ -229,7 +231,9 @@ def _add(roles: Roles, name: str, members: Iterable[str], **options: bool) -> li
     return notices
 
 
-def _remove(roles: Roles, name: str, members: Iterable[str], **options: bool) -> list[Notice]:
+def _remove_members(
+    roles: Roles, name: str, members: Iterable[str], **options: bool
+) -> list[Notice]:
     """Revoke memberships, or only the given options."""
     role = roles.named(name)
     _check_members(roles, role)
@@ -285,9 +289,9 @@ class CreateRole:
         roles.put(role)
         notices = self.options.notices
         for other in self.member_of:
-            notices += _add(roles, other, [self.name])
-        notices += _add(roles, self.name, self.admins, is_admin=True)
-        notices += _add(roles, self.name, self.members)
+            notices += _add_members(roles, other, [self.name])
+        notices += _add_members(roles, self.name, self.admins, is_admin=True)
+        notices += _add_members(roles, self.name, self.members)
         return roles.decision(notices)
 
 
@@ -328,7 +332,7 @@ class AlterRole:
         roles.check_may_manage(role, "alter")
         altered = self.options.applied_to(role)
         if role.oid == FIRST_ROLE and not altered.has(Attribute.SUPERUSER):
-            # No role might be left that could restore the attribute.
+            # Otherwise the cluster might have no role left that could restore the attribute.
             raise Denied("permission denied: bootstrap user must be superuser")
         roles.put(altered)
         return roles.decision(self.options.notices)
@@ -439,7 +443,7 @@ class GrantRole:
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `Denied`, `InvalidGrant`, `UndefinedObject`."""
         assert not numbers
-        change: Callable[..., list[Notice]] = _remove if self.revokes else _add
+        change: Callable[..., list[Notice]] = _remove_members if self.revokes else _add_members
         notices: list[Notice] = []
         for name in self.names:
             notices += change(self.roles, name, self.members, **self.options)

@@ -55,7 +55,10 @@ class CreateDatabase:
 
 @dataclass(frozen=True, slots=True)
 class AlterDefaultPrivileges:
-    """ALTER DEFAULT PRIVILEGES. `built_in` has each creating role, with its usual grants."""
+    """ALTER DEFAULT PRIVILEGES.
+
+    `built_in` has the built-in default grants of each creating role.
+    """
 
     database: Database
     built_in: Sequence[Access]
@@ -83,11 +86,11 @@ class AlterDefaultPrivileges:
             base = replace(usual, grants=()) if schema else usual
             key = (usual.owner, schema, self.kind)
             old = stored.pop(key, DefaultAccess(oid, schema, self.kind, base))
-            if (access := self._changed(old.access)) != base:
+            if (access := self._changed_access(old.access)) != base:
                 stored[key] = replace(old, access=access)
         return updated(replace(database, default_access=tuple(stored.values())))
 
-    def _changed(self, access: Access) -> Access:
+    def _changed_access(self, access: Access) -> Access:
         rights = 0 if self.revokes and self.is_option else self.rights
         options = self.rights if self.revokes or self.is_option else 0
         for grantee in self.grantees:

@@ -75,16 +75,16 @@ class Role:
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, KIND, SCHEMA, self.name]
-        own = [int(self.attributes), self.connection_limit, self.valid_until]
+        options = [int(self.attributes), self.connection_limit, self.valid_until]
         members = [membership.write() for membership in self.member_of]
         settings = [list(setting) for setting in self.settings]
-        return cbor2.dumps([*head, *own, self.password, self.comment, members, settings])
+        return cbor2.dumps([*head, *options, self.password, self.comment, members, settings])
 
     @classmethod
     def decode(cls, encoded: bytes) -> Role:
         """Decode a descriptor, ignoring fields that a newer release has appended."""
-        _, oid, version, _, _, _, _, name, *own = cbor2.loads(encoded)[:15]
-        attributes, connection_limit, valid_until, password, comment, members, settings = own
+        _, oid, version, _, _, _, _, name, *rest = cbor2.loads(encoded)[:15]
+        attributes, connection_limit, valid_until, password, comment, members, settings = rest
         return cls(
             oid,
             version,
@@ -120,8 +120,8 @@ class Publication:
     #: The initials of the published commands.
     actions: str = "IUDT"
     is_via_root: bool = False
-    #: The OIDs of its tables and schemas, each with that of its membership, in order. Dropping an
-    #: object leaves its entry, since OIDs are not reused.
+    #: The OIDs of its tables and schemas, in order, each paired with the OID of its membership.
+    #: Dropping an object leaves its entry, since OIDs are not reused.
     tables: tuple[tuple[int, int], ...] = ()
     schemas: tuple[tuple[int, int], ...] = ()
 

@@ -65,18 +65,18 @@ def valid_rights(kind: str) -> int:
 
 def initial_access(kind: str, owner: int) -> Access:
     """Return the privileges on a kind of object before any GRANT or REVOKE."""
-    of_public = {
+    public_rights = {
         "function": Right.EXECUTE,
         "type": Right.USAGE,
         "database": Right.TEMPORARY | Right.CONNECT,
     }
-    grants = [Grant(PUBLIC, owner, of_public[kind], 0)] if kind in of_public else []
+    grants = [Grant(PUBLIC, owner, public_rights[kind], 0)] if kind in public_rights else []
     return Access(owner, (*grants, Grant(owner, owner, ALL_RIGHTS[kind], 0)))
 
 
 @dataclass(frozen=True, slots=True)
 class GrantRights:
-    """GRANT or REVOKE. A `rights` of 0 means ALL PRIVILEGES, and `None` only `columns`.
+    """GRANT or REVOKE. `rights` is 0 for ALL PRIVILEGES, or `None` if only `columns` has any.
 
     `existing` and `accesses` have one element for each of `names`. `acts_for` has the roles whose
     privileges the caller inherits.
@@ -111,43 +111,45 @@ class GrantRights:
         objects: dict[int, Descriptor | None] = {}
         notices: list[Notice] = []
         for at, (name, access) in enumerate(zip(self.names, self.accesses, strict=True)):
-            found = self.existing[at]
-            if isinstance(found, Routine):
+            target = self.existing[at]
+            if isinstance(target, Routine):
                 kind = "function"
-            elif isinstance(found, UserType):
+            elif isinstance(target, UserType):
                 kind = "type"
-            elif isinstance(found, Database):
+            elif isinstance(target, Database):
                 kind = "database"
-            elif isinstance(found, Table) or self.kind != "schema":
-                kind = self._kind(name, found)
+            elif isinstance(target, Table) or self.kind != "schema":
+                kind = self._kind(name, target)
             else:
                 kind = "schema"
                 # The statement may name a schema twice.
-                found = found or Namespace.first(numbers[self.names.index(name)], 0, name)
-            assert found is not None, "a missing object has raised an error above"
-            now = self._changed(found.name, kind, access, notices)
-            if isinstance(found, Table):
-                now = self._with_columns(found, now, notices)
-            changed = replace(found, access=now, version=found.version + 1)
+                target = target or Namespace.first(numbers[self.names.index(name)], 0, name)
+            assert target is not None, "a missing object has raised an error above"
+            new_access = self._changed_access(target.name, kind, access, notices)
+            if isinstance(target, Table):
+                new_access = self._with_columns(target, new_access, notices)
+            changed = replace(target, access=new_access, version=target.version + 1)
             objects[changed.oid] = changed
         return Decision(objects, tuple(notices))
 
-    def _kind(self, name: str, found: Table | Namespace | None) -> str:
+    def _kind(self, name: str, target: Table | Namespace | None) -> str:
         """Return the relation's kind.
 
         Raises `UndefinedTable`, `WrongObjectType`, `InvalidGrant`.
         """
-        if not isinstance(found, Table):
+        if not isinstance(target, Table):
             raise UndefinedTable(f'relation "{name}" does not exist')
-        if found.sequence is not None:
+        if target.sequence is not None:
             return "sequence"
         if self.kind == "sequence":
             raise WrongObjectType(f'"{name}" is not a sequence')
         if self.rights and self.rights & Right.USAGE:
             raise InvalidGrant("invalid privilege type USAGE for table")
-        return found.kind
+        return target.kind
 
-    def _changed(self, name: str, kind: str, access: Access, notices: list[Notice]) -> Access:
+    def _changed_access(
+        self, name: str, kind: str, access: Access, notices: list[Notice]
+    ) -> Access:
         if self.rights is None:
             return access
         all_rights, valid = ALL_RIGHTS[kind], valid_rights(kind)
@@ -158,11 +160,11 @@ class GrantRights:
             if not wanted:
                 return access
         grantor, allowed = self._grantor(access, wanted, all_rights)
-        if not allowed and not self._has_any(access, all_rights):
+        if not allowed and not self._has_any_privilege(access, all_rights):
             raise Denied(f"permission denied for {kind} {name}")
         if allowed != wanted and (self.rights or not allowed):
             notices.append(self._warning(f'"{name}"', allowed))
-        return self._applied(access, grantor, allowed, all_rights)
+        return self._with_grants_applied(access, grantor, allowed, all_rights)
 
     def _with_columns(self, table: Table, access: Access, notices: list[Notice]) -> Access:
         """Change the grants on columns. Revoking a privilege on the table revokes those too."""
@@ -177,15 +179,19 @@ class GrantRights:
 
         for number in sorted({*named, *dict(access.columns)}):
             wanted = (named.get(number, 0) | implied) & all_rights
-            own = access.of_column(number)
-            both = Access(access.owner, access.all_grants(all_rights) + own.all_grants(0))
-            grantor, allowed = self._grantor(both, wanted, all_rights)
+            column_access = access.of_column(number)
+            combined = Access(
+                access.owner, access.all_grants(all_rights) + column_access.all_grants(0)
+            )
+            grantor, allowed = self._grantor(combined, wanted, all_rights)
             if number in named and allowed != wanted:
                 subject = f'column "{table.columns[number - 1].name}" of relation "{table.name}"'
-                if not self._has_any(both, all_rights):
+                if not self._has_any_privilege(combined, all_rights):
                     raise Denied(f"permission denied for {subject}")
                 notices.append(self._warning(subject, allowed))
-            access = access.with_column(number, self._applied(own, grantor, allowed, 0).grants)
+            access = access.with_column(
+                number, self._with_grants_applied(column_access, grantor, allowed, 0).grants
+            )
         return access
 
     def _warning(self, subject: str, allowed: int) -> Notice:
@@ -194,7 +200,9 @@ class GrantRights:
         what = "not all privileges" if allowed else "no privileges"
         return Notice(code, f"{what} {outcome} for {subject}")
 
-    def _applied(self, access: Access, grantor: int, allowed: int, all_rights: int) -> Access:
+    def _with_grants_applied(
+        self, access: Access, grantor: int, allowed: int, all_rights: int
+    ) -> Access:
         if not allowed:
             return access
         for grantee in self.grantees:
@@ -217,18 +225,20 @@ class GrantRights:
         """Return the role to record as grantor, and the wanted privileges that it can grant."""
         if access.owner in self.acts_for:
             return access.owner, wanted
-        best, most = self.caller, 0
+        best_role, best_options = self.caller, 0
         for role in (self.caller, *self.acts_for):
-            own = (
+            held_options = (
                 grant.options for grant in access.all_grants(all_rights) if grant.grantee == role
             )
             options = 0
-            for option in own:
+            for option in held_options:
                 options |= option
-            if (options & wanted).bit_count() > (most & wanted).bit_count():
-                best, most = role, options
-        return best, most & wanted
+            if (options & wanted).bit_count() > (best_options & wanted).bit_count():
+                best_role, best_options = role, options
+        return best_role, best_options & wanted
 
-    def _has_any(self, access: Access, all_rights: int) -> bool:
-        own = (self.caller, PUBLIC, *self.acts_for)
-        return any(grant.rights for grant in access.all_grants(all_rights) if grant.grantee in own)
+    def _has_any_privilege(self, access: Access, all_rights: int) -> bool:
+        roles = (self.caller, PUBLIC, *self.acts_for)
+        return any(
+            grant.rights for grant in access.all_grants(all_rights) if grant.grantee in roles
+        )

@@ -130,7 +130,8 @@ class CreateRoutine:
 
     def _program(self, routine: Routine) -> str | None:
         if routine.aggregate:
-            # Its body also takes the state and the array. The core gives them their types.
+            # An aggregate's body also takes the state and the array. The core types those
+            # parameters.
             unnamed = Parameter(None, "i", routine.result)
             routine = replace(routine, parameters=(unnamed,) * (len(routine.parameters) + 2))
         try:

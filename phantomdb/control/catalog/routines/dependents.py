@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from phantomdb.base.errors import AbsentFeature, Notice, NotSupported
 from phantomdb.control.catalog.decisions import (
-    Cascaded,
+    CascadeNotice,
     Change,
     Decision,
     DependentObjectsExist,
@@ -28,14 +28,14 @@ from phantomdb.control.catalog.routines.descriptor import Routine, named_in
 from phantomdb.control.catalog.routines.triggers import described
 
 
-def _users(routines: Iterable[Routine], table: Table, number: int) -> list[Routine]:
+def _routines_using(routines: Iterable[Routine], table: Table, number: int) -> list[Routine]:
     return [routine for routine in routines if (table.oid, number) in routine.used_columns]
 
 
 def check_type_alterable(routines: Iterable[Routine], table: Table, column: str) -> None:
     """Refuse a new type for a column that a standard body uses."""
     at = table.find(column)
-    if at is not None and (users := _users(routines, table, at + 1)):
+    if at is not None and (users := _routines_using(routines, table, at + 1)):
         raise NotSupported(
             "cannot alter type of a column used by a function or procedure",
             detail=f'function {users[0].signature} depends on column "{column}"',
@@ -53,21 +53,23 @@ class _Cascade:
         self._tables = sorted(tables, key=lambda table: table.oid)
         self._cascades = cascades
 
-    def of_schema(self, name: str) -> Iterator[tuple[str, str]]:
+    def drop_for_schema(self, name: str) -> Iterator[tuple[str, str]]:
         for routine in list(self.left.values()):
             if routine.schema == name:
                 yield from self._drop(routine, f"schema {name}")
 
-    def of_object(self, oid: int, description: str) -> Iterator[tuple[str, str]]:
+    def drop_for_object(self, oid: int, description: str) -> Iterator[tuple[str, str]]:
         for routine in list(self.left.values()):
             if oid in routine.dependencies | routine.named_objects:
                 yield from self._drop(routine, description)
 
-    def of_type(self, of: UserType) -> Iterator[tuple[str, str]]:
-        yield from self.of_object(of.oid + 1, f"type {shown(of)}[]")
-        yield from self.of_object(of.oid, f"type {shown(of)}")
+    def drop_for_type(self, user_type: UserType) -> Iterator[tuple[str, str]]:
+        yield from self.drop_for_object(user_type.oid + 1, f"type {shown(user_type)}[]")
+        yield from self.drop_for_object(user_type.oid, f"type {shown(user_type)}")
 
-    def of_domain(self, domain: UserType, routines: Iterable[Routine]) -> Iterator[tuple[str, str]]:
+    def refusals_for_domain(
+        self, domain: UserType, routines: Iterable[Routine]
+    ) -> Iterator[tuple[str, str]]:
         """Yield the parts of a remaining domain that call a dropped routine. Refuses CASCADE."""
         parts = [(f"type {shown(domain)}", str(column.default)) for column in domain.columns]
         parts += [(f"constraint {check.name}", check.condition) for check in domain.checks]
@@ -78,44 +80,48 @@ class _Cascade:
                     raise AbsentFeature(message, hint=f"Alter domain {shown(domain)} first.")
                 yield part, f"function {routine.signature}"
 
-    def of_relation(self, table: Table) -> Iterator[tuple[str, str]]:
+    def drop_for_relation(self, table: Table) -> Iterator[tuple[str, str]]:
         for routine in list(self.left.values()):
             if table.oid in routine.dependencies:
                 yield from self._drop(routine, f"type {shown(table)}")
-        yield from self.of_object(table.oid, f"{table.kind} {shown(table)}")
+        yield from self.drop_for_object(table.oid, f"{table.kind} {shown(table)}")
 
-    def of_dropped_columns(self, before: Table) -> Iterator[tuple[str, str]]:
+    def drop_for_columns(self, before: Table) -> Iterator[tuple[str, str]]:
         after = self.draft.get(before.oid) or before
         for number, (old, new) in enumerate(zip(before.columns, after.columns, strict=False), 1):
             if new.is_dropped and not old.is_dropped:
-                for routine in _users(self.left.values(), before, number):
+                for routine in _routines_using(self.left.values(), before, number):
                     yield from self._drop(routine, f"column {old.name} of table {shown(before)}")
 
     def _drop(self, routine: Routine, cause: str) -> Iterator[tuple[str, str]]:
         if self.left.pop(routine.oid, None) is not None:
             yield f"function {routine.signature}", cause
-            yield from self.of_routine(routine)
+            yield from self.drop_for_routine(routine)
 
-    def of_routine(self, routine: Routine) -> Iterator[tuple[str, str]]:
+    def drop_for_routine(self, routine: Routine) -> Iterator[tuple[str, str]]:
         description = f"function {routine.signature}"
         views = [table for table in self._tables if table.view and self.draft.get(table.oid)]
         for table in self._tables:
             if routine.oid in table.routines:
-                yield from self._callers_in(table, routine.oid, description)
+                yield from self._drop_callers_in(table, routine.oid, description)
         for view in views:
             if self.draft.get(view.oid) is None:
-                yield from self.of_relation(view)
-        yield from self.of_object(routine.oid, description)
+                yield from self.drop_for_relation(view)
+        yield from self.drop_for_object(routine.oid, description)
 
-    def _callers_in(self, before: Table, oid: int, description: str) -> Iterator[tuple[str, str]]:
+    def _drop_callers_in(
+        self, before: Table, oid: int, description: str
+    ) -> Iterator[tuple[str, str]]:
         draft = self.draft
         if before.view is not None and oid in named_in(before.view.text):
             yield from drop_views(draft, self._tables, [(before, description)])
             return
         for at, column in enumerate(before.columns):
             if column.generated and oid in named_in(column.generated.text):
-                of = (at, description)
-                yield from drop_column(draft, self._tables, before, of, cascades=self._cascades)
+                column_and_cause = (at, description)
+                yield from drop_column(
+                    draft, self._tables, before, column_and_cause, cascades=self._cascades
+                )
         yield from drop_expressions(draft, before, f'pg_proc."{oid}"', description)
         table = draft.get(before.oid)
         if table is not None and (
@@ -150,9 +156,9 @@ class WithRoutines:
     subject: Subject | None
     related: tuple[Table, ...]
     routines: tuple[Routine, ...]
-    #: The schemas that it drops or empties.
+    #: The schemas that the change drops or empties.
     schemas: tuple[str, ...] = ()
-    #: The types that it may drop, and the domains that call the routines.
+    #: The types that the change may drop, and the domains that call the routines.
     types: tuple[UserType, ...] = ()
 
     @property
@@ -170,53 +176,60 @@ class WithRoutines:
                 decision, refusal = self.forced.decide(numbers), error
             except NotSupported:
                 raise error from None
-        objects, lost = self._extended(decision.objects)
-        if subject is not None and not subject.cascades and (lost or refusal):
+        objects, dependents = self._with_dependents_dropped(decision.objects)
+        if subject is not None and not subject.cascades and (dependents or refusal):
             them = "them" if subject.description == MANY else "it"
             lines = [refusal.detail] if refusal else []
-            lines += [f"{gone} depends on {cause}" for gone, cause in lost]
+            lines += [f"{dependent} depends on {cause}" for dependent, cause in dependents]
             message = f"cannot drop {subject.description} because other objects depend on {them}"
             raise DependentObjectsExist(message, detail="\n".join(lines), hint=CASCADE_HINT)
-        names = [gone for gone, _ in lost] if subject else []
+        names = [dependent for dependent, _ in dependents] if subject else []
         return Decision(objects, _with_cascaded(decision.notices, names))
 
-    def _extended(
+    def _with_dependents_dropped(
         self, objects: dict[int, Descriptor | None]
     ) -> tuple[dict[int, Descriptor | None], list[tuple[str, str]]]:
         """Return `objects` with the dependents dropped, and each dependent with its cause."""
-        gone = {oid for oid, descriptor in objects.items() if descriptor is None}
-        now = (objects.get(table.oid, table) for table in self.related)
+        dropped_oids = {oid for oid, descriptor in objects.items() if descriptor is None}
+        current_tables = (objects.get(table.oid, table) for table in self.related)
         cascade = _Cascade(
-            [routine for routine in self.routines if routine.oid not in gone],
-            [table for table in now if isinstance(table, Table)],
+            [routine for routine in self.routines if routine.oid not in dropped_oids],
+            [table for table in current_tables if isinstance(table, Table)],
             cascades=self.subject is None or self.subject.cascades,
         )
-        lost = [dependent for name in self.schemas for dependent in cascade.of_schema(name)]
-        lost += [
-            dependent for of in self.types if of.oid in gone for dependent in cascade.of_type(of)
+        dependents = [
+            dependent for name in self.schemas for dependent in cascade.drop_for_schema(name)
         ]
-        lost += [
+        dependents += [
             dependent
-            for of in self.related
-            if of.oid in gone
-            for dependent in cascade.of_relation(of)
+            for dropped in self.types
+            if dropped.oid in dropped_oids
+            for dependent in cascade.drop_for_type(dropped)
         ]
-        lost += [
+        dependents += [
             dependent
-            for of in self.routines
-            if of.oid in gone
-            for dependent in cascade.of_routine(of)
+            for dropped in self.related
+            if dropped.oid in dropped_oids
+            for dependent in cascade.drop_for_relation(dropped)
         ]
-        lost += [dependent for of in self.related for dependent in cascade.of_dropped_columns(of)]
-        for domain in (user_type for user_type in self.types if user_type.oid not in gone):
-            lost += cascade.of_domain(domain, self.routines)
+        dependents += [
+            dependent
+            for dropped in self.routines
+            if dropped.oid in dropped_oids
+            for dependent in cascade.drop_for_routine(dropped)
+        ]
+        dependents += [
+            dependent for dropped in self.related for dependent in cascade.drop_for_columns(dropped)
+        ]
+        for domain in (user_type for user_type in self.types if user_type.oid not in dropped_oids):
+            dependents += cascade.refusals_for_domain(domain, self.routines)
         objects = objects | {
             routine.oid: None for routine in self.routines if routine.oid not in cascade.left
         }
         versions = {table.oid: table.version + 1 for table in self.related}
         for oid, table in cascade.draft.decision().objects.items():
             objects[oid] = table and replace(table, version=versions[oid])
-        return objects, lost
+        return objects, dependents
 
 
 def _with_cascaded(notices: Sequence[Notice], names: Sequence[str]) -> tuple[Notice, ...]:
@@ -224,9 +237,9 @@ def _with_cascaded(notices: Sequence[Notice], names: Sequence[str]) -> tuple[Not
     if not names:
         return tuple(notices)
     earlier = [
-        name for notice in notices if isinstance(notice, Cascaded) for name in notice.dropped
+        name for notice in notices if isinstance(notice, CascadeNotice) for name in notice.dropped
     ]
-    others = (notice for notice in notices if not isinstance(notice, Cascaded))
+    others = (notice for notice in notices if not isinstance(notice, CascadeNotice))
     return (*others, *cascaded([*earlier, *names]))
 
 

@@ -30,7 +30,9 @@ def named_in(text: str, catalog: str = "pg_proc") -> frozenset[int]:
     """Return the OIDs of the routines, or the types, that a stored expression names."""
     if catalog not in text:
         return frozenset()
-    return frozenset(int(oid) for of, oid in _NAMED.findall(text) if of == catalog)
+    return frozenset(
+        int(oid) for named_catalog, oid in _NAMED.findall(text) if named_catalog == catalog
+    )
 
 
 class Declared(NamedTuple):
@@ -129,7 +131,7 @@ class Routine:
         types = [parameter.declared.oid for parameter in self.parameters]
         types += [self.aggregate.state_type] if self.aggregate else []
         defaults = [parameter.default for parameter in self.parameters if parameter.default]
-        named = (named_in(text, of) for text in defaults for of in ("pg_proc", "pg_type"))
+        named = (named_in(text, catalog) for text in defaults for catalog in ("pg_proc", "pg_type"))
         called = named_in(self.source, "pg_proc") if self.standard_body or self.aggregate else ()
         return frozenset((*types, self.result.oid)).union(*named, called) - {self.oid}
 
@@ -168,8 +170,8 @@ class Routine:
     def decode(cls, encoded: bytes) -> Routine:
         """Decode a descriptor, ignoring fields that a newer release has appended."""
         padded: list[Any] = [*cbor2.loads(encoded), None]
-        _, oid, version, _, _, _, *own = padded[:24]
-        fields: dict[str, Any] = dict(zip(cls.__slots__[2:], [*own, ""], strict=True))
+        _, oid, version, _, _, _, *stored = padded[:24]
+        fields: dict[str, Any] = dict(zip(cls.__slots__[2:], [*stored, ""], strict=True))
         fields["parameters"] = tuple(
             Parameter(name, mode, Declared(*declared), default)
             for name, mode, declared, default, *_ in fields["parameters"]
@@ -204,7 +206,7 @@ class Trigger:
     old_table: str | None = None
     new_table: str | None = None
     firing: str = "O"
-    #: WHEN, with all parentheses and without redundant ones.
+    #: The WHEN condition in two forms: fully parenthesized, and without redundant parentheses.
     when: tuple[str, str] | None = None
     constraint: TriggerConstraint | None = None
 

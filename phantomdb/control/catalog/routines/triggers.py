@@ -122,18 +122,18 @@ class ChangeTrigger:
         if notice and (table is None or _find(table, self.name) is None):
             return Decision(notices=(skipped(notice),))
         assert table is not None, "the core has found the table"
-        return updated(self._changed(table, numbers))
+        return updated(self._altered_table(table, numbers))
 
-    def _changed(self, table: Table, numbers: Sequence[int]) -> Table:
+    def _altered_table(self, table: Table, numbers: Sequence[int]) -> Table:
         match self.action:
             case CreateTrigger(trigger, replaces):
                 old = _find(table, self.name) if replaces else None
-                of = f'"{self.name}" for relation "{table.name}"'
+                description = f'"{self.name}" for relation "{table.name}"'
                 if old and old.constraint:
-                    raise DuplicateObject(f"trigger {of} is a constraint trigger")
+                    raise DuplicateObject(f"trigger {description} is a constraint trigger")
                 is_new_constraint = trigger.constraint and not _find(table, self.name)
                 if is_new_constraint and table.has_constraint(self.name):
-                    raise DuplicateObject(f"constraint {of} already exists")
+                    raise DuplicateObject(f"constraint {description} already exists")
                 oid = numbers[0] if old is None else old.oid
                 return _with_trigger(table, replace(trigger, oid=oid))
             case Rename(new):

@@ -1,7 +1,7 @@
 """CLUSTER. Rows are always stored in the order of the primary key, and can have no other."""
 
 from phantomdb.base.errors import AbsentFeature
-from phantomdb.control.catalog.alter.hints import CLUSTER, Hinted, set_hint
+from phantomdb.control.catalog.alter.hints import CLUSTER, HintTarget, set_hint
 from phantomdb.control.catalog.decisions import (
     Change,
     Decision,
@@ -37,7 +37,7 @@ def cluster(context: Context, *, indexname: str, params: tuple[DefElem, ...]) ->
         raise unsupported("CLUSTER of a partitioned table")
 
     if indexname:
-        table = set_hint(table, Hinted("index", indexname), CLUSTER, "")[0]
+        table = set_hint(table, HintTarget("index", indexname), CLUSTER, "")[0]
     if all(hint.name != CLUSTER for hint in table.hints):
         raise UndefinedObject(f'there is no previously clustered index for table "{table.name}"')
     _check_order(table)

@@ -45,7 +45,7 @@ def _database(context: Context) -> Database:
     return context.existing_databases(context.session.database)[0]
 
 
-def _defined(context: Context, definition: tuple[DefElem, ...]) -> Collation:
+def _defined_collation(context: Context, definition: tuple[DefElem, ...]) -> Collation:
     options = {option.defname: option.word for option in definition}
     for name in options:
         if name == "rules":
@@ -81,7 +81,10 @@ def _defined(context: Context, definition: tuple[DefElem, ...]) -> Collation:
 
 
 def _is_taken(context: Context, new: Collation) -> bool:
-    """Return whether a collation has that name. The role must be able to create in its schema."""
+    """Return whether a collation has the name of `new`.
+
+    The role must be able to create in its schema.
+    """
     context.existing_schemas(new.schema)
     if new.schema.startswith("pg_"):
         raise unsupported("a collation in a temporary or a system schema")
@@ -101,7 +104,9 @@ def _create(
     if_not_exists: bool,
 ) -> Change:
     assert context.new_schema, "the binder has chosen the schema"
-    new = replace(_defined(context, definition), schema=context.new_schema, name=defnames[-1].sval)
+    new = replace(
+        _defined_collation(context, definition), schema=context.new_schema, name=defnames[-1].sval
+    )
     if not _is_taken(context, new):
         return CreateCollation(_database(context), new, context.caller.oid)
     message = f'collation "{new.name}" already exists'
@@ -110,7 +115,7 @@ def _create(
     return Decision(notices=(Notice(DuplicateObject.sqlstate, f"{message}, skipping"),))
 
 
-def _owned(context: Context) -> list[UserCollation]:
+def _owned_collations(context: Context) -> list[UserCollation]:
     """Return the named collations that exist. The current role must own them."""
     created = {collation.collation.oid: collation for collation in _database(context).collations}
     owned = []
@@ -123,7 +128,7 @@ def _owned(context: Context) -> list[UserCollation]:
     return owned
 
 
-def _replaced(context: Context, old: UserCollation, new: UserCollation) -> Change:
+def _replace_collation(context: Context, old: UserCollation, new: UserCollation) -> Change:
     if new.collation != old.collation and _is_taken(context, new.collation):
         name, schema = new.collation.name, new.collation.schema
         raise DuplicateObject(f'collation "{name}" already exists in schema "{schema}"')
@@ -133,25 +138,29 @@ def _replaced(context: Context, old: UserCollation, new: UserCollation) -> Chang
 
 
 def _rename(context: Context, *, newname: str) -> Change:
-    [old] = _owned(context)
-    return _replaced(context, old, old._replace(collation=replace(old.collation, name=newname)))
+    [old] = _owned_collations(context)
+    return _replace_collation(
+        context, old, old._replace(collation=replace(old.collation, name=newname))
+    )
 
 
 def _set_schema(context: Context, *, newschema: str) -> Change:
-    [old] = _owned(context)
-    return _replaced(context, old, old._replace(collation=replace(old.collation, schema=newschema)))
+    [old] = _owned_collations(context)
+    return _replace_collation(
+        context, old, old._replace(collation=replace(old.collation, schema=newschema))
+    )
 
 
 def _set_owner(context: Context, *, newowner: RoleSpec) -> Change:
     [owner] = context.existing_roles([newowner])
-    [old] = _owned(context)
+    [old] = _owned_collations(context)
     context.require({"gives": {"schema": old.collation.schema, "owner": owner.name}})
-    return _replaced(context, old, old._replace(owner=owner.oid))
+    return _replace_collation(context, old, old._replace(owner=owner.oid))
 
 
 def _comment(context: Context, *, comment: str) -> Change:
-    [old] = _owned(context)
-    return _replaced(context, old, old._replace(comment=comment))
+    [old] = _owned_collations(context)
+    return _replace_collation(context, old, old._replace(comment=comment))
 
 
 def _refresh_version() -> Change:
@@ -163,7 +172,7 @@ def _drop(context: Context, *, objects: tuple[List, ...]) -> Change:
     pairs = zip(objects, context.collations or (), strict=True)
     absent = (".".join(name.names) for name, found in pairs if not found)
     notices = tuple(skipped(f'collation "{name}" does not exist') for name in absent)
-    if not (dropped := _owned(context)):
+    if not (dropped := _owned_collations(context)):
         return Decision(notices=notices)
     database = _database(context)
     kept = tuple(collation for collation in database.collations if collation not in dropped)

@@ -51,14 +51,14 @@ def comment_on(
 def _on_relation(context: Context, objtype: ObjectType, name: str, text: str) -> Change:
     [table] = context.targets()
     assert isinstance(table, Table), "the binder has resolved a relation"
-    owned = (objtype.word, name)
+    owner_subject = (objtype.word, name)
     match objtype:
         case ObjectType.COLUMN:
             comment = Comment(PG_CLASS, table.oid, column_index(table, name) + 1, text)
-            owned = ("relation", table.name)
+            owner_subject = ("relation", table.name)
         case ObjectType.TABCONSTRAINT:
             comment = Comment(_PG_CONSTRAINT, _constraint_oid(table, name), 0, text)
-            owned = ("relation", table.name)
+            owner_subject = ("relation", table.name)
         case ObjectType.INDEX:
             comment = Comment(PG_CLASS, _index_oid(table, name), 0, text)
         case _ if (table.kind, table.name) == (objtype.word, name):
@@ -66,7 +66,7 @@ def _on_relation(context: Context, objtype: ObjectType, name: str, text: str) ->
         case _:
             raise WrongObjectType(f'"{name}" is not a {objtype.word}')
 
-    context.require_owner(table.access or Access(FIRST_ROLE), *owned)
+    context.require_owner(table.access or Access(FIRST_ROLE), *owner_subject)
     commented = with_comment(table, comment)
     return Decision() if commented == table else updated(commented)
 

@@ -26,7 +26,8 @@ from phantomdb.control.catalog.statements.syntax import RoleSpec, RoleSpecType
 
 #: A variant of an enum of the core: its name, or its name with its value.
 Variant = str | dict[str, Any]
-#: The most look-ups of one statement. A handler that needs more makes one for each object.
+#: The most look-ups that one statement may make. A handler exceeds it only by looking objects up
+#: one at a time.
 LOOKUPS_MAX = 8
 
 
@@ -74,7 +75,8 @@ class Context:
     tree: bytes
     session: SessionNames
     caller: Caller
-    #: The relations, routines or types that it names. An index or a column is given by its table.
+    #: The relations, routines or types that the statement names. An index or a column is
+    #: represented by its table.
     existing: tuple[Table | Routine | UserType, ...] = ()
     #: The stored form of PASSWORD. The syntax tree never has the password.
     verifier: str | None = field(default=None, repr=False)
@@ -82,13 +84,13 @@ class Context:
     setting_value: str | None = None
     #: The OIDs of the indexes that REINDEX rebuilds.
     rebuilt_indexes: tuple[int, ...] = ()
-    #: For a statement on collations, the stored form of each that it names.
+    #: For a statement on collations, the stored form of each collation that it names.
     collations: tuple[str | None, ...] | None = None
-    #: The schema of the object that it creates.
+    #: The schema of the object that the statement creates.
     new_schema: str | None = None
     #: For a statement on statistics objects, the schemas of the search path that the role may use.
     search_path: tuple[str, ...] = ()
-    #: The keys of CREATE STATISTICS. Only a column has a name.
+    #: The keys of CREATE STATISTICS. A key has a name only if it is a column.
     keys: tuple[KeyExpression, ...] = ()
     results: tuple[Any, ...] = field(default=(), repr=False)
     _lookups: list[Variant] = field(default_factory=list, init=False)
@@ -142,9 +144,9 @@ class Context:
 
     def roles(self, names: Iterable[str], others: Iterable[Role] = ()) -> Roles:
         """Return the named roles and the session's, the roles that they belong to, and `others`."""
-        own = (self.session.role, self.session.session_role)
-        found = self.look_up({"roles": [*own, *names]}, tuple[Role, ...])
-        return Roles([*found, *others], *own)
+        session_roles = (self.session.role, self.session.session_role)
+        found = self.look_up({"roles": [*session_roles, *names]}, tuple[Role, ...])
+        return Roles([*found, *others], *session_roles)
 
     def existing_roles(self, specified: Iterable[RoleSpec]) -> list[Role]:
         """Return the specified roles. Raises `UndefinedObject`."""

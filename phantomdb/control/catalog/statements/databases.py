@@ -40,9 +40,9 @@ _INITIAL = "postgres"
 #: PostgreSQL's template databases. Here they are only names for an empty one.
 _TEMPLATES = ("template0", "template1")
 #: Separates a stored schema name from the number of its database.
-_PLACE_MARK = "\x01"
+_DATABASE_SEPARATOR = "\x01"
 #: The supported values of the options of CREATE DATABASE, and the options that take any value.
-_SUPPORTED = {
+_SUPPORTED_VALUES = {
     "encoding": ("utf8", "utf-8", "unicode", "6"),
     "locale_provider": ("libc", "icu", "builtin"),
     "builtin_locale": BYTE_ORDERS,
@@ -52,9 +52,9 @@ _SUPPORTED = {
     "location": (),
 }
 _LOCALES = ("locale", "lc_collate", "lc_ctype", "icu_locale")
-_UNRESTRICTED = ("owner", "template", "strategy", "tablespace", "oid", *_LOCALES)
+_UNRESTRICTED_OPTIONS = ("owner", "template", "strategy", "tablespace", "oid", *_LOCALES)
 _FLAGS = ("is_template", "allow_connections")
-_CASELESS = ("encoding", "locale_provider", *_FLAGS)
+_CASELESS_OPTIONS = ("encoding", "locale_provider", *_FLAGS)
 
 
 class InvalidName(PhantomError, sqlstate="42602"):
@@ -62,7 +62,7 @@ class InvalidName(PhantomError, sqlstate="42602"):
 
 
 def _check_new_name(context: Context, name: str) -> None:
-    if _PLACE_MARK in name:
+    if _DATABASE_SEPARATOR in name:
         raise InvalidName("a name with a control character")
     if name in _TEMPLATES or context.databases(name):
         raise DuplicateDatabase(f'database "{name}" already exists')
@@ -73,7 +73,7 @@ def _refuse_initial(name: str) -> None:
         raise unsupported(f"a change of the database {name}")
 
 
-def _owned(context: Context, name: str) -> Database:
+def _owned_database(context: Context, name: str) -> Database:
     """Return a database, which the current role must own."""
     [database] = context.existing_databases(name)
     context.require_owner(database.access, "database", name)
@@ -96,10 +96,10 @@ def _read_options(
             )
             error.position = context.position(option.location)
             raise error
-        word = option.word.lower() if name in _CASELESS else option.word
+        word = option.word.lower() if name in _CASELESS_OPTIONS else option.word
         if word and name in _FLAGS and word not in BOOLEANS:
             raise InvalidSyntax(f"{name} requires a Boolean value")
-        if word and word not in _SUPPORTED.get(name, [word]):
+        if word and word not in _SUPPORTED_VALUES.get(name, [word]):
             raise unsupported(f"{command} DATABASE with {name.upper()} {option.word}")
         words[name] = word
     return {option.defname: words[option.defname] for option in options if option.arg}
@@ -107,7 +107,9 @@ def _read_options(
 
 def create(context: Context, *, dbname: str, options: tuple[DefElem, ...]) -> Change:
     """CREATE DATABASE."""
-    words = _read_options(context, options, "CREATE", {*_SUPPORTED, *_UNRESTRICTED, *_FLAGS})
+    words = _read_options(
+        context, options, "CREATE", {*_SUPPORTED_VALUES, *_UNRESTRICTED_OPTIONS, *_FLAGS}
+    )
     owner_name = words.get("owner", context.session.role)
     owner = context.roles([owner_name]).named(owner_name)
     context.require({"creates_databases": "create database"}, {"member_of": owner.name})
@@ -153,11 +155,15 @@ def _inherited_collation(options: dict[str, str], template: Database) -> str:
         "locale provider": (options.get("locale_provider"), "icu" if old.icu_locale else "libc"),
         "ICU locale": (options.get("icu_locale"), old.icu_locale),
     }
-    for what, (wanted, found) in compared.items():
-        if wanted and wanted != found and not (wanted in BYTE_ORDERS and found in BYTE_ORDERS):
+    for what, (wanted, inherited) in compared.items():
+        if (
+            wanted
+            and wanted != inherited
+            and not (wanted in BYTE_ORDERS and inherited in BYTE_ORDERS)
+        ):
             differs = "does not match" if what == "locale provider" else "is incompatible with the"
             raise UsageError(
-                f"new {what} ({wanted}) {differs} {what} of the template database ({found})",
+                f"new {what} ({wanted}) {differs} {what} of the template database ({inherited})",
                 hint="Leave the option out, or use TEMPLATE template0.",
             )
     return template.collation
@@ -169,7 +175,7 @@ def alter(context: Context, *, dbname: str, options: tuple[DefElem, ...]) -> Cha
     if "tablespace" in words:
         raise unsupported("ALTER DATABASE .. SET TABLESPACE")
     _refuse_initial(dbname)
-    database = _owned(context, dbname)
+    database = _owned_database(context, dbname)
 
     named = {option.defname for option in options}
     if "is_template" in named:
@@ -204,7 +210,7 @@ def rename(context: Context, name: str, new: str) -> Change:
     if name == context.session.database:
         raise NotSupported("current database cannot be renamed")
     _refuse_initial(name)
-    database = _owned(context, name)
+    database = _owned_database(context, name)
     context.require({"creates_databases": "rename database"})
     _check_new_name(context, new)
     return replace(updated(replace(database, name=new)), unused_database=(database.oid, name))
@@ -213,7 +219,7 @@ def rename(context: Context, name: str, new: str) -> Change:
 def set_owner(context: Context, *, object_: String, newowner: RoleSpec) -> Change:
     """ALTER DATABASE .. OWNER TO."""
     [owner] = context.existing_roles([newowner])
-    database = _owned(context, object_.sval)
+    database = _owned_database(context, object_.sval)
     context.require({"creates_databases": "change owner of database"}, {"member_of": owner.name})
     return updated(replace(database, access=database.access.with_owner(owner.oid)))
 
@@ -221,7 +227,7 @@ def set_owner(context: Context, *, object_: String, newowner: RoleSpec) -> Chang
 def comment_on(context: Context, name: str, text: str | None) -> Change:
     """COMMENT ON DATABASE."""
     _refuse_initial(name)
-    return updated(replace(_owned(context, name), comment=text))
+    return updated(replace(_owned_database(context, name), comment=text))
 
 
 def alter_setting(context: Context, *, dbname: str, setstmt: VariableSetStmt) -> Change:
@@ -236,7 +242,7 @@ def set_in(context: Context, name: str, role: Role | None, clause: VariableSetSt
     if setting in (LOGIN_FROM, "role", "session_authorization"):
         raise unsupported(f'parameter "{setting}" for a database')
     if role is None:
-        database = _owned(context, name)
+        database = _owned_database(context, name)
     else:
         context.require({"configures": role.name})
         [database] = context.existing_databases(name)
@@ -272,7 +278,7 @@ def drop(
     if missing_ok and not context.databases(dbname):
         return Decision(notices=(skipped(f'database "{dbname}" does not exist'),))
 
-    database = _owned(context, dbname)
+    database = _owned_database(context, dbname)
     if database.is_template:
         raise WrongObjectType("cannot drop a template database")
     contents = context.look_up({"database_contents": database.oid}, tuple[int, ...])

@@ -32,7 +32,10 @@ _NOT_REVOKED = "01006"
 
 @dataclass(frozen=True, slots=True)
 class DropOwned:
-    """Adds a drop to the decision on the objects that stay. The drop starts from those objects."""
+    """Combines `kept`, the decision on the objects that stay, with the drop of the owned ones.
+
+    The drop sees the staying objects as `kept` has changed them.
+    """
 
     kept: Decision
     drop: Change
@@ -60,7 +63,7 @@ def drop_owned(context: Context, *, roles: tuple[RoleSpec, ...], behavior: DropB
                 "because they are required by the database system"
             )
 
-    # Tell the roles' objects from those that only name them.
+    # Separate the objects that the roles own from the objects that only mention them.
     oids = sorted({role.oid for role in named})
     extensions = {
         extension.marker: extension.name for extension in available_extensions(context).values()
@@ -71,12 +74,12 @@ def drop_owned(context: Context, *, roles: tuple[RoleSpec, ...], behavior: DropB
     steps = []
     for descriptor in context.descriptors({"naming": oids}):
         if isinstance(descriptor, Database) or _access(descriptor).owner not in oids:
-            left = _without_parts(
-                _revoked(context.caller, descriptor, oids, notices), oids, context
+            remaining = _without_parts(
+                _with_grants_revoked(context.caller, descriptor, oids, notices), oids, context
             )
-            if isinstance(left, Table):
-                left = _out_of_policies(context.caller, left, named, notices)
-            kept |= {descriptor.oid: left} if left != descriptor else {}
+            if isinstance(remaining, Table):
+                remaining = _without_policy_roles(context.caller, remaining, named, notices)
+            kept |= {descriptor.oid: remaining} if remaining != descriptor else {}
         elif isinstance(descriptor, Namespace) and descriptor.name in extensions:
             steps.append(render_text(t"DROP EXTENSION {extensions[descriptor.name]:i}"))
         else:
@@ -84,26 +87,26 @@ def drop_owned(context: Context, *, roles: tuple[RoleSpec, ...], behavior: DropB
 
     decision = replace(updated(*kept.values()), notices=tuple(notices), steps=tuple(steps))
     cascades = behavior is DropBehavior.CASCADE
-    return DropOwned(decision, _dropping(context, owned, kept, cascades=cascades))
+    return DropOwned(decision, _drop_change(context, owned, kept, cascades=cascades))
 
 
-def _access(of: Descriptor) -> Access:
-    assert not isinstance(of, Role), "a role has no owner"
-    return of.access or Access(FIRST_ROLE)
+def _access(descriptor: Descriptor) -> Access:
+    assert not isinstance(descriptor, Role), "a role has no owner"
+    return descriptor.access or Access(FIRST_ROLE)
 
 
-def _revoked(
-    caller: Caller, of: Descriptor, roles: Collection[int], notices: list[Notice]
+def _with_grants_revoked(
+    caller: Caller, descriptor: Descriptor, roles: Collection[int], notices: list[Notice]
 ) -> Descriptor:
     """Apply REVOKE ALL .. CASCADE. As in PostgreSQL, the grants of other grantors stay."""
-    access = _access(of)
+    access = _access(descriptor)
     grants = [*(access.grants or ()), *(grant for _, grant in access.columns)]
     grantees = {grant.grantee for grant in grants if grant.grantee in roles} - {access.owner}
-    if not grantees or isinstance(of, Role):
-        return of
+    if not grantees or isinstance(descriptor, Role):
+        return descriptor
     decision = GrantRights(
-        "schema" if isinstance(of, Namespace) else "table",
-        (of.name,),
+        "schema" if isinstance(descriptor, Namespace) else "table",
+        (descriptor.name,),
         0,
         tuple(sorted(grantees)),
         is_option=False,
@@ -112,13 +115,13 @@ def _revoked(
         caller=caller.oid,
         acts_for=(access.owner,) if caller.is_superuser else caller.inherited,
         accesses=(access,),
-        existing=(of,),
+        existing=(descriptor,),
     ).decide(())
     notices += decision.notices
-    return replace(of, access=_access(decision.objects[of.oid] or of))
+    return replace(descriptor, access=_access(decision.objects[descriptor.oid] or descriptor))
 
 
-def _out_of_policies(
+def _without_policy_roles(
     caller: Caller, table: Table, roles: Sequence[Role], notices: list[Notice]
 ) -> Table:
     """Remove roles from a table's policies, if the caller owns it.
@@ -136,32 +139,39 @@ def _out_of_policies(
     return table
 
 
-def _without_parts(of: Descriptor, roles: Collection[int], context: Context) -> Descriptor:
-    """Remove the roles from the objects that a table or this database stores."""
-    if isinstance(of, Table):
-        statistics = [extended for extended in of.statistics if extended.owner in roles]
-        return without_statistics(of, statistics)
-    if not isinstance(of, Database) or of.name != context.session.database:
-        return of
+def _without_parts(descriptor: Descriptor, roles: Collection[int], context: Context) -> Descriptor:
+    """Remove the roles' parts of a table or of this database.
+
+    These are statistics objects, default privileges, publications and collations.
+    """
+    if isinstance(descriptor, Table):
+        statistics = [extended for extended in descriptor.statistics if extended.owner in roles]
+        return without_statistics(descriptor, statistics)
+    if not isinstance(descriptor, Database) or descriptor.name != context.session.database:
+        return descriptor
 
     kinds = {letter: kind for kind, letter in DEFAULT_KINDS.items()}
     defaults = []
-    for default in (default for default in of.default_access if default.access.owner not in roles):
+    for default in (
+        default for default in descriptor.default_access if default.access.owner not in roles
+    ):
         grants = tuple(grant for grant in default.access.grants or () if grant.grantee not in roles)
         built_in = initial_access(kinds[default.kind], default.access.owner).grants
         if grants != (() if default.schema else built_in):
             defaults.append(replace(default, access=replace(default.access, grants=grants)))
     return replace(
-        of,
+        descriptor,
         default_access=tuple(defaults),
         publications=tuple(
-            publication for publication in of.publications if publication.owner not in roles
+            publication for publication in descriptor.publications if publication.owner not in roles
         ),
-        collations=tuple(collation for collation in of.collations if collation.owner not in roles),
+        collations=tuple(
+            collation for collation in descriptor.collations if collation.owner not in roles
+        ),
     )
 
 
-def _dropping(
+def _drop_change(
     context: Context, owned: Sequence[Descriptor], kept: dict[int, Descriptor], *, cascades: bool
 ) -> Change:
     """Return the drop of `owned`. `kept` has the objects that have changed already."""
@@ -173,7 +183,7 @@ def _dropping(
     signatures = context.look_up(
         {"signatures": [routine.oid for routine in routines]}, tuple[str, ...]
     )
-    signed = (
+    with_signatures = (
         replace(routine, signature=text) for routine, text in zip(routines, signatures, strict=True)
     )
 
@@ -192,4 +202,6 @@ def _dropping(
     )
     forced = replace(drop, cascades=True)
     subject = Subject(MANY, cascades)
-    return WithRoutines(drop, forced, subject, drop.related, (*signed,), drop.names, drop.types)
+    return WithRoutines(
+        drop, forced, subject, drop.related, (*with_signatures,), drop.names, drop.types
+    )

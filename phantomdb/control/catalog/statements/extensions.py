@@ -51,11 +51,12 @@ def available_extensions(context: Context) -> dict[str, Extension]:
     }
 
 
-def _known(context: Context, command: str, name: str) -> Extension:
+def _available_extension(context: Context, command: str, name: str) -> Extension:
     available = available_extensions(context)
     if name not in available:
         names = ", ".join(extension for extension in available if extension != _PLPGSQL)
-        # A server of PostgreSQL may lack any other extension too, so migrations catch that error.
+        # A PostgreSQL server may lack any extension outside contrib too, so migrations catch that
+        # error.
         kind = AbsentFeature if name in _CONTRIB else NotSupported
         message = f'{command} EXTENSION "{name}" is not supported'
         raise kind(message, hint=f"The extensions are {names}.")
@@ -70,7 +71,7 @@ def create(
     context: Context, *, extname: str, if_not_exists: bool, options: tuple[DefElem, ...]
 ) -> Change:
     """CREATE EXTENSION."""
-    extension = _known(context, "CREATE", extname)
+    extension = _available_extension(context, "CREATE", extname)
     home = "public" if extension.is_in_public else "pg_catalog"
     if any(
         option.defname == "schema" and option.word not in (home, "pg_catalog") for option in options
@@ -95,7 +96,7 @@ def drop(context: Context, *, objects: tuple[String, ...], missing_ok: bool) -> 
     if name == _PLPGSQL:
         raise unsupported("DROP EXTENSION plpgsql")
 
-    marker = _marker(context, _known(context, "DROP", name))
+    marker = _marker(context, _available_extension(context, "DROP", name))
     if marker is None:
         message = f'extension "{name}" does not exist'
         if not missing_ok:

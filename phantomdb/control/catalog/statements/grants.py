@@ -78,26 +78,26 @@ def _grantees(context: Context, node: GrantStmt) -> tuple[int, ...]:
     return tuple(roles[grantee].oid if grantee in roles else PUBLIC for grantee in node.grantees)
 
 
-def _is_among_all(found: Descriptor, objtype: ObjectType) -> bool:
+def _is_among_all(descriptor: Descriptor, objtype: ObjectType) -> bool:
     """Return whether ALL TABLES, ALL FUNCTIONS or the like includes an object."""
-    if isinstance(found, Table):
-        return objtype is (ObjectType.SEQUENCE if found.sequence else ObjectType.TABLE)
-    return isinstance(found, Routine) and objtype.word in ("routine", found.kind)
+    if isinstance(descriptor, Table):
+        return objtype is (ObjectType.SEQUENCE if descriptor.sequence else ObjectType.TABLE)
+    return isinstance(descriptor, Routine) and objtype.word in ("routine", descriptor.kind)
 
 
 def _all_in(context: Context, names: Sequence[str], objtype: ObjectType) -> list[Table | Routine]:
     contents = context.descriptors({"schema_contents": names})
-    found = [
+    included = [
         descriptor
         for descriptor in contents
         if isinstance(descriptor, Table | Routine) and _is_among_all(descriptor, objtype)
     ]
-    for schema in (table.schema for table in found if isinstance(table, Table)):
+    for schema in (table.schema for table in included if isinstance(table, Table)):
         if schema.startswith(TEMPORARY) and schema != context.session.temporary_schema:
             if not context.caller.is_superuser:
                 raise Denied(f"permission denied for schema {schema}")
             raise NotSupported("cannot alter temporary tables of other sessions")
-    return found
+    return included
 
 
 def grant(context: Context, node: GrantStmt) -> Change:

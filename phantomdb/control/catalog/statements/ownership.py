@@ -47,11 +47,13 @@ def reassign_owned(context: Context, *, roles: tuple[RoleSpec, ...], newrole: Ro
     oids = {role.oid for role in old}
     changed = {descriptor.oid: _with_owner(descriptor, oids, new) for descriptor in owned}
     [current] = context.existing_databases(context.session.database)
-    given = (
+    reassigned = (
         collation._replace(owner=new.oid) if collation.owner in oids else collation
         for collation in current.collations
     )
-    database = replace(publications.reassigned(context, old, new) or current, collations=(*given,))
+    database = replace(
+        publications.reassigned(context, old, new) or current, collations=(*reassigned,)
+    )
     if database != current:
         changed[database.oid] = _with_owner(database, oids, new)
     return updated(*changed.values())
@@ -60,11 +62,11 @@ def reassign_owned(context: Context, *, roles: tuple[RoleSpec, ...], newrole: Ro
 def _with_owner(owned: Descriptor, old: set[int], owner: Role) -> Descriptor:
     assert not isinstance(owned, Role), "a role has no owner"
     if isinstance(owned, Table):
-        given = (
+        reassigned = (
             replace(extended, owner=owner.oid) if extended.owner in old else extended
             for extended in owned.statistics
         )
-        owned = replace(owned, statistics=tuple(given))
+        owned = replace(owned, statistics=tuple(reassigned))
     if owned.access is None or owned.access.owner not in old:
         return owned
     return replace(owned, access=owned.access.with_owner(owner.oid))

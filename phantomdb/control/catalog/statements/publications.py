@@ -61,14 +61,17 @@ class _Store:
 
     @property
     def oids_needed(self) -> int:
-        it = self.publication
-        return [it.oid, *(oid for _, oid in (*it.tables, *it.schemas))].count(0)
+        publication = self.publication
+        return [
+            publication.oid,
+            *(oid for _, oid in (*publication.tables, *publication.schemas)),
+        ].count(0)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        unused = iter(numbers)
-        new = replace(self.publication, oid=self.publication.oid or next(unused))
+        fresh_oids = iter(numbers)
+        new = replace(self.publication, oid=self.publication.oid or next(fresh_oids))
         tables, schemas = (
-            tuple(sorted((member, oid or next(unused)) for member, oid in members))
+            tuple(sorted((member, oid or next(fresh_oids)) for member, oid in members))
             for members in (new.tables, new.schemas)
         )
         by_oid = {publication.oid: publication for publication in self.database.publications}
@@ -81,7 +84,7 @@ def _database(context: Context) -> Database:
     return database
 
 
-def _owned(context: Context, name: str) -> Publication:
+def _owned_publication(context: Context, name: str) -> Publication:
     for publication in _database(context).publications:
         if publication.name == name:
             _require_owner(context, Access(publication.owner), f"publication {name}")
@@ -113,7 +116,8 @@ def _with_options(publication: Publication, options: Sequence[DefElem]) -> Publi
                 raise InvalidSyntax(
                     f'unrecognized value for publication option "publish": "{unknown[0]}"'
                 )
-            # A net change may be of another kind than the statements that have made it.
+            # The decoder sends a row's net change, which may be of another kind than the statements
+            # that made it.
             if set(named) & _ROW_ACTIONS not in (set(), _ROW_ACTIONS):
                 hint = "Publish all three, and filter at the consumer."
                 raise unsupported("publishing only some of insert, update and delete", hint=hint)
@@ -147,7 +151,7 @@ def _schemas(context: Context, objects: Sequence[PublicationObjSpec]) -> dict[in
     return {schema.oid: schema.name for schema in context.existing_schemas(*names)}
 
 
-def _changed(
+def _changed_members(
     publication: str,
     old: Mapping[int, int],
     named: Mapping[int, str],
@@ -182,8 +186,8 @@ def _with_objects(
     named = {table.oid: table.name for table in tables}
     return replace(
         old,
-        tables=_changed(old.name, dict(old.tables), named, action, _TABLE_ERRORS),
-        schemas=_changed(old.name, dict(old.schemas), schemas, action, _SCHEMA_ERRORS),
+        tables=_changed_members(old.name, dict(old.tables), named, action, _TABLE_ERRORS),
+        schemas=_changed_members(old.name, dict(old.schemas), schemas, action, _SCHEMA_ERRORS),
     )
 
 
@@ -217,7 +221,7 @@ def alter(
     action: AlterPublicationAction,
 ) -> Change:
     """ALTER PUBLICATION .. ADD, DROP or SET."""
-    old = _owned(context, pubname)
+    old = _owned_publication(context, pubname)
     if options:
         return _Store(_database(context), _with_options(old, options))
     schemas = _schemas(context, pubobjects)
@@ -234,7 +238,7 @@ def alter(
 
 def rename(context: Context, name: str, new: str) -> Change:
     """ALTER PUBLICATION .. RENAME TO."""
-    old = _owned(context, name)
+    old = _owned_publication(context, name)
     _check_unused(context, new)
     return _Store(_database(context), replace(old, name=new))
 
@@ -252,7 +256,7 @@ def _with_owner(context: Context, old: Publication, owner: Role) -> Publication:
 def set_owner(context: Context, name: str, role: RoleSpec) -> Change:
     """ALTER PUBLICATION .. OWNER TO."""
     [owner] = context.existing_roles([role])
-    old = _owned(context, name)
+    old = _owned_publication(context, name)
     context.require({"member_of": owner.name}, "creates_schemas")
     return _Store(_database(context), _with_owner(context, old, owner))
 
@@ -274,7 +278,7 @@ def drop(context: Context, *, objects: tuple[String, ...], missing_ok: bool) -> 
     notices = []
     for name in objects:
         try:
-            dropped.add(_owned(context, name.sval).oid)
+            dropped.add(_owned_publication(context, name.sval).oid)
         except UndefinedObject as error:
             if not missing_ok:
                 raise

@@ -15,7 +15,7 @@ class Reindex:
 
     tables: Sequence[Table]
     indexes: frozenset[int]
-    #: Whether they also get new OIDs, so that the core takes them for those of a CREATE INDEX.
+    #: Whether the indexes also get new OIDs, so that the core treats them as built by CREATE INDEX.
     renumbers: bool = True
 
     @property
@@ -25,18 +25,18 @@ class Reindex:
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors."""
-        unused = iter(numbers)
-        return updated(*(self._rebuilt(table, unused) for table in self.tables))
+        fresh_oids = iter(numbers)
+        return updated(*(self._rebuilt(table, fresh_oids) for table in self.tables))
 
-    def _rebuilt(self, table: Table, unused: Iterator[int]) -> Table:
+    def _rebuilt(self, table: Table, fresh_oids: Iterator[int]) -> Table:
         oids = {
-            index.oid: next(unused) if self.renumbers else index.oid
+            index.oid: next(fresh_oids) if self.renumbers else index.oid
             for index in table.indexes
             if index.oid in self.indexes
         }
         # An index keeps its text and its position, which pair it with that of a parent table.
         indexes = tuple(
-            replace(index, oid=oids[index.oid], storage_id=next(unused))
+            replace(index, oid=oids[index.oid], storage_id=next(fresh_oids))
             if index.oid in oids
             else index
             for index in table.indexes

@@ -72,7 +72,7 @@ def _options(context: Context, named: Mapping[str, DefElem]) -> Options:
     )
 
 
-def _listed(context: Context, option: DefElem | None) -> tuple[str, ...]:
+def _role_names(context: Context, option: DefElem | None) -> tuple[str, ...]:
     return tuple(map(context.role_name, option.roles)) if option else ()
 
 
@@ -93,7 +93,7 @@ def create(
     defaults = Attribute.INHERIT | (Attribute.LOGIN if stmt_type is RoleStmtType.USER else 0)
     specified = replace(specified, enabled=specified.enabled | (defaults & ~specified.disabled))
 
-    member_of, members, admins = (_listed(context, named.get(name)) for name in _LISTS)
+    member_of, members, admins = (_role_names(context, named.get(name)) for name in _LISTS)
     roles = context.roles([role, *member_of, *members, *admins])
     return CreateRole(roles, role, specified, member_of, members, admins)
 
@@ -107,7 +107,7 @@ def alter(context: Context, *, role: RoleSpec, options: tuple[DefElem, ...], act
     if len(named) > 1:
         raise unsupported("ALTER ROLE with USER and other options")
 
-    members = _listed(context, named["rolemembers"])
+    members = _role_names(context, named["rolemembers"])
     roles = context.roles([name, *members])
     return GrantRole(roles, (name,), members, {}, revokes=action < 0)
 
@@ -139,12 +139,12 @@ def drop(context: Context, *, roles: tuple[RoleSpec, ...], missing_ok: bool) -> 
     if any(role.roletype is not RoleSpecType.CSTRING for role in roles):
         raise UsageError("cannot use special role specifier in DROP ROLE")
     names = tuple(role.rolename for role in roles)
-    found = {role.name: role.oid for role in context.roles(names).all() if role.name in names}
+    oid_by_name = {role.name: role.oid for role in context.roles(names).all() if role.name in names}
 
-    oids = list(found.values())
+    oids = list(oid_by_name.values())
     members = context.look_up({"members": oids}, tuple[Role, ...])
     dependents = context.look_up({"role_dependents": oids}, tuple[tuple[str, ...], ...])
-    by_name = dict(zip(found, dependents, strict=True))
+    by_name = dict(zip(oid_by_name, dependents, strict=True))
     held = tuple(by_name.get(name, ()) for name in names)
     return DropRole(context.roles(names, members), names, missing_ok, held)
 

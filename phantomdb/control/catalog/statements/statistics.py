@@ -38,7 +38,7 @@ _KIND_FIELDS = ("remove_type", "rename_type", "object_type", "objtype")
 _NAME_BYTES = 63
 
 
-class _Found(NamedTuple):
+class _TableStatistics(NamedTuple):
     table: Table
     statistics: StatisticsObject
 
@@ -71,28 +71,30 @@ def _schemas_of(context: Context, name: Sequence[str]) -> Sequence[str]:
     raise InvalidSyntax(f"improper qualified name (too many dotted names): {'.'.join(name)}")
 
 
-def _find(context: Context, *names: Sequence[str]) -> list[_Found | None]:
-    places = [[(schema, name[-1]) for schema in _schemas_of(context, name)] for name in names]
-    wanted = [place for of_name in places for place in of_name]
+def _find(context: Context, *names: Sequence[str]) -> list[_TableStatistics | None]:
+    candidates = [[(schema, name[-1]) for schema in _schemas_of(context, name)] for name in names]
+    wanted = [place for name_candidates in candidates for place in name_candidates]
     tables = context.look_up({"statistics": wanted}, tuple[Table, ...])
     found = {
-        (extended.schema, extended.name): _Found(table, extended)
+        (extended.schema, extended.name): _TableStatistics(table, extended)
         for table in tables
         for extended in table.statistics
     }
-    return [next(filter(None, map(found.get, of_name)), None) for of_name in places]
+    return [
+        next(filter(None, map(found.get, name_candidates)), None) for name_candidates in candidates
+    ]
 
 
-def _missing(name: Sequence[str]) -> str:
+def _missing_message(name: Sequence[str]) -> str:
     return f'statistics object "{".".join(name)}" does not exist'
 
 
 def _undefined(context: Context, name: Sequence[str]) -> UndefinedObject:
     context.existing_schemas(*(qualifier for qualifier in name[-2:-1] if qualifier != "pg_temp"))
-    return UndefinedObject(_missing(name))
+    return UndefinedObject(_missing_message(name))
 
 
-def _owned(context: Context, name: Sequence[str], shown: str = "") -> _Found:
+def _owned_statistics(context: Context, name: Sequence[str], shown: str = "") -> _TableStatistics:
     """Return an object, which the current role must own."""
     [found] = _find(context, name)
     if found is None:
@@ -160,18 +162,18 @@ def _create(
 
 def _kinds(named: Sequence[str], keys: Sequence[KeyExpression]) -> str:
     """Return the letters of an object's kinds."""
-    of_expressions = "" if all(key.name for key in keys) else "e"
-    if len(keys) == 1 and of_expressions:
+    expression_kind = "" if all(key.name for key in keys) else "e"
+    if len(keys) == 1 and expression_kind:
         if named:
             when = "when building statistics on a single expression"
             raise NotSupported(f"{when}, statistics kinds may not be specified")
-        return of_expressions
+        return expression_kind
     for kind in named:
         if kind not in _KINDS:
             raise InvalidSyntax(f'unrecognized statistics kind "{kind}"')
     if len(keys) == 1:
         raise InvalidObjectDefinition("extended statistics require at least 2 columns")
-    return "".join(sorted({_KINDS[kind] for kind in named or _KINDS})) + of_expressions
+    return "".join(sorted({_KINDS[kind] for kind in named or _KINDS})) + expression_kind
 
 
 def _free_name(context: Context, table: Table) -> str:
@@ -195,13 +197,15 @@ def _set_target(
         raise UsageError(f"statistics target {target} is too low")
     name = [part.sval for part in defnames]
     if missing_ok and not any(_find(context, name)):
-        return Decision(notices=(skipped(_missing(name)),))
-    decision = _owned(context, name, ".".join(name)).changed(target=min(target, TARGET_MAX))
+        return Decision(notices=(skipped(_missing_message(name)),))
+    decision = _owned_statistics(context, name, ".".join(name)).changed(
+        target=min(target, TARGET_MAX)
+    )
     lowering = Notice(WARNING, f"lowering statistics target to {TARGET_MAX}")
     return replace(decision, notices=(lowering,)) if target > TARGET_MAX else decision
 
 
-def _moved(context: Context, found: _Found, schema: str, name: str) -> Change:
+def _move(context: Context, found: _TableStatistics, schema: str, name: str) -> Change:
     context.require({"creates_in": schema})
     if any(_find(context, [schema, name])):
         raise DuplicateObject(f'statistics object "{name}" already exists in schema "{schema}"')
@@ -209,17 +213,17 @@ def _moved(context: Context, found: _Found, schema: str, name: str) -> Change:
 
 
 def _rename(context: Context, *, object_: List, newname: str) -> Change:
-    found = _owned(context, object_.names)
-    return _moved(context, found, found.statistics.schema, newname)
+    found = _owned_statistics(context, object_.names)
+    return _move(context, found, found.statistics.schema, newname)
 
 
 def _set_schema(context: Context, *, object_: List, newschema: str) -> Change:
-    found = _owned(context, object_.names)
+    found = _owned_statistics(context, object_.names)
     _check_lifetime(found.table, newschema)
     context.existing_schemas(newschema)
     if newschema == found.statistics.schema:
         return Decision()
-    return _moved(context, found, newschema, found.statistics.name)
+    return _move(context, found, newschema, found.statistics.name)
 
 
 def _set_owner(context: Context, *, object_: List, newowner: RoleSpec) -> Change:
@@ -228,13 +232,13 @@ def _set_owner(context: Context, *, object_: List, newowner: RoleSpec) -> Change
         match and match.statistics.owner == owner.oid for match in _find(context, object_.names)
     ):
         return Decision()
-    found = _owned(context, object_.names)
+    found = _owned_statistics(context, object_.names)
     context.require({"gives": {"schema": found.statistics.schema, "owner": owner.name}})
     return found.changed(owner=owner.oid)
 
 
 def _comment(context: Context, *, object_: List, comment: str) -> Change:
-    table, statistics = _owned(context, object_.names, ".".join(object_.names))
+    table, statistics = _owned_statistics(context, object_.names, ".".join(object_.names))
     return updated(with_comment(table, Comment(PG_STATISTIC_EXT, statistics.oid, 0, comment)))
 
 
@@ -251,7 +255,11 @@ def _drop(context: Context, *, objects: tuple[List, ...], missing_ok: bool) -> C
                 raise _undefined(context, name)
             lacks_schema = len(name) > 1 and name[-2] not in {*schemas, "pg_temp"}
             notices.append(
-                skipped(f'schema "{name[-2]}" does not exist' if lacks_schema else _missing(name))
+                skipped(
+                    f'schema "{name[-2]}" does not exist'
+                    if lacks_schema
+                    else _missing_message(name)
+                )
             )
             continue
 

@@ -39,7 +39,8 @@ class CopyDatabase:
         database = self._database(numbers[0], new)
         objects: dict[int, Descriptor | None] = {database.oid: database}
         objects |= {
-            new.oid(original.oid): self._at_home(new.copy(original)) for original in self.objects
+            new.oid(original.oid): self._in_new_home(new.copy(original))
+            for original in self.objects
         }
 
         tables = [
@@ -54,7 +55,7 @@ class CopyDatabase:
         """Return the new database. As in PostgreSQL, it has its own grants and settings."""
 
         def members(old: Sequence[tuple[int, int]]) -> tuple[tuple[int, int], ...]:
-            return tuple(sorted((new.oid(member), own) for member, own in old))
+            return tuple(sorted((new.oid(member), membership) for member, membership in old))
 
         template = self.template
         defaults = (
@@ -77,7 +78,7 @@ class CopyDatabase:
             first_home=self.home or template.home,
         )
 
-    def _at_home(self, copy: Content) -> Content:
+    def _in_new_home(self, copy: Content) -> Content:
         if self.home and isinstance(copy, Table) and copy.home == self.template.home:
             return replace(copy, distribution=Sharding(0, self.home, 1))
         if self.home and isinstance(copy, Namespace) and copy.home == self.template.home:

@@ -18,7 +18,7 @@ _ALIASES = {
     (2206, 2211): "regtype",
     (4089, 4090): "regnamespace",
 }
-#: Matches the constants of a stored query that are numbers or lists of them, and have no cast.
+#: Matches the constants of a stored query that are numbers or lists of numbers, and have no cast.
 _UNCAST = re.compile(r"""'([\d{},]+)'(?!::|')|'(?:[^']|'')*'|"[^"]*\"""")
 _NAMES_OID = re.compile(r"""pg_(proc|type)\."|::reg""")
 
@@ -41,14 +41,15 @@ def refusal(feature: str, holder: str) -> NotSupported:
 class _Template:
     def __init__(self, objects: Sequence[Content]) -> None:
         self._objects = {descriptor.oid: descriptor for descriptor in objects}
-        #: The types whose stored values have OIDs, in words. A row lists the types of its fields.
+        #: A description of each type whose stored values contain OIDs. A stored row value lists the
+        #: types of its fields.
         self._with_oids = {oid: f"type {name}" for oids, name in _ALIASES.items() for oid in oids}
-        for of in objects:
-            if isinstance(of, UserType) and of.kind == COMPOSITE:
-                fields = (column.type_oid for column in of.columns)
+        for user_type in objects:
+            if isinstance(user_type, UserType) and user_type.kind == COMPOSITE:
+                fields = (column.type_oid for column in user_type.columns)
                 if any(field >= FIRST_USER_OID or field in self._with_oids for field in fields):
                     words = "a composite type over a user's type or an OID alias"
-                    self._with_oids |= dict.fromkeys((of.oid, of.oid + 1), words)
+                    self._with_oids |= dict.fromkeys((user_type.oid, user_type.oid + 1), words)
 
     def obstacles(self) -> Iterator[tuple[str, str]]:
         """Yield each feature that cannot be copied, and the object that has it."""
@@ -70,7 +71,9 @@ class _Template:
         if table.search_mapping:
             yield "a search mapping"
 
-        bounded = [key.type_oid for key in table.partitioning.keys] if table.partitioning else []
+        partition_key_types = (
+            [key.type_oid for key in table.partitioning.keys] if table.partitioning else []
+        )
         stored = [
             column.type_oid
             for column in table.columns
@@ -79,12 +82,12 @@ class _Template:
         stored += [
             expression.type_oid for index in table.indexes for expression in index.expressions
         ]
-        for type_oid in self._with_oids.keys() & {*stored, *bounded}:
+        for type_oid in self._with_oids.keys() & {*stored, *partition_key_types}:
             yield f"stored values of {self._with_oids[type_oid]}"
-        if any(type_oid >= FIRST_USER_OID and type_oid % 2 for type_oid in bounded):
+        if any(type_oid >= FIRST_USER_OID and type_oid % 2 for type_oid in partition_key_types):
             yield "a partition key that is an array of a user's type"
 
-        # Nothing tells a constant of `regtype` from a text with the same digits.
+        # A `regtype` constant cannot be told from a text with the same digits.
         queries = [query for policy in table.security.policies for query in policy.queries]
         for query in filter(None, [table.view, *queries]):
             numbers = map(int, re.findall(r"\b\d{5,10}\b", " ".join(_UNCAST.findall(query.text))))

@@ -32,7 +32,8 @@ from phantomdb.control.catalog.stored_queries import Policy, View
 #: An object inside a database.
 Content = Table | Namespace | UserType | Routine
 
-#: Matches the tokens of a stored text that have OIDs, and the quoted ones that may look like them.
+#: Matches the tokens of a stored text that have OIDs. It also matches quoted strings and names, so
+#: that their contents are not mistaken for such tokens.
 _TOKEN = re.compile(
     r"""(?P<oids>\bpg_(?:proc|type)\."\d+"
         |'(?:[\d{},]|NULL)+'::(?:pg_catalog\.)?reg(?:class|type|proc|procedure|namespace)\b)
@@ -48,7 +49,7 @@ _COLUMN_BITS = 11
 
 
 def _own_numbers(owner: Content) -> Iterator[int]:
-    """Yield the numbers that an object and its parts have taken from the counter."""
+    """Yield the numbers that an object and its parts have taken from the OID counter."""
     yield owner.oid & ~COMPOSITE_BITS
     if isinstance(owner, UserType):
         yield (owner.oid & ~COMPOSITE_BITS) + 1
@@ -56,8 +57,8 @@ def _own_numbers(owner: Content) -> Iterator[int]:
     elif isinstance(owner, Table):
         yield from filter(None, [owner.storage_id, *(index.storage_id for index in owner.indexes)])
         yield from (foreign_key.branch or foreign_key.oid for foreign_key in owner.foreign_keys)
-        rules = (owner.indexes, owner.checks, owner.triggers, owner.security.policies)
-        yield from (part.oid for parts in (*rules, owner.statistics) for part in parts)
+        part_lists = (owner.indexes, owner.checks, owner.triggers, owner.security.policies)
+        yield from (part.oid for parts in (*part_lists, owner.statistics) for part in parts)
 
 
 def shown_oids(owner: Content) -> Iterator[int]:
@@ -85,14 +86,14 @@ class Renumbering:
             for user_type in objects
             if isinstance(user_type, UserType)
         }
-        unused = iter(numbers)
+        fresh_oids = iter(numbers)
         self._new: dict[int, int] = {}
         for old in sorted(
             {number for descriptor in objects for number in _own_numbers(descriptor)}
         ):
             # A type's OID is even, and that of its array type follows it.
-            new = next(unused)
-            self._new[old] = next(unused) if old in types and new % 2 else new
+            new = next(fresh_oids)
+            self._new[old] = next(fresh_oids) if old in types and new % 2 else new
 
     @staticmethod
     def oids_needed(objects: Sequence[Content]) -> int:
@@ -103,7 +104,10 @@ class Renumbering:
         )
 
     def oid(self, old: int) -> int:
-        """Return the new OID, with the same high bits. That of any other object stays."""
+        """Return the new OID, with the same high bits.
+
+        The OID of an object that is not copied stays.
+        """
         number = old & ~COMPOSITE_BITS
         return self._new.get(number, number) | old & COMPOSITE_BITS
 
@@ -186,13 +190,14 @@ class Renumbering:
         return replace(key, oid=self.oid(key.oid), parent=self.oid(key.parent), branch=branch)
 
     def _trigger(self, trigger: Trigger) -> Trigger:
-        rule = trigger.constraint
+        constraint = trigger.constraint
         return replace(
             trigger,
             oid=self.oid(trigger.oid),
             function=self.oid(trigger.function),
             when=trigger.when and (self._text(trigger.when[0]), self._text(trigger.when[1])),
-            constraint=rule and replace(rule, referenced=self.oid(rule.referenced)),
+            constraint=constraint
+            and replace(constraint, referenced=self.oid(constraint.referenced)),
         )
 
     def _view(self, view: View) -> View:
@@ -268,12 +273,12 @@ class Renumbering:
             inheritance=inheritance,
         )
 
-    def _type(self, of: UserType) -> UserType:
+    def _type(self, user_type: UserType) -> UserType:
         return replace(
-            of,
-            labels=tuple(replace(label, oid=self.oid(label.oid)) for label in of.labels),
-            columns=tuple(map(self._column, of.columns)),
-            checks=tuple(map(self._check, of.checks)),
+            user_type,
+            labels=tuple(replace(label, oid=self.oid(label.oid)) for label in user_type.labels),
+            columns=tuple(map(self._column, user_type.columns)),
+            checks=tuple(map(self._check, user_type.checks)),
         )
 
     def _routine(self, routine: Routine) -> Routine:

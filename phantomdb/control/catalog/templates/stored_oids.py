@@ -2,7 +2,7 @@
 
 Such a value does not say what it names, so it is copied as it is, and would name nothing in the
 copy. This module finds the constants, and writes the queries that search the rows. The caller runs
-those, and passes over the OIDs of large objects.
+those, and ignores the OIDs of large objects.
 """
 
 import re
@@ -21,7 +21,8 @@ from phantomdb.control.catalog.templates.renumbering import Content, replaced_in
 
 #: The expression for the elements of an array `o`.
 _UNNEST = t"unnest(o)"
-#: For each built-in type with OIDs, the expressions that lead from a value to those, in turn.
+#: For each built-in type that holds OIDs, the expressions that, applied in turn to a value `o`,
+#: yield its OIDs.
 _ELEMENTS = {
     26: (),  # oid
     1028: (_UNNEST,),  # oid[]
@@ -39,7 +40,7 @@ _OID_BYTES = 4
 
 
 def _search(table: Table, column: str, path: Sequence[Template] = ()) -> Template:
-    """Return a query for those OIDs of the array `$1` that a path reaches from a column."""
+    """Return a query for the OIDs in the array `$1` that `path` extracts from a column."""
     # A superuser runs this. TABLESAMPLE fails if a view has meanwhile taken the table's name.
     rows = t"ONLY {table.schema:i}.{table.name:i} TABLESAMPLE SYSTEM (100)"
     for expression in (t"{column:i}", *path):
@@ -83,7 +84,7 @@ class StoredOids:
                     f"{descriptor.kind} {shown(descriptor)}",
                 )
             elif isinstance(descriptor, UserType):
-                numbers, holder = self._in_rules(descriptor), f"type {descriptor.name}"
+                numbers, holder = self._in_columns_and_checks(descriptor), f"type {descriptor.name}"
             elif isinstance(descriptor, Routine):
                 numbers, holder = (
                     self._in_routine(descriptor),
@@ -98,16 +99,16 @@ class StoredOids:
         """Yield each series of expressions that leads from a value `o` of a type to its OIDs."""
         if type_oid in _ELEMENTS:
             yield _ELEMENTS[type_oid]
-        of = self._objects.get(type_oid & ~1)
-        if isinstance(of, UserType) and of.kind == COMPOSITE:
-            to_row = () if type_oid == of.oid else (_UNNEST,)
-            for column in (column for column in of.columns if not column.is_dropped):
+        user_type = self._objects.get(type_oid & ~1)
+        if isinstance(user_type, UserType) and user_type.kind == COMPOSITE:
+            to_row = () if type_oid == user_type.oid else (_UNNEST,)
+            for column in (column for column in user_type.columns if not column.is_dropped):
                 to_field = (*to_row, t"(o).{column.name:i}")
                 yield from ((*to_field, *path) for path in self._paths(column.type_oid))
 
     def _has_oids(self, type_oid: int) -> bool:
-        of = self._objects.get(type_oid & ~1)
-        parts = of.columns if isinstance(of, UserType) else ()
+        user_type = self._objects.get(type_oid & ~1)
+        parts = user_type.columns if isinstance(user_type, UserType) else ()
         return type_oid in _ELEMENTS or any(self._has_oids(part.type_oid) for part in parts)
 
     def _routine_types(self, oid: int) -> list[int]:
@@ -134,7 +135,7 @@ class StoredOids:
         inputs = (column.type_oid for number, column in enumerate(columns, 1) if number in read)
         return self._numbers(text, [*types, *inputs])
 
-    def _in_rules(self, owner: Table | UserType) -> Iterator[int]:
+    def _in_columns_and_checks(self, owner: Table | UserType) -> Iterator[int]:
         """Yield the numbers in defaults, generated columns and CHECK constraints."""
         for column in (column for column in owner.columns if not column.is_dropped):
             text = column.generated.text if column.generated else column.default
@@ -144,7 +145,7 @@ class StoredOids:
             yield from self._in_formula(check.condition, owner.columns)
 
     def _in_table(self, table: Table) -> Iterator[int]:
-        yield from self._in_rules(table)
+        yield from self._in_columns_and_checks(table)
         keys = [expression for index in table.indexes for expression in index.expressions]
         keys += table.partitioning.keys if table.partitioning else ()
         texts = [key.formula.text for key in keys] + [

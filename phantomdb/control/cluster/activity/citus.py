@@ -20,9 +20,9 @@ class CitusActivity:
 
     def __init__(self, peers: Peers) -> None:
         self._peers = peers
-        peers.topics[TOPIC] = self._own
+        peers.topics[TOPIC] = self._local_share
 
-    async def _own(self, role: str) -> bytes:
+    async def _local_share(self, role: str) -> bytes:
         node = self._peers.node
         # A pid is unique in the cluster, so it is also the `global_pid`.
         query = t"""

@@ -10,7 +10,7 @@ from phantomdb.control.cluster.activity.peers import Peers
 #: As in PostgreSQL, sessions get this long to end, since their clients may just have left.
 SESSIONS_WAIT_S = 5.0
 _POLL_S = 0.1
-#: The signals leave only if the role may send them all.
+#: The statement sends its signals only if the role may send them all.
 _TERMINATE = "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.unnest($1::int4[]) pid"
 
 
@@ -24,9 +24,10 @@ class DatabaseUsers:
         self._peers = peers
 
     async def check_unused(self, database: int, subject: str, own_count: int = 0) -> None:
-        """Raise `InUse` if more than `own_count` sessions stay. `subject` names the database.
+        """Raise `InUse` if the database keeps more than `own_count` sessions.
 
-        A linked node that does not answer may have sessions, so it causes the error too.
+        `subject` names the database. A linked node that does not answer may have sessions, so it
+        causes the error too.
         """
         deadline = trio.current_time() + SESSIONS_WAIT_S
         while True:

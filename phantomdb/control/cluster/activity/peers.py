@@ -1,4 +1,4 @@
-"""Asks all nodes for their shares of a topic, and answers such requests.
+"""Asks every node for its share of a topic, such as its own sessions, and answers such requests.
 
 Nothing is stored or repeated. A node that does not answer in time is named as missing.
 """
@@ -56,14 +56,14 @@ class Peers:
                 request = messages.encode(ActivityWanted(call.token, topic, role))
                 for peer in sorted(call.missing):
                     self.node.send_control(peer, request)
-                own = await self.topics[topic](role)
+                local_share = await self.topics[topic](role)
                 with trio.move_on_after(WAIT_S):
                     await call.wait()
             finally:
                 del self._arriving[call.token]
-        found = call.answers | {self.node.id: own}
+        by_node = call.answers | {self.node.id: local_share}
         names = {node: name for node, (name, _) in sorted(self.node.members.items())}
-        answers = {name: found[node] for node, name in names.items() if found.get(node)}
+        answers = {name: by_node[node] for node, name in names.items() if by_node.get(node)}
         return Shares(answers, [name for name in names.values() if name not in answers])
 
     def is_linked(self, name: str) -> bool:

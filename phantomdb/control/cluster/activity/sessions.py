@@ -10,8 +10,8 @@ from phantomdb.core.sql import Result
 #: The most sessions of one node, and the most characters of a statement.
 SESSIONS_MAX, TEXT_MAX = 1_000, 1_000
 
-#: It leaves out the node's own sessions that only look at the cluster. Only those have no port,
-#: so a client cannot hide behind their names.
+#: Leaves out the node's internal sessions that only monitor the cluster. Only internal sessions
+#: have no port, so a client cannot hide by using their application names.
 _SESSIONS = t"""
     SELECT pid, usename::text AS role, datname::text AS database, application_name AS application,
         client_addr::text AS client, state, wait_event_type AS wait,
@@ -42,9 +42,9 @@ class Sessions:
     def __init__(self, peers: Peers) -> None:
         self._peers = peers
         self._node = peers.node
-        peers.topics["sessions"] = self._own
+        peers.topics["sessions"] = self._local_share
 
-    async def _own(self, role: str) -> bytes:
+    async def _local_share(self, role: str) -> bytes:
         with await self._node.connect(role, WAIT_S) as session:
             await session.execute_many([(setting, ()) for setting in _SETTINGS])
             sessions = _records(await session.execute(_SESSIONS))
@@ -56,7 +56,8 @@ class Sessions:
     async def listed(self, role: str) -> dict[str, Any]:
         """Return the sessions, the oldest statement first, and the nodes that have not answered.
 
-        `role` sees the statements that `pg_stat_activity` would show it. Empty is the superuser.
+        `role` sees the statements that `pg_stat_activity` would show it. An empty `role` is the
+        superuser.
         """
         shares, blockers = await self._peers.gather("sessions", role), dict[int, set[int]]()
         for wait in await self._node.lock_waits():

@@ -70,14 +70,16 @@ class Counters:
 
 def merged(shares: Iterable[bytes]) -> list[Counters]:
     """Add up the nodes' counters. The statement with the most time comes first."""
-    found: dict[tuple[int, int, int], Counters] = {}
+    by_statement: dict[tuple[int, int, int], Counters] = {}
     for share in shares:
         _, entries, *_ = cbor2.loads(share)
         # A newer node may have appended fields.
         for new in (Counters(*entry[: len(Counters.__slots__)]) for entry in entries):
-            if (known := found.setdefault((new.role, new.database, new.query_id), new)) is not new:
-                known.add(new)
-    return sorted(found.values(), key=lambda counters: (-counters.total_ns, counters.text))
+            if (
+                total := by_statement.setdefault((new.role, new.database, new.query_id), new)
+            ) is not new:
+                total.add(new)
+    return sorted(by_statement.values(), key=lambda counters: (-counters.total_ns, counters.text))
 
 
 class Statements:

@@ -26,7 +26,8 @@ class Candidate:
     """A member as a possible leader."""
 
     node: int
-    #: It serves, is not stopping or tagged `nofailover`, and its disk answers and has space.
+    #: The member is serving, is neither stopping nor tagged `nofailover`, and its disk responds and
+    #: has space.
     is_eligible: bool
     #: Lag only delays a move to this member. Otherwise every burst of writes would move leaders.
     has_caught_up: bool
@@ -39,18 +40,18 @@ def choose(
 ) -> Choice:
     """Choose the eligible voter with the least lag. If `wanted` names one, only that counts."""
     others = [member for member in members if member.node != former]
-    against = {
+    objections = {
         member.name: _objection(member, wanted, lag_bytes_max)
         if member.is_voter
         else "it does not vote"
         for member in others
     }
-    fit = [member for member in others if not against[member.name]]
-    chosen = min(fit, key=lambda member: (member.lag, member.node), default=None)
+    eligible = [member for member in others if not objections[member.name]]
+    chosen = min(eligible, key=lambda member: (member.lag, member.node), default=None)
     rest = [member.name for member in others if member is not chosen]
     return Choice(
         chosen,
-        {name: against[name] or "it has no less lag than the chosen member" for name in rest},
+        {name: objections[name] or "it has no less lag than the chosen member" for name in rest},
     )
 
 

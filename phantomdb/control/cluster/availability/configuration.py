@@ -13,7 +13,7 @@ from phantomdb.core.profile import check_setting
 from phantomdb.core.rows import RowSpan, RowWrite
 
 #: Prefixes of settings that only make sense for one session or transaction.
-_OF_ONE = (
+_SESSION_ONLY_PREFIXES = (
     "role",
     "session_authorization",
     "transaction_",
@@ -48,12 +48,12 @@ def check_parameters(parameters: Mapping[str, str]) -> None:
         raise UsageError(f"at most {_PARAMETERS_MAX} parameters are allowed")
     for name, text in parameters.items():
         is_plain = (name + text).isprintable() and len(name + text) <= _PARAMETER_CHARACTERS_MAX
-        if name.lower().startswith(_OF_ONE) or not is_plain:
+        if name.lower().startswith(_SESSION_ONLY_PREFIXES) or not is_plain:
             raise UsageError(f'parameter "{name}" cannot be set to this value for all sessions')
         check_setting(name, text)
 
 
-class Configured:
+class CachedConfiguration:
     """One node's cached copy of the configuration."""
 
     def __init__(self, node: Node) -> None:

@@ -25,7 +25,7 @@ _WAITING_MAX = 256
 #: How many of the latest rows are searched for duplicates and causes.
 _RECENT = 16
 #: The explanation of each member state.
-_BECAUSE = {
+_STATE_REASONS = {
     "running": "it is serving, and its disk is healthy",
     "starting": "it was started",
     "stopping": "it was asked to stop",
@@ -41,7 +41,7 @@ _BECAUSE = {
 def why_elected(former: str, state: str, *, was_left: bool) -> str:
     """Explain an election from the former primary's state, and whether it stepped down."""
     if state not in ("running", "starting"):
-        return f"{former} is {state}: {_BECAUSE.get(state, 'it reported this state')}"
+        return f"{former} is {state}: {_STATE_REASONS.get(state, 'it reported this state')}"
     if was_left:
         return f"{former} stepped down, for example over a slow or full disk; its log says why"
     return f"{former} was silent until its lease expired: it was paused, or cut off"
@@ -59,7 +59,7 @@ class EventHistory:
         self._members = node.members
         #: The last leader that was known, its term, and when.
         self._leader, self._term, self._led_at = 0, 0, trio.current_time()
-        self._is_lost = False
+        self._is_quorum_lost = False
         #: The number of elections that followed a leadership transfer, as of the last check.
         self._transfers = 0
 
@@ -70,11 +70,11 @@ class EventHistory:
         own, stats = self._roster.own, self._node.stats()
 
         # Record the loss and the return of the quorum.
-        without_s = trio.current_time() - self._led_at
+        leaderless_s = trio.current_time() - self._led_at
         if not system.leader:
-            is_long = without_s > QUORUM_SUPPORTS * stats["support_ms"] / 1_000
-            if is_long and self._leader and not self._is_lost:
-                self._is_lost = True
+            has_timed_out = leaderless_s > QUORUM_SUPPORTS * stats["support_ms"] / 1_000
+            if has_timed_out and self._leader and not self._is_quorum_lost:
+                self._is_quorum_lost = True
                 self._note(
                     "quorum",
                     own.name,
@@ -82,8 +82,8 @@ class EventHistory:
                     "no majority is available to elect a leader",
                 )
             return
-        if self._is_lost:
-            why = f"there is a leader after {without_s:.0f} s without one"
+        if self._is_quorum_lost:
+            why = f"there is a leader after {leaderless_s:.0f} s without one"
             self._note("quorum", own.name, "has a quorum again", why)
 
         # A new primary records why it was elected.
@@ -97,7 +97,7 @@ class EventHistory:
                 why = why_elected(former.name, former.state, was_left=transfers > self._transfers)
             self._note("primary", own.name, "is the primary", why)
         self._leader, self._term, self._led_at = system.leader, system.term, trio.current_time()
-        self._is_lost, self._transfers = False, transfers
+        self._is_quorum_lost, self._transfers = False, transfers
 
         # Every node tracks the members' states, but only the primary records their changes.
         self._note_membership(is_primary=system.leader == own.node)
@@ -106,10 +106,11 @@ class EventHistory:
                 continue
             before = self._states.get(member.name, "running")
             self._states[member.name] = member.state
-            # No primary was there to record the former primary's failure.
+            # A new primary also records existing faults, because no primary could record the former
+            # primary's failure.
             has_changed = member.state != before or (is_new and member.state != "running")
             if system.leader == own.node and has_changed:
-                why = _BECAUSE.get(member.state, "it reported this state")
+                why = _STATE_REASONS.get(member.state, "it reported this state")
                 self._note("member", member.name, f"is {member.state}", why)
 
     def _note_membership(self, *, is_primary: bool) -> None:
@@ -153,12 +154,12 @@ class EventHistory:
                 for recorded in recent
             ):
                 is_primary = entry["kind"] == "primary"
-                entry |= _asked_for(entry, recent) if is_primary else {}
+                entry |= _switchover_reason(entry, recent) if is_primary else {}
                 await decisions.append(entry, await history.writes(entry) if is_primary else ())
             self._waiting.popleft()
 
 
-def _asked_for(elected: Entry, recent: list[Entry]) -> Entry:
+def _switchover_reason(elected: Entry, recent: list[Entry]) -> Entry:
     """Return the reason of the switchover that has led to an election, if one has."""
     term = elected["term"]
     assert isinstance(term, int), "an election entry has an integer term"

@@ -27,11 +27,11 @@ SILENT_S = 5.0
 AWAY = ("unreachable", "stopped", "silent")
 
 
-def _packed(groups: Collection[int]) -> bytes:
+def _pack_groups(groups: Collection[int]) -> bytes:
     return struct.pack(f">{len(groups)}I", *sorted(groups))
 
 
-def _unpacked(packed: bytes) -> frozenset[int]:
+def _unpack_groups(packed: bytes) -> frozenset[int]:
     return frozenset(group for (group,) in struct.iter_unpack(">I", packed))
 
 
@@ -71,13 +71,13 @@ class MemberView:
 
     @property
     def damaged_groups(self) -> frozenset[int]:
-        """The groups of which it has no whole copy."""
-        return _unpacked(self.report.damaged_groups if self.report else b"")
+        """The groups of which the member has no intact copy."""
+        return _unpack_groups(self.report.damaged_groups if self.report else b"")
 
     @property
     def suspect_groups(self) -> frozenset[int]:
-        """The groups in which its replica may be rejected."""
-        return _unpacked(self.report.suspect_groups if self.report else b"")
+        """The groups in which the member's replica may be rejected."""
+        return _unpack_groups(self.report.suspect_groups if self.report else b"")
 
     @property
     def is_nofailover(self) -> bool:
@@ -100,7 +100,7 @@ class Roster:
         #: The position of each group's leader, as it last reported.
         self._positions: dict[int, int] = {}
         #: The groups that were measured for the last report, and when that was.
-        self._numbers: set[int] = set()
+        self._measured_groups: set[int] = set()
         self._reported_at = 0.0
 
     def linked(self, peer: int) -> None:
@@ -123,8 +123,8 @@ class Roster:
             self._own = replace(
                 self._own,
                 damage="\n".join(lines),
-                damaged_groups=_packed(groups),
-                suspect_groups=_packed(suspects),
+                damaged_groups=_pack_groups(groups),
+                suspect_groups=_pack_groups(suspects),
             )
 
     def on_group_reports(self, groups: Sequence[Reported]) -> None:
@@ -135,18 +135,18 @@ class Roster:
                 self._meters[reported.led.group].heard(reported.led.commit, now)
                 self._positions[reported.led.group] = reported.position
 
-    def _measured(self, now: float) -> list[GroupStatus]:
+    def _groups_to_measure(self, now: float) -> list[GroupStatus]:
         """Return the replicas whose lag counts. A shard that is still arriving does not."""
         own = self._node.id
         groups = [g for g in self._node.status() if g.id <= ROWS_GROUP or own in g.committed.voters]
         numbers = {group.id for group in groups}
         if self._own.has_caught_up:
             # A new voter was empty or had caught up at the last report.
-            for number in numbers - self._numbers:
+            for number in numbers - self._measured_groups:
                 self._meters[number].was_current(self._reported_at)
         for number in self._meters.keys() - numbers:
             del self._meters[number]
-        self._numbers, self._reported_at = numbers, now
+        self._measured_groups, self._reported_at = numbers, now
         for group in groups:
             if group.leader == own:
                 self._meters[group.id].heard(group.applied, now)
@@ -159,7 +159,7 @@ class Roster:
     def send_report(self, phase: str) -> None:
         """Measure this node's lag, and send its report to the others."""
         now = trio.current_time()
-        groups = self._measured(now)
+        groups = self._groups_to_measure(now)
         lags = [self._meters[group.id].lag_s(group.applied, now) for group in groups] or [None]
         position = sum(group.position for group in self._node.status())
         self._own = replace(

@@ -17,7 +17,7 @@ from phantomdb.base.errors import NoLeader, Refused, UnknownOutcome
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.catalog.keys import DECISIONS
 from phantomdb.control.cluster.availability.candidates import Choice, choose
-from phantomdb.control.cluster.availability.configuration import Configured
+from phantomdb.control.cluster.availability.configuration import CachedConfiguration
 from phantomdb.control.cluster.availability.roster import MemberView, Roster
 from phantomdb.control.cluster.journal import Journal
 from phantomdb.core import Node, messages
@@ -30,7 +30,7 @@ PATIENCE_SUPPORTS = 3
 #: How long a group's open transactions may take to end before it is transferred.
 PAUSE_S = 0.25
 #: The most transfer requests that can be queued. Dropped ones are sent again.
-_WISHES_MAX = 64
+_REQUESTS_MAX = 64
 
 
 class NoSwitchover(Refused):
@@ -50,12 +50,12 @@ class Switchover:
 class Switcher:
     """Plans and runs switchovers, and handles other nodes' transfer requests."""
 
-    def __init__(self, node: Node, roster: Roster, configured: Configured) -> None:
+    def __init__(self, node: Node, roster: Roster, configured: CachedConfiguration) -> None:
         self._node = node
         self._roster = roster
         self._configured = configured
         self._decisions = Journal(node, DECISIONS)
-        self._send, self._wishes = trio.open_memory_channel[HandOver](_WISHES_MAX)
+        self._send, self._requests = trio.open_memory_channel[HandOver](_REQUESTS_MAX)
 
     def plan(self, *, leader: str, candidate: str) -> Switchover:
         """Plan a switchover. An empty name matches any. Raises `NoSwitchover` or `NoLeader`."""
@@ -78,15 +78,15 @@ class Switcher:
         raise NoSwitchover("no member can take over", hint=hint)
 
     def _choose(self, former: int, wanted: str) -> Choice:
-        most = self._configured.known.lag_bytes_max
-        return choose(self._roster.members(), former, wanted=wanted, lag_bytes_max=most)
+        lag_bytes_max = self._configured.known.lag_bytes_max
+        return choose(self._roster.members(), former, wanted=wanted, lag_bytes_max=lag_bytes_max)
 
     def transfer_target(self) -> int:
         """Return the member that should get this node's groups, or 0 if any will do."""
-        is_open = not any(
+        any_will_do = not any(
             member.is_nofailover or member.damaged_groups for member in self._roster.members()
         )
-        chosen = None if is_open else self._choose(self._node.id, "").chosen
+        chosen = None if any_will_do else self._choose(self._node.id, "").chosen
         return chosen.node if chosen else 0
 
     async def switch_over(self, plan: Switchover, why: str) -> None:
@@ -107,51 +107,51 @@ class Switcher:
             }
         )
         with trio.move_on_after(PATIENCE_SUPPORTS * node.stats()["support_ms"] / 1_000):
-            while left := [
+            while remaining := [
                 group
                 for group in node.status()
                 if group.id <= ROWS_GROUP and group.leader != target.node
             ]:
-                self._check_unrivalled(plan)
-                for group in left:
-                    wish = HandOver(group.id, group.term, target.node)
+                self._check_no_rival(plan)
+                for group in remaining:
+                    request = HandOver(group.id, group.term, target.node)
                     if group.leader == node.id:
-                        self.heard(wish)
+                        self.heard(request)
                     elif group.leader:
-                        node.send_control(group.leader, messages.encode(wish))
+                        node.send_control(group.leader, messages.encode(request))
                 await trio.sleep(ASK_AGAIN_S)
             await node.barrier(SYSTEM_GROUP)
             return
         hint = "`phantomdb ha list` shows the current primary."
         raise UnknownOutcome(f"{target.name} has not taken over in time, and still may", hint=hint)
 
-    def _check_unrivalled(self, plan: Switchover) -> None:
-        """Give up if a later term has another primary, or two switchovers could loop."""
+    def _check_no_rival(self, plan: Switchover) -> None:
+        """Give up if a later term has another primary. Otherwise two switchovers could loop."""
         system = self._node.group(SYSTEM_GROUP)
         if system.term != plan.term and system.leader not in (0, plan.candidate.node):
             rival = self._roster.member(system.leader)
             raise NoSwitchover(f"{rival.name} has become the leader meanwhile")
 
-    def heard(self, wish: HandOver) -> None:
+    def heard(self, request: HandOver) -> None:
         """Queue a request to transfer a group's leadership."""
         with contextlib.suppress(trio.WouldBlock):
-            self._send.send_nowait(wish)
+            self._send.send_nowait(request)
 
     async def run(self) -> None:
         """Handle queued transfer requests until cancelled."""
-        async for wish in self._wishes:
+        async for request in self._requests:
             terms = {group.id: group.term for group in self._node.status()}
-            if terms.get(wish.group) == wish.term and wish.target in self._node.members:
-                await self._node.leave(wish.group, wish.target, pause_s=PAUSE_S)
+            if terms.get(request.group) == request.term and request.target in self._node.members:
+                await self._node.leave(request.group, request.target, pause_s=PAUSE_S)
 
     async def look(self) -> None:
         """Run a switchover that is due by schedule or by `nofailover`. Raises `PhantomError`."""
-        known, own = self._configured.known, self._roster.own
+        configuration, own = self._configured.known, self._roster.own
         led = [group for group in self._node.led() if group <= ROWS_GROUP]
-        if known.is_paused or self._roster.is_stopping():
+        if configuration.is_paused or self._roster.is_stopping():
             return
-        if SYSTEM_GROUP in led and self._is_due(known.scheduled):
-            await self._keep_schedule()
+        if SYSTEM_GROUP in led and self._is_due(configuration.scheduled):
+            await self._run_scheduled()
         elif led and own.is_nofailover and (target := self.transfer_target()):
             if SYSTEM_GROUP in led:
                 plan = self.plan(leader=own.name, candidate="")
@@ -162,19 +162,19 @@ class Switcher:
     def _is_due(self, scheduled: Mapping[str, str]) -> bool:
         return bool(scheduled) and datetime.fromisoformat(scheduled["at"]) <= self._node.now()
 
-    async def _keep_schedule(self) -> None:
+    async def _run_scheduled(self) -> None:
         """Unschedule the due switchover before running it, so that it runs at most once."""
-        known, version = await self._configured.read()
-        due = known.scheduled
-        if known.is_paused or not self._is_due(due):
+        configuration, version = await self._configured.read()
+        due = configuration.scheduled
+        if configuration.is_paused or not self._is_due(due):
             return
-        taken = replace(known, scheduled={}).write(version)
+        unschedule = replace(configuration, scheduled={}).write(version)
         try:
             plan = self.plan(leader=due["from"], candidate=due.get("to", ""))
         except NoSwitchover as error:
             what = f"the switchover of {due['at']} was cancelled"
             entry = {"kind": "schedule", "subject": due["from"], "what": what, "why": error.message}
-            await self._decisions.append(entry, [taken])
+            await self._decisions.append(entry, [unschedule])
         else:
-            await self._node.write_rows(SYSTEM_GROUP, [taken])
+            await self._node.write_rows(SYSTEM_GROUP, [unschedule])
             await self.switch_over(plan, f"it was scheduled for {due['at']}")

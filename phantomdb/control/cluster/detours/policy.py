@@ -1,4 +1,4 @@
-"""Chooses the route of a link. Pure.
+"""Chooses the route of a link: direct, or a detour through a relay. Pure.
 
 Replacing a link aborts the transactions that are open across it. So a link is replaced only when
 another member or a probe shows that the peer is alive, and a working detour ends only after the
@@ -41,13 +41,13 @@ def relays_between(own: int, peer: int, routes: Mapping[int, Mapping[int, int]])
 
     The order differs between pairs, which spreads the detours over the members.
     """
-    found = [
+    relays = [
         node
-        for node, theirs in sorted(routes.items())
-        if routes[own].get(node) == theirs.get(own) == theirs.get(peer) == DIRECT
+        for node, node_routes in sorted(routes.items())
+        if routes[own].get(node) == node_routes.get(own) == node_routes.get(peer) == DIRECT
     ]
-    first = (own + peer) % max(1, len(found))
-    return found[first:] + found[:first]
+    first = (own + peer) % max(1, len(relays))
+    return relays[first:] + relays[:first]
 
 
 def choose(link: LinkState, relays: Sequence[int]) -> int | None:

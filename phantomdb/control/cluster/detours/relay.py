@@ -25,7 +25,7 @@ _LOCATE_S = 3.0
 
 
 class Relay:
-    """Serves the detours of other nodes."""
+    """Relays the links of other nodes whose direct path is broken. Such a route is a detour."""
 
     def __init__(self, node: Node, links: Links, detours: Detours, dialler: Dialler) -> None:
         self._node = node
@@ -47,12 +47,14 @@ class Relay:
         except (LinkRefused, OSError, trio.TooSlowError) as error:
             why = str(error) or f"node {request.target} does not answer"
             logger.warning("refused to relay for %s: %s", first.whence, why)
-            reactor.say_last(first.connection, messages.encode(Refusal("NO_ROUTE", why)))
+            reactor.send_and_close(first.connection, messages.encode(Refusal("NO_ROUTE", why)))
         else:
             logger.info("relaying a stream from peer %d to peer %d", request.node, request.target)
             reactor.splice(first.connection, address, messages.encode(Spliced()))
 
     async def _target_of(self, request: Splice, certified: str | None) -> Address:
+        # `life` is the random value that identifies the sender's process. `certified` is the node
+        # name in the sender's certificate, if links use TLS.
         if not self._links.is_linked_process(request.node, request.life, certified):
             raise LinkRefused("the sender is not a linked member")
         routes, addresses = self._detours.routes(), self._links.addresses

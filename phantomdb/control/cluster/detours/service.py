@@ -55,8 +55,8 @@ class Detours:
         #: This node's last report, and when it was sent.
         self._sent: LinkReport | None = None
         self._sent_at = -math.inf
-        #: Since when only other members have received from a peer.
-        self._down_since: dict[int, float] = {}
+        #: By peer: since when other members have received from it, but this node has not.
+        self._unheard_since: dict[int, float] = {}
         self._repairing: set[int] = set()
         #: By peer: its link's relapses, and when it was last restored.
         self._restored: dict[int, tuple[int, float]] = {}
@@ -72,7 +72,7 @@ class Detours:
     def impaired(self) -> list[ImpairedLink]:
         """Return the impaired links of this node, and of the peers that it receives from."""
         reports = self._current_reports()
-        found = {
+        relay_by_ends = {
             (min(node, peer), max(node, peer)): via
             for node, report in reports.items()
             for peer, via in [
@@ -81,7 +81,7 @@ class Detours:
             ]
             if via != DIRECT
         }
-        return [ImpairedLink(ends, found[ends]) for ends in sorted(found)]
+        return [ImpairedLink(ends, relay_by_ends[ends]) for ends in sorted(relay_by_ends)]
 
     def probe_of(self, target: int) -> LinkProbe:
         """Return the message that only `target` echoes."""
@@ -95,23 +95,23 @@ class Detours:
             )
 
     def _check(self, nursery: trio.Nursery) -> None:
-        now, own = trio.current_time(), self._current_reports()[self._node.id]
-        if own != self._sent or now - self._sent_at >= _REPEAT_S:
-            self._sent, self._sent_at = own, now
+        now, own_report = trio.current_time(), self._current_reports()[self._node.id]
+        if own_report != self._sent or now - self._sent_at >= _REPEAT_S:
+            self._sent, self._sent_at = own_report, now
             for peer in self._links.connected:
-                self._node.send_control(peer, messages.encode(own))
+                self._node.send_control(peer, messages.encode(own_report))
 
-        down = self._heard_members() - own.routes.keys()
-        self._down_since = {peer: self._down_since.get(peer, now) for peer in down}
+        down = self._heard_members() - own_report.routes.keys()
+        self._unheard_since = {peer: self._unheard_since.get(peer, now) for peer in down}
         for peer in sorted(self._watched_members() - self._repairing):
-            if own.routes.get(peer) != DIRECT:
+            if own_report.routes.get(peer) != DIRECT:
                 self._repairing.add(peer)
                 nursery.start_soon(self._repair, peer)
 
     def _current_reports(self) -> dict[int, LinkReport]:
         """Return this node's report, and those of the peers whose links work."""
         routes, now = self.routes(), trio.current_time()
-        down = [peer for peer, since in self._down_since.items() if now - since >= SHOWN_AFTER_S]
+        down = [peer for peer, since in self._unheard_since.items() if now - since >= SHOWN_AFTER_S]
         reports = {peer: report for peer, report in self._reports.items() if peer in routes}
         return reports | {self._node.id: LinkReport(routes, sorted(down - routes.keys()))}
 
@@ -141,7 +141,7 @@ class Detours:
             link = policy.LinkState(
                 is_lower_end=self._node.id < peer,
                 is_open=peer in self._links.connected,
-                broken_s=None if via else now - self._down_since.get(peer, now),
+                broken_s=None if via else now - self._unheard_since.get(peer, now),
                 reachable_s=None if reachable_since is None else now - reachable_since,
                 attempts=attempts,
                 relapses=relapses,

@@ -96,7 +96,7 @@ class Admission:
         self._membership = membership
         self._roster = roster
         self._lans = lans
-        self._turn = trio.Lock()
+        self._admission_lock = trio.Lock()
         #: Raises `Refused` while the damaged node with this id must keep its copies.
         self.check_rejoin: Callable[[int], Awaitable[None]] = membership.check_removal
 
@@ -109,14 +109,14 @@ class Admission:
         try:
             check_joiner(join, certified, self._membership.common_features())
             with trio.move_on_after(ADMIT_S):
-                async with self._turn:
+                async with self._admission_lock:
                     async for attempt in retrying(Conflict, pause_s=0):
                         with attempt:
                             return await self._admit(join, proposed)
         except JoinRefused as error:
             # A node that rejoins keeps asking while it is needed, and logs the reason itself.
-            passing = ("NOT_READY", "NEEDED") if join.former_id else ("NOT_READY",)
-            if error.refusal.code not in passing:
+            transient_codes = ("NOT_READY", "NEEDED") if join.former_id else ("NOT_READY",)
+            if error.refusal.code not in transient_codes:
                 logger.warning("%s at %s may not join: %s", join.name, join.address, error)
             return error.refusal
         except PhantomError as error:

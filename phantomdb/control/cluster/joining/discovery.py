@@ -119,7 +119,8 @@ class Discovery:
             self._beacons.pop(address, None)
             self._beacons[address] = (beacon.lan, trio.current_time())
             if len(self._beacons) > ADDRESSES_MAX:
-                # The oldest of the busiest host goes, so that its flood hides no other host.
+                # Evict the oldest beacon of the host with the most, so that its flood hides no
+                # other host.
                 counts = Counter(address.host for address in self._beacons)
                 del self._beacons[max(self._beacons, key=lambda heard: counts[heard.host])]
 

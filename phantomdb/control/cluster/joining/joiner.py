@@ -41,17 +41,17 @@ _HINTS = {
 async def probe_all(ask: Ask, addresses: list[Address]) -> dict[Address, int | str]:
     """Return for each address the id of its node's cluster, or why there is none."""
     probe = Probe(b"", b"", messages.PROTOCOL_MIN, messages.PROTOCOL_MAX)
-    found: dict[Address, int | str] = dict.fromkeys(addresses, "belongs to no cluster yet")
+    clusters: dict[Address, int | str] = dict.fromkeys(addresses, "belongs to no cluster yet")
 
     async def probe_one(address: Address) -> None:
         answer = await try_asking(ask, address, probe)
         if isinstance(answer, Form | str):
-            found[address] = cluster_of(answer) if isinstance(answer, Form) else answer
+            clusters[address] = cluster_of(answer) if isinstance(answer, Form) else answer
 
     async with trio.open_nursery() as nursery:
         for address in addresses:
             nursery.start_soon(probe_one, address)
-    return found
+    return clusters
 
 
 async def has_cluster(discovery: Discovery, ask: Ask, own: Address) -> bool:
@@ -68,7 +68,7 @@ def join_request(own: LocalIdentity, labels: dict[str, str], *, replaces: bool) 
 
 
 def store_welcome(directory: str, welcome: Welcome, nodes: NodeList) -> None:
-    """Durably make an empty directory that of the node which a member has admitted."""
+    """Durably turn an empty directory into the directory of the node that a member has admitted."""
     Node.form(
         directory,
         int.from_bytes(welcome.cluster, "big"),
@@ -87,7 +87,10 @@ class Joiner:
     """Joins one empty node to an existing cluster."""
 
     def __init__(self, join: Join, discovery: Discovery, ask: Ask, *, rejoins: int = 0) -> None:
-        """A node that `rejoins` a cluster asks no other, and waits while that one needs it."""
+        """`rejoins` is the ID of the cluster that the node rejoins, or 0.
+
+        A node that rejoins asks no other cluster, and waits while its own still needs its old data.
+        """
         self._rejoins = rejoins
         self._join = join
         self._discovery = discovery
@@ -118,7 +121,7 @@ class Joiner:
             if isinstance(cluster, int) and self._rejoins not in (0, cluster):
                 answers[at] = "belongs to another cluster"
         members = {at: cluster for at, cluster in answers.items() if isinstance(cluster, int)}
-        # Anyone can send a beacon, so those prove nothing about the operator's intent.
+        # Anyone can send a beacon, so beacons prove nothing about the operator's intent.
         named = {cluster: at for at, cluster in members.items() if not found.addresses[at]}
         if len(named) > 1:
             which = " and ".join(f"{at} ({cluster:016x})" for cluster, at in named.items())
@@ -145,8 +148,8 @@ class Joiner:
         self._may_be_admitted |= not isinstance(answer, Refusal) or answer.code == "IN_DOUBT"
         if isinstance(answer, str):
             return "does not answer requests to join"
-        passing = ("NOT_READY", "NEEDED", "IN_DOUBT") if self._rejoins else ("NOT_READY",)
-        if isinstance(answer, Refusal) and answer.code in passing:
+        transient_codes = ("NOT_READY", "NEEDED", "IN_DOUBT") if self._rejoins else ("NOT_READY",)
+        if isinstance(answer, Refusal) and answer.code in transient_codes:
             return answer.detail
         if isinstance(answer, Refusal):
             raise Refused(

@@ -38,7 +38,8 @@ _WITH_TIES = 22
 
 type Raw = Sequence[Any]  # type: ignore[explicit-any]
 
-#: For each tag: how many plain fields come first, and whether the last field is a list of operands.
+#: For each tag: how many fields that are not expressions come first, and whether the last field is
+#: a list of operands.
 _LAYOUTS: dict[int, tuple[int, bool]] = {
     Tag.CONST: (1, False),
     Tag.PARAM: (1, False),
@@ -126,11 +127,11 @@ def _raws(exprs: Sequence[Expr]) -> list[Raw]:
     return [_raw(expr) for expr in exprs]
 
 
-def _maybe(raw: Raw | None) -> Expr | None:
+def _optional_expr(raw: Raw | None) -> Expr | None:
     return None if raw is None else _expr(raw)
 
 
-def _raw_maybe(expr: Expr | None) -> Raw | None:
+def _raw_optional(expr: Expr | None) -> Raw | None:
     return None if expr is None else _raw(expr)
 
 
@@ -141,21 +142,21 @@ def _sort(raws: Raw) -> tuple[SortKey, ...]:
 def _query(raw: Raw) -> Query:
     padded: Raw = [*raw, *[()] * _QUERY_FIELDS][:_QUERY_FIELDS]
     format_, command, _, items, filter_, grouping, targets, is_distinct = padded[:8]
-    sort, limit, offset, _, commons, locks, distinct_on, windows = padded[8:]
+    sort, limit, offset, _, ctes, locks, distinct_on, windows = padded[8:]
     assert format_ == FORMAT, "the core and the planner must use the same format"
     written = (Target(_expr(value), is_hidden=True) for value in _written_values(command))
     return Query(
         items=tuple(map(_item, items)),
         targets=(*(Target(_expr(target[0]), target[2]) for target in targets), *written),
-        filter=_maybe(filter_),
+        filter=_optional_expr(filter_),
         grouping=grouping and _grouping(grouping),
         windows=tuple(map(_window, windows)),
         is_distinct=is_distinct,
         distinct_on=tuple(distinct_on),
         sort=_sort(sort),
-        limit=_maybe(limit),
-        offset=_maybe(offset),
-        commons=tuple(map(_common, commons)),
+        limit=_optional_expr(limit),
+        offset=_optional_expr(offset),
+        commons=tuple(map(_cte, ctes)),
         with_ties=len(raw) > _WITH_TIES and raw[_WITH_TIES],
         takes_locks=command != _SELECT or bool(locks),
         inserted=len(command[1][0]) if command[0] == _INSERT and items and not locks else 0,
@@ -175,15 +176,15 @@ def _raw_query(query: Query) -> Raw:
         _SELECT,
         [],
         [_raw_item(item) for item in query.items],
-        _raw_maybe(query.filter),
+        _raw_optional(query.filter),
         query.grouping and _raw_grouping(query.grouping),
         [[_raw(target.expr), "", target.is_hidden, 0, 0] for target in query.targets],
         query.is_distinct,
         query.sort,
-        _raw_maybe(query.limit),
-        _raw_maybe(query.offset),
+        _raw_optional(query.limit),
+        _raw_optional(query.offset),
         [],
-        [_raw_common(common) for common in query.commons],
+        [_raw_cte(cte) for cte in query.commons],
         [],
         query.distinct_on,
         [_raw_window(window) for window in query.windows],
@@ -191,25 +192,25 @@ def _raw_query(query: Query) -> Raw:
     ]
 
 
-def _common(raw: Raw) -> Cte:
+def _cte(raw: Raw) -> Cte:
     number, query, *recursion = raw
     if not recursion:
         return Cte(number, _query(query))
     return Cte(number, _query(query), _query(recursion[1]), recursion[0])
 
 
-def _raw_common(common: Cte) -> Raw:
-    start = [common.number, _raw_query(common.query)]
-    if common.recursion is None:
+def _raw_cte(cte: Cte) -> Raw:
+    start = [cte.number, _raw_query(cte.query)]
+    if cte.recursion is None:
         return start
-    return [*start, common.keeps_duplicates, _raw_query(common.recursion)]
+    return [*start, cte.keeps_duplicates, _raw_query(cte.recursion)]
 
 
 def _item(raw: Raw) -> Item:
     if raw[0] == _SCAN:
         return Scan(raw[1])
     if raw[0] == _JOIN:
-        return Join(raw[1], _item(raw[2]), _item(raw[3]), _maybe(raw[4]))
+        return Join(raw[1], _item(raw[2]), _item(raw[3]), _optional_expr(raw[4]))
     _, relation, types, (rows, *fields) = raw
     start = (relation, tuple(types), rows)
     match rows:
@@ -238,7 +239,13 @@ def _raw_item(item: Item) -> Raw:
     if isinstance(item, Scan):
         return [_SCAN, item.relation]
     if isinstance(item, Join):
-        return [_JOIN, item.kind, _raw_item(item.left), _raw_item(item.right), _raw_maybe(item.on)]
+        return [
+            _JOIN,
+            item.kind,
+            _raw_item(item.left),
+            _raw_item(item.right),
+            _raw_optional(item.on),
+        ]
     exprs, queries = (
         [_raws(row) for row in item.exprs],
         [_raw_query(query) for query in item.queries],
@@ -262,24 +269,24 @@ def _raw_item(item: Item) -> Raw:
 
 def _grouping(raw: Raw) -> Grouping:
     keys, aggregates, having = raw
-    return Grouping(_exprs(keys), tuple(map(_aggregate, aggregates)), _maybe(having))
+    return Grouping(_exprs(keys), tuple(map(_aggregate, aggregates)), _optional_expr(having))
 
 
 def _aggregate(raw: Raw) -> Call:
     function, arguments, is_distinct, filter_, type_, *rest = raw
     phase = rest.pop() if len(rest) == 1 else Phase.WHOLE
     sort, keys = rest or ((), ())
-    start = (function, _exprs(arguments), type_, _maybe(filter_), is_distinct)
+    start = (function, _exprs(arguments), type_, _optional_expr(filter_), is_distinct)
     return Call(*start, _sort(sort), _exprs(keys), phase)
 
 
 def _raw_grouping(grouping: Grouping) -> Raw:
     aggregates = [_raw_aggregate(call) for call in grouping.aggregates]
-    return [_raws(grouping.keys), aggregates, _raw_maybe(grouping.having)]
+    return [_raws(grouping.keys), aggregates, _raw_optional(grouping.having)]
 
 
 def _raw_aggregate(call: Call) -> Raw:
-    filter_ = _raw_maybe(call.filter)
+    filter_ = _raw_optional(call.filter)
     start = [call.function, _raws(call.arguments), call.is_distinct, filter_, call.type]
     if call.sort:
         return [*start, call.sort, _raws(call.keys)]
@@ -295,7 +302,7 @@ def _window(raw: Raw) -> Window:
         _sort(sort),
         is_by_rows,
         tuple((kind, _expr(offset[0]) if offset else None) for kind, *offset in (start, end)),
-        tuple(Call(call[0], _exprs(call[1]), call[3], _maybe(call[2])) for call in calls),
+        tuple(Call(call[0], _exprs(call[1]), call[3], _optional_expr(call[2])) for call in calls),
         tuple(frame_options),
     )
 
@@ -303,7 +310,7 @@ def _window(raw: Raw) -> Window:
 def _raw_window(window: Window) -> Raw:
     ends = [[kind] if offset is None else [kind, _raw(offset)] for kind, offset in window.ends]
     calls = [
-        [call.function, _raws(call.arguments), _raw_maybe(call.filter), call.type]
+        [call.function, _raws(call.arguments), _raw_optional(call.filter), call.type]
         for call in window.calls
     ]
     start = [window.relation, _raws(window.partition), _raws(window.order), window.sort]

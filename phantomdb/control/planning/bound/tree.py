@@ -116,7 +116,7 @@ class Derived:
     relation: int
     types: tuple[int, ...]
     rows: int
-    #: The fields that are neither expressions nor queries. Of a subquery: its outer columns.
+    #: The fields that are neither expressions nor queries. For a subquery, its outer columns.
     head: Fields = ()
     #: The rows of VALUES, the arguments of each call, or one row with a subquery's outer values.
     exprs: tuple[tuple[Expr, ...], ...] = ()
@@ -203,8 +203,8 @@ class Window:
     def exprs(self) -> tuple[Expr, ...]:
         """Return all its expressions."""
         offsets = present(*(offset for _, offset in self.ends))
-        of_calls = (expr for call in self.calls for expr in call.exprs())
-        return (*self.partition, *self.order, *offsets, *of_calls)
+        call_exprs = (expr for call in self.calls for expr in call.exprs())
+        return (*self.partition, *self.order, *offsets, *call_exprs)
 
     def map(self, change: Rewrite) -> Window:
         """Apply `change` to each of its expressions."""
@@ -251,9 +251,10 @@ class Query:
     offset: Expr | None = None
     commons: tuple[Cte, ...] = ()
     with_ties: bool = False
-    #: Whether it writes or locks the rows that it finds. Such a query is never cut.
+    #: Whether the query writes or locks the rows that it finds. Such a query is never cut into
+    #: fragments.
     takes_locks: bool = False
-    #: Of an `INSERT .. SELECT`: how many of its last targets are the values of the new row.
+    #: For an `INSERT .. SELECT`: how many of its last targets are the values of the new row.
     inserted: int = 0
 
     def nodes(self) -> Iterator[Item]:
@@ -281,8 +282,8 @@ class Query:
 
     def parts(self) -> Iterator[Query]:
         """Yield the queries of its WITH and set operations, which share its outer columns."""
-        for common in self.commons:
-            yield from present(common.query, common.recursion)
+        for cte in self.commons:
+            yield from present(cte.query, cte.recursion)
         for item in self.nodes():
             if isinstance(item, Derived) and item.rows == Rows.SET:
                 yield from item.queries

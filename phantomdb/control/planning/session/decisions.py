@@ -112,7 +112,7 @@ class Decisions:
         self._node = node
         self._place = place
         self._nursery = nursery
-        self._numbers = ObjectNumbers(node)
+        self._oids = ObjectNumbers(node)
 
     def wanted(self, event: SessionRequest) -> None:
         """Answer a request at once, or start a task that will."""
@@ -120,7 +120,7 @@ class Decisions:
             case PlanWanted(number, query):
                 self._plan(event.session, number, query)
             case SchemaWanted(number, change):
-                self._nursery.start_soon(self._change, event.session, number, change)
+                self._nursery.start_soon(self._decide_change, event.session, number, change)
             case CallWanted() as call:
                 self._nursery.start_soon(self._call, event.session, call)
             case TwoPhaseWanted() as step:
@@ -167,7 +167,7 @@ class Decisions:
         await templates.check_stored_oids(self._node, change)
         return replace(change, positions=await templates.positions(self._node, change))
 
-    async def _vacate(self, change: Decision, database: int, name: str) -> None:
+    async def _vacate_database(self, change: Decision, database: int, name: str) -> None:
         """Check that a database may be dropped or renamed, and wait for its sessions to end."""
         is_dropped = change.objects[database] is None
         if is_dropped:
@@ -179,16 +179,16 @@ class Decisions:
         if is_dropped:
             await self._drop_slots(database, name)
 
-    async def _change(self, session: int, event: int, encoded: bytes) -> None:
+    async def _decide_change(self, session: int, event: int, encoded: bytes) -> None:
         try:
             change = await self._with_template(changes.decode(encoded, check_syntax))
             change = await self._place(change)
             if isinstance(change, Decision) and change.unused_database:
                 database, name = change.unused_database
                 await self._prepared.check_unused(database, name)
-                await self._vacate(change, database, name)
-            wanted = change.oids_needed
-            decision = self._decide(change, await self._numbers.take(wanted) if wanted else ())
+                await self._vacate_database(change, database, name)
+            oid_count = change.oids_needed
+            decision = self._decide(change, await self._oids.take(oid_count) if oid_count else ())
             decision = await search_names.guarded(self._node, encoded, decision)
             objects = {
                 oid: None if descriptor is None else descriptor.encode()

@@ -34,8 +34,8 @@ class ObjectNumbers:
 
     def __init__(self, node: Node) -> None:
         self._node = node
-        self._left = range(0)
-        self._counter = trio.Lock()
+        self._reserved = range(0)
+        self._lock = trio.Lock()
 
     async def take(self, count: int) -> Sequence[int]:
         """Return consecutive OIDs that are unique in the cluster.
@@ -43,10 +43,10 @@ class ObjectNumbers:
         Raises `Conflict` after `TRIES` conflicts with other nodes, or `NoLeader`. Cancellation may
         leave some OIDs unused.
         """
-        async with self._counter:
-            if len(self._left) < count:
-                self._left = await self._next_range(max(count, RANGE))
-            taken, self._left = self._left[:count], self._left[count:]
+        async with self._lock:
+            if len(self._reserved) < count:
+                self._reserved = await self._next_range(max(count, RANGE))
+            taken, self._reserved = self._reserved[:count], self._reserved[count:]
             return taken
 
     async def _next_range(self, count: int) -> range:

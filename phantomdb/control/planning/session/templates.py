@@ -43,20 +43,20 @@ async def positions(node: Node, copy: CopyDatabase) -> dict[int, tuple[int, bool
     with await node.connect(database=copy.template.name) as session:
         results = await session.execute_many(queries)
 
-    found = {}
+    by_oid = {}
     uncalled: dict[int, list[Table]] = {}
     for sequence, result in zip(sequences, results, strict=True):
         [[last]] = result.rows
         if last is None:
             uncalled.setdefault(sequence.groups[0], []).append(sequence)
         else:
-            found[sequence.oid] = (last, True)
+            by_oid[sequence.oid] = (last, True)
 
     # Only the stored row shows the value of `setval(.., false)`.
-    for group, inside in uncalled.items():
-        spans = [RowSpan(keys.sequences(group), [table.storage_id]) for table in inside]
-        for sequence, rows in zip(inside, await node.read_rows(group, spans), strict=True):
+    for group, group_sequences in uncalled.items():
+        spans = [RowSpan(keys.sequences(group), [table.storage_id]) for table in group_sequences]
+        for sequence, rows in zip(group_sequences, await node.read_rows(group, spans), strict=True):
             for row in rows:
                 value = int.from_bytes(row.value[:_POSITION_BYTES], "big", signed=True)
-                found[sequence.oid] = (value, len(row.value) == _POSITION_BYTES)
-    return found
+                by_oid[sequence.oid] = (value, len(row.value) == _POSITION_BYTES)
+    return by_oid

@@ -29,14 +29,14 @@ _FIRST_DATABASE = 5
 _NAME_BYTES = 63
 
 
-def _place(stored: str) -> tuple[int, str]:
+def _split_schema(stored: str) -> tuple[int, str]:
     """Split a stored schema name into its database and its own name."""
     name, _, database = stored.partition("\x01")
     return int(database or _FIRST_DATABASE), name
 
 
 class Catalog:
-    """Its owner applies the result of `advance` to `published`."""
+    """The published tables as of `at`. The owner applies the result of `advance` to `published`."""
 
     def __init__(self, source: Source, databases: Collection[int], at: int) -> None:
         self.databases = databases
@@ -51,16 +51,20 @@ class Catalog:
         #: The former descriptor of each table that the last commit has altered.
         self.altered: dict[int, Table] = {}
 
-        rows = (row for of in (FORMER_TABLES, TABLES) for row in source.system_rows(of, None, at))
-        found = self.advance({key: row for _, key, row in rows})
-        self.published = {oid: table for oid, table in found.items() if table}
+        rows = (
+            row
+            for relation in (FORMER_TABLES, TABLES)
+            for row in source.system_rows(relation, None, at)
+        )
+        tables = self.advance({key: row for _, key, row in rows})
+        self.published = {oid: table for oid, table in tables.items() if table}
 
     def publication_names(self) -> set[tuple[int, str]]:
         """Return the database and the name of each publication."""
         return {
             (oid, publication.name)
-            for oid, own in self._publications.items()
-            for publication, _ in own
+            for oid, publications in self._publications.items()
+            for publication, _ in publications
         }
 
     def advance(self, rows: Mapping[bytes, bytes]) -> dict[int, Published | None]:
@@ -95,14 +99,14 @@ class Catalog:
             case Database(oid=oid):
                 return oid in self.databases
             case Table(kind="table", schema=name) | UserType(schema=name) | Namespace(name=name):
-                database, schema = _place(name)
+                database, schema = _split_schema(name)
                 return database in self.databases and is_publishable(schema)
         return False
 
     def _index(self) -> None:
         objects = self._objects.values()
         self._schemas = {
-            _place(namespace.name): namespace.oid
+            _split_schema(namespace.name): namespace.oid
             for namespace in objects
             if isinstance(namespace, Namespace)
         }
@@ -124,21 +128,25 @@ class Catalog:
 
     def _lineage(self, oid: int) -> Iterator[Table]:
         while isinstance(table := self._objects.get(oid), Table):
-            yield replace(table, schema=_place(table.schema)[1])
+            yield replace(table, schema=_split_schema(table.schema)[1])
             oid = table.partition[0] if table.partition else 0
 
     def _describe(self, oid: int) -> Published | None:
         table = self._objects.get(oid)
         if not isinstance(table, Table) or table.partitioning:
             return None
-        database, _ = _place(table.schema)
+        database, _ = _split_schema(table.schema)
         lineage = list(self._lineage(oid))
-        places = [{level.oid, self._schemas.get((database, level.schema))} for level in lineage]
+        oids_by_level = [
+            {level.oid, self._schemas.get((database, level.schema))} for level in lineage
+        ]
 
         routes = []
         for publication, members in self._publications.get(database, ()):
             if levels := [
-                at for at, of in enumerate(places) if publication.has_all_tables or of & members
+                at
+                for at, level_oids in enumerate(oids_by_level)
+                if publication.has_all_tables or level_oids & members
             ]:
                 level = levels[-1] if publication.is_via_root else 0
                 if UNLOGGED not in table.hints or oid in members:
@@ -160,22 +168,24 @@ class Catalog:
 
     def _user_type(self, oid: int) -> UserType | None:
         # The OID of an array type is that of its elements with the lowest bit set.
-        found = self._objects.get(oid & ~1) if oid >= FIRST_USER_OID else None
-        return found if isinstance(found, UserType) else None
+        descriptor = self._objects.get(oid & ~1) if oid >= FIRST_USER_OID else None
+        return descriptor if isinstance(descriptor, UserType) else None
 
     def _types_in(self, columns: Iterable[Column]) -> Iterator[int]:
         for column in columns:
-            if found := self._user_type(column.type_oid):
-                yield found.oid
-                yield from self._types_in(found.columns)
+            if user_type := self._user_type(column.type_oid):
+                yield user_type.oid
+                yield from self._types_in(user_type.columns)
 
     def _type_name(self, database: int, oid: int) -> tuple[str, str]:
         """Return a type's schema and name. A domain has those of its base type."""
-        if found := self._user_type(oid):
-            if found.kind == DOMAIN and found.oid == oid:
-                return self._type_name(database, shown_type_oid(found.columns[0].type_oid))
-            array_name = f"_{found.name}".encode()[:_NAME_BYTES].decode(errors="ignore")
-            return _place(found.schema)[1], found.name if found.oid == oid else array_name
+        if user_type := self._user_type(oid):
+            if user_type.kind == DOMAIN and user_type.oid == oid:
+                return self._type_name(database, shown_type_oid(user_type.columns[0].type_oid))
+            array_name = f"_{user_type.name}".encode()[:_NAME_BYTES].decode(errors="ignore")
+            return _split_schema(user_type.schema)[
+                1
+            ], user_type.name if user_type.oid == oid else array_name
         if oid not in self._type_names(database):
             self._type_names.cache_clear()  # Its extension may be new.
         return self._type_names(database).get(oid, ("pg_catalog", "unknown"))

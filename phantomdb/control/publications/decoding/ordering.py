@@ -65,16 +65,16 @@ class _UniqueKey:
             normalize = str if is_exact else _NORMAL_FORMS.get(oid, lambda _: "")
             self._parts.append((positions[number], normalize))
         for expression in index.expressions:
-            found = _CASE_OF_COLUMN.fullmatch(expression.formula.shown)
-            if found and table.columns[int(found[1]) - 1].type_oid in _TEXTS:
-                self._parts.append((positions[int(found[1])], _fold))
+            case_call = _CASE_OF_COLUMN.fullmatch(expression.formula.shown)
+            if case_call and table.columns[int(case_call[1]) - 1].type_oid in _TEXTS:
+                self._parts.append((positions[int(case_call[1])], _fold))
 
     def is_changed(self, old: Row, new: Row) -> bool:
         return any(old[at] != new[at] for at in self._read)
 
     def token(self, row: Row) -> str | None:
         values = [
-            None if (it := row[at]) is None else normalize(it) for at, normalize in self._parts
+            None if (text := row[at]) is None else normalize(text) for at, normalize in self._parts
         ]
         if None in values and not self._index.nulls_are_equal:
             return None

@@ -23,24 +23,29 @@ def differences(
     source: Source, before: Published, after: Published, at: int
 ) -> Iterator[tuple[Row | None, Row | None]]:
     """Yield the old and the new row of each change, both with the new columns."""
-    former = positions_of(before.table)
-    present = positions_of(after.table)
-    sent = [at for number, at in present.items() if not after.table.columns[number - 1].generated]
-    key = [present[number] for number in after.table.primary_key] or sent
+    old_positions = positions_of(before.table)
+    new_positions = positions_of(after.table)
+    sent = [
+        at for number, at in new_positions.items() if not after.table.columns[number - 1].generated
+    ]
+    key = [new_positions[number] for number in after.table.primary_key] or sent
     with closing(sqlite3.connect("")) as db:
         db.executescript(_SCHEMA)
         for *_, stored in source.changes([before], None, at - 1):
             assert stored is not None, "a read of all rows has no deletions"
-            old = [stored[former[number]] if number in former else None for number in present]
+            old = [
+                stored[old_positions[number]] if number in old_positions else None
+                for number in new_positions
+            ]
             db.execute("INSERT INTO old VALUES (?, ?)", (_text(old, key), json.dumps(old)))
 
         for *_, new in source.changes([after], None, at):
             assert new is not None, "a read of all rows has no deletions"
             query = "SELECT rowid, row FROM old WHERE key = ? LIMIT 2"
-            if not (found := db.execute(query, [_text(new, key)]).fetchall()):
+            if not (matches := db.execute(query, [_text(new, key)]).fetchall()):
                 yield None, new
                 continue
-            (rowid, text), *duplicates = found
+            (rowid, text), *duplicates = matches
             db.execute("DELETE FROM old WHERE rowid = ?", [rowid])
             # Under a new primary key, a subscriber may delete the wrong one of the duplicates.
             is_ambiguous = duplicates and after.table.primary_key

@@ -1,4 +1,4 @@
-"""Reads row versions through the node, which `publications.rounds` answers for."""
+"""Reads row versions by calls to the node, where `publications.rounds` serves them."""
 
 import json
 from bisect import bisect_left
@@ -10,10 +10,12 @@ from typing import Any
 from phantomdb.control.publications.decoding.tables import Published, Row
 from phantomdb.core.changes import KeyRange, Page
 
-#: Makes some calls of one name at once, and returns their results.
+#: A batched RPC: calls one method once for each argument list, and returns the results.
 type Call = Callable[[str, list[Any]], list[Any]]
 _GROUPS_AT_ONCE = 16
 _PAGE_BYTES = 256 << 10
+#: The bytes of a storage key that hold its relation's storage ID. The set comes before them.
+_STORAGE_ID = slice(4, 8)
 #: A page of this size has a single change.
 PAGE_BYTES_MIN = 1
 
@@ -41,37 +43,42 @@ class Source:
     ) -> Iterator[tuple[Published, int, Row | None, Row | None]]:
         """Yield the table, timestamp, old and new row of each change; without `after`, all rows.
 
-        Each group is read as one range, so idle tables cost no requests. If a page has too much
-        text, its range is read again from a single change on, with pages that double.
+        Each group is read as one range, so idle tables cost no requests. If a page's rows exceed
+        the limit when converted to text, its range is read again, starting with a page of one
+        change and doubling the page size each time.
         """
         by_storage = {table.table.storage_id: table for table in tables}
-        stored: dict[int, list[int]] = {}
-        for number in sorted(by_storage):
-            for group in by_storage[number].table.groups:
-                stored.setdefault(group, []).append(number)
-        self.groups |= stored.keys()
+        storage_ids_by_group: dict[int, list[int]] = {}
+        for table_storage_id in sorted(by_storage):
+            for group in by_storage[table_storage_id].table.groups:
+                storage_ids_by_group.setdefault(group, []).append(table_storage_id)
+        self.groups |= storage_ids_by_group.keys()
 
-        unread = deque((_span(group, numbers), _PAGE_BYTES) for group, numbers in stored.items())
+        unread = deque(
+            (_span(group, storage_ids), _PAGE_BYTES)
+            for group, storage_ids in storage_ids_by_group.items()
+        )
         while unread:
             ranges = [unread.popleft() for _ in range(min(len(unread), _GROUPS_AT_ONCE))]
             for (keys, size), page in zip(ranges, self._read(ranges, after, upto), strict=True):
-                found = [
+                published_rows = [
                     (by_storage[storage_id], rows)
                     for storage_id, rows in page.by_relation()
                     if storage_id in by_storage
                 ]
                 calls = [
                     (table.database, table.encoded, table.types, rows, size)
-                    for table, rows in found
+                    for table, rows in published_rows
                 ]
                 texts = self._call("text", calls) if calls else []
+                # The node returns no text for rows that exceed the limit.
                 if None in texts:
                     unread.append((keys, PAGE_BYTES_MIN))
                     continue
                 if page.rest:
-                    rest = _skip_unpublished(page.rest, stored[keys.group])
+                    rest = _skip_unpublished(page.rest, storage_ids_by_group[keys.group])
                     unread.append((rest, min(2 * size, _PAGE_BYTES)))
-                for (table, _), text in zip(found, texts, strict=True):
+                for (table, _), text in zip(published_rows, texts, strict=True):
                     for at, _, old, new in json.loads(text):
                         yield table, int(at), old, new
 
@@ -87,12 +94,12 @@ class Source:
         return [Page(versions, rest and KeyRange(*rest)) for versions, rest in pages]
 
 
-def _span(group: int, numbers: list[int]) -> KeyRange:
-    first, last = (KeyRange.of_relation(group, numbers[at]) for at in (0, -1))
+def _span(group: int, storage_ids: list[int]) -> KeyRange:
+    first, last = (KeyRange.of_relation(group, storage_ids[at]) for at in (0, -1))
     return replace(first, end=last.end)
 
 
-def _skip_unpublished(rest: KeyRange, numbers: list[int]) -> KeyRange:
-    number = int.from_bytes(rest.start[4:8])
-    remaining = numbers[bisect_left(numbers, number) :]
-    return rest if remaining[0] == number else _span(rest.group, remaining)
+def _skip_unpublished(rest: KeyRange, storage_ids: list[int]) -> KeyRange:
+    storage_id = int.from_bytes(rest.start[_STORAGE_ID])
+    remaining = storage_ids[bisect_left(storage_ids, storage_id) :]
+    return rest if remaining[0] == storage_id else _span(rest.group, remaining)

@@ -33,7 +33,7 @@ class Target:
     level: int
     #: The position in a `Row` of each column that is sent.
     positions: tuple[int, ...]
-    #: Those of the replica identity. Without any, old rows are sent whole.
+    #: The positions of the columns of the replica identity. Without any, old rows are sent whole.
     key: frozenset[int]
     #: The route for inserts, and the one for changes with an old row.
     routes: tuple[bytes, bytes]

@@ -69,16 +69,18 @@ class _Window:
 
         for at, rows in sorted(commits.items()):
             names = catalog.publication_names()
-            concerned = catalog.advance(rows)
+            affected = catalog.advance(rows)
             changed = {
-                oid: table
-                for oid, table in concerned.items()
-                if table != catalog.published.get(oid)
+                oid: table for oid, table in affected.items() if table != catalog.published.get(oid)
             }
-            gone = sorted({database for database, _ in names - catalog.publication_names()})
-            if changed or gone:
+            lost_publication = sorted(
+                {database for database, _ in names - catalog.publication_names()}
+            )
+            if changed or lost_publication:
                 self._write_upto(at - 1, {})
-                notes = [(at, database, Phase.MESSAGE, 0, record(b"P")) for database in gone]
+                notes = [
+                    (at, database, Phase.MESSAGE, 0, record(b"P")) for database in lost_publication
+                ]
                 replaced = self._apply(changed, at, set(rows.values()))
                 self._write_upto(at, {0: iter(notes), **replaced})
         self._write_upto(upto, {})
@@ -107,14 +109,14 @@ class _Window:
             if former := catalog.altered.get(oid):
                 if former.storage_id != new.table.storage_id:
                     old = old or replace(new, table=former, encoded=former.encode())
-                    replaced[oid] = self._of_new_storage(old, new, at)
+                    replaced[oid] = self._new_storage_entries(old, new, at)
                 elif former.sharding != new.table.sharding:
                     replaced[oid] = iter(())  # The commit of a split has only copies of rows.
             elif new.encoded in written:
                 replaced[oid] = self._all_rows(new, at)
         return replaced
 
-    def _of_new_storage(self, old: Published, new: Published, at: int) -> Iterator[Entry]:
+    def _new_storage_entries(self, old: Published, new: Published, at: int) -> Iterator[Entry]:
         if truncation_since(new.table, old.table.version) is not None:
             # As in PostgreSQL, a partition's own TRUNCATE is not sent under its root's name.
             for target in new.targets:

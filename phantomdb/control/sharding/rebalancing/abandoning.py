@@ -1,9 +1,9 @@
 """Gives up shards whose copies are all lost, so that their tables can be used again.
 
-A group that no table uses can be given up once it has no quorum, although a copy may survive.
-One entry removes the lost nodes and places the groups on others, which found them again, empty.
-The new replicas have greater ids and terms than any former one, so routes and reports of the former
-life are superseded. `repairs` then makes the tables whole.
+A group that no table uses can be given up once it has no quorum, although a copy may survive. One
+entry removes the lost nodes and places the groups on others, which found them again, empty. The new
+replicas have greater ids and terms than any former one, so routes and reports of the former group
+are superseded. `repairs` then makes the tables whole.
 """
 
 from collections.abc import Collection
@@ -47,17 +47,15 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
     """Return the cost of abandoning these groups. Raises `Refused` or `UsageError`."""
     # Find the tables in each shard group.
     await survey.node.barrier(ROWS_GROUP)
-    found = [
+    distributed = [
         (db, Table.decode(encoded))
         for db, encoded in await survey.node.distributed_tables(with_sequences=True)
     ]
     cluster = await survey.look()
-    hosts, shards = (
-        cluster.hosts,
-        [placement for placement in cluster.placements.values() if placement.is_shard],
-    )
+    hosts = cluster.hosts
+    shards = [placement for placement in cluster.placements.values() if placement.is_shard]
     tables: dict[int, list[str]] = {shard.group: [] for shard in shards}
-    for database, table in found:
+    for database, table in distributed:
         for group in table.sharding.groups if table.sharding else ():
             tables[group].append(f"{database}.{table.schema}.{table.name}")
     for group in cluster.sizes.keys() & tables.keys():
@@ -78,7 +76,7 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
     holders = {
         number: _holders(survey, cluster.placements[number]) for number in dead | set(groups)
     }
-    for group in sorted(holder for holder in holders if tables[holder] or holder not in dead):
+    for group in sorted(number for number in holders if tables[number] or number not in dead):
         if alive := sorted(holder for holder in holders[group] if survey.is_heard(holder)):
             job = survey.store.state.running
             hint = _AWAIT_THE_MOVE if job and group in job.previous else _KEEP_THE_COPY
@@ -91,7 +89,7 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
 
     # The unreachable holders of these shards will be removed.
     live = survey.membership.nodes.live
-    lost = sorted(node for node in live if any(node in of for of in holders.values()))
+    lost = sorted(node for node in live if any(node in nodes for nodes in holders.values()))
     lost = [node for node in lost if not survey.is_heard(node)]
     # A member that missed the removal could still link to a lost node that comes back.
     if away := [
@@ -158,10 +156,10 @@ def _founded_again(survey: Survey, loss: Loss, now: int) -> dict[int, Placement]
         if additions > _ADDITIONS_MAX - _SKIPPED_ADDITIONS:
             raise CannotAbandon(f"group {group} has no replica ids left", hint="Restore a backup.")
         others = [*kept, *new.values()]
-        found = planner.found(range(group, group + 1), old.copies, hosts, others, cluster.policy)
-        if not found:
+        founded = planner.found(range(group, group + 1), old.copies, hosts, others, cluster.policy)
+        if not founded:
             raise CannotAbandon("no node can take the shards", hint="See `phantomdb node list`.")
         new[group] = replace(
-            found[0], family=old.family, additions=additions, emptied_at=now, needs_repair=True
+            founded[0], family=old.family, additions=additions, emptied_at=now, needs_repair=True
         )
     return new

@@ -57,7 +57,7 @@ class Controller:
 
     def __init__(self, survey: Survey) -> None:
         self._survey = survey
-        #: What the last decision to start no job was based on.
+        #: The inputs of the last decision to start no job.
         self._declined: object = None
         #: The nodes' last conditions, and when they last changed and first changed.
         self._basis, self._changed_at, self._unsettled_at = "", 0.0, 0.0
@@ -73,13 +73,15 @@ class Controller:
         hot, remote = self._due_by_load()
         if survey.node.group(SYSTEM_GROUP).leader != survey.node.id:
             return
-        state, is_held = survey.store.state, survey.configured.known.is_paused
-        labelled = survey.membership.nodes.version
+        state, is_in_maintenance = survey.store.state, survey.configured.known.is_paused
+        list_version = survey.membership.nodes.version
         shards = survey.store.version, survey.store.end, survey.used
-        inputs = self._basis, labelled, shards, is_held
-        may_start = is_settled and inputs != self._declined and not (state.is_paused or is_held)
+        inputs = self._basis, list_version, shards, is_in_maintenance
+        may_start = (
+            is_settled and inputs != self._declined and not (state.is_paused or is_in_maintenance)
+        )
         if not (state.running or state.leaving or may_start):
-            if (hot or remote) and is_settled and not (state.is_paused or is_held):
+            if (hot or remote) and is_settled and not (state.is_paused or is_in_maintenance):
                 await self._move_by_load(hot, remote)
             return
         cluster = await survey.look()
@@ -165,8 +167,10 @@ class Controller:
         state = replace(state, job=new)
         if not new.is_running:
             logger.info("job_ended %s", [new.id, new.kind, str(new.state)])
-            is_whole = new.rules is not None and new.rules.balances and new.rules.groups is None
-            state = self._noting_balance(state, cluster, is_balanced=is_whole)
+            has_balanced_all = (
+                new.rules is not None and new.rules.balances and new.rules.groups is None
+            )
+            state = self._noting_balance(state, cluster, is_balanced=has_balanced_all)
         rows = self._survey.store.writes(state, placements)
         await self._survey.commit(rows, None if new.is_running else decision_of(new))
 

@@ -88,7 +88,7 @@ def describe_job(survey: Survey, job: Job) -> Json:
         "started_at": job.started_at,
         "finished_at": job.finished_at or None,
         "error": job.error or None,
-        "waiting": _awaited(survey, job) if job.is_running else None,
+        "waiting": _wait_reasons(survey, job) if job.is_running else None,
         "moves_done": sum(task.state is Progress.FINISHED for task in job.tasks),
         "moves_total": len(job.tasks),
         "bytes_done": sizes[Progress.FINISHED] + min(sent_bytes, sizes[Progress.RUNNING]),
@@ -109,7 +109,7 @@ def describe_status(survey: Survey, cluster: ClusterState) -> Json:
         "paused": state.is_paused,
         "maintenance": survey.configured.known.is_paused,
         "draining": [survey.membership.nodes.name_of(node) for node in state.leaving],
-        "waiting": _awaited(survey, job) if job else _obstacle(state.leaving, cluster),
+        "waiting": _wait_reasons(survey, job) if job else _obstacle(state.leaving, cluster),
         "job": state.job and describe_job(survey, state.job),
         "nodes": describe_nodes(survey, cluster, [move for moves in scheduled for move in moves]),
     }
@@ -148,7 +148,7 @@ def describe_regions(survey: Survey, cluster: ClusterState) -> Json:
     }
 
 
-def _awaited(survey: Survey, job: Job) -> str | None:
+def _wait_reasons(survey: Survey, job: Job) -> str | None:
     """Return what the first groups of a running job wait for, if anything."""
     leaders, hosts = survey.leaders(), survey.hosts()
 

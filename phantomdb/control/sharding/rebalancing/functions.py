@@ -107,7 +107,7 @@ class ClusterFunctions:
         except PhantomError as error:
             self._node.fail_session(session, call.event, error)
         except Exception:
-            # A bug here costs its statement, and not the node.
+            # A bug here fails its statement, and not the node.
             logger.exception("%s failed", call.function)
             self._node.fail_session(session, call.event, PhantomError(f"{call.function} failed"))
         else:
@@ -141,13 +141,13 @@ class ClusterFunctions:
         job = self._survey.store.state.job
         if job is None:
             return Result([])
-        shown = describe_job(self._survey, job)
+        described = describe_job(self._survey, job)
         # Citus calls a finished task "done", and lists only those that run.
         states = Counter(
             "done" if task.state is Progress.FINISHED else str(task.state) for task in job.tasks
         )
         running = [move for moves in job.moves(Progress.RUNNING).values() for move in moves]
-        details = {key: shown[key] for key in ("bytes_done", "bytes_total", "error", "waiting")}
+        details = {key: described[key] for key in ("bytes_done", "bytes_total", "error", "waiting")}
         details |= {
             "tasks": [describe_move(self._survey, move) for move in running],
             "task_state_counts": states,
@@ -201,14 +201,17 @@ class ClusterFunctions:
 
     async def _planner(self, call: CallWanted) -> Callable[[ClusterState], list[Move]]:
         """Return the function that plans by a call's arguments. Raises `UsageError`."""
-        given, tables = call.arguments, await self._tables(call.database)
-        threshold, most = float(given.get("threshold", THRESHOLD)), given.get("max_shard_moves")
-        if not 0 <= threshold <= 1 or int(most or 0) < 0:
+        arguments, tables = call.arguments, await self._tables(call.database)
+        threshold, moves_max = (
+            float(arguments.get("threshold", THRESHOLD)),
+            arguments.get("max_shard_moves"),
+        )
+        if not 0 <= threshold <= 1 or int(moves_max or 0) < 0:
             raise UsageError("threshold must be from 0 to 1, and max_shard_moves 0 or more")
-        table = tables.get(int(given["relation"])) if "relation" in given else None
-        if "relation" in given and table is None:
+        table = tables.get(int(arguments["relation"])) if "relation" in arguments else None
+        if "relation" in arguments and table is None:
             raise Refused("the table is not distributed")
-        listed = given.get("excluded_shard_list", "").rpartition("=")[2].replace("{", "")
+        listed = arguments.get("excluded_shard_list", "").rpartition("=")[2].replace("{", "")
         shards = [
             int(number)
             for number in listed.replace("}", "").split(",")
@@ -218,10 +221,12 @@ class ClusterFunctions:
 
         def choose(cluster: ClusterState) -> list[Move]:
             groups = frozenset(table.groups if table else cluster.placements) - excluded
-            rules = Rules(given.get("drain_only") != "t", threshold, groups=groups)
+            rules = Rules(arguments.get("drain_only") != "t", threshold, groups=groups)
             moves = [move for move in cluster.plan(rules) if move.group in groups]
             kept = set(
-                list(dict.fromkeys(move.group for move in moves))[: int(most) if most else None]
+                list(dict.fromkeys(move.group for move in moves))[
+                    : int(moves_max) if moves_max else None
+                ]
             )
             return [move for move in moves if move.group in kept]
 
@@ -243,8 +248,8 @@ class ClusterFunctions:
     async def _move_schema(self, call: CallWanted) -> Result:
         tables = await self._tables(call.database)
         groups = {
-            oid: size_bytes
-            for oid, size_bytes, _ in await self._node.shard_sizes()
+            oid: home_group
+            for oid, home_group, _ in await self._node.shard_sizes()
             if oid not in tables
         }
         if (group := groups.get(int(call.arguments.get("schema_id", 0)))) is None:
@@ -305,13 +310,13 @@ class ClusterFunctions:
         }
         with suppress(Conflict):
             async for attempt in retrying(Conflict, attempts=_TRIES, pause_s=0):
-                known, version = await configured.read()
-                given = known.parameters.items()
-                kept = {key: old for key, old in given if name and key.lower() != name}
+                configuration, version = await configured.read()
+                parameters = configuration.parameters.items()
+                kept = {key: old for key, old in parameters if name and key.lower() != name}
                 if name and value is not None:
                     kept[name] = value
                 check_parameters(kept)
-                rows = [replace(known, parameters=kept).write(version)]
+                rows = [replace(configuration, parameters=kept).write(version)]
                 with attempt:
                     audited = await Journal(self._node, AUDIT).writes(entry)
                     await self._node.write_rows(SYSTEM_GROUP, rows + audited)

@@ -15,7 +15,7 @@ from phantomdb.core import Node, messages
 from phantomdb.core.messages import LoadReport
 from phantomdb.core.node import LeaderLoad
 
-#: The interval between reports. A short `--balance-after-s` lowers it, down to the next.
+#: The interval between reports. A short `--balance-after-s` lowers it, down to `_REPORT_S_MIN`.
 REPORT_S = 10.0
 _REPORT_S_MIN = 0.5
 #: A load is the mean over this many intervals.
@@ -39,13 +39,13 @@ class Rates:
         """Take the counts by group and term, and return their rates."""
         self._readings = {key: self._readings.get(key, deque(maxlen=_INTERVALS)) for key in counts}
         groups = []
-        for leader, readings in self._readings.items():
+        for group_and_term, readings in self._readings.items():
             if readings:
-                then, before = readings[0]
-                pairs = zip(before, counts[leader], strict=True)
-                rates = (round(max(new - old, 0) / (now - then)) for old, new in pairs)
-                groups.append([*leader, *rates])
-            readings.append((now, counts[leader]))
+                read_at, before = readings[0]
+                pairs = zip(before, counts[group_and_term], strict=True)
+                rates = (round(max(new - old, 0) / (now - read_at)) for old, new in pairs)
+                groups.append([*group_and_term, *rates])
+            readings.append((now, counts[group_and_term]))
         return LoadReport(groups)
 
 
@@ -62,7 +62,7 @@ class Senders:
         self._readings = {
             term: self._readings.get(term, deque(maxlen=_INTERVALS)) for term in terms
         }
-        found = {}
+        main_senders = {}
         for leader in led:
             counts = Counter(dict(leader.senders))
             counts[self._own_node] += leader.requests - counts.total()
@@ -71,8 +71,8 @@ class Senders:
             recent = counts - readings[0]
             for node, count in recent.most_common(1):
                 if count > _SENDER_SHARE * recent.total():
-                    found[leader.group] = node
-        return found
+                    main_senders[leader.group] = node
+        return main_senders
 
 
 class Loads:
@@ -85,7 +85,7 @@ class Loads:
         self.balance_after_s = balance_after_s
         #: The last load of each group, even from a former leader.
         self.last: dict[int, Load] = {}
-        #: The term of that load, and when it came.
+        #: The term of each group's last load, and when it arrived.
         self._heard: dict[int, tuple[int, float]] = {}
         #: The newest samples of each group's requests.
         self.samples: dict[int, deque[int]] = {}

@@ -77,12 +77,17 @@ class Repairs:
         if trio.current_time() < self._retry_at:
             return
         tables = await self._tables(groups)
-        found = []
+        findings = []
         for database in sorted({database for database, _ in tables}):
             with await self._node.connect("", STATEMENT_S, database=database) as session:
                 await session.execute("SET search_path = pg_catalog")
-                own = [table for of, table in tables if of == database]
-                found += [f"{database}: {finding}" for finding in await self._repair(session, own)]
+                database_tables = [
+                    table for table_database, table in tables if table_database == database
+                ]
+                findings += [
+                    f"{database}: {finding}"
+                    for finding in await self._repair(session, database_tables)
+                ]
         await survey.store.refresh()
         done = [
             placement
@@ -93,7 +98,7 @@ class Repairs:
             survey.store.state, [replace(placement, needs_repair=False) for placement in done]
         )
         what = f"the tables in group {', '.join(map(str, sorted(groups)))} are repaired"
-        await survey.commit(rows, _decision(what, "; ".join(found) or "no row is orphaned"))
+        await survey.commit(rows, _decision(what, "; ".join(findings) or "no row is orphaned"))
 
     async def _tables(self, groups: set[int]) -> list[tuple[str, Table]]:
         await self._node.barrier(ROWS_GROUP)
@@ -123,7 +128,7 @@ class Repairs:
 
     async def _repair(self, session: SqlSession, tables: Sequence[Table]) -> list[str]:
         """Repair the tables of one database, and return what was done and found."""
-        found = []
+        findings = []
         for table in tables:
             for index in (index for index in table.indexes if table.is_placed_by_its_key(index)):
                 try:
@@ -132,8 +137,8 @@ class Repairs:
                     if error.sqlstate == _UNIQUE_VIOLATION:
                         await self._pause(f"{index.name} of {table.name} has duplicates")
                     raise
-                found.append(f"{index.name} is rebuilt")
-        return found + await _orphans(session, tables)
+                findings.append(f"{index.name} is rebuilt")
+        return findings + await _orphans(session, tables)
 
     async def _pause(self, obstacle: str) -> None:
         self._retry_at = trio.current_time() + RETRY_S
@@ -155,15 +160,27 @@ async def _rebuild(session: SqlSession, index: Index) -> None:
     drops = [] if index.is_constraint else [t"DROP INDEX {relation:q}"]
     creates = [] if index.is_constraint else [Template(definition)]
     constraints = (await session.execute(_CONSTRAINTS, index.oid)).rows
-    for table_name, constraint, rule, is_foreign, notice in constraints:
+    for (
+        table_name,
+        constraint,
+        constraint_definition,
+        is_foreign,
+        constraint_comment,
+    ) in constraints:
         table = Template(table_name)
         drops.insert(0, t"ALTER TABLE {table:q} DROP CONSTRAINT {constraint:i}")
-        # Its parents may be lost.
-        unchecked = t" NOT VALID" if is_foreign and not rule.endswith(" NOT VALID") else t""
-        addition = t"ADD CONSTRAINT {constraint:i} {Template(rule):q}{unchecked:q}"
+        # The referenced rows may be lost.
+        unchecked = (
+            t" NOT VALID"
+            if is_foreign and not constraint_definition.endswith(" NOT VALID")
+            else t""
+        )
+        addition = t"ADD CONSTRAINT {constraint:i} {Template(constraint_definition):q}{unchecked:q}"
         creates.append(t"ALTER TABLE {table:q} {addition:q}")
-        if notice:
-            creates.append(t"COMMENT ON CONSTRAINT {constraint:i} ON {table:q} IS {notice:l}")
+        if constraint_comment:
+            creates.append(
+                t"COMMENT ON CONSTRAINT {constraint:i} ON {table:q} IS {constraint_comment:l}"
+            )
     if comment:
         creates.append(t"COMMENT ON INDEX {relation:q} IS {comment:l}")
     await session.execute_many([t"BEGIN", *drops, *creates, t"COMMIT"])
@@ -173,15 +190,18 @@ async def _orphans(session: SqlSession, tables: Sequence[Table]) -> list[str]:
     """Describe the foreign keys of these tables, and to them, that have rows without a parent."""
     pairs: dict[tuple[str, str, str], list[tuple[str, str]]] = {}
     listed = await session.execute(_FOREIGN_KEYS, [table.oid for table in tables])
-    for name, child, parent, own, referenced in listed.rows:
-        pairs.setdefault((name, child, parent), []).append((own, referenced))
-    found = []
+    for name, child, parent, referencing, referenced in listed.rows:
+        pairs.setdefault((name, child, parent), []).append((referencing, referenced))
+    findings = []
     for (name, child, parent), columns in sorted(pairs.items()):
-        is_set = join(" AND ", (t"num_nulls(c.{own:i}) = 0" for own, _ in columns))
-        matches = join(" AND ", (t"c.{own:i} = p.{referenced:i}" for own, referenced in columns))
+        is_set = join(" AND ", (t"num_nulls(c.{referencing:i}) = 0" for referencing, _ in columns))
+        matches = join(
+            " AND ",
+            (t"c.{referencing:i} = p.{referenced:i}" for referencing, referenced in columns),
+        )
         query = t"""
             SELECT count(*) FROM {Template(child):q} c WHERE {is_set:q}
                 AND NOT EXISTS (SELECT 1 FROM {Template(parent):q} p WHERE {matches:q})"""
         [[count]] = (await session.execute(query)).rows
-        found += [f"{count:,} rows of {child} have no parent for {name}"] * bool(count)
-    return found
+        findings += [f"{count:,} rows of {child} have no parent for {name}"] * bool(count)
+    return findings

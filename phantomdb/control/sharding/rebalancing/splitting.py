@@ -22,7 +22,7 @@ from phantomdb.control.sharding.split_policy import (
 )
 from phantomdb.core.messages import DiskReport
 
-#: The interval between looks at the shards.
+#: The interval between checks of the shards.
 CHECK_S = 10.0
 #: The pause before a shard whose split has failed is copied again.
 RETRY_S = 600.0
@@ -75,11 +75,11 @@ class Splitter:
         sizes = {(oid, group): size for oid, group, size in await survey.node.shard_sizes()}
         families = families_of(tables, sizes)
 
-        found = large_shards(families, self._limit_bytes) if self._limit_bytes else []
+        proposals = large_shards(families, self._limit_bytes) if self._limit_bytes else []
         if hot:
             for group in unplaceable_groups(await survey.look(), hot, survey.store.state.pinned):
-                found += hot_shards(families, group, survey.loads.samples.get(group, ()))
-        return found
+                proposals += hot_shards(families, group, survey.loads.samples.get(group, ()))
+        return proposals
 
     def _may_split(self) -> bool:
         survey, state = self._survey, self._survey.store.state

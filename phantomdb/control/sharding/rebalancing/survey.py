@@ -14,7 +14,7 @@ from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import DECISIONS
 from phantomdb.control.catalog.sharding import Sharding
-from phantomdb.control.cluster.availability.configuration import Configured
+from phantomdb.control.cluster.availability.configuration import CachedConfiguration
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.journal import Journal
 from phantomdb.control.cluster.links import Links
@@ -47,7 +47,7 @@ class Survey:
         membership: Membership,
         reports: Reports,
         roster: Roster,
-        configured: Configured,
+        configured: CachedConfiguration,
         *,
         links: Links,
         balance_after_s: float = 0,
@@ -60,7 +60,7 @@ class Survey:
         self.configured = configured
         self._roster = roster
         self._links = links
-        #: When each unavailable node was first seen so.
+        #: When each unavailable node was first seen to be unavailable.
         self._unavailable_since: dict[int, float] = {}
         #: The nodes that the store's rows name, and the version and end of those rows.
         self._named: tuple[tuple[int, int], set[int]] = ((-1, 0), set())
@@ -68,7 +68,7 @@ class Survey:
         self._uneven: tuple[object, list[tuple[int, Sequence[int]]]] = (None, [])
         #: The shard groups in use; `None` until `follow_tables` has run.
         self.used: frozenset[int] | None = None
-        #: Those of them that are homes.
+        #: The groups in `used` that are homes.
         self.homes: frozenset[int] = frozenset()
         self._catalog_version = -1
         self._shardings: dict[bytes, Sharding | None] = {}
@@ -78,19 +78,20 @@ class Survey:
         version = self.node.stats()["catalog_version"]
         if version == self._catalog_version:
             return
-        found = {}
+        by_descriptor = {}
         for _, descriptor in await self.node.distributed_tables():
             if descriptor in self._shardings:
-                found[descriptor] = self._shardings[descriptor]
+                by_descriptor[descriptor] = self._shardings[descriptor]
             else:
-                found[descriptor] = Table.decode(descriptor).sharding
+                by_descriptor[descriptor] = Table.decode(descriptor).sharding
                 await trio.lowlevel.checkpoint()
-        shardings = {sharding for sharding in found.values() if sharding}
-        # Only the sizes list the homes without tables, which may have the locks of a database.
+        shardings = {sharding for sharding in by_descriptor.values() if sharding}
+        # Only `shard_sizes` lists the homes without tables, which may hold a database's advisory
+        # locks.
         self.used = frozenset(group for _, group, _ in await self.node.shard_sizes())
         self.homes = frozenset(sharding.groups[0] for sharding in shardings if sharding.is_home)
         self._catalog_version = version
-        self._shardings = found
+        self._shardings = by_descriptor
 
     def survivable_failures(self) -> int | None:
         """Return how many more nodes may fail, whichever they are, before a table has no quorum.
@@ -170,8 +171,8 @@ class Survey:
         return self._named[1]
 
     def _host(self, entry: NodeEntry) -> Host:
-        seen = self._roster.member(entry.id)
-        is_reachable = seen.state not in AWAY
+        member = self._roster.member(entry.id)
+        is_reachable = member.state not in AWAY
         if entry.state == NodeState.DRAINING:
             condition = Condition.DRAINING
         elif not is_reachable and self._roster.away_s(entry.id) >= self.repair_after_s():
@@ -179,10 +180,10 @@ class Survey:
         elif entry.state == NodeState.JOINING:
             condition = Condition.JOINING
         else:
-            is_up = seen.state in _WORKING
+            is_up = member.state in _WORKING
             condition = Condition.UP if is_up else Condition.UNAVAILABLE
         return Host(
-            entry.id, entry.name, condition, is_reachable, not seen.is_nofailover, entry.labels
+            entry.id, entry.name, condition, is_reachable, not member.is_nofailover, entry.labels
         )
 
     def is_heard(self, node: int) -> bool:

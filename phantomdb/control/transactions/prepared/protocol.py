@@ -62,19 +62,19 @@ _WORK: dict[Stage, Command] = {
 }
 
 
-def decide(found: Stage, decision: Stage) -> Command:
+def decide(stage: Stage, decision: Stage) -> Command:
     """Return the first command of COMMIT PREPARED or ROLLBACK PREPARED.
 
     A repeated statement continues the work of the first, whose node may have died.
     """
-    if found is Stage.WAITING:
-        return Swap(found, decision)
-    return _WORK[found] if found is decision else End.REFUSED
+    if stage is Stage.WAITING:
+        return Swap(stage, decision)
+    return _WORK[stage] if stage is decision else End.REFUSED
 
 
-def sweep(found: Stage) -> Command:
+def sweep(stage: Stage) -> Command:
     """Return the first command for an entry whose node seems dead. A waiting one never expires."""
-    return _GIVE_UP if found is Stage.PREPARING else _WORK[found]
+    return _GIVE_UP if stage is Stage.PREPARING else _WORK[stage]
 
 
 def step(done: Swap | Round, *, has_succeeded: bool) -> Command:

@@ -42,7 +42,7 @@ class PreparedTransactions:
         #: A recent copy of the entries, oldest first.
         self.known: list[Entry] = []
         self._applied: int | None = None
-        #: The number of names that this node has reserved, now and before that copy was read.
+        #: The number of names that this node has reserved: now, and before `known` was read.
         self._reserved = self._reserved_before = 0
         #: The time at which each transaction is swept, if it stays in its stage.
         self._due: dict[tuple[bytes, Stage], float] = {}
@@ -180,16 +180,16 @@ class PreparedTransactions:
             raise by_sqlstate("42704", f"{named} does not exist")
         await self._check_access(entry, wanted)
 
-        end, commit = await self._run(entry, protocol.decide(entry.stage, decision))
+        end, commit_timestamp = await self._run(entry, protocol.decide(entry.stage, decision))
         if end is End.REFUSED:
             raise Refused(f"{named} is busy")
-        if end is End.COMMITTED and entry.participants and not commit:
+        if end is End.COMMITTED and entry.participants and not commit_timestamp:
             raise UnknownOutcome(
                 f"the outcome of the {named} is unknown",
                 detail="It has ended: it was rolled back if one of its shards has been abandoned,"
                 " and committed otherwise.",
             )
-        return commit
+        return commit_timestamp
 
     async def _check_access(self, entry: Entry, wanted: TwoPhaseWanted) -> None:
         if entry.owner != wanted.role and not wanted.is_superuser:
@@ -206,12 +206,12 @@ class PreparedTransactions:
 
     async def _run(self, entry: Entry, command: Command) -> tuple[Command, int]:
         """Run commands until the end or `Round.HOLD`. Return that, and the commit timestamp."""
-        commit = 0
+        commit_timestamp = 0
         while not isinstance(command, End) and command is not Round.HOLD:
             has_succeeded = True
             if not isinstance(command, Swap):
-                commit = await self._end_parts(entry, command)
-                if command is Round.COMMIT and entry.participants and not commit:
+                commit_timestamp = await self._end_parts(entry, command)
+                if command is Round.COMMIT and entry.participants and not commit_timestamp:
                     logger.warning("no shard confirms the commit of the transaction %r", entry.name)
             elif command.new is Stage.ABSENT:
                 # The transaction has ended, even if its entry is left to the sweeper.
@@ -220,7 +220,7 @@ class PreparedTransactions:
             else:
                 has_succeeded = await self._store.swap(entry, command)
             command = protocol.step(command, has_succeeded=has_succeeded)
-        return command, commit
+        return command, commit_timestamp
 
     async def _end_parts(self, entry: Entry, how: Round) -> int:
         """Commit or discard all parts, and return the commit timestamp if that is known."""

@@ -75,8 +75,8 @@ class Store:
         expected = None if swap.old is Stage.ABSENT else (entry.transaction, swap.old)
         async for attempt in retrying(Conflict, pause_s=0):
             entries, version = await self._read_row(entry.name)
-            found = entries.pop(entry.name, None)
-            if (found and (found.transaction, found.stage)) != expected:
+            stored = entries.pop(entry.name, None)
+            if (stored and (stored.transaction, stored.stage)) != expected:
                 return False
             if swap.new is not Stage.ABSENT:
                 entries[entry.name] = replace(entry, stage=swap.new)

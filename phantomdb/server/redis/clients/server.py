@@ -68,8 +68,8 @@ def _human(size_bytes: int) -> str:
 
 async def _usages(server: Server) -> dict[int, Usage] | None:
     with trio.move_on_after(_MEASURE_S), suppress(PhantomError):
-        numbers = await server.store.tables.databases()
-        return {number: await measure(server.pool, number) for number in numbers}
+        databases = await server.store.tables.databases()
+        return {database: await measure(server.pool, database) for database in databases}
     return None
 
 
@@ -115,9 +115,9 @@ async def _sections(
         "Replication": {"role": "master", "connected_slaves": 0},
         "Cluster": {"cluster_enabled": int(settings.is_cluster)},
         "Keyspace": {
-            f"db{number}": f"keys={usage.keys},expires={usage.expiring},"
+            f"db{database}": f"keys={usage.keys},expires={usage.expiring},"
             f"avg_ttl={usage.average_ttl_ms}"
-            for number, usage in (usages or {}).items()
+            for database, usage in (usages or {}).items()
             if usage.keys
         },
     }
@@ -162,6 +162,7 @@ async def _wait(client: Client, args: Args) -> Reply:
 async def _config_get(client: Client, args: Args) -> Reply:
     values = client.server.maintenance.settings.values | _FIXED
     found: dict[bytes, bytes] = {}
+    # `Slices` lets other tasks run between two patterns.
     async for [pattern] in Slices(args[1:], 1):
         matches = matcher(pattern.lower())
         found |= {name.encode(): values[name].encode() for name in values if matches(name.encode())}

@@ -29,25 +29,25 @@ class Usage:
     size_bytes: int
 
 
-async def id_after(pool: Pool, number: int, start: bytes, rows: int) -> bytes | None:
+async def id_after(pool: Pool, database: int, start: bytes, rows: int) -> bytes | None:
     """Return the ID that lies `rows` rows after `start`, if there are that many."""
-    table = keys_table(number)
+    table = keys_table(database)
     query = t"SELECT id FROM {table:q} WHERE id >= {start} ORDER BY id LIMIT 1 OFFSET {rows}"
     found = byte_rows(await pool.query(query))
     return found[0][0] if found else None
 
 
-async def measure(pool: Pool, number: int, large_bytes: int | None = None) -> Usage:
+async def measure(pool: Pool, database: int, large_bytes: int | None = None) -> Usage:
     """Measure a database. `large_bytes` is the size of its large collections, if that is known.
 
     A sample could miss the few collections that hold most of the bytes.
     """
-    end = await id_after(pool, number, b"", EXACT_ROWS_MAX)
+    end = await id_after(pool, database, b"", EXACT_ROWS_MAX)
     query = t"""
         SELECT count(*), count(expires), coalesce(avg(expires - phantom.clock()), 0)::int8,
             coalesce(sum({SIZE:q}), 0)::int8,
             coalesce(sum({SIZE:q}) FILTER (WHERE {_IS_LARGE_COLLECTION:q}), 0)::int8
-        FROM {keys_table(number):q} WHERE id < {end or LAST_ID} AND {LIVE:q}"""
+        FROM {keys_table(database):q} WHERE id < {end or LAST_ID} AND {LIVE:q}"""
     [[keys, expiring, ttl_ms, size, large]] = integer_rows(await pool.query(query))
     if end is None:
         return Usage(keys, expiring, ttl_ms, size)
