@@ -348,8 +348,9 @@ pub struct Fields {
     /// The constraint name (field n).
     pub constraint: String,
     /// The source location (fields F, L and R).
-    pub place: Place,
-    /// Whether it refuses something that PostgreSQL would do. A routine's handlers were not written for such an error.
+    pub place: SourceLocation,
+    /// Whether the error refuses something that PostgreSQL would do. The exception handlers of users'
+    /// routines were not written for such an error.
     pub is_refusal: bool,
 }
 
@@ -358,7 +359,7 @@ pub struct Fields {
 /// Some drivers act on the routine: on `RevalidateCachedQuery` they prepare the statement again.
 /// The location is ignored when errors are compared.
 #[derive(Clone, Debug, Default)]
-pub struct Place {
+pub struct SourceLocation {
     /// The source file (field F); empty if unknown.
     pub file: Cow<'static, str>,
     /// The line number (field L).
@@ -367,7 +368,7 @@ pub struct Place {
     pub routine: Cow<'static, str>,
 }
 
-impl Place {
+impl SourceLocation {
     fn of(location: &'static Location<'static>) -> Self {
         Self { file: location.file().into(), line: location.line(), routine: "".into() }
     }
@@ -384,13 +385,13 @@ impl Place {
     }
 }
 
-impl PartialEq for Place {
+impl PartialEq for SourceLocation {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-impl Eq for Place {}
+impl Eq for SourceLocation {}
 
 /// The result of an operation that can fail with an `Error`.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -427,7 +428,7 @@ impl Error {
             column: String::new(),
             data_type: String::new(),
             constraint: String::new(),
-            place: Place::of(Location::caller()),
+            place: SourceLocation::of(Location::caller()),
             is_refusal: false,
         }))
     }

@@ -20,7 +20,8 @@ const TOKENS: &[&[u8]] = &[
 
 /// Calls `check` with mutations of `samples`, and names the input if it panics.
 pub fn run(samples: &[&[u8]], mut check: impl FnMut(&[u8])) {
-    let seeds = std::env::var("PHANTOM_SEEDS").ok().and_then(|it| it.parse().ok()).unwrap_or(10);
+    let seeds =
+        std::env::var("PHANTOM_SEEDS").ok().and_then(|count| count.parse().ok()).unwrap_or(10);
     for seed in 0..seeds {
         let mut random = SeededRandom::new(seed);
         for _ in 0..INPUTS_PER_SEED {

@@ -51,7 +51,8 @@ mod tests {
 
     #[test]
     fn a_bucket_counts_all_durations_up_to_its_bound() {
-        let bounds = Histogram::default().buckets().filter_map(|(it, _)| it).collect::<Vec<_>>();
+        let bounds =
+            Histogram::default().buckets().filter_map(|(bound, _)| bound).collect::<Vec<_>>();
         let near = bounds.iter().flat_map(|bound| [bound - 1, *bound, bound + 1]);
         let all: Vec<Nanos> = near.chain([0, Nanos::MAX]).collect();
         let mut histogram = Histogram::default();
@@ -59,7 +60,7 @@ mod tests {
             histogram.add(*took_ns);
         }
         for (bound, count) in histogram.buckets() {
-            let within = all.iter().filter(|it| **it <= bound.unwrap_or(Nanos::MAX));
+            let within = all.iter().filter(|duration| **duration <= bound.unwrap_or(Nanos::MAX));
             assert_eq!(count, within.count() as u64, "{bound:?}");
         }
         assert_eq!(histogram.sum_ns(), Nanos::MAX);

@@ -111,18 +111,18 @@ impl Hlc {
     /// Advances the clock to physical time and returns it, without ticking. Every reading does
     /// this, so the clock of an idle node does not fall behind.
     #[inline]
-    pub fn look(&self, physical_ms: u64) -> Timestamp {
+    pub fn now(&self, physical_ms: u64) -> Timestamp {
         self.raise_to(Timestamp::from_ms(physical_ms))
     }
 
     /// Writes only if the clock moves, so that readers on other cores keep their cached copy.
     #[inline]
-    fn raise_to(&self, stamp: Timestamp) -> Timestamp {
+    fn raise_to(&self, timestamp: Timestamp) -> Timestamp {
         let last = self.last();
-        if last >= stamp {
+        if last >= timestamp {
             return last;
         }
-        Timestamp(self.last.fetch_max(stamp.0, Ordering::AcqRel)).max(stamp)
+        Timestamp(self.last.fetch_max(timestamp.0, Ordering::AcqRel)).max(timestamp)
     }
 
     /// Issues a timestamp above all that were issued or merged before.

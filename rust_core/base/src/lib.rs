@@ -1,7 +1,7 @@
 //! Types that all crates share: identifiers, time, errors, ordered collections, and the traits for
 //! clocks, randomness and threads.
 //!
-//! - Nothing here performs I/O, reads a clock or draws randomness: it only defines the interfaces.
+//! - Nothing here performs I/O, reads a clock or obtains randomness: it only defines the interfaces.
 //! - `Error` is the only error that a client receives, with all of PostgreSQL's fields. Each crate
 //!   has its own error enum and converts it at its boundary.
 //! - `Map` and `Set` iterate in a deterministic order. `HashIndex` is for look-ups only, and must
@@ -28,7 +28,9 @@ mod waker;
 mod world;
 
 pub use collections::{HashIndex, Map, NumberHasher, NumberIndex, Set, hash_index};
-pub use error::{Error, Fields as ErrorFields, Place, Result, Severity, SqlState, sqlstate};
+pub use error::{
+    Error, Fields as ErrorFields, Result, Severity, SourceLocation, SqlState, sqlstate,
+};
 pub use histogram::Histogram;
 pub use hlc::{ClockAhead, Hlc, OFFSET_MAX_MS, Timestamp};
 pub use ids::{GroupId, LogIndex, Lsn, NodeId, ReplicaId, Term};

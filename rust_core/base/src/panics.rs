@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use crate::{Error, Result};
 
-/// Reports that wait to be logged. Further panics are only counted.
+/// The most reports that may wait to be logged. Further panics are only counted.
 const REPORTS_MAX: usize = 16;
 /// The length to which a panic's message is cut, in characters.
 const MESSAGE_CHARS_MAX: usize = 500;
@@ -198,7 +198,8 @@ mod tests {
         assert_eq!(error.sqlstate, sqlstate::INTERNAL_ERROR);
         assert!(error.message.contains("panics.rs:"), "{}", error.message);
         assert!(!format!("{error:?}").contains("row 7"));
-        let report = take_reports().into_iter().find(|it| it.boundary == "first test").unwrap();
+        let report =
+            take_reports().into_iter().find(|report| report.boundary == "first test").unwrap();
         assert_eq!(report.message, "row 7");
         assert!(count() >= 1);
         assert_eq!(contain("first test", || Ok(1)), Ok(1));

@@ -29,7 +29,7 @@ pub trait Random: Send {
         ((u128::from(self.next_u64()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// True once in `n` draws on average.
+    /// True once in `n` calls on average.
     fn one_in(&mut self, n: u64) -> bool {
         self.below(n) == 0
     }
@@ -105,11 +105,11 @@ impl Random for SeededRandom {
 
 /// A reproducible generator whose output does not reveal its other output: the `ChaCha20` keystream.
 ///
-/// Salts, nonces, cancel keys and SQL's random functions draw from it.
+/// Salts, nonces, cancel keys and SQL's random functions use it.
 #[derive(Clone)]
 pub struct SecureRandom {
     key: [u8; 32],
-    /// Created at the first draw, because each statement gets a generator and few use it.
+    /// Created at the first use, because each statement gets a generator and few use it.
     stream: Option<Box<ChaCha20Rng>>,
 }
 
@@ -119,8 +119,8 @@ impl SecureRandom {
         Self { key, stream: None }
     }
 
-    /// Creates an independent generator, with a key drawn from `source`.
-    pub fn drawn(source: &mut dyn Random) -> Self {
+    /// Creates an independent generator, with a random key from `source`.
+    pub fn seeded_from(source: &mut dyn Random) -> Self {
         let mut key = [0; 32];
         for part in key.as_chunks_mut::<8>().0 {
             part.copy_from_slice(&source.next_u64().to_le_bytes());
@@ -165,7 +165,8 @@ mod tests {
     #[test]
     fn a_secure_copy_repeats_and_drawn_generators_differ() {
         let mut root = SecureRandom::new([7; 32]);
-        let (mut one, mut other) = (SecureRandom::drawn(&mut root), SecureRandom::drawn(&mut root));
+        let (mut one, mut other) =
+            (SecureRandom::seeded_from(&mut root), SecureRandom::seeded_from(&mut root));
         assert_ne!(one.next_u64(), other.next_u64());
         assert_eq!(one.clone().next_u64(), one.next_u64());
         assert_eq!(format!("{root:?}"), "SecureRandom { .. }");

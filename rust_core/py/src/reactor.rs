@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use phantom_base::{Error, GroupId, Nanos, NodeId, SeededRandom, sqlstate};
 use phantom_protocol::http::Response;
-use phantom_reactor::connections::{Kind, Limits};
+use phantom_reactor::connections::{Limits, ListenerKind};
 use phantom_reactor::net::ConnId;
 use phantom_reactor::thread::{self, Listening, World};
 use phantom_reactor::traffic::{Command, LinkName, Peer};
@@ -59,11 +59,17 @@ impl Reactor {
         seed: u64,
     ) -> PyResult<Self> {
         // Take ownership of the sockets. `listeners` is in the order of `kinds`.
-        let listening = |(fds, kind): (Vec<RawFd>, Kind)| {
+        let listening = |(fds, kind): (Vec<RawFd>, ListenerKind)| {
             fds.into_iter().map(move |fd| Listening { socket: own(fd), kind })
         };
-        let kinds =
-            [Kind::Peers, Kind::Clients, Kind::Readers, Kind::Operators, Kind::Resp, Kind::Search];
+        let kinds = [
+            ListenerKind::Peers,
+            ListenerKind::Clients,
+            ListenerKind::Readers,
+            ListenerKind::Operators,
+            ListenerKind::Resp,
+            ListenerKind::Search,
+        ];
         let listening = listeners.into_iter().zip(kinds).flat_map(listening).collect();
 
         let (peers_max, clients_max, operators_max) = slots;

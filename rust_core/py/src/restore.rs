@@ -24,7 +24,7 @@ impl Restorer {
     fn create(directory: &str, name: [u8; 16], kept: Vec<u32>) -> PyResult<Self> {
         let fs = Arc::new(RealFs::new(directory));
         let restorer = phantom_groups::Restorer::create(fs, Path::new(directory), name, kept);
-        restorer.map(|it| Self(Some(it))).map_err(|error| replication_error(&error))
+        restorer.map(|restorer| Self(Some(restorer))).map_err(|error| replication_error(&error))
     }
 
     fn set_part(&mut self, node: u32, nodes: u32, founders: u32) -> PyResult<()> {

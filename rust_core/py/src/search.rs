@@ -7,7 +7,7 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 
-/// An error, and the paths without a field with their first values as JSON.
+/// A document's error, if any, and each of its unmapped paths with that path's first value as JSON.
 type Finding = (Option<String>, Vec<(String, String)>);
 
 fn or_value_error<T>(result: phantom_base::Result<T>) -> PyResult<T> {
@@ -26,8 +26,13 @@ impl SearchMapping {
 
     fn check(&self, documents: Vec<PyBackedBytes>) -> Vec<Option<Finding>> {
         let findings = documents.into_iter().map(|document| self.0.check(&document));
-        let shown = findings.map(|it| (it.error, it.unmapped.into_iter().collect::<Vec<_>>()));
-        shown.map(|it| (it.0.is_some() || !it.1.is_empty()).then_some(it)).collect()
+        let findings = findings
+            .map(|finding| (finding.error, finding.unmapped.into_iter().collect::<Vec<_>>()));
+        findings
+            .map(|(error, unmapped)| {
+                (error.is_some() || !unmapped.is_empty()).then_some((error, unmapped))
+            })
+            .collect()
     }
 }
 
@@ -41,9 +46,12 @@ impl SearchAnalyzer {
         or_value_error(Analyzer::parse(text)).map(Self)
     }
 
+    /// The first `most` tokens of a text, each as its text, start offset, end offset and position.
     fn tokens(&self, text: &str, most: usize) -> PyResult<Vec<(String, u32, u32, u32)>> {
         let tokens = or_value_error(self.0.tokens(text))?.into_iter().take(most);
-        Ok(tokens.map(|it| (it.text.into_owned(), it.start, it.end, it.position)).collect())
+        Ok(tokens
+            .map(|token| (token.text.into_owned(), token.start, token.end, token.position))
+            .collect())
     }
 }
 
@@ -57,6 +65,7 @@ impl SearchHighlighter {
         or_value_error(Highlighter::new(Arc::clone(&mapping.0), query)).map(Self)
     }
 
+    /// The spans of a text to highlight.
     fn marks(
         &self,
         field: usize,

@@ -32,10 +32,10 @@ impl Security {
 
     fn own(&self) -> Option<(String, String, u64)> {
         let own = self.0.certificates.as_ref()?.own();
-        Some((own.name.clone(), own.cluster.clone(), own.ends.as_secs()))
+        Some((own.name.clone(), own.cluster.clone(), own.expires_at.as_secs()))
     }
 
     fn left_s(&self) -> Option<u64> {
-        Some(self.0.certificates.as_ref()?.left().as_secs())
+        Some(self.0.certificates.as_ref()?.time_to_expiry().as_secs())
     }
 }

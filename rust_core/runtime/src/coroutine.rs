@@ -1,7 +1,8 @@
 //! Coroutines: work that can pause in the middle of a call without occupying a worker.
 //!
-//! Each has a thread for its stack, but runs only while a worker waits in `resume`. So the SQL pool still bounds the
-//! use of processors, and a simulation stays deterministic. A wait for the disk counts as that worker's.
+//! Each coroutine has a thread for its stack, but runs only while a worker waits in `resume`. So the SQL pool
+//! still bounds the use of processors, and a simulation stays deterministic. If the coroutine waits for the
+//! disk, that counts as a wait of the resuming worker.
 
 use std::sync::Arc;
 
@@ -40,7 +41,7 @@ impl Handoff {
         waits::set_observer(self.observer.lock().clone());
     }
 
-    /// Passes control to the other side, and returns the state in which that gives it back.
+    /// Passes control to the other thread, and returns the state when that thread gives control back.
     fn switch(&self, from: State, to: State) -> State {
         let mut state = self.state.lock();
         if *state == from {
@@ -71,7 +72,7 @@ impl Pauser {
 }
 
 impl Coroutine {
-    /// Runs `body` on a SQL worker's stack size until it pauses or ends.
+    /// Runs `body`, on a stack as large as a SQL worker's, until it pauses or ends.
     pub fn start(spawner: &dyn Spawner, body: impl FnOnce(&Pauser) + Send + 'static) -> Self {
         struct Ended(Pauser);
         impl Drop for Ended {

@@ -42,7 +42,7 @@ pub struct Inline {
     /// Whether SQL jobs are held back, to simulate a long job.
     sql_waits: AtomicBool,
     /// The services that are held back, to simulate a slow disk.
-    held: Mutex<Set<&'static str>>,
+    held_services: Mutex<Set<&'static str>>,
 }
 
 impl Inline {
@@ -56,7 +56,7 @@ impl Inline {
             services: Mutex::default(),
             parse: Mutex::default(),
             sql_waits: AtomicBool::new(false),
-            held: Mutex::default(),
+            held_services: Mutex::default(),
         }
     }
 
@@ -82,28 +82,28 @@ impl Inline {
 
     pub fn let_service_wait(&self, name: &'static str, waits: bool) {
         if waits {
-            self.held.lock().insert(name);
+            self.held_services.lock().insert(name);
         } else {
-            self.held.lock().remove(name);
+            self.held_services.lock().remove(name);
         }
     }
 
     /// A seeded coin flip.
-    pub fn draws(&self) -> bool {
+    pub fn flip_coin(&self) -> bool {
         self.random.lock().below(2) == 0
     }
 
     /// Polls all sources in random order, and stops at the first that did any work.
     pub fn step(&self) -> bool {
         let mut sources = self.services.lock().clone();
-        sources.retain(|source| !source.is_among(&self.held.lock()));
+        sources.retain(|source| !source.is_among(&self.held_services.lock()));
         if !self.sql_waits.load(Ordering::Relaxed) {
             sources.push(Source::Jobs(Arc::clone(&self.sql)));
         }
         sources.push(Source::Jobs(Arc::clone(&self.background)));
         while !sources.is_empty() {
-            let drawn = self.random.lock().below(sources.len() as u64) as usize;
-            if sources.swap_remove(drawn).step() {
+            let chosen = self.random.lock().below(sources.len() as u64) as usize;
+            if sources.swap_remove(chosen).step() {
                 return true;
             }
         }
@@ -128,11 +128,11 @@ impl Inline {
 
     fn parse_workers(&self) -> Arc<ParseQueue> {
         let queue = Arc::<ParseQueue>::default();
-        self.alive.parse(&*self.spawner, &queue);
+        self.alive.spawn_parse_workers(&*self.spawner, &queue);
         queue
     }
 
-    /// Jobs that were not stepped are dropped: a simulated node stops where it stands.
+    /// Jobs that have not run are dropped, because a simulated node stops without finishing its work.
     pub fn close(&self) {
         self.services.lock().clear();
         if let Some(queue) = &*self.parse.lock() {

@@ -128,7 +128,7 @@ impl Runtime {
         }
     }
 
-    /// Like `submit_turns`, for `Pool::Index` or `Pool::Point` if one of them is named.
+    /// Like `submit_turns`, but uses `pool` if that is `Pool::Index` or `Pool::Point`.
     pub fn submit_turns_to(&self, pool: Pool, steps: Steps) {
         match (&*self.mode, pool) {
             (Mode::Threads(threads), Pool::Index) => threads.index.push(steps),
@@ -168,7 +168,7 @@ impl Runtime {
     pub fn does_at_once(&self) -> bool {
         match &*self.mode {
             Mode::Threads(_) => true,
-            Mode::Inline(inline) => inline.draws(),
+            Mode::Inline(inline) => inline.flip_coin(),
         }
     }
 

@@ -27,7 +27,7 @@ impl LiveThreads {
         spawner.spawn(name, stack_bytes, self.counted(body));
     }
 
-    /// Wraps the body of a thread, which counts until it has ended or is dropped.
+    /// Wraps the body of a thread, so that the thread is counted until the body has ended or is dropped.
     pub fn counted(
         self: &Arc<Self>,
         body: impl FnOnce() + Send + 'static,
@@ -48,7 +48,7 @@ impl LiveThreads {
     }
 
     /// Starts the workers of the parse pool.
-    pub fn parse(self: &Arc<Self>, spawner: &dyn Spawner, queue: &Arc<ParseQueue>) {
+    pub fn spawn_parse_workers(self: &Arc<Self>, spawner: &dyn Spawner, queue: &Arc<ParseQueue>) {
         for n in 0..PARSE_WORKERS {
             let queue = Arc::clone(queue);
             let body = move || queue.work(n == 0);

@@ -4,9 +4,10 @@
 //! disk (`phantom_vfs::waits`), and a parked or new thread takes the next job. So two cores can have
 //! dozens of reads in flight, and jobs whose data is cached do not queue behind those.
 //!
-//! A worker whose read has ended may run over the limit, and the next permit that is released makes up
-//! for it. Waiting would cost a second switch of threads for each read. Only if many run already does the
-//! worker wait, ahead of queued jobs, and briefly, because it may hold a lock that the others need.
+//! A worker whose read has ended may resume without a permit, and the next permit that is released is then
+//! not passed on. Waiting for a permit would cost a second thread switch for each read. The worker waits only
+//! if many workers are running already. It then goes ahead of queued jobs, and waits only briefly, because it
+//! may hold a lock that the others need.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,12 +18,12 @@ use phantom_base::sync::{AtomicBool, Condvar, Mutex, MutexGuard, Ordering};
 use phantom_vfs::waits::{self, Observer};
 
 use crate::live::LiveThreads;
-use crate::queue::Waiting;
+use crate::queue::WaitingJobs;
 use crate::work::Steps;
 
 /// The longest that a worker waits for a permit in the middle of a job.
 const RESUME_WITHIN: Duration = Duration::from_millis(10);
-/// A worker resumes after a read while fewer than this many run for each permit.
+/// After a read, a worker resumes at once if fewer than this many workers per permit are running.
 const RUNNING_PER_PERMIT: usize = 4;
 /// A spare thread ends after it has been parked for this long.
 const SPARE_FOR: Duration = Duration::from_secs(10);
@@ -47,7 +48,7 @@ pub struct WorkerPool {
 
 #[derive(Default)]
 struct State {
-    jobs: Waiting,
+    jobs: WaitingJobs,
     is_closed: bool,
     threads: usize,
     /// The workers that hold a permit, or run over the limit.
@@ -68,7 +69,8 @@ struct Ticket {
 impl Ticket {
     /// Waits until the permit is granted or the pool is closed; returns whether it was granted.
     fn wait(&self, state: &mut MutexGuard<'_, State>, timeout: Duration) -> bool {
-        let is_pending = |it: &mut State| !it.is_closed && !self.is_granted.load(Ordering::Relaxed);
+        let is_pending =
+            |state: &mut State| !state.is_closed && !self.is_granted.load(Ordering::Relaxed);
         self.changed.wait_while_for(state, is_pending, timeout);
         self.is_granted.swap(false, Ordering::Relaxed)
     }

@@ -14,13 +14,13 @@ const OVERTAKES_MAX: u32 = 8;
 /// The jobs of one pool. Those with more steps to run take turns. A new job goes ahead of them, so
 /// that a short query waits for one step, however many long ones there are.
 #[derive(Default)]
-pub struct Waiting {
+pub struct WaitingJobs {
     new: VecDeque<Steps>,
     resumed: VecDeque<Steps>,
     overtakes: u32,
 }
 
-impl Waiting {
+impl WaitingJobs {
     pub fn is_empty(&self) -> bool {
         self.new.is_empty() && self.resumed.is_empty()
     }
@@ -46,14 +46,14 @@ impl Waiting {
 
 /// The jobs of a pool without threads.
 #[derive(Default)]
-pub struct JobQueue(Mutex<Waiting>);
+pub struct JobQueue(Mutex<WaitingJobs>);
 
 impl JobQueue {
     pub fn push(&self, job: Steps) {
         self.0.lock().push(job);
     }
 
-    /// Does a step of the next job; whether there was one.
+    /// Runs one step of the next job. Returns false if there was no job.
     pub fn try_step(&self) -> bool {
         let Some(mut job) = self.0.lock().pop() else { return false };
         if job() {

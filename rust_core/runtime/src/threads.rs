@@ -12,10 +12,10 @@ use crate::queue::ParseQueue;
 use crate::work::{Job, Pool, SQL_STACK_BYTES, Service, Steps, one_step};
 
 /// The longest that a service sleeps, since not every source of work has a waker.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const SERVICE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The most workers of the SQL pool, and of the point pool, that others stand in for while they
-/// wait for the disk.
+/// The most spare threads of the SQL pool, and of the point pool. They replace workers that wait for the
+/// disk.
 const DISK_WAITS_MAX: usize = 64;
 
 /// Real workers.
@@ -38,7 +38,7 @@ impl Threads {
             WorkerPool::start(options, Arc::clone(&spawner), Arc::clone(&alive))
         };
         let parse = Arc::default();
-        alive.parse(&*spawner, &parse);
+        alive.spawn_parse_workers(&*spawner, &parse);
         Self {
             sql_workers: cores,
             sql: pool("sql", cores, DISK_WAITS_MAX, SQL_STACK_BYTES),
@@ -75,7 +75,7 @@ impl Threads {
             let body = move || {
                 loop {
                     while service.step() {}
-                    if !service.wait(LOOK_AGAIN) {
+                    if !service.wait(SERVICE_POLL_INTERVAL) {
                         // Work that arrived before shutdown is still completed.
                         while service.step() {}
                         break;

@@ -11,7 +11,8 @@ pub const MS: Nanos = 1_000_000;
 /// Wall time at the start: 2024 or so.
 const EPOCH_NS: i64 = 1_700_000_000_000_000_000;
 
-/// World time, how far this node's wall clock is off, and how far both its clocks have run ahead.
+/// A node's clocks: the simulation's time, how far both of its clocks have run ahead of that, and the error
+/// of its wall clock.
 pub struct NodeClock {
     world: Arc<AtomicU64>,
     ahead_ns: AtomicU64,
@@ -34,7 +35,7 @@ impl NodeClock {
         self.offset_ns.store(offset_ns, Ordering::Relaxed);
     }
 
-    /// Lets more time pass on this machine than elsewhere, as after a day without the others.
+    /// Advances this machine's clocks without advancing those of the other machines.
     pub fn run_ahead(&self, by: Nanos) {
         self.ahead_ns.fetch_add(by, Ordering::Relaxed);
     }

@@ -11,8 +11,8 @@
 //! trouble     faults that are drawn from the seed  messages  a network of whole messages
 //! ```
 //!
-//! The order of random draws is part of every simulation: tests assert that their seeds reach rare
-//! events.
+//! The order in which random numbers are consumed is part of every simulation, because tests assert that
+//! their seeds reach rare events.
 
 mod clock;
 mod machines;

@@ -80,14 +80,15 @@ impl<P> Machine<P> {
         }
         let has_failed = self.fs.faults_fired().iter().any(|fired| *fired > 0);
         let free = self.fs.space().expect("a simulated disk reports its space").free;
-        // It may have been full a while ago: the log continues in the space that it has reserved.
+        // The disk may have been full earlier without ending the node, because the log continues in the space
+        // that it has reserved.
         has_failed || free < FULL_BYTES || self.fs.was_full()
     }
 }
 
 /// All machines of a simulation, with its time and randomness.
 pub struct Machines<P> {
-    /// The source of the simulation's own draws.
+    /// The random numbers of the simulation itself, as opposed to those of its nodes.
     pub random: SeededRandom,
     /// The machines, by index.
     pub nodes: Vec<Machine<P>>,

@@ -51,8 +51,8 @@ impl Messages {
         busy.map(|(link, queue)| (*link, queue.len())).collect()
     }
 
-    /// Draws a message and its faults. Returns its sender, receiver and position, or `None` if no
-    /// message waits or the drawn one was lost.
+    /// Picks a random message and applies random faults. Returns its sender, receiver and position, or `None`
+    /// if no message waits or the picked one was lost.
     pub fn draw(&mut self, random: &mut SeededRandom, faults: Faults) -> Option<(u32, u32, usize)> {
         let links = self.waiting();
         if links.is_empty() {

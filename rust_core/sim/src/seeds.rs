@@ -7,7 +7,7 @@ use std::panic::{RefUnwindSafe, catch_unwind};
 
 use phantom_base::{Random, SeededRandom};
 
-/// Draws whether an event occurs that has a chance of one in `one_in`; 0 is never.
+/// Returns true with a chance of one in `one_in`; 0 is never.
 pub fn sometimes(random: &mut SeededRandom, one_in: u64) -> bool {
     one_in > 0 && random.one_in(one_in)
 }

@@ -152,7 +152,7 @@ pub trait Simulation: DerefMut<Target = Machines<Self::Process>> + Sized {
         self.calm_within(PATIENCE_NS, what, look)
     }
 
-    /// Like `calm_until`, for work that may take another time than a minute.
+    /// Like `calm_until`, with `patience` in place of the usual limit of a minute.
     fn calm_within<T>(
         &mut self,
         patience: Nanos,

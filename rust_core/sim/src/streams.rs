@@ -26,7 +26,7 @@ struct Direction<const STREAMS: usize> {
 
 /// All links of a cluster.
 pub struct Links<const STREAMS: usize> {
-    ways: Map<(usize, usize), Direction<STREAMS>>,
+    directions: Map<(usize, usize), Direction<STREAMS>>,
     /// Pairs that cannot connect.
     cuts: Set<(usize, usize)>,
     /// One in so many packets takes 20 times as long; 0 is never, here and below.
@@ -42,7 +42,7 @@ fn pair(a: usize, b: usize) -> (usize, usize) {
 }
 
 impl<const STREAMS: usize> Links<STREAMS> {
-    /// Creates the links of `nodes` nodes, all disconnected, and draws their delays.
+    /// Creates the links of `nodes` nodes, all disconnected, with random delays.
     pub fn new(nodes: usize, random: &mut SeededRandom) -> Self {
         let mut ways = Map::new();
         for from in 0..nodes {
@@ -52,16 +52,16 @@ impl<const STREAMS: usize> Links<STREAMS> {
                 ways.insert((from, to), Direction { streams, broken: true, delay_max });
             }
         }
-        Self { ways, cuts: Set::new(), slow: 0, repeat: 0, flip: 0 }
+        Self { directions: ways, cuts: Set::new(), slow: 0, repeat: 0, flip: 0 }
     }
 
-    fn way(&mut self, from: usize, to: usize) -> &mut Direction<STREAMS> {
-        self.ways.get_mut(&(from, to)).expect("a pair of nodes")
+    fn direction(&mut self, from: usize, to: usize) -> &mut Direction<STREAMS> {
+        self.directions.get_mut(&(from, to)).expect("a pair of nodes")
     }
 
     /// Drops the packets in flight in one direction, and all later ones.
     pub fn lose(&mut self, from: usize, to: usize) {
-        let way = self.way(from, to);
+        let way = self.direction(from, to);
         way.broken = true;
         way.streams = std::array::from_fn(|_| VecDeque::new());
     }
@@ -70,7 +70,7 @@ impl<const STREAMS: usize> Links<STREAMS> {
     pub fn mend(&mut self, a: usize, b: usize) {
         for (from, to) in [(a, b), (b, a)] {
             self.lose(from, to);
-            self.way(from, to).broken = false;
+            self.direction(from, to).broken = false;
         }
     }
 
@@ -95,18 +95,18 @@ impl<const STREAMS: usize> Links<STREAMS> {
     /// Pairs that are not connected both ways, and could be.
     pub fn to_dial(&self) -> Vec<(usize, usize)> {
         let broken = |(a, b): &(usize, usize)| {
-            a < b && (self.ways[&(*a, *b)].broken || self.ways[&(*b, *a)].broken)
+            a < b && (self.directions[&(*a, *b)].broken || self.directions[&(*b, *a)].broken)
         };
-        let all = self.ways.keys().copied();
+        let all = self.directions.keys().copied();
         all.filter(broken).filter(|pair| !self.cuts.contains(pair)).collect()
     }
 
     /// Every direction.
     pub fn all(&self) -> Vec<(usize, usize)> {
-        self.ways.keys().copied().collect()
+        self.directions.keys().copied().collect()
     }
 
-    /// Sends a packet, with the faults that are drawn for it.
+    /// Sends a packet, with random faults.
     pub fn send(
         &mut self,
         (from, to, stream): (usize, usize, usize),
@@ -115,7 +115,7 @@ impl<const STREAMS: usize> Links<STREAMS> {
         random: &mut SeededRandom,
     ) {
         let (slow, repeat, flip) = (self.slow, self.repeat, self.flip);
-        let way = self.way(from, to);
+        let way = self.direction(from, to);
         if way.broken {
             return;
         }
@@ -141,7 +141,7 @@ impl<const STREAMS: usize> Links<STREAMS> {
         (from, to, stream): (usize, usize, usize),
         now: Nanos,
     ) -> Option<Vec<u8>> {
-        let queue = &mut self.way(from, to).streams[stream];
+        let queue = &mut self.direction(from, to).streams[stream];
         let due = queue.front().is_some_and(|packet| packet.at <= now);
         due.then(|| queue.pop_front().expect("the queue is not empty").bytes)
     }
@@ -153,6 +153,6 @@ impl<const STREAMS: usize> Links<STREAMS> {
         bytes: Vec<u8>,
         now: Nanos,
     ) {
-        self.way(from, to).streams[stream].push_front(Packet { at: now + MS, bytes });
+        self.direction(from, to).streams[stream].push_front(Packet { at: now + MS, bytes });
     }
 }

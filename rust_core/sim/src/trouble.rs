@@ -2,7 +2,7 @@
 //! that break, delay and flip bits.
 //!
 //! Each run enables about half of the fault kinds, at seeded rates, so that no kind masks another.
-//! A simulation draws the rates of its own faults with `strength`.
+//! A simulation picks the rates of its own faults with `strength`.
 
 use phantom_base::{Nanos, Random, SeededRandom};
 use phantom_vfs::{Crash, FaultScript};
@@ -29,7 +29,7 @@ pub struct Trouble {
     /// The first machine of the minority whose time may run ahead; peers refuse their timestamps
     /// until they catch up. If a majority ran ahead, time would in effect stand still on the rest,
     /// which no lease can bound.
-    hasty: usize,
+    first_fast_clock: usize,
     slow_disk: u64,
     hung_disk: u64,
     disk_error: u64,
@@ -37,7 +37,7 @@ pub struct Trouble {
     items_max: u64,
 }
 
-/// Draws a fault's rate for this run; 0 in half of all runs.
+/// Picks a fault's random rate for this run; 0 in half of all runs.
 pub fn strength(random: &mut SeededRandom, least: u64, most: u64) -> u64 {
     if random.one_in(2) { 0 } else { least + random.below(most - least) }
 }
@@ -52,7 +52,7 @@ fn any_policy(random: &mut SeededRandom) -> Crash {
 }
 
 impl Trouble {
-    /// Draws a run's fault rates. `rarity` makes them rarer, for longer runs.
+    /// Picks a run's random fault rates. `rarity` makes the faults rarer, for longer runs.
     pub fn draw(cluster: &mut impl Simulation, rarity: u64) -> Self {
         let random = &mut cluster.random;
         let (slow, flip) = (strength(random, 5, 100), strength(random, 200, 5_200));
@@ -68,7 +68,7 @@ impl Trouble {
             lose: every(50, 500),
             clock: every(50, 500),
             jump: every(700, 3_000),
-            hasty,
+            first_fast_clock: hasty,
             slow_disk: every(50, 500),
             hung_disk: every(200, 1_000),
             disk_error: every(300, 1_500),
@@ -107,7 +107,7 @@ impl Trouble {
         }
         if sometimes(&mut cluster.random, self.jump) {
             let minority = (cluster.nodes.len() as u64 - 1) / 2;
-            let nth = self.hasty + cluster.random.below(minority) as usize;
+            let nth = self.first_fast_clock + cluster.random.below(minority) as usize;
             let by = cluster.random.below(JUMP_MAX);
             cluster.nodes[nth % cluster.nodes.len()].clock.run_ahead(by);
         }
@@ -159,13 +159,13 @@ impl Trouble {
     }
 }
 
-/// Draws a node.
+/// Picks a random node.
 pub fn any(cluster: &mut impl Simulation) -> usize {
     let count = cluster.nodes.len() as u64;
     cluster.random.below(count) as usize
 }
 
-/// Draws a new sync latency of up to 2 s, for one node or for all.
+/// Sets a random sync latency of up to 2 s, for one node or for all.
 fn slow_down(cluster: &mut impl Simulation, n: usize) {
     let most_ms = [1, 20, 200, SYNC_MAX_MS][cluster.random.below(4) as usize];
     let sync_ns = cluster.random.below(most_ms) * MS;
@@ -177,7 +177,7 @@ fn slow_down(cluster: &mut impl Simulation, n: usize) {
     }
 }
 
-/// Draws an offset of a node's wall clock, of up to `most_ms` in either direction.
+/// Sets a random offset of a node's wall clock, of up to `most_ms` in either direction.
 pub fn set_clock(cluster: &mut impl Simulation, n: usize, most_ms: i64) {
     let offset = cluster.random.below(2 * most_ms.cast_unsigned()).cast_signed() - most_ms;
     cluster.nodes[n].clock.set_offset(offset * MS.cast_signed());

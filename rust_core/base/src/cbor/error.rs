@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::{Malformed, Read, converted};
-use crate::{Error, ErrorFields, Place, Severity, SqlState};
+use crate::{Error, ErrorFields, Severity, SourceLocation, SqlState};
 
 /// Marks a refusal. It stands in the place of the routine's name, where every release accepts any text.
 const REFUSAL_ROUTINE: &str = "phantom_refusal";
@@ -88,7 +88,7 @@ fn received(sent: &SentError<'_>) -> Error {
         column: sent.column.to_owned(),
         data_type: sent.data_type.to_owned(),
         constraint: sent.constraint.to_owned(),
-        place: Place {
+        place: SourceLocation {
             file: owned(sent.file).into(),
             line: sent.line.unwrap_or(0),
             routine: owned(sent.routine.filter(|_| !is_refusal)).into(),

@@ -13,6 +13,9 @@ use super::{Malformed, Read, Written, array_length, wrong_length};
 use crate::sync::Arc;
 use crate::{GroupId, LogIndex, NodeId, Term, Timestamp};
 
+/// The most that a list reserves before its items have been read.
+const RESERVED_BYTES_MAX: usize = 1 << 20;
+
 /// A value inside a record. `C` is the context of the codec.
 pub trait Field<C>: NotByte + Sized {
     /// Encodes the value.
@@ -70,7 +73,9 @@ pub fn read_list<'b, T>(
 ) -> Read<Vec<T>> {
     let count = array_length(input)?;
     let left = input.input().len() - input.position();
-    let mut items = Vec::with_capacity(usize::try_from(count).unwrap_or(left).min(left));
+    // The count may be false, so it reserves no more than the input could fill, nor a large buffer.
+    let reserved_max = left.min(RESERVED_BYTES_MAX / size_of::<T>().max(1));
+    let mut items = Vec::with_capacity(usize::try_from(count).unwrap_or(left).min(reserved_max));
     for _ in 0..count {
         items.push(read(input)?);
     }

@@ -23,7 +23,7 @@ use crate::{Timestamp, mutant};
 /// Greater than every version.
 const RAISED: u64 = u64::MAX;
 
-/// A count of the lowerings in a `KeyTable`.
+/// A version of a `KeyTable`: the number of times that its slots have been lowered.
 #[derive(Clone, Copy, Debug)]
 pub struct Version(u64);
 
@@ -80,10 +80,10 @@ impl KeyTable {
     /// Whether a snapshot that was taken after `version` has the newest version of a key, given that
     /// its group's gate admits the read.
     pub fn is_current(&self, key: &[u8], version: Version) -> bool {
-        self.slots[self.place_of(key)].is_current(version)
+        self.slots[self.slot_index(key)].is_current(version)
     }
 
-    fn place_of(&self, key: &[u8]) -> usize {
+    fn slot_index(&self, key: &[u8]) -> usize {
         xxh3_64(key) as usize % self.slots.len()
     }
 
@@ -141,15 +141,15 @@ impl Gate {
         has_lease && self.all_keys.is_current(version)
     }
 
-    /// Raises the keys of a commit. With `is_wide`, that is every key of the group.
+    /// Raises the keys of a commit. With `has_intents`, raises every key of the group.
     pub fn raise<'k>(
         self: &Arc<Self>,
         keys: impl Iterator<Item = &'k [u8]>,
-        is_wide: bool,
+        has_intents: bool,
     ) -> Raised {
-        let is_wide = is_wide && !mutant!("gate_open_for_a_wide_commit");
-        let places = keys.map(|key| self.table.place_of(key)).collect();
-        let raised = Raised { gate: Arc::clone(self), places, is_wide };
+        let has_intents = has_intents && !mutant!("gate_open_for_a_wide_commit");
+        let places = keys.map(|key| self.table.slot_index(key)).collect();
+        let raised = Raised { gate: Arc::clone(self), slot_indexes: places, has_intents };
         raised.slots().for_each(Slot::raise);
         raised
     }
@@ -160,14 +160,14 @@ impl Gate {
 #[must_use = "the keys are lowered when this is dropped"]
 pub struct Raised {
     gate: Arc<Gate>,
-    places: Vec<usize>,
-    is_wide: bool,
+    slot_indexes: Vec<usize>,
+    has_intents: bool,
 }
 
 impl Raised {
     fn slots(&self) -> impl Iterator<Item = &Slot> {
-        let keys = self.places.iter().map(|place| &self.gate.table.slots[*place]);
-        keys.chain(self.is_wide.then_some(&self.gate.all_keys))
+        let keys = self.slot_indexes.iter().map(|place| &self.gate.table.slots[*place]);
+        keys.chain(self.has_intents.then_some(&self.gate.all_keys))
     }
 }
 

@@ -93,8 +93,8 @@ mod model {
     }
 
     /// A commit across groups is acknowledged before it is applied.
-    fn commit(gate: &Arc<Gate>, world: &World, value: u64, is_wide: bool) {
-        let raised = gate.raise((!is_wide).then_some(KEY).into_iter(), is_wide);
+    fn commit(gate: &Arc<Gate>, world: &World, value: u64, has_intents: bool) {
+        let raised = gate.raise((!has_intents).then_some(KEY).into_iter(), has_intents);
         world.acknowledged.store(value, Ordering::Release);
         world.stored.store(value, Ordering::Relaxed);
         drop(raised);

@@ -56,11 +56,11 @@ impl Serving {
         let intake =
             Intake::new(Arc::clone(&shared.channel), shared.clone(), Box::new(RealSpawner));
         shared.resp.reactor().read_from(intake);
-        let it = Arc::clone(&shared);
+        let thread_shared = Arc::clone(&shared);
         let answer = move || {
             // The process ends when its sockets close, and its supervisor reports that.
-            let _ = it.answer_queries();
-            it.shut_down();
+            let _ = thread_shared.answer_queries();
+            thread_shared.shut_down();
         };
         RealSpawner.spawn("serving-queries", 0, Box::new(answer));
         Self(shared)

@@ -30,7 +30,7 @@ pub type Name = [u8; 16];
 /// other users own or may write to, `DirectoryNotEmpty` for one with foreign files.
 pub fn claim(fs: &Arc<dyn Vfs>, dir: &Path, fresh: Name) -> io::Result<Name> {
     if guard(fs, dir)? {
-        refuse_strangers(fs, dir)?;
+        refuse_foreign_files(fs, dir)?;
     }
     let path = dir.join(FILE);
     match fs.open(&path, OpenMode::Read, FileClass::Current) {
@@ -63,7 +63,7 @@ pub fn guard(fs: &Arc<dyn Vfs>, dir: &Path) -> io::Result<bool> {
 }
 
 /// Whether a file may be left from an interrupted formation, or belongs to the file system.
-fn may_be_there(name: &str) -> bool {
+fn is_expected_file(name: &str) -> bool {
     const NAMES: [&str; 8] =
         [FILE, RECORD, "damaged", "LOCK", "CURRENT", "log", "tables", "lost+found"];
     NAMES.contains(&name)
@@ -71,14 +71,14 @@ fn may_be_there(name: &str) -> bool {
         || Path::new(name).extension().is_some_and(|extension| extension == "tmp")
 }
 
-fn refuse_strangers(fs: &Arc<dyn Vfs>, dir: &Path) -> io::Result<()> {
+fn refuse_foreign_files(fs: &Arc<dyn Vfs>, dir: &Path) -> io::Result<()> {
     let names = fs.list(dir)?;
     // A node that rejoins has owned the directory all along, and has given up its former id by now.
-    if [RECORD, "damaged"].iter().all(|own| names.iter().any(|name| name == own)) {
+    if [RECORD, "damaged"].iter().all(|file| names.iter().any(|name| name == file)) {
         return Ok(());
     }
-    let stranger = names.iter().find(|name| !name.to_str().is_some_and(may_be_there));
-    stranger.map_or(Ok(()), |name| {
+    let foreign_file = names.iter().find(|name| !name.to_str().is_some_and(is_expected_file));
+    foreign_file.map_or(Ok(()), |name| {
         let why = format!("it holds {}, which no node created", name.display());
         Err(io::Error::new(io::ErrorKind::DirectoryNotEmpty, why))
     })
@@ -103,18 +103,18 @@ fn write(fs: &Arc<dyn Vfs>, dir: &Path, name: &Name) -> io::Result<()> {
 /// # Errors
 /// Any file layer error.
 pub fn replace_file(fs: &dyn Vfs, dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let aside = dir.join(format!("{name}.tmp"));
-    match fs.remove(&aside) {
+    let temporary = dir.join(format!("{name}.tmp"));
+    match fs.remove(&temporary) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let file = fs.create(&aside, FileClass::Temp)?;
-    let mut at = 0;
-    while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
-        at += file.write_at(rest, at as u64)?;
+    let file = fs.create(&temporary, FileClass::Temp)?;
+    let mut offset = 0;
+    while let Some(rest) = bytes.get(offset..).filter(|rest| !rest.is_empty()) {
+        offset += file.write_at(rest, offset as u64)?;
     }
     file.sync_data()?;
-    fs.rename(&aside, &dir.join(name))?;
+    fs.rename(&temporary, &dir.join(name))?;
     fs.sync_dir(dir)
 }
 

@@ -20,7 +20,7 @@ use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::cbor;
 use phantom_base::{GroupId, Timestamp};
 use phantom_lsm::{Batch, Ops};
-use phantom_mvcc::Fate;
+use phantom_mvcc::IntentStatus;
 use phantom_mvcc::run::{self, Run};
 use phantom_raft::{MEMBERS_KIND, MalformedMembers, Members};
 
@@ -106,7 +106,7 @@ impl RunBody<'_> {
     /// The batch that the entry stands for in a group: the record of the intents, then their puts.
     pub fn expand(&self, group: GroupId) -> Result<Batch, MalformedEntry> {
         let mut ops = Batch::behind(Vec::with_capacity(RUN_EXPANSION * self.run.len()));
-        Fate::Pending.write(group, self.at, &mut ops);
+        IntentStatus::Pending.write(group, self.at, &mut ops);
         run::expand(self.run, self.at, &mut ops).ok_or(MalformedEntry::Ops)?;
         Ok(ops)
     }
@@ -378,7 +378,7 @@ mod tests {
         assert_eq!(*entry.bytes, [&[5][..], &[0; 15], &[9; 16], &[7], &[0; 7], run].concat());
         let Ok(Decoded::Run(body)) = decode_entry(&entry.bytes) else { panic!("not a run") };
         let mut expected = Batch::new();
-        Fate::Pending.write(GroupId(2), Timestamp(7), &mut expected);
+        IntentStatus::Pending.write(GroupId(2), Timestamp(7), &mut expected);
         expected.put_at(Keyspace::DATA, &relation.key(b"k"), 7, b"\0v");
         assert_eq!(body.expand(GroupId(2)).unwrap().bytes(), expected.bytes());
         let is_whole = |cut| check_entry(&entry.bytes[..cut]).is_ok();

@@ -63,7 +63,7 @@ impl<'a> Piece<'a> {
         })
     }
 
-    /// Whether it lies within a value that the engine can store.
+    /// Whether the piece lies within its value, and the value is small enough for the engine.
     pub(crate) fn is_valid(&self) -> bool {
         (self.offset as usize + self.bytes.len()..=VALUE_BYTES_MAX)
             .contains(&(self.value_bytes as usize))
@@ -75,7 +75,7 @@ impl<'a> Piece<'a> {
         [name.as_flattened(), place.as_flattened()].concat()
     }
 
-    pub(crate) fn of_record(key: &[u8], bytes: &'a [u8]) -> Result<(Term, Self), Truncated> {
+    pub(crate) fn from_record(key: &[u8], bytes: &'a [u8]) -> Result<(Term, Self), Truncated> {
         let mut key = Reader::new(key);
         let [_group, term, id] = [key.array()?, key.array()?, key.array()?].map(u64::from_be_bytes);
         let [offset, value_bytes] = [key.array()?, key.array()?].map(u32::from_be_bytes);

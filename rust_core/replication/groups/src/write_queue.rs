@@ -60,7 +60,7 @@ struct Write {
 
 struct Lane {
     /// The pressure from which its writes wait.
-    closed_from: WritePressure,
+    wait_from_pressure: WritePressure,
     large_bytes: u64,
     waiting: VecDeque<Write>,
     /// Admitted writes and their size. Those that have ended are removed once the window is full.
@@ -73,7 +73,7 @@ struct Lane {
 impl Lane {
     fn new(closed_from: WritePressure, large_bytes: u64) -> Self {
         Self {
-            closed_from,
+            wait_from_pressure: closed_from,
             large_bytes,
             waiting: VecDeque::new(),
             in_flight: Vec::new(),
@@ -101,7 +101,7 @@ impl Lane {
     fn is_open(&self, bytes: u64, pressure: WritePressure, now: Nanos) -> bool {
         self.is_free(bytes, pressure)
             || now >= self.due_at
-            || pressure < self.closed_from && !self.is_window_full()
+            || pressure < self.wait_from_pressure && !self.is_window_full()
     }
 
     /// The time that a write takes at the minimum rate.
@@ -110,7 +110,7 @@ impl Lane {
     }
 
     fn admit(&mut self, write: Write, now: Nanos) {
-        // The writes of other groups must not postpone the turn of one that they have passed.
+        // A write that overtakes a waiting write of another group must not postpone that write's turn.
         if self.waiting.is_empty() {
             self.due_at = now + self.pause_ns(write.bytes);
         }
@@ -183,7 +183,7 @@ impl WriteQueue {
         pressure: WritePressure,
         now: Nanos,
     ) -> Admission {
-        if pressure < self.pieces.closed_from {
+        if pressure < self.pieces.wait_from_pressure {
             return Admission::Free;
         }
         if self.waiting() == 0 {
@@ -194,8 +194,8 @@ impl WriteQueue {
         Admission::Queued(ticket)
     }
 
-    /// Counts a write in the window again, after it has left it to wait for a lock. It cannot queue, since others may
-    /// now wait for its locks.
+    /// Counts a write in the window again, after the write has left the window to wait for a lock. The write
+    /// cannot queue, since others may now wait for its locks.
     pub fn readmit(&mut self, group: GroupId, token: Token, bytes: u64, now: Nanos) -> WriteTicket {
         let (write, ticket) = self.new_write(group, token, bytes);
         let lane = self.lane(ticket.is_large);
@@ -275,7 +275,7 @@ mod tests {
     fn a_full_window_opens_when_a_write_ends_or_at_the_minimum_rate() {
         let mut queue = WriteQueue::new(100);
         let mut writes: Vec<_> =
-            (0..5).map(|it| queue.request(ROWS, it, 1_600, Paced, 0)).collect();
+            (0..5).map(|number| queue.request(ROWS, number, 1_600, Paced, 0)).collect();
         assert!(matches!(queue.request(ROWS, 9, 99, Paced, 0), Admission::Admitted(_)));
         assert_eq!((queue.poll(POLL_EVERY_NS, |_| Paced), queue.waiting()), (vec![], 3));
 

@@ -21,18 +21,18 @@ pub enum ElectionCause {
 pub struct Elections([u64; 5]);
 
 impl ElectionCause {
-    fn place(self) -> usize {
+    fn counter_index(self) -> usize {
         self as usize
     }
 }
 
 impl Elections {
     pub(crate) fn count(&mut self, cause: ElectionCause) {
-        *self.0.get_mut(cause.place()).expect("each cause has a counter") += 1;
+        *self.0.get_mut(cause.counter_index()).expect("each cause has a counter") += 1;
     }
 
     /// The number of campaigns with that cause.
     pub fn by(&self, cause: ElectionCause) -> u64 {
-        self.0.get(cause.place()).copied().expect("each cause has a counter")
+        self.0.get(cause.counter_index()).copied().expect("each cause has a counter")
     }
 }

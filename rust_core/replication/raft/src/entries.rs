@@ -71,7 +71,7 @@ pub trait Entries {
 pub struct GroupLog {
     /// The last released entry; index 0 of term 0 if there is none. Its term is kept to probe a
     /// follower whose log ends there.
-    before: Position,
+    last_released: Position,
     first: LogIndex,
     last: LogIndex,
     /// (first index, term) of each run of equal terms; terms and indexes rise.
@@ -104,7 +104,7 @@ impl GroupLog {
             }
             at = beyond;
         }
-        Self { before, first, last, runs, durable: last, tail: VecDeque::new() }
+        Self { last_released: before, first, last, runs, durable: last, tail: VecDeque::new() }
     }
 
     /// The first index that is kept.
@@ -114,7 +114,7 @@ impl GroupLog {
 
     /// The last released entry.
     pub fn released(&self) -> Position {
-        self.before
+        self.last_released
     }
 
     /// The last index.
@@ -136,8 +136,8 @@ impl GroupLog {
     /// The term at an index; `None` outside the retained entries and the entry before it. Index 0
     /// has term 0.
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
-        if index == self.before.index {
-            return Some(self.before.term);
+        if index == self.last_released.index {
+            return Some(self.last_released.term);
         }
         if index < self.first || index > self.last {
             return None;
@@ -158,8 +158,8 @@ impl GroupLog {
                 return Some(Position { index: index.min(end), term: *run_term });
             }
         }
-        let Position { index: released, term: its } = self.before;
-        (its <= term && released <= index).then_some(self.before)
+        let Position { index: released, term: released_term } = self.last_released;
+        (released_term <= term && released <= index).then_some(self.last_released)
     }
 
     /// Appends entries that are not yet durable, truncating any that have their indexes.
@@ -173,11 +173,11 @@ impl GroupLog {
             self.first
         );
         if head.index <= self.last {
-            self.cut(head.index);
+            self.truncate(head.index);
         }
         for entry in entries {
             assert_eq!(entry.index, self.last.next(), "entries have no gaps");
-            let newest = self.runs.last().map_or(self.before.term, |(_, term)| *term);
+            let newest = self.runs.last().map_or(self.last_released.term, |(_, term)| *term);
             assert!(
                 entry.term >= newest,
                 "{:?} follows an entry of the newer term {newest}",
@@ -189,24 +189,24 @@ impl GroupLog {
             self.last = entry.index;
             self.tail.push_back(entry.clone());
         }
-        self.assert_whole();
+        self.assert_tail_complete();
     }
 
-    fn cut(&mut self, from: LogIndex) {
+    fn truncate(&mut self, from: LogIndex) {
         self.last = from.previous();
         self.runs.retain(|(start, _)| *start < from);
         self.durable = self.durable.min(self.last);
         self.tail.retain(|entry| entry.index < from);
     }
 
-    /// Records that everything up to `upto` is durable, unless that entry was cut since.
+    /// Records that everything up to `upto` is durable, unless that entry has been truncated since.
     pub fn synced(&mut self, upto: Position) {
         if upto.index > self.durable && self.term_at(upto.index) == Some(upto.term) {
             self.durable = upto.index;
             while self.tail.front().is_some_and(|entry| entry.index <= upto.index) {
                 self.tail.pop_front();
             }
-            self.assert_whole();
+            self.assert_tail_complete();
         }
     }
 
@@ -217,7 +217,7 @@ impl GroupLog {
         }
         assert!(upto <= self.durable, "cannot release up to {upto}, beyond {}", self.durable);
         let term = self.term_at(upto).expect("durable entries are retained");
-        self.before = Position { index: upto, term };
+        self.last_released = Position { index: upto, term };
         self.first = upto.next();
         let gone = self.runs.partition_point(|(start, _)| *start <= self.first) - 1;
         self.runs.drain(..gone);
@@ -235,7 +235,7 @@ impl GroupLog {
             self.synced(Position { term, ..at });
             return self.release(at.index);
         }
-        (self.before, self.first) = (at, at.index.next());
+        (self.last_released, self.first) = (at, at.index.next());
         (self.last, self.durable) = (at.index, at.index);
         self.runs.clear();
         self.tail.clear();
@@ -279,7 +279,7 @@ impl GroupLog {
         self.tail.iter().skip(skip).take_while(fits).cloned().collect()
     }
 
-    fn assert_whole(&self) {
+    fn assert_tail_complete(&self) {
         let expected = self.last.0 - self.durable.0;
         assert_eq!(self.tail.len() as u64, expected, "the tail must hold all unsynced entries");
     }

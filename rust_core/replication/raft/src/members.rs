@@ -97,8 +97,9 @@ impl Members {
         Self { index: LogIndex(0), additions: 0, voters: on(voters), learners: on(learners) }
     }
 
-    /// The term in which a group with this founding list begins. A group that is founded again, after
-    /// the loss of all its replicas, starts with additions, and so above all terms of its former life.
+    /// The term in which a group with this founding list begins. A group that is founded again, after the
+    /// loss of all its replicas, starts with a nonzero `additions`, and so above all terms of its previous
+    /// incarnation.
     pub fn first_term(&self) -> Term {
         Term(if self.index == LogIndex(0) { u64::from(self.additions) << 32 } else { 0 })
     }
@@ -234,7 +235,7 @@ impl Members {
         let mut bytes = vec![0; HEADER_BYTES];
         bytes[0] = MEMBERS_KIND;
         bytes.extend(self.encode());
-        bytes.extend(rejected.into_iter().flat_map(|it| it.replica.0.to_le_bytes()));
+        bytes.extend(rejected.into_iter().flat_map(|member| member.replica.0.to_le_bytes()));
         bytes.into()
     }
 
@@ -328,8 +329,11 @@ mod tests {
         let again = removed.after(Step::AddLearner, NodeId(3), LogIndex(6)).unwrap();
         let (old, new) = (ReplicaId(3), again.learners[0].replica);
         assert_eq!(new, ReplicaId(1 << 16 | 3));
-        assert_eq!([&three(), &removed, &again].map(|it| it.has_removed(old)), [false, true, true]);
-        assert_eq!([&three(), &removed, &again].map(|it| it.has_removed(new)), [false; 3]);
+        assert_eq!(
+            [&three(), &removed, &again].map(|list| list.has_removed(old)),
+            [false, true, true]
+        );
+        assert_eq!([&three(), &removed, &again].map(|list| list.has_removed(new)), [false; 3]);
     }
 
     #[test]

@@ -142,8 +142,8 @@ pub enum Body {
         request: u64,
         /// Apply up to here before reading.
         index: LogIndex,
-        /// The stamp of the round.
-        stamp: Timestamp,
+        /// The timestamp of the round.
+        timestamp: Timestamp,
     },
 }
 

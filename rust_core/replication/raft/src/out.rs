@@ -47,7 +47,7 @@ pub struct Out {
     /// Campaigns that were begun.
     pub elections: Elections,
     /// The nodes of new member lists, whose support is to be requested.
-    pub met: Set<NodeId>,
+    pub new_peers: Set<NodeId>,
     held: Map<Batch, Vec<DurableAction>>,
 }
 
@@ -64,7 +64,7 @@ impl Default for Out {
             events: Vec::new(),
             uncommitted: 0,
             elections: Elections::default(),
-            met: Set::new(),
+            new_peers: Set::new(),
             held: Map::new(),
         }
     }

@@ -22,8 +22,8 @@ const PROBE_LARGE_AGAIN_NS: Nanos = 10_000_000_000;
 const CAUGHT_UP_BYTES: usize = 1 << 20;
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum State {
-    /// One append at a time; the next after `again`, or at once if it is `None`.
+pub enum ProgressState {
+    /// One append at a time. The next is sent at the time `again`, or at once if that is `None`.
     Probe { again: Option<Nanos> },
     /// Appends follow each other.
     Replicate(Window),
@@ -89,7 +89,7 @@ pub struct Progress {
     pub matched: LogIndex,
     /// The next index to send.
     pub next: LogIndex,
-    pub state: State,
+    pub state: ProgressState,
     /// When the follower's last message in this term arrived.
     pub heard_at: Nanos,
     /// The epoch in which it has fortified this leader; 0 until it reports one.
@@ -115,7 +115,7 @@ impl Progress {
             is_voter: true,
             matched,
             next,
-            state: State::Probe { again: None },
+            state: ProgressState::Probe { again: None },
             heard_at: now,
             epoch: 0,
             applied: LogIndex(0),
@@ -134,13 +134,13 @@ impl Progress {
 
     /// Whether the follower is in contact and accepts entries.
     pub fn is_active(&self, now: Nanos, limits: &Limits) -> bool {
-        self.is_heard(now, limits) && matches!(self.state, State::Replicate(_))
+        self.is_heard(now, limits) && matches!(self.state, ProgressState::Replicate(_))
     }
 
     /// Whether commits would not wait for it. Under load a follower always lacks the entries that
     /// are in flight, so a few of those are allowed.
     pub fn is_caught_up(&self, commit: LogIndex, now: Nanos, limits: &Limits) -> bool {
-        let State::Replicate(window) = &self.state else { return false };
+        let ProgressState::Replicate(window) = &self.state else { return false };
         let is_brief = now.saturating_sub(window.since) < limits.heartbeat_ns;
         let is_close = self.next > commit && window.bytes <= CAUGHT_UP_BYTES && is_brief;
         let has_space = !self.is_short_of_space();
@@ -155,35 +155,38 @@ impl Progress {
     /// Whether it has applied the whole log, has no append in flight and has reported its free
     /// space.
     pub fn misses_nothing(&self, last: LogIndex) -> bool {
-        let is_in_step = matches!(&self.state, State::Replicate(window) if window.last().is_none());
+        let is_in_step =
+            matches!(&self.state, ProgressState::Replicate(window) if window.last().is_none());
         is_in_step && self.applied >= last && self.free_space.is_some()
     }
 
     /// Whether an append may leave now.
     pub fn may_send(&self, now: Nanos, limits: &Limits) -> bool {
         match &self.state {
-            State::Probe { again } => again.is_none_or(|at| now >= at),
-            State::Replicate(window) => window.is_open(limits),
-            State::TooFarBehind => false,
+            ProgressState::Probe { again } => again.is_none_or(|at| now >= at),
+            ProgressState::Replicate(window) => window.is_open(limits),
+            ProgressState::TooFarBehind => false,
         }
     }
 
     /// Records an append of `bytes` that ends at `last`; `last` is before `next` in a bare probe.
     pub fn sent(&mut self, last: LogIndex, bytes: usize, now: Nanos, limits: &Limits) {
-        let large = bytes > limits.alone_bytes;
+        let large = bytes > limits.send_alone_bytes;
         match &mut self.state {
-            State::Probe { again } => {
+            ProgressState::Probe { again } => {
                 // An answer waits for its own sync, and perhaps for one that is already running.
                 let usual = (PROBE_AGAIN_BEATS * limits.heartbeat_ns).max(2 * limits.sync_ns);
                 let wait = if large { PROBE_LARGE_AGAIN_NS } else { usual };
                 *again = Some(now + wait);
             }
-            State::Replicate(window) => {
+            ProgressState::Replicate(window) => {
                 assert!(last >= self.next, "append ends before the next index");
                 window.push(last, bytes, now, large);
                 self.next = last.next();
             }
-            State::TooFarBehind => unreachable!("append sent to a follower that needs a snapshot"),
+            ProgressState::TooFarBehind => {
+                unreachable!("append sent to a follower that needs a snapshot")
+            }
         }
     }
 
@@ -193,12 +196,12 @@ impl Progress {
         self.matched = self.matched.max(matched);
         self.next = self.next.max(self.matched.next());
         match &mut self.state {
-            State::Probe { .. } => {
+            ProgressState::Probe { .. } => {
                 self.next = self.matched.next();
-                self.state = State::Replicate(Window::default());
+                self.state = ProgressState::Replicate(Window::default());
             }
-            State::Replicate(window) => window.answered(matched, now),
-            State::TooFarBehind => {}
+            ProgressState::Replicate(window) => window.answered(matched, now),
+            ProgressState::TooFarBehind => {}
         }
         has_advanced
     }
@@ -207,19 +210,19 @@ impl Progress {
     /// index at which the logs may be equal. Stale rejections change nothing and return false.
     pub fn rejected(&mut self, prev: LogIndex, meet: LogIndex) -> bool {
         let stale = match &self.state {
-            State::Probe { .. } => prev.next() != self.next,
-            State::Replicate(_) => prev <= self.matched,
-            State::TooFarBehind => true,
+            ProgressState::Probe { .. } => prev.next() != self.next,
+            ProgressState::Replicate(_) => prev <= self.matched,
+            ProgressState::TooFarBehind => true,
         };
         if stale || prev <= self.matched {
             return false;
         }
         self.next = match &self.state {
             // Entries that are known to match need no probing.
-            State::Replicate(_) => self.matched.next(),
+            ProgressState::Replicate(_) => self.matched.next(),
             _ => meet.min(prev.previous()).max(self.matched).next(),
         };
-        self.state = State::Probe { again: None };
+        self.state = ProgressState::Probe { again: None };
         self.commit_told = LogIndex(0);
         true
     }
@@ -227,16 +230,17 @@ impl Progress {
     /// Restarts probing from the last match, since messages in flight may be lost. A follower that
     /// is too far behind is notified again for the same reason.
     pub fn probe(&mut self) {
-        if matches!(self.state, State::Replicate(_)) {
+        if matches!(self.state, ProgressState::Replicate(_)) {
             self.next = self.matched.next();
         }
-        self.state = State::Probe { again: None };
+        self.state = ProgressState::Probe { again: None };
         self.commit_told = LogIndex(0);
     }
 
     /// Falls back to probing if answers are overdue.
     pub fn suspect_loss(&mut self, now: Nanos, limits: &Limits) {
-        if matches!(&self.state, State::Replicate(window) if window.is_overdue(now, limits)) {
+        if matches!(&self.state, ProgressState::Replicate(window) if window.is_overdue(now, limits))
+        {
             phantom_base::mark!("append_answers_overdue");
             self.probe();
         }
@@ -284,7 +288,7 @@ mod tests {
 
     #[test]
     fn nothing_follows_a_large_entry_before_its_answer() {
-        let limits = Limits { alone_bytes: 50, ..Limits::default() };
+        let limits = Limits { send_alone_bytes: 50, ..Limits::default() };
         let mut progress = replicating();
         progress.sent(LogIndex(10), 51, 0, &limits);
         assert!(!progress.may_send(0, &limits));
@@ -296,7 +300,7 @@ mod tests {
     fn a_late_rejection_changes_nothing() {
         let mut progress = replicating();
         assert!(!progress.rejected(LogIndex(5), LogIndex(2)), "it matches up to 9 since");
-        assert!(matches!(progress.state, State::Replicate(_)));
+        assert!(matches!(progress.state, ProgressState::Replicate(_)));
         assert!(progress.rejected(LogIndex(12), LogIndex(10)));
         assert_eq!(progress.next, LogIndex(10), "what matches is not searched again");
     }

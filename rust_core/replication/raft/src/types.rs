@@ -8,7 +8,7 @@ use phantom_base::{GroupId, LogIndex, Nanos, NodeId, ReplicaId, Term, Timestamp}
 
 use crate::{Entry, Member, Members, Network, Parcel, Position, Refused, SupportState};
 
-/// The caller's name for a proposal or a barrier; comes back in the answer.
+/// The caller's name for a proposal or a read barrier (a read-index request); comes back in the answer.
 pub type Token = u64;
 
 /// The identity of this node.
@@ -16,7 +16,8 @@ pub type Token = u64;
 pub struct Identity {
     /// The node; never 0.
     pub node: NodeId,
-    /// How often the node has started; makes contexts unique over restarts. Below 2^24.
+    /// How often the node has started; below 2^24. It keeps the contexts that identify read-index rounds
+    /// unique across restarts.
     pub incarnation: u32,
 }
 
@@ -29,10 +30,11 @@ pub struct HardState {
     pub vote: ReplicaId,
     /// The last known commit index. It may be stale, and may be ahead of the entries that survived.
     pub commit: LogIndex,
-    /// The leader that it followed in that term; with an epoch, the leader that it fortified,
-    /// perhaps in an earlier term. Replica 0 means none.
+    /// The leader that this replica followed in that term; replica 0 means none. If `lead_epoch` is set, it
+    /// is instead the leader that this replica has *fortified*, perhaps in an earlier term: the replica has
+    /// promised to vote for no other.
     pub lead: ReplicaId,
-    /// The epoch in which `lead` is fortified; 0 is none.
+    /// The support epoch of the promise to `lead`; 0 means no promise.
     pub lead_epoch: u64,
 }
 
@@ -49,10 +51,11 @@ pub struct Restored {
     pub hard: HardState,
     /// The last entry whose effects are in durable tables: committed for certain.
     pub applied: LogIndex,
-    /// Whether members with full disks are skipped while others can store the entries. If false,
-    /// entries go to all members and use the reserve, so they must be few and small.
-    pub spares_full: bool,
-    /// Whether a snapshot is being installed. `applied` is then the last released index.
+    /// Whether members with full disks are skipped while others can store the entries. If false, entries go
+    /// to all members and use their reserved disk space, so they must be few and small.
+    pub skips_full_members: bool,
+    /// Whether a snapshot is being installed. `applied` is then the last index that was released, that is,
+    /// compacted out of the log.
     pub is_installing: bool,
 }
 
@@ -68,7 +71,8 @@ pub struct Limits {
     pub election_min_ns: Nanos,
     /// Longest such silence.
     pub election_max_ns: Nanos,
-    /// The duration of requested support, and so of a lease.
+    /// The duration of the support that a node requests from its peers, and so of a lease. Support is a
+    /// time-limited promise to vote for no other leader, like `CockroachDB`'s store liveness.
     pub support_ns: Nanos,
     /// How long a new commit index waits for an append to carry it; 0 sends it at once.
     pub commit_notice_ns: Nanos,
@@ -81,7 +85,7 @@ pub struct Limits {
     /// Bytes in them.
     pub window_bytes: usize,
     /// An entry above this travels alone: nothing follows it before it is answered.
-    pub alone_bytes: usize,
+    pub send_alone_bytes: usize,
     /// Largest entry; beyond it `Refused::TooLarge`.
     pub entry_bytes_max: usize,
     /// A larger entry counts only against the node's limit on uncommitted bytes, so that the other
@@ -96,13 +100,13 @@ pub struct Limits {
 }
 
 /// A vote takes at most this many syncs: one already in progress, and its own.
-const SYNCS_A_VOTE: u64 = 2;
+const SYNCS_PER_VOTE: u64 = 2;
 
 impl Limits {
     /// How long a vote may take to become durable. Meanwhile the voter neither campaigns nor grants
     /// pre-votes. The leader's timeout is not extended, since heartbeats do not wait for syncs.
     pub(crate) fn vote_ns(&self) -> Nanos {
-        self.sync_ns.saturating_mul(SYNCS_A_VOTE)
+        self.sync_ns.saturating_mul(SYNCS_PER_VOTE)
     }
 
     /// The default size limits, with the timer durations of a network profile.
@@ -136,7 +140,7 @@ impl Default for Limits {
             append_bytes: 256 << 10,
             window_messages: 256,
             window_bytes: 8 << 20,
-            alone_bytes: 512 << 10,
+            send_alone_bytes: 512 << 10,
             entry_bytes_max: 76 << 20,
             oversized_bytes: 8 << 20,
             uncommitted_group_bytes: 16 << 20,
@@ -163,7 +167,7 @@ pub enum LogRecord {
         /// At least one entry, indexes rising by one.
         entries: Vec<Entry>,
     },
-    /// Replaces the node's durable record of its promises.
+    /// Replaces the node's durable record of the support that it has promised to other nodes.
     Support(SupportState),
     /// A snapshot is being installed, so the group's applied state is not to be trusted.
     Installing {
@@ -224,9 +228,10 @@ pub enum BarrierOutcome {
     Open {
         /// Applied here; at least the leader's commit index when the round began.
         applied: LogIndex,
-        /// The round's timestamp: reads at or below it are covered.
-        stamp: Timestamp,
-        /// The term in which leadership was confirmed; compare before a row is read.
+        /// The timestamp of the read-index round or lease check: reads at or below it are covered.
+        timestamp: Timestamp,
+        /// The term in which leadership was confirmed. The caller compares it with the group's current term
+        /// before it reads a row.
         term: Term,
     },
     /// The barrier has failed; the caller may request another.
@@ -307,7 +312,7 @@ pub enum Event {
 pub struct Ready {
     /// For the log, in order.
     pub records: Vec<LogRecord>,
-    /// For peers. None of them relies on a record that is not durable.
+    /// Messages for peers, one `Parcel` each. None of them relies on a record that is not durable.
     pub messages: Vec<(NodeId, Parcel)>,
     /// To be applied; `Machine::applied` reports back.
     pub committed: Vec<Committed>,

@@ -266,10 +266,10 @@ fn encode_message(message: &Message, out: &mut Vec<u8>) {
         Body::Round { context: number }
         | Body::RoundAnswer { context: number }
         | Body::Ask { request: number } => put_u64(out, *number),
-        Body::Answer { request, index, stamp } => {
+        Body::Answer { request, index, timestamp } => {
             put_u64(out, *request);
             put_u64(out, index.0);
-            put_u64(out, stamp.0);
+            put_u64(out, timestamp.0);
         }
         Body::Handover { transfer_target, served } => {
             out.extend_from_slice(&transfer_target.0.to_le_bytes());
@@ -399,7 +399,7 @@ fn decode_body(kind: u8, sent_in: Term, r: &mut Reader<'_>) -> Result<Body, Malf
         11 => Body::Round { context: r.u64()? },
         12 => Body::RoundAnswer { context: r.u64()? },
         13 => Body::Ask { request: r.u64()? },
-        14 => Body::Answer { request: r.u64()?, index: index(r)?, stamp: Timestamp(r.u64()?) },
+        14 => Body::Answer { request: r.u64()?, index: index(r)?, timestamp: Timestamp(r.u64()?) },
         HANDOVER => {
             Body::Handover { transfer_target: ReplicaId(r.u32()?), served: Timestamp(r.u64()?) }
         }
@@ -496,7 +496,7 @@ mod tests {
             Body::Round { context: 77 },
             Body::RoundAnswer { context: 77 },
             Body::Ask { request: 78 },
-            Body::Answer { request: 78, index: LogIndex(9), stamp: Timestamp(1 << 40) },
+            Body::Answer { request: 78, index: LogIndex(9), timestamp: Timestamp(1 << 40) },
         ];
         let mut parcels: Vec<Parcel> = bodies
             .into_iter()

@@ -51,7 +51,7 @@ impl Leaders {
 
     /// How many requests have not ended, and how many statements were begun again.
     pub fn counts(&self) -> (usize, u64) {
-        (self.busy().map(|(_, leader)| leader.count()).sum(), self.shared.repeats)
+        (self.busy().map(|(_, leader)| leader.count()).sum(), self.shared.restarts)
     }
 
     /// The leader state of a group, if there is any, and the state that all leaders share.
@@ -82,7 +82,7 @@ impl Leaders {
         request: RequestId,
         task: Task,
     ) -> impl FnMut() -> bool + use<> {
-        let keys = self.groups.get(&group).map_or_default(|it| it.load.keys.clone());
+        let keys = self.groups.get(&group).map_or_default(|leader| leader.load.keys.clone());
         let (worked, mut task) = (self.worked.clone(), Some(task));
         move || {
             let before = phantom_lsm::keys_read_by_thread();
@@ -131,9 +131,9 @@ impl Leaders {
 
     /// Gives an input to the leader of a group.
     pub fn step(&mut self, replica: &mut dyn Replica, group: GroupId, input: Input) {
-        let of_replica = |fragment: &Fragment| fragment.staleness.is_some();
+        let reads_replica = |fragment: &Fragment| fragment.staleness.is_some();
         let needs_leader = matches!(&input, Input::Led(_))
-            || matches!(&input, Input::Run(_, fragment) if of_replica(fragment));
+            || matches!(&input, Input::Run(_, fragment) if reads_replica(fragment));
         if needs_leader && !self.groups.contains_key(&group) {
             self.groups.insert(group, GroupLeader::new(group));
         }
@@ -227,11 +227,11 @@ impl Leaders {
 
     /// Resumes the writes that waited for a timestamp, once the clock issues some. They may need a
     /// worker to read their rows.
-    pub fn look_for_stamps(&mut self, replica: &mut dyn Replica) {
-        if self.shared.awaits_stamps && replica.tick().is_some() {
-            self.shared.awaits_stamps = false;
+    pub fn resume_timestamp_waits(&mut self, replica: &mut dyn Replica) {
+        if self.shared.awaits_timestamps && replica.next_timestamp().is_some() {
+            self.shared.awaits_timestamps = false;
             for group in self.groups.all().keys().copied().collect::<Vec<_>>() {
-                self.step(replica, group, Input::Stamps);
+                self.step(replica, group, Input::TimestampsAvailable);
             }
         }
     }

@@ -53,13 +53,16 @@ impl Request {
     }
 
     fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        self.headers.iter().filter(move |(it, _)| it == name).map(|(_, value)| value.as_str())
+        self.headers
+            .iter()
+            .filter(move |(header, _)| header == name)
+            .map(|(_, value)| value.as_str())
     }
 
-    fn says(&self, name: &str, word: &str) -> bool {
+    fn has_token(&self, name: &str, word: &str) -> bool {
         self.values(name)
             .flat_map(|list| list.split(','))
-            .any(|it| it.trim().eq_ignore_ascii_case(word))
+            .any(|item| item.trim().eq_ignore_ascii_case(word))
     }
 
     /// The length of the body; `None` if it comes in chunks.
@@ -77,7 +80,7 @@ impl Request {
         let Some(length) = lengths.next() else { return Ok(Some(0)) };
         if lengths.next().is_some()
             || length.is_empty()
-            || !length.bytes().all(|it| it.is_ascii_digit())
+            || !length.bytes().all(|byte| byte.is_ascii_digit())
         {
             return Err(Response::refusal(400, "Content-Length is not one number"));
         }
@@ -185,8 +188,8 @@ impl HttpSession {
         if self.begun.is_none() {
             let Some(request) = self.read_head()? else { return Ok(Parsed::Nothing) };
             let length = request.body_bytes(self.is_large)?;
-            let waits =
-                self.input.len() < length.unwrap_or(1) && request.says("expect", "100-continue");
+            let waits = self.input.len() < length.unwrap_or(1)
+                && request.has_token("expect", "100-continue");
             self.begun = Some((request, length));
             if waits {
                 return Ok(Parsed::Expectation);
@@ -205,7 +208,10 @@ impl HttpSession {
             }
             _ => false,
         };
-        Ok(self.begun.take_if(|_| is_whole).map_or(Parsed::Nothing, |it| Parsed::Request(it.0)))
+        Ok(self
+            .begun
+            .take_if(|_| is_whole)
+            .map_or(Parsed::Nothing, |begun| Parsed::Request(begun.0)))
     }
 
     fn read_head(&mut self) -> Result<Option<Request>, Response> {
@@ -222,8 +228,8 @@ impl HttpSession {
 
         let target = head.path.unwrap_or_default();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let header = |it: &httparse::Header<'_>| {
-            (it.name.to_ascii_lowercase(), String::from_utf8_lossy(it.value).into_owned())
+        let header = |header: &httparse::Header<'_>| {
+            (header.name.to_ascii_lowercase(), String::from_utf8_lossy(header.value).into_owned())
         };
         let request = Request {
             method: head.method.unwrap_or_default().to_owned(),
@@ -238,7 +244,7 @@ impl HttpSession {
         if !is_old && request.values("host").count() != 1 {
             return Err(Response::refusal(400, "a request needs exactly one Host header"));
         }
-        self.is_last = is_old || request.says("connection", "close");
+        self.is_last = is_old || request.has_token("connection", "close");
         self.method.clone_from(&request.method);
         self.input.drain(..length);
         Ok(Some(request))
@@ -275,10 +281,11 @@ fn read_chunks(input: &[u8], body: &mut Vec<u8>) -> Result<(usize, bool), Respon
             Ok(httparse::Status::Partial) if line.len() < CHUNK_LINE_BYTES_MAX => break,
             _ => return Err(malformed()),
         };
-        let size = usize::try_from(size).ok().filter(|it| *it <= LARGE_BODY_BYTES_MAX - body.len());
+        let size =
+            usize::try_from(size).ok().filter(|size| *size <= LARGE_BODY_BYTES_MAX - body.len());
         let size = size.ok_or_else(|| Response::refusal(413, TOO_LARGE))?;
         let Some((chunk, after)) = rest.split_at_checked(start + size + 2) else { break };
-        let data = chunk.strip_suffix(b"\r\n").and_then(|it| it.get(start..));
+        let data = chunk.strip_suffix(b"\r\n").and_then(|data| data.get(start..));
         body.extend_from_slice(data.ok_or_else(malformed)?);
         rest = after;
         if size == 0 {

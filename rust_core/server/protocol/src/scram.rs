@@ -72,8 +72,8 @@ impl Source {
     /// The next bytes, at most 32.
     pub fn draw<const N: usize>(&mut self) -> [u8; N] {
         self.next += 1;
-        let drawn = sign(&self.secret, &self.next.to_be_bytes());
-        *drawn.first_chunk().expect("no more than a signature has")
+        let random = sign(&self.secret, &self.next.to_be_bytes());
+        *random.first_chunk().expect("no more than a signature has")
     }
 
     /// Derives an independent generator.
@@ -143,9 +143,9 @@ impl Verifier {
     /// A mock verifier that no password matches. It looks real, and is stable for a given `secret`
     /// and role.
     pub fn mock(secret: &[u8], role: &str) -> Self {
-        let drawn = |what: &str| sign(secret, format!("{what}\0{role}").as_bytes());
-        let salt = drawn("salt").iter().copied().take(SALT_BYTES).collect();
-        let (stored_key, server_key) = (drawn("stored key"), drawn("server key"));
+        let derive_key = |what: &str| sign(secret, format!("{what}\0{role}").as_bytes());
+        let salt = derive_key("salt").iter().copied().take(SALT_BYTES).collect();
+        let (stored_key, server_key) = (derive_key("stored key"), derive_key("server key"));
         Self { iterations: ITERATIONS, salt, stored_key, server_key }
     }
 
@@ -249,7 +249,14 @@ impl Exchange {
         header.extend(self.end_point.filter(|_| is_bound).unwrap_or_default());
         let header = Base64::encode_string(&header);
         let before = format!("{bare},{said}");
-        Ok(Challenge { verifier: self.verifier, is_bound, header, nonce, said, before })
+        Ok(Challenge {
+            verifier: self.verifier,
+            is_bound,
+            header,
+            nonce,
+            server_first: said,
+            first_messages: before,
+        })
     }
 
     /// Checks the client's channel binding flag against the chosen mechanism and the offered ones.
@@ -293,15 +300,15 @@ pub struct Challenge {
     is_bound: bool,
     header: String,
     nonce: String,
-    said: String,
+    server_first: String,
     /// Both first messages, which the proof covers.
-    before: String,
+    first_messages: String,
 }
 
 impl Challenge {
     /// The server's first message, with nonce, salt and iteration count.
     pub fn message(&self) -> &str {
-        &self.said
+        &self.server_first
     }
 
     /// Verifies the client's final message. Returns the server's signature, or `None` if the proof
@@ -333,7 +340,7 @@ impl Challenge {
         // Recover the client key from the proof, and compare its hash in constant time.
         let proof = Base64::decode_vec(proof).ok().and_then(|proof| Key::try_from(proof).ok());
         let proof = proof.ok_or_else(|| malformed("Malformed proof in client-final-message."))?;
-        let signed = format!("{},{covered}", self.before);
+        let signed = format!("{},{covered}", self.first_messages);
         let mut client_key = sign(&self.verifier.stored_key, signed.as_bytes());
         client_key.iter_mut().zip(proof).for_each(|(byte, proof)| *byte ^= proof);
         let is_right =
@@ -363,7 +370,7 @@ fn text_of(message: &[u8]) -> Result<&str> {
 
 /// The value of a required attribute; an error if it is missing or has another name.
 fn value(attribute: Option<&str>, name: char) -> Result<&str> {
-    let attribute = attribute.filter(|it| !it.is_empty()).ok_or_else(|| malformed(ENDS))?;
+    let attribute = attribute.filter(|text| !text.is_empty()).ok_or_else(|| malformed(ENDS))?;
     let found = attribute.strip_prefix(name).ok_or_else(|| {
         let found = attribute.chars().next().unwrap_or_default().escape_default();
         malformed(&format!("Expected attribute \"{name}\" but found \"{found}\"."))

@@ -32,7 +32,7 @@ pub trait FrameHandler: Send + Sync {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum IntakeState {
     /// The socket may have unread bytes.
     Readable,
     /// The socket was empty. A readiness event comes before further bytes.
@@ -50,7 +50,7 @@ pub struct Intake {
     scratch: Box<[u8]>,
     /// The start of an incomplete frame.
     pending: Vec<u8>,
-    state: State,
+    state: IntakeState,
 }
 
 impl Intake {
@@ -61,7 +61,14 @@ impl Intake {
         spawner: Box<dyn Spawner>,
     ) -> Self {
         let scratch = vec![0; READ_BYTES].into();
-        Self { channel, handler, spawner, scratch, pending: Vec::new(), state: State::Readable }
+        Self {
+            channel,
+            handler,
+            spawner,
+            scratch,
+            pending: Vec::new(),
+            state: IntakeState::Readable,
+        }
     }
 
     pub(crate) fn fd(&self) -> BorrowedFd<'_> {
@@ -74,20 +81,20 @@ impl Intake {
 
     /// Whether the next turn must read without waiting for an event.
     pub(crate) fn is_readable(&self) -> bool {
-        self.state == State::Readable
+        self.state == IntakeState::Readable
     }
 
     /// Handles a readiness event of the socket.
     pub(crate) fn mark_readable(&mut self) {
-        if self.state == State::Drained {
-            self.state = State::Readable;
+        if self.state == IntakeState::Drained {
+            self.state = IntakeState::Readable;
         }
     }
 
     /// Continues after the commands of a large frame have been taken.
     pub(crate) fn resume(&mut self) {
-        if self.state == State::Paused {
-            self.state = State::Readable;
+        if self.state == IntakeState::Paused {
+            self.state = IntakeState::Readable;
         }
     }
 
@@ -99,13 +106,13 @@ impl Intake {
         let socket = self.channel.socket();
         let count = match rustix::net::recv(socket, &mut *self.scratch, RecvFlags::DONTWAIT) {
             Err(Errno::INTR) => return,
-            Err(Errno::AGAIN) => return self.state = State::Drained,
+            Err(Errno::AGAIN) => return self.state = IntakeState::Drained,
             Ok((0, _)) | Err(_) => return self.end(),
             Ok((count, _)) => count,
         };
         // An end of input behind these bytes may go unnoticed. The supervisor sees the process exit.
         if count < READ_BYTES {
-            self.state = State::Drained;
+            self.state = IntakeState::Drained;
         }
         self.pending.extend_from_slice(&self.scratch[..count]);
         let mut start = 0;
@@ -125,17 +132,17 @@ impl Intake {
 
     /// Stops reading for good.
     pub(crate) fn end(&mut self) {
-        self.state = State::Ended;
+        self.state = IntakeState::Ended;
         self.handler.shut_down();
     }
 
     /// Has a thread read the frame at `start`. It is longer than one read, so nothing follows it yet.
     fn leave_to_thread(&mut self, start: usize) {
-        self.state = State::Paused;
-        let begun = std::mem::take(&mut self.pending);
+        self.state = IntakeState::Paused;
+        let partial_frame = std::mem::take(&mut self.pending);
         let (channel, handler) = (Arc::clone(&self.channel), Arc::clone(&self.handler));
         let finish = move || {
-            let frame = read_frame(&mut begun[start..].chain(channel.socket()));
+            let frame = read_frame(&mut partial_frame[start..].chain(channel.socket()));
             let post = &mut |commands| handler.post_and_resume(commands);
             if !frame.is_ok_and(|frame| handler.decode(&frame, post)) {
                 handler.shut_down();
@@ -214,7 +221,7 @@ mod tests {
         };
         RealSpawner.spawn("child", 0, Box::new(write));
         let mut before = Vec::new();
-        while intake.state != State::Paused {
+        while intake.state != IntakeState::Paused {
             before.extend(read(&mut intake));
         }
         assert_eq!(before, [Command::Look(1)]);

@@ -46,7 +46,7 @@ impl Sleeper {
             return self.sleep(sleep_ns, ready);
         }
         let answered = self.clock.monotonic_ns();
-        if !self.idle.pays() || !self.look_on(answered, ready)? {
+        if !self.idle.pays() || !self.busy_poll(answered, ready)? {
             self.sleep(sleep_ns, ready)?;
         }
         self.idle.heard_after(self.clock.monotonic_ns() - answered);
@@ -54,7 +54,7 @@ impl Sleeper {
     }
 
     /// Busy-polls for one polling period; returns whether an event came.
-    fn look_on(&mut self, since: Nanos, ready: &mut Vec<Ready>) -> Result<bool, Error> {
+    fn busy_poll(&mut self, since: Nanos, ready: &mut Vec<Ready>) -> Result<bool, Error> {
         while self.clock.monotonic_ns() - since < IdlePoll::AT_MOST_NS {
             self.net.wait(Some(Duration::ZERO), ready).map_err(|error| broken(&error))?;
             if !ready.is_empty() || self.net.has_intake_event() || self.has_rung() {
@@ -69,7 +69,7 @@ impl Sleeper {
     /// Whether the control plane or a worker has signalled its waker.
     fn has_rung(&self) -> bool {
         self.commands.as_ref().is_some_and(Waker::has_rung)
-            || self.runtime.as_ref().is_some_and(|it| it.has_rung())
+            || self.runtime.as_ref().is_some_and(|runtime| runtime.has_rung())
     }
 
     /// Sleeps until the next event, unless a waker has already fired.

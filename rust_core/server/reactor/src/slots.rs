@@ -1,6 +1,6 @@
 //! A generational slab: an ID is a slot index plus a generation, so IDs are never reused.
 
-/// A connection ID that is never reused: a slot is, but with a new generation.
+/// A connection ID, which is never reused. Its slot is reused, but with a new generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnId {
     slot: u32,
@@ -49,7 +49,7 @@ impl std::fmt::Display for ConnId {
 }
 
 #[derive(Debug)]
-struct Place<T> {
+struct Slot<T> {
     generation: u32,
     value: Option<T>,
 }
@@ -58,7 +58,7 @@ struct Place<T> {
 /// their state under the same IDs (`put`).
 #[derive(Debug)]
 pub struct Slots<T> {
-    places: Vec<Place<T>>,
+    places: Vec<Slot<T>>,
     free: Vec<u32>,
     len: usize,
     thread: u8,
@@ -76,12 +76,12 @@ impl<T> Slots<T> {
         Self { places: Vec::new(), free: Vec::new(), len: 0, thread }
     }
 
-    /// How many there are.
+    /// The number of stored values.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there are none.
+    /// Whether no value is stored.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -100,7 +100,7 @@ impl<T> Slots<T> {
     pub fn take(&mut self, value: T) -> ConnId {
         let id = self.next();
         if self.free.pop().is_none() {
-            self.places.push(Place { generation: 0, value: None });
+            self.places.push(Slot { generation: 0, value: None });
         }
         self.put(id, value);
         id
@@ -109,11 +109,11 @@ impl<T> Slots<T> {
     /// Stores a value under an ID that another map allocated.
     pub fn put(&mut self, id: ConnId, value: T) {
         while self.places.len() <= id.slot() {
-            self.places.push(Place { generation: 0, value: None });
+            self.places.push(Slot { generation: 0, value: None });
         }
         let place = self.places.get_mut(id.slot()).expect("the slot exists");
         assert!(place.value.is_none(), "{id} is in use");
-        *place = Place { generation: id.generation, value: Some(value) };
+        *place = Slot { generation: id.generation, value: Some(value) };
         self.len += 1;
     }
 

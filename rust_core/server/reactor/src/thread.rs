@@ -19,26 +19,26 @@ use phantom_node::core::NodeCore;
 use phantom_runtime::{Runtime, Waker};
 use phantom_session::resp::Usage;
 
-use crate::connections::{Connections, Endings, Kind, Limits, PhaseTimes, Security};
+use crate::connections::{Connections, Endings, Limits, ListenerKind, PhaseTimes, Security};
 use crate::intake::Intake;
 use crate::net::real::RealNet;
 use crate::session_threads::SessionThreads;
 use crate::sleeper::Sleeper;
 use crate::traffic::{Channel, Command, Event};
-use crate::view::{Counters, Pace, View, Window};
-use crate::waiting::{UnansweredEvent, Waiting};
+use crate::view::{Counters, LatestView, View, ViewSchedule};
+use crate::waiting::{EventQueue, UnansweredEvent};
 
 /// How long the control plane has to notice a fatal error before the process exits.
-const HEAR_OF_THE_END: Duration = Duration::from_secs(1);
+const FATAL_ERROR_GRACE: Duration = Duration::from_secs(1);
 /// How long the session threads have to end their turns when the node stops.
-const THREADS_END: Duration = Duration::from_secs(1);
+const SESSION_THREADS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A listening socket and its protocol.
 pub struct Listening {
     /// Bound and listening.
     pub socket: OwnedFd,
     /// The protocol that it serves.
-    pub kind: Kind,
+    pub kind: ListenerKind,
 }
 
 /// Input from the control plane, which is taken between turns.
@@ -59,10 +59,10 @@ struct Shared {
     inbox: Mutex<Inbox>,
     /// Wakes the reactor.
     waker: Waker,
-    events: Mutex<Waiting>,
+    events: Mutex<EventQueue>,
     /// Wakes the control plane.
     events_waker: Waker,
-    window: Window,
+    window: LatestView,
     end: Mutex<End>,
     ended: Condvar,
 }
@@ -70,8 +70,8 @@ struct Shared {
 /// How the thread has ended.
 #[derive(Default)]
 struct End {
-    how: Option<Result<(), Error>>,
-    is_heard_of: bool,
+    result: Option<Result<(), Error>>,
+    is_acknowledged: bool,
 }
 
 /// The reactor's dependencies, which tests can replace.
@@ -118,7 +118,7 @@ impl Reactor {
             waker: Waker::with_eventfd()?,
             events: Mutex::default(),
             events_waker: Waker::with_eventfd()?,
-            window: Window::default(),
+            window: LatestView::default(),
             end: Mutex::default(),
             ended: Condvar::new(),
         });
@@ -133,7 +133,7 @@ impl Reactor {
             world,
             session_threads: None,
             intakes: Vec::new(),
-            pace: Pace::default(),
+            pace: ViewSchedule::default(),
             turns: Turns::default(),
         };
         spawner.spawn("reactor", 0, Box::new(move || thread.run()));
@@ -207,11 +207,11 @@ impl Reactor {
     /// The thread's result, if it has exited. Calling this acknowledges a fatal error.
     pub fn end(&self) -> Option<Result<(), Error>> {
         let mut end = self.shared.end.lock();
-        if end.how.is_some() {
-            end.is_heard_of = true;
+        if end.result.is_some() {
+            end.is_acknowledged = true;
             self.shared.ended.notify_all();
         }
-        end.how.clone()
+        end.result.clone()
     }
 
     /// Closes all connections and the core, allowing `patience` for the final sync, and waits for
@@ -222,10 +222,10 @@ impl Reactor {
     pub fn stop(&self, patience: Duration) -> Result<(), Error> {
         self.put(|inbox| inbox.stop = Some(patience));
         let mut end = self.shared.end.lock();
-        end.is_heard_of = true;
+        end.is_acknowledged = true;
         self.shared.ended.notify_all();
         loop {
-            match &end.how {
+            match &end.result {
                 Some(how) => return how.clone(),
                 None => self.shared.ended.wait(&mut end),
             }
@@ -240,7 +240,7 @@ struct Thread {
     world: World,
     session_threads: Option<SessionThreads>,
     intakes: Vec<Intake>,
-    pace: Pace,
+    pace: ViewSchedule,
     turns: Turns,
 }
 
@@ -278,7 +278,10 @@ impl Thread {
         let served = self.serve();
         // The session threads use the clock and the engine, so they end before the core closes.
         self.connections.stop_threads();
-        self.session_threads.take().into_iter().for_each(|threads| threads.wait(THREADS_END));
+        self.session_threads
+            .take()
+            .into_iter()
+            .for_each(|threads| threads.wait(SESSION_THREADS_TIMEOUT));
         let how = match served {
             Ok(patience) => self.connections.detach().map_or(Ok(()), |core| core.close(patience)),
             Err(error) => Err(error),
@@ -287,12 +290,17 @@ impl Thread {
         drop(self.sleeper);
         let failed = how.clone().err();
         let mut end = self.shared.end.lock();
-        end.how = Some(how);
+        end.result = Some(how);
         self.shared.ended.notify_all();
         self.shared.events_waker.ring();
         let Some(error) = failed else { return };
-        let is_deaf = |end: &mut End| !end.is_heard_of;
-        if self.shared.ended.wait_while_for(&mut end, is_deaf, HEAR_OF_THE_END).timed_out() {
+        let is_unacknowledged = |end: &mut End| !end.is_acknowledged;
+        if self
+            .shared
+            .ended
+            .wait_while_for(&mut end, is_unacknowledged, FATAL_ERROR_GRACE)
+            .timed_out()
+        {
             (self.world.end_process)(&error);
         }
     }
@@ -318,7 +326,7 @@ impl Thread {
             let now = self.world.clock.monotonic_ns();
             self.run_fallbacks(now);
             let turn = self.connections.turn(&mut self.sleeper.net, &ready, inbox.commands, now)?;
-            // Only now, since commands that were posted before the stop must take effect.
+            // Stop only after the turn, since commands that were posted before the stop must take effect.
             if let Some(patience) = inbox.stop {
                 return Ok(patience);
             }
@@ -344,7 +352,7 @@ impl Thread {
             if self.sleeper.net.watch_intake(intake.fd()).is_err() {
                 intake.end();
             }
-            self.intakes.retain(|it| !it.channel().is_closed());
+            self.intakes.retain(|intake| !intake.channel().is_closed());
             self.intakes.push(intake);
         }
         for intake in &mut self.intakes {
@@ -365,9 +373,9 @@ impl Thread {
     fn publish(&mut self, now: Nanos, moved: bool, slow: Option<Event>) -> bool {
         let mut events = self.connections.take_events();
         events.extend(slow);
-        // The session threads report theirs too.
+        // The session threads report their slow turns too.
         self.turns.slow +=
-            events.iter().filter(|it| matches!(it, Event::SlowTurn(..))).count() as u64;
+            events.iter().filter(|event| matches!(event, Event::SlowTurn(..))).count() as u64;
         events.extend(panics::take_reports().into_iter().map(Event::Panic));
         // Events that come with every commit, Redis command, search or page do not affect the
         // status.
@@ -386,11 +394,11 @@ impl Thread {
         let random = &mut *self.world.random;
         let unanswered: Vec<UnansweredEvent> =
             events.into_iter().filter_map(|event| waiting.push(event, now, random).err()).collect();
-        let is_gone = waiting.is_gone();
+        let is_unresponsive = waiting.is_unresponsive();
         drop(waiting);
         self.shared.events_waker.ring();
         let has_refused = !unanswered.is_empty();
-        self.answer(unanswered, is_gone);
+        self.answer(unanswered, is_unresponsive);
         has_refused
     }
 
@@ -420,9 +428,9 @@ impl Thread {
 
     /// Runs the overdue fallbacks for an unresponsive control plane.
     fn run_fallbacks(&mut self, now: Nanos) {
-        let (overdue, is_gone) = {
+        let (overdue, is_unresponsive) = {
             let mut waiting = self.shared.events.lock();
-            (waiting.overdue(now), waiting.is_gone())
+            (waiting.overdue(now), waiting.is_unresponsive())
         };
         if !overdue.campaign.is_empty()
             && let Some(core) = self.connections.core()
@@ -430,7 +438,7 @@ impl Thread {
             self.turns.elections_alone += overdue.campaign.len() as u64;
             core.replication().campaign_alone(&overdue.campaign);
         }
-        if overdue.leaves
+        if overdue.transfers_leaderships
             && let Some(core) = self.connections.core()
         {
             let groups: Vec<_> = core.replication().groups().collect();
@@ -439,15 +447,15 @@ impl Thread {
                 let _ = core.replication().leave(group);
             }
         }
-        self.answer(overdue.unanswered, is_gone);
+        self.answer(overdue.unanswered, is_unresponsive);
     }
 
-    fn answer(&mut self, unanswered: Vec<UnansweredEvent>, is_gone: bool) {
+    fn answer(&mut self, unanswered: Vec<UnansweredEvent>, is_unresponsive: bool) {
         if unanswered.is_empty() {
             return;
         }
         let Some(core) = self.connections.core() else { return };
-        let error = if is_gone {
+        let error = if is_unresponsive {
             Error::new(sqlstate::CANNOT_CONNECT_NOW, "this node's control plane does not answer")
         } else {
             Error::new(

@@ -53,9 +53,9 @@ impl View {
 
 /// The latest status snapshot. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct Window(Arc<Mutex<Option<Arc<View>>>>);
+pub struct LatestView(Arc<Mutex<Option<Arc<View>>>>);
 
-impl Window {
+impl LatestView {
     /// The latest snapshot, if one has been published.
     pub fn look(&self) -> Option<Arc<View>> {
         self.0.lock().clone()
@@ -69,13 +69,13 @@ impl Window {
 
 /// Schedules the next status snapshot.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Pace {
+pub struct ViewSchedule {
     shown_at: Nanos,
     is_stale: bool,
     disk_waits: bool,
 }
 
-impl Pace {
+impl ViewSchedule {
     /// Records a turn, and returns whether a snapshot is due. `moved` means that the turn did work,
     /// and `has_events` that it produced events.
     pub fn turned(&mut self, now: Nanos, moved: bool, has_events: bool) -> bool {
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_follows_a_change_soon_and_an_event_at_once() {
-        let mut pace = Pace::default();
+        let mut pace = ViewSchedule::default();
         pace.shown(1_000, false);
         assert!(!pace.turned(2_000, false, false));
         assert_eq!(pace.due_at(), Nanos::MAX, "a node at rest is left in peace");
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn snapshots_are_refreshed_while_the_disk_is_stalled() {
-        let mut pace = Pace::default();
+        let mut pace = ViewSchedule::default();
         pace.shown(1_000, true);
         assert!(!pace.turned(1_000 + DISK_NS - 1, false, false));
         assert!(pace.turned(1_000 + DISK_NS, false, false));

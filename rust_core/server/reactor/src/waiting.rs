@@ -24,9 +24,9 @@ const EVENTS_MAX: usize = 1 << 16;
 /// added, because other nodes may be stalled too.
 const ELECTION_NS: Nanos = 300_000_000;
 /// How long an event may wait before the control plane counts as unresponsive.
-const GONE_NS: Nanos = 10_000_000_000;
+const UNRESPONSIVE_NS: Nanos = 10_000_000_000;
 /// How often leaderships regained meanwhile are transferred again.
-const AGAIN_NS: Nanos = 1_000_000_000;
+const TRANSFER_INTERVAL_NS: Nanos = 1_000_000_000;
 
 /// A session's event that will get no answer: the session and the event's number.
 pub type UnansweredEvent = (SessionId, u64);
@@ -37,36 +37,36 @@ pub struct FallbackActions {
     /// Groups to campaign for.
     pub campaign: Vec<GroupId>,
     /// Whether leaderships are to be handed over.
-    pub leaves: bool,
+    pub transfers_leaderships: bool,
     /// The session events that must be failed.
     pub unanswered: Vec<UnansweredEvent>,
 }
 
 #[derive(Debug)]
-struct Waits {
+struct QueuedEvent {
     since: Nanos,
-    /// An election is held without the control plane from here on.
+    /// The time from which an election starts without the control plane.
     due: Nanos,
     event: Event,
 }
 
 /// Events that the control plane has not taken.
 #[derive(Debug)]
-pub struct Waiting {
-    events: VecDeque<Waits>,
+pub struct EventQueue {
+    events: VecDeque<QueuedEvent>,
     /// Set while the control plane is unresponsive: the time of the next leadership transfer.
-    gone: Option<Nanos>,
+    next_transfer_at: Option<Nanos>,
     /// The earliest time at which anything is overdue, so that most turns check only this field.
     wakes_at: Nanos,
 }
 
-impl Default for Waiting {
+impl Default for EventQueue {
     fn default() -> Self {
-        Self { events: VecDeque::new(), gone: None, wakes_at: Nanos::MAX }
+        Self { events: VecDeque::new(), next_transfer_at: None, wakes_at: Nanos::MAX }
     }
 }
 
-impl Waiting {
+impl EventQueue {
     /// Queues an event. Returns a session's event if the queue is full or the control plane is
     /// unresponsive.
     pub fn push(
@@ -75,16 +75,16 @@ impl Waiting {
         now: Nanos,
         random: &mut dyn Random,
     ) -> Result<(), UnansweredEvent> {
-        let is_in_vain = self.gone.is_some() || self.events.len() >= EVENTS_MAX;
+        let cannot_be_answered = self.next_transfer_at.is_some() || self.events.len() >= EVENTS_MAX;
         match event {
-            Event::Session(session, number, ..) if is_in_vain => Err((session, number)),
+            Event::Session(session, number, ..) if cannot_be_answered => Err((session, number)),
             // The event recurs when those groups' timers next expire.
             Event::ElectionDue(_) if self.events.len() >= EVENTS_MAX => Ok(()),
             // The request's connection is closed at its deadline.
-            Event::Http { .. } if is_in_vain => Ok(()),
+            Event::Http { .. } if cannot_be_answered => Ok(()),
             event => {
                 let due = now + ELECTION_NS + random.below(ELECTION_NS);
-                self.events.push_back(Waits { since: now, due, event });
+                self.events.push_back(QueuedEvent { since: now, due, event });
                 self.wakes_at = self.wakes_at.min(self.due_next());
                 Ok(())
             }
@@ -93,7 +93,7 @@ impl Waiting {
 
     /// Takes the oldest events, which marks the control plane as responsive.
     pub fn take(&mut self, limit: usize) -> Vec<Event> {
-        self.gone = None;
+        self.next_transfer_at = None;
         let count = self.events.len().min(limit);
         if count == self.events.len() {
             self.wakes_at = Nanos::MAX;
@@ -101,14 +101,14 @@ impl Waiting {
         self.events.drain(..count).map(|waits| waits.event).collect()
     }
 
-    /// Whether none waits.
+    /// Whether no event is queued.
     pub fn is_empty(&self) -> bool {
         self.events.is_empty()
     }
 
     /// Whether the control plane counts as unresponsive.
-    pub fn is_gone(&self) -> bool {
-        self.gone.is_some()
+    pub fn is_unresponsive(&self) -> bool {
+        self.next_transfer_at.is_some()
     }
 
     /// Takes the fallback actions that are due by `now`.
@@ -126,18 +126,20 @@ impl Waiting {
                 overdue.campaign.append(groups);
             }
         }
-        self.events.retain(|waits| !is_nothing(&waits.event));
+        self.events.retain(|waits| !is_empty_election(&waits.event));
 
         // A control plane that leaves an event for too long counts as unresponsive. From then on,
         // give up its session requests periodically.
-        if self.gone.is_none() && self.events.front().is_some_and(|w| now >= w.since + GONE_NS) {
-            self.gone = Some(now);
+        if self.next_transfer_at.is_none()
+            && self.events.front().is_some_and(|w| now >= w.since + UNRESPONSIVE_NS)
+        {
+            self.next_transfer_at = Some(now);
         }
-        if let Some(at) = &mut self.gone
+        if let Some(at) = &mut self.next_transfer_at
             && now >= *at
         {
-            *at = now + AGAIN_NS;
-            overdue.leaves = true;
+            *at = now + TRANSFER_INTERVAL_NS;
+            overdue.transfers_leaderships = true;
             self.events.retain(|waits| {
                 let Event::Session(session, number, ..) = &waits.event else { return true };
                 overdue.unanswered.push((*session, *number));
@@ -146,9 +148,10 @@ impl Waiting {
         }
 
         // Find the next deadline.
-        let is_election = |waits: &&Waits| matches!(waits.event, Event::ElectionDue(_));
+        let is_election = |waits: &&QueuedEvent| matches!(waits.event, Event::ElectionDue(_));
         let elections = self.events.iter().filter(is_election).map(|waits| waits.due);
-        let gone = self.gone.or_else(|| Some(self.events.front()?.since + GONE_NS));
+        let gone =
+            self.next_transfer_at.or_else(|| Some(self.events.front()?.since + UNRESPONSIVE_NS));
         self.wakes_at = elections.chain(gone).min().unwrap_or(Nanos::MAX);
         overdue
     }
@@ -160,13 +163,14 @@ impl Waiting {
 
     /// The earlier of the newest event's election deadline and the deadline for unresponsiveness.
     fn due_next(&self) -> Nanos {
-        let gone = self.gone.or_else(|| Some(self.events.front()?.since + GONE_NS));
+        let gone =
+            self.next_transfer_at.or_else(|| Some(self.events.front()?.since + UNRESPONSIVE_NS));
         let newest = self.events.back().filter(|w| matches!(w.event, Event::ElectionDue(_)));
         gone.into_iter().chain(newest.map(|waits| waits.due)).min().unwrap_or(Nanos::MAX)
     }
 }
 
-fn is_nothing(event: &Event) -> bool {
+fn is_empty_election(event: &Event) -> bool {
     matches!(event, Event::ElectionDue(groups) if groups.is_empty())
 }
 
@@ -178,11 +182,11 @@ mod tests {
 
     const S: Nanos = 1_000_000_000;
 
-    struct Fixture(Waiting, SeededRandom);
+    struct Fixture(EventQueue, SeededRandom);
 
     impl Fixture {
         fn new() -> Self {
-            Self(Waiting::default(), SeededRandom::new(1))
+            Self(EventQueue::default(), SeededRandom::new(1))
         }
 
         fn push(&mut self, event: Event, now: Nanos) -> Result<(), UnansweredEvent> {
@@ -235,13 +239,16 @@ mod tests {
         waiting.push(Event::ClientsGone, S).unwrap();
         waiting.push(session(2), 3 * S).unwrap();
         let gone = waiting.0.wakes_at();
-        assert_eq!(gone, S + GONE_NS);
+        assert_eq!(gone, S + UNRESPONSIVE_NS);
         assert_eq!(waiting.0.overdue(gone - 1), FallbackActions::default());
         let overdue = waiting.0.overdue(gone);
-        assert_eq!((overdue.leaves, overdue.unanswered), (true, vec![(1, 11), (2, 12)]));
+        assert_eq!(
+            (overdue.transfers_leaderships, overdue.unanswered),
+            (true, vec![(1, 11), (2, 12)])
+        );
         assert_eq!(waiting.push(session(3), gone), Err((3, 13)), "at once from now on");
-        assert!(!waiting.0.overdue(gone + 1).leaves);
-        assert!(waiting.0.overdue(gone + AGAIN_NS).leaves, "and again");
+        assert!(!waiting.0.overdue(gone + 1).transfers_leaderships);
+        assert!(waiting.0.overdue(gone + TRANSFER_INTERVAL_NS).transfers_leaderships, "and again");
         assert_eq!(waiting.0.take(9), [Event::ClientsGone], "nothing else was lost");
         waiting.push(session(4), gone).expect("somebody is there");
     }

@@ -71,6 +71,7 @@ impl Caller {
         }
         let name = self.prepared.get(text).expect("the statement is prepared");
         let count = u16::try_from(parameters.len()).expect("the caller has checked the count");
+        // Bind: the unnamed portal, the statement's name, each parameter's format, and then their values.
         message(&mut self.out, b'B', |out| {
             out.push(0);
             string(out, name);
@@ -86,11 +87,13 @@ impl Caller {
                     Parameter::Int8(number) => value(out, &number.to_be_bytes()),
                 }
             }
+            // One result format, binary, for all columns.
             out.extend([0, 1, 0, 1]);
         });
         if describes {
             message(&mut self.out, b'D', |out| out.extend(b"P\0"));
         }
+        // Execute the unnamed portal, without a row limit.
         message(&mut self.out, b'E', |out| out.extend([0; 5]));
     }
 
@@ -143,7 +146,7 @@ impl Caller {
             self.partial.append(&mut bytes);
             bytes = std::mem::take(&mut self.partial);
         }
-        let (mut rest, mut called) = (&bytes[..], None);
+        let (mut rest, mut outcome) = (&bytes[..], None);
         while let Some((&[kind, a, b, c, d], after)) = rest.split_first_chunk()
             && let Some((body, after)) =
                 after.split_at_checked(u32::from_be_bytes([a, b, c, d]) as usize - 4)
@@ -157,7 +160,7 @@ impl Caller {
                     self.results.push(std::mem::take(&mut self.current));
                 }
                 b'E' => _ = self.error.get_or_insert_with(|| error_of(body)),
-                b'Z' => called = Some(self.end(body != b"I")),
+                b'Z' => outcome = Some(self.end(body != b"I")),
                 _ => {}
             }
         }
@@ -165,7 +168,7 @@ impl Caller {
             bytes.drain(..bytes.len() - rest.len());
             self.partial = bytes;
         }
-        called
+        outcome
     }
 
     fn add_row(&mut self, body: &[u8]) {
@@ -191,7 +194,8 @@ impl Caller {
 
     /// Ends a call whose session has ended first. Its statements may have taken effect.
     pub fn abandon(&mut self) -> CallOutcome {
-        let why = self.error.take().map_or_else(|| "no reason".to_owned(), |it| it.message.clone());
+        let why =
+            self.error.take().map_or_else(|| "no reason".to_owned(), |error| error.message.clone());
         let message = format!("the session ended during a statement: {why}");
         self.error = Some(Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message));
         self.end(false)
@@ -251,8 +255,8 @@ fn count_of(tag: &[u8]) -> u64 {
 fn error_of(body: &[u8]) -> Error {
     let field = |letter: u8| {
         let mut fields = body.split(|byte| *byte == 0);
-        let found = fields.find_map(|field| field.strip_prefix(&[letter]));
-        String::from_utf8_lossy(found.unwrap_or_default()).into_owned()
+        let text = fields.find_map(|field| field.strip_prefix(&[letter]));
+        String::from_utf8_lossy(text.unwrap_or_default()).into_owned()
     };
     Error::new(SqlState::parse(&field(b'C')).unwrap_or(sqlstate::INTERNAL_ERROR), field(b'M'))
 }

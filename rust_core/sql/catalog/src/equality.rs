@@ -45,7 +45,7 @@ pub fn can_refer(column: TypeId, referenced: TypeId) -> bool {
     refers_directly(column, referenced)
         || column == compared
         || is_moment(column) && is_moment(referenced)
-        || catalog::cast(column, compared).is_some_and(|it| it.context == CastContext::Implicit)
+        || catalog::cast(column, compared).is_some_and(|cast| cast.context == CastContext::Implicit)
 }
 
 /// Whether equal values of a type can have different stored keys, so that one key does not find them all.

@@ -66,7 +66,7 @@ pub(super) fn bind_with(text: &str, types: &[u32]) -> Result<Prepared, Error> {
         database: "postgres".into(),
         server_version: "x".into(),
         meter: phantom_memory::Meter::default(),
-        draws: phantom_types::VolatileState::default(),
+        volatile_state: phantom_types::VolatileState::default(),
     };
     let (catalog, settings) = (catalog(), Settings::new("ada"));
     prepare(

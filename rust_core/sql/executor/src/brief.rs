@@ -1,4 +1,5 @@
-//! Brief steps, by which a paused query goes on to its next call on its session's thread.
+//! Brief steps: short steps that a paused query takes on its session's thread, to reach its next call without
+//! a switch to a worker.
 //!
 //! A step cannot be repeated elsewhere once it has turned out to be slow. So a brief one only passes on rows that are
 //! in memory, through expressions of bounded cost. Scans and sorts yield in it, and a worker then takes over.
@@ -24,13 +25,15 @@ pub(crate) fn allows_brief_steps(query: &Query) -> bool {
         && query.size() <= NODES_MAX;
     let mut conditions = query.filter.iter().flat_map(Expr::conjuncts);
     is_plain
-        && query.targets.iter().all(|it| is_cheap(&it.expr))
+        && query.targets.iter().all(|target| is_cheap(&target.expr))
         && match query.from.as_slice() {
             // The scan checks the conditions without calls.
-            [JoinTree::Relation(_)] => conditions.all(|it| !it.has_subquery() || is_cheap(it)),
+            [JoinTree::Relation(_)] => {
+                conditions.all(|condition| !condition.has_subquery() || is_cheap(condition))
+            }
             [JoinTree::Derived(derived)] => {
                 conditions.all(is_cheap)
-                    && matches!(&derived.rows, Rows::Query(it) if allows_brief_steps(&it.query))
+                    && matches!(&derived.rows, Rows::Query(nested) if allows_brief_steps(&nested.query))
             }
             _ => false,
         }
@@ -39,12 +42,14 @@ pub(crate) fn allows_brief_steps(query: &Query) -> bool {
 fn is_cheap(expr: &Expr) -> bool {
     let is_word =
         |ty| [TypeId::BOOL, TypeId::INT2, TypeId::INT4, TypeId::INT8, TypeId::FLOAT8].contains(&ty);
-    !expr.any(&mut |it| match &it.kind {
+    !expr.any(&mut |node| match &node.kind {
         ExprKind::Subquery(subquery) => !matches!(subquery.kind, SubqueryKind::Call(_)),
         ExprKind::Call(oid, arguments) => {
-            let is_immutable = || Expr::call(*oid, Vec::new(), it.ty).is_immutable();
-            !(it.is_policy()
-                || is_word(it.ty) && arguments.iter().all(|it| is_word(it.ty)) && is_immutable())
+            let is_immutable = || Expr::call(*oid, Vec::new(), node.ty).is_immutable();
+            !(node.is_policy()
+                || is_word(node.ty)
+                    && arguments.iter().all(|argument| is_word(argument.ty))
+                    && is_immutable())
         }
         ExprKind::Const(_)
         | ExprKind::Param(_)

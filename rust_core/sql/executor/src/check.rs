@@ -35,13 +35,15 @@ pub(crate) fn check_row(
     row: &[Datum],
     eval: &EvalContext,
 ) -> Result<()> {
-    let held = eval.meter.held();
-    for check in checks.iter().filter(|it| it.is_of_statement()) {
+    let metered_bytes = eval.meter.held();
+    for check in checks.iter().filter(|check| check.is_of_statement()) {
         Scope::new(parameters, eval).value(&check.condition, row)?;
     }
     check_not_null(table, row, &eval.format)?;
     check_distribution_value(table, row, eval)?;
-    for check @ Checked { name, condition } in checks.iter().filter(|it| !it.is_of_statement()) {
+    for check @ Checked { name, condition } in
+        checks.iter().filter(|check| !check.is_of_statement())
+    {
         let value = Scope::new(parameters, eval).value(condition, row)?;
         // A NULL result passes.
         if value.as_bool() == Some(false) {
@@ -59,7 +61,7 @@ pub(crate) fn check_row(
                 .with_constraint(name));
         }
     }
-    eval.meter.settle(held);
+    eval.meter.settle(metered_bytes);
     Ok(())
 }
 

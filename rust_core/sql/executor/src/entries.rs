@@ -112,10 +112,11 @@ impl MaintainedIndex {
         let mut has_null = false;
         key.clear();
         for (position, (attnum, collator)) in self.columns().enumerate() {
-            let made;
+            let computed;
             let value = if attnum == 0 {
-                made = scope.value(expressions.next().expect("the key has an expression"), row)?;
-                &made
+                computed =
+                    scope.value(expressions.next().expect("the key has an expression"), row)?;
+                &computed
             } else {
                 row.get(usize::from(attnum) - 1).expect("a row has all columns of its table")
             };
@@ -182,12 +183,12 @@ impl MaintainedIndex {
                 values.push(row.get(usize::from(key.column) - 1).map_or_else(String::new, show));
                 continue;
             };
-            names.push(eval.format.names.named(&expression.text(table, true)));
+            names.push(eval.format.names.with_object_names(&expression.text(table, true)));
             let value = formulas.next().map(|formula| Scope::new(&[], eval).value(formula, row));
             // This cannot fail: it was evaluated when the entry was computed.
             values.push(value.and_then(Result::ok).as_ref().map_or_else(String::new, show));
         }
-        let [names, values] = [names, values].map(|it| self.index.as_declared(it).join(", "));
+        let [names, values] = [names, values].map(|texts| self.index.as_declared(texts).join(", "));
         format!("({names})=({values})")
     }
 
@@ -202,18 +203,18 @@ impl Indexes {
     pub fn of(
         table: &Table,
         formulas: &[IndexFormulas],
-        is_meant: impl Fn(&Index) -> bool,
+        is_selected: impl Fn(&Index) -> bool,
     ) -> Self {
-        let meant =
-            table.indexes.iter().filter(|index| index.method.has_entries() && is_meant(index));
-        let kept = meant.map(|index| MaintainedIndex {
+        let selected =
+            table.indexes.iter().filter(|index| index.method.has_entries() && is_selected(index));
+        let maintained = selected.map(|index| MaintainedIndex {
             index: index.clone(),
             relation: index.relation(table).into(),
             formulas: formulas.iter().find(|formulas| formulas.index == index.oid).cloned(),
             collators: index.collators(table).collect(),
             classes: index.classes(table).expect("the descriptor was validated"),
         });
-        Self(kept.collect())
+        Self(maintained.collect())
     }
 
     /// The indexes that an UPDATE of some columns may change.
@@ -262,11 +263,11 @@ impl Indexes {
         key: &mut Vec<u8>,
         mut visit: impl FnMut(usize, &[u8], bool) -> Result<()>,
     ) -> Result<()> {
-        let held = eval.meter.held();
+        let metered_bytes = eval.meter.held();
         for (at, index) in self.iter().enumerate() {
             index
                 .visit_entries(row, eval, key, |key, is_contended| visit(at, key, is_contended))?;
-            eval.meter.settle(held);
+            eval.meter.settle(metered_bytes);
         }
         Ok(())
     }
@@ -281,10 +282,11 @@ impl Indexes {
         if rows.rows() < 2 || !storage.is_disk_bound() {
             return Ok(());
         }
-        let unique = self.iter().filter(|it| it.index.keeps_columns());
-        let unique = unique.map(|it| (&*it.relation, it.columns().collect::<Vec<_>>()));
+        let unique = self.iter().filter(|maintained| maintained.index.is_referenceable());
+        let unique = unique
+            .map(|maintained| (&*maintained.relation, maintained.columns().collect::<Vec<_>>()));
         for (relation, columns) in unique
-            .chain([(table, table.primary_key.iter().map(|it| (*it, None)).collect())])
+            .chain([(table, table.primary_key.iter().map(|attnum| (*attnum, None)).collect())])
             .filter(|(_, columns)| !columns.is_empty())
         {
             let place = |row| {
@@ -318,7 +320,7 @@ impl Indexes {
         let mut after = self.entries(new, key, eval)?;
         if old_key == key {
             let mut stays = vec![false; before.len()];
-            after.retain(|it| before.binary_search(it).map(|at| stays[at] = true).is_err());
+            after.retain(|entry| before.binary_search(entry).map(|at| stays[at] = true).is_err());
             let mut stays = stays.into_iter();
             before.retain(|_| stays.next() == Some(false));
         }
@@ -399,9 +401,10 @@ impl EntryWrites {
     /// # Errors
     /// Errors from storage.
     pub fn has_several(&self, at: usize, prefix: &[u8], storage: &dyn Storage) -> Result<bool> {
-        let own = self.writes.range((at, prefix.to_vec())..);
-        let own = own.take_while(|((index, key), _)| *index == at && key.starts_with(prefix));
-        let mut count = own.filter(|(_, (row, _))| row.is_some()).take(2).count();
+        let pending = self.writes.range((at, prefix.to_vec())..);
+        let pending =
+            pending.take_while(|((index, key), _)| *index == at && key.starts_with(prefix));
+        let mut count = pending.filter(|(_, (row, _))| row.is_some()).take(2).count();
 
         let end = codec::key::after_prefix(prefix);
         let mut stored =
@@ -444,37 +447,41 @@ impl EntryWrites {
     /// # Errors
     /// Errors from storage; `40001` if the index is newer than the snapshot; `XX002` if it lacks
     /// the entry.
-    pub fn leave(&mut self, entry: Entry, (table, storage): (&Table, &dyn Storage)) -> Result<()> {
+    pub fn delete_entry(
+        &mut self,
+        entry: Entry,
+        (table, storage): (&Table, &dyn Storage),
+    ) -> Result<()> {
         let at = entry.index;
         if let Some((row, _)) = self.writes.get_mut(&(at, entry.key.clone())) {
             *row = None;
             return Ok(());
         }
         // The removal of an EXCLUDE constraint's entry takes a lock, for which a conflicting row waits.
-        let kept = self.indexes.get(at);
-        if !entry.is_contended && kept.index.exclusion.is_none() {
-            self.cover(entry);
+        let maintained = self.indexes.get(at);
+        if !entry.is_contended && maintained.index.exclusion.is_none() {
+            self.delete_unread(entry);
             return Ok(());
         }
-        let Some(stored) = storage.get(&kept.relation, &entry.key)? else {
+        let Some(stored) = storage.get(&maintained.relation, &entry.key)? else {
             let is_new = storage.is_as_new_as(table)?;
-            if is_new && table.may_be_outdated(&kept.index) {
+            if is_new && table.may_be_outdated(&maintained.index) {
                 // An earlier release has computed another key for the row. The rebuild removes that entry.
                 return Ok(());
             }
-            return Err(lacks_entry(&kept.index, is_new));
+            return Err(lacks_entry(&maintained.index, is_new));
         };
         self.set(at, entry.key, None, Seen::Version(stored.version));
         Ok(())
     }
 
     /// Deletes an entry without reading it.
-    pub fn cover(&mut self, entry: Entry) {
+    pub fn delete_unread(&mut self, entry: Entry) {
         self.set(entry.index, entry.key, None, Seen::Covered);
     }
 
     /// Writes a row's entry. The caller has checked that its key is free.
-    pub fn arrive(&mut self, entry: Entry, row_key: Arc<[u8]>) {
+    pub fn put_entry(&mut self, entry: Entry, row_key: Arc<[u8]>) {
         let at = entry.index;
         if let Some((row, _)) = self.writes.get_mut(&(at, entry.key.clone())) {
             *row = Some(row_key);
@@ -487,7 +494,7 @@ impl EntryWrites {
     /// Replaces a row's entries with those of its new values, or deletes them.
     ///
     /// # Errors
-    /// `23505` if a new entry's key is taken; those of `Indexes::difference` and `leave`.
+    /// `23505` if a new entry's key is taken; those of `Indexes::difference` and `delete_entry`.
     pub fn replace(
         &mut self,
         table: &Table,
@@ -496,14 +503,14 @@ impl EntryWrites {
         cx: &StepContext<'_>,
     ) -> Result<()> {
         let (before, after) = self.indexes.difference(old, new, cx.eval)?;
-        before.into_iter().try_for_each(|entry| self.leave(entry, (table, cx.current())))?;
+        before.into_iter().try_for_each(|entry| self.delete_entry(entry, (table, cx.current())))?;
         let Some((new, key)) = new else { return Ok(()) };
         let key = Arc::from(key);
         for entry in after {
             if self.holder(&entry, cx.newest())?.is_some() {
                 return Err(self.indexes.get(entry.index).duplicate(table, new, cx.eval));
             }
-            self.arrive(entry, Arc::clone(&key));
+            self.put_entry(entry, Arc::clone(&key));
         }
         Ok(())
     }
@@ -538,8 +545,8 @@ impl EntryWrites {
     }
 }
 
-/// The error for an entry that outlived its row.
-pub(crate) fn names_no_row(table: &Table) -> Error {
+/// The error for an index entry whose row does not exist.
+pub(crate) fn dangling_entry(table: &Table) -> Error {
     let message = format!("an index of table \"{}\" points to a missing row", table.name);
     Error::new(sqlstate::INDEX_CORRUPTED, message)
         .with_hint("Drop the table's indexes and create them again.")

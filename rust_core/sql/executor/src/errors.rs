@@ -66,8 +66,8 @@ pub(crate) fn shown_row(table: &Table, row: &[Datum], format: &SessionFormat) ->
         }
         format!("{}...", text.get(..end).unwrap_or_default())
     };
-    let there = table.columns.iter().zip(row).filter(|(column, _)| !column.is_dropped);
-    there.map(|(_, value)| show(value)).collect::<Vec<_>>().join(", ")
+    let live_columns = table.columns.iter().zip(row).filter(|(column, _)| !column.is_dropped);
+    live_columns.map(|(_, value)| show(value)).collect::<Vec<_>>().join(", ")
 }
 
 pub(crate) fn shown_value(value: &Datum, format: &SessionFormat) -> String {

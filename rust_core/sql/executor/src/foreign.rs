@@ -32,14 +32,19 @@ impl ParentKey {
     pub fn of(key: &ForeignKey, parent: &Arc<Table>) -> Option<Self> {
         let wanted: Set<u16> = key.parent_columns.iter().copied().collect();
         let in_order = |columns: &[u16]| {
-            let of = |column: &u16| {
-                let at = key.parent_columns.iter().position(|of| of == column)?;
+            let child_column = |column: &u16| {
+                let at = key.parent_columns.iter().position(|referenced| referenced == column)?;
                 key.columns.get(at).copied()
             };
-            let is_meant = columns.iter().copied().collect::<Set<u16>>() == wanted;
-            let types = columns.iter().filter_map(|it| Some(parent.column(*it)?.ty)).collect();
-            let own = columns.iter().map(of).collect::<Option<Vec<u16>>>().filter(|_| is_meant)?;
-            Some((own, types))
+            let is_referenced_key = columns.iter().copied().collect::<Set<u16>>() == wanted;
+            let types =
+                columns.iter().filter_map(|attnum| Some(parent.column(*attnum)?.ty)).collect();
+            let child_columns = columns
+                .iter()
+                .map(child_column)
+                .collect::<Option<Vec<u16>>>()
+                .filter(|_| is_referenced_key)?;
+            Some((child_columns, types))
         };
         if let Some((columns, types)) = in_order(&parent.primary_key) {
             return Some(Self {
@@ -55,7 +60,7 @@ impl ParentKey {
             .iter()
             .filter(|index| index.method.has_entries())
             .enumerate()
-            .filter(|(_, index)| index.keeps_columns());
+            .filter(|(_, index)| index.is_referenceable());
         unique.find_map(|(at, index)| {
             let (columns, types) = in_order(&index.columns().collect::<Vec<u16>>())?;
             Some(Self {
@@ -71,8 +76,9 @@ impl ParentKey {
     /// Whether the values of `child` need no conversion to be looked up.
     pub fn is_direct(&self, child: &Table) -> bool {
         let mut pairs = self.columns.iter().zip(&self.types);
-        pairs
-            .all(|(column, ty)| child.column(*column).is_some_and(|it| refers_directly(it.ty, *ty)))
+        pairs.all(|(column, ty)| {
+            child.column(*column).is_some_and(|definition| refers_directly(definition.ty, *ty))
+        })
     }
 
     /// The key of a row's parent; `None` if a referencing column is NULL.
@@ -209,8 +215,9 @@ impl ForeignKeyChecks {
 
     /// The checks for all writes of a statement.
     pub fn of_statement(query: &Query, tables: &[Arc<Table>]) -> Self {
-        let of = |it: &Query| Some(Self::of(tables.get(usize::from(it.target))?, &it.command));
-        query.writes().filter_map(of).fold(Self::default(), |all, one| Self {
+        let checks_of =
+            |write: &Query| Some(Self::of(tables.get(usize::from(write.target))?, &write.command));
+        query.writes().filter_map(checks_of).fold(Self::default(), |all, one| Self {
             parents: all.parents || one.parents,
             children: all.children || one.children,
             duplicates: all.duplicates || one.duplicates,
@@ -219,13 +226,16 @@ impl ForeignKeyChecks {
 
     fn of_update(table: &Table, assignments: &[(u16, Expr)]) -> Self {
         let is_assigned = |column: &u16| assignments.iter().any(|(attnum, _)| attnum == column);
-        let mut unique = table.indexes.iter().filter(|index| index.keeps_columns());
+        let mut unique = table.indexes.iter().filter(|index| index.is_referenceable());
         let changes_key = table.primary_key.iter().any(is_assigned)
             || unique.any(|index| index.columns().any(|column| is_assigned(&column)));
         Self {
             parents: table.foreign_keys.iter().any(|key| key.columns.iter().any(is_assigned)),
             children: changes_key && !table.referenced_by.is_empty(),
-            duplicates: table.checked_keys().flat_map(Index::reads).any(|it| is_assigned(&it)),
+            duplicates: table
+                .checked_keys()
+                .flat_map(Index::reads)
+                .any(|attnum| is_assigned(&attnum)),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Error, Map, Result};
-use phantom_catalog::statistics::Known;
+use phantom_catalog::statistics::TableEstimate;
 use phantom_catalog::{NO_COLOCATION, Table};
 use phantom_ir::bound::{Expr, ExprKind, IndexFormulas, Query, SubqueryKind, membership};
 use phantom_ir::program::{Compiler, Failures};
@@ -58,7 +58,7 @@ pub struct FragmentInput {
     /// The clock, which only EXPLAIN ANALYZE uses.
     pub clock: Option<Arc<dyn Clock>>,
     /// The size estimate of each table; may be empty.
-    pub known: Vec<Option<Known>>,
+    pub known: Vec<Option<TableEstimate>>,
 }
 
 /// The result of one step.
@@ -85,9 +85,9 @@ pub struct Finished {
     /// Whether the result relies on the absence of referencing rows. It is valid only if no such
     /// row is written between that check and the acquisition of its locks.
     pub looked_for_children: bool,
-    /// Values of sequences that it was given and did not draw.
+    /// Values of sequences that the fragment was given and did not use.
     pub unused: Vec<SequenceValues>,
-    /// Its side effects, such as drawn sequence values.
+    /// Its side effects, such as the allocation of sequence values.
     pub side_effects: SideEffects,
     /// The rows of an incremental statement that still need `Fragment::enforcing_keys`. All its writes are then in
     /// the transaction.
@@ -128,12 +128,12 @@ pub struct Fragment {
     /// A batch that is returned in parts, and the number of rows already returned.
     pending: Option<(Batch, usize)>,
     /// The reservation for the pending batch, which outlives a step.
-    sending: Reservation,
+    pending_reservation: Reservation,
     locked: LockedRows,
     session: Option<SessionLink>,
     earlier: EarlierWrites,
     /// The reservation for the three fields above.
-    locking: Reservation,
+    state_reservation: Reservation,
     /// The outcome, during the last pause.
     finished: Option<Box<Finished>>,
     returned: u64,
@@ -215,7 +215,11 @@ impl IdleFragment {
                 (Root::Write(writer), Some(kept))
             }
         };
-        Ok(Fragment { visible, kept_write, ..Fragment::of(root, eval, memory, locked, earlier) })
+        Ok(Fragment {
+            visible,
+            kept_write,
+            ..Fragment::with_root(root, eval, memory, locked, earlier)
+        })
     }
 }
 
@@ -257,7 +261,10 @@ impl Fragment {
         let FragmentInput { mut query, mut tables, parameters, mut eval, .. } = input;
         let FragmentInput { hidden_keys, memory, defers, clock, known, .. } = input;
         let is_bound = tables.len() == query.relations.len()
-            && tables.iter().zip(&query.relations).all(|(table, of)| table.oid == of.table);
+            && tables
+                .iter()
+                .zip(&query.relations)
+                .all(|(table, relation)| table.oid == relation.table);
         if !is_bound {
             return Err(Error::internal("tables do not match the query's relations"));
         }
@@ -276,7 +283,7 @@ impl Fragment {
         let inputs = Inputs {
             defers,
             counts: analyzed.as_ref().map(|analyzed| analyzed.counts.clone()),
-            known,
+            statistics: known,
             chunk: if let Subject::Chunk(chunk) = subject { Some(Arc::clone(chunk)) } else { None },
             kept: if let Subject::Kept(kept) = subject { Some(kept.clone()) } else { None },
             ..inputs_of(&query, tables, parameters, memory)
@@ -298,7 +305,7 @@ impl Fragment {
         if let Some(analyzed) = &mut analyzed {
             analyzed.mark_planned();
         }
-        // The constants of its programs live as long as it does.
+        // The constants of the fragment's programs live as long as the fragment.
         memory.resize(&mut Reservation::new("Constants"), eval.meter.held())?;
         let kept_write = builder.keeps_writer().then(|| {
             Box::new(KeptWrite { query, tables: inputs.tables, formulas: inputs.formulas })
@@ -310,11 +317,11 @@ impl Fragment {
             session: inputs.session,
             analyzed,
             has_constants: eval.meter.held() > 0,
-            ..Self::of(root, eval, memory, inputs.locked, inputs.earlier)
+            ..Self::with_root(root, eval, memory, inputs.locked, inputs.earlier)
         })
     }
 
-    fn of(
+    fn with_root(
         root: Root,
         eval: EvalContext,
         memory: Memory,
@@ -328,11 +335,11 @@ impl Fragment {
             memory,
             visible: None,
             pending: None,
-            sending: Reservation::new("The result"),
+            pending_reservation: Reservation::new("The result"),
             locked,
             session: None,
             earlier,
-            locking: Reservation::new("LockRows"),
+            state_reservation: Reservation::new("LockRows"),
             finished: None,
             returned: 0,
             rows_read: 0,
@@ -369,7 +376,7 @@ impl Fragment {
         let storage = if self.system.is_empty() {
             storage
         } else {
-            before = self.system.before(storage);
+            before = self.system.layered_over(storage);
             &before
         };
         let is_brief = budget == StepBudget::BRIEF;
@@ -388,18 +395,21 @@ impl Fragment {
         self.rows_read += cx.rows_read;
         // Expression values do not outlive a step. Anything that does has a reservation.
         self.eval.meter.begin(0);
-        let noted = self.locked.size_bytes()
+        let state_bytes = self.locked.size_bytes()
             + self.earlier.size_bytes()
-            + self.session.as_ref().map_or(0, |it| it.queue.size_bytes());
-        self.memory.resize(&mut self.locking, noted).inspect_err(|_| self.has_ended = true)?;
+            + self.session.as_ref().map_or(0, |session| session.queue.size_bytes());
+        self.memory
+            .resize(&mut self.state_reservation, state_bytes)
+            .inspect_err(|_| self.has_ended = true)?;
 
         // Return the rows, or the statement's effects once it has ended.
         match progress.inspect_err(|_| self.has_ended = true)? {
             Progress::Yield => Ok(self.next_pause().map_or(Step::Yield, Step::Paused)),
             Progress::Batch(batch) => {
                 self.returned += batch.rows() as u64;
-                let is_plan = self.analyzed.as_ref().is_some_and(|it| it.has_returned_plan);
-                let batch = if is_plan { batch } else { self.shown(batch) };
+                let is_plan =
+                    self.analyzed.as_ref().is_some_and(|analyzed| analyzed.has_returned_plan);
+                let batch = if is_plan { batch } else { self.without_hidden_columns(batch) };
                 self.pending = Some((batch, 0));
                 let part = self.next_part();
                 self.reserve_pending().inspect_err(|_| self.has_ended = true)?;
@@ -426,8 +436,8 @@ impl Fragment {
             writes,
             looked_for_children: self.locked.looked_for_children(),
             locks: self.locked.take(),
-            unused: self.eval.draws.unused(),
-            side_effects: self.eval.draws.side_effects(),
+            unused: self.eval.volatile_state.unused(),
+            side_effects: self.eval.volatile_state.side_effects(),
             unchecked: self.earlier.take_changes(),
         };
         if finished.unchecked.is_empty() {
@@ -452,14 +462,15 @@ impl Fragment {
 
     /// Whether it can be stepped with `StepBudget::BRIEF`.
     pub fn allows_brief_steps(&self) -> bool {
-        self.session.as_ref().is_some_and(|it| it.allows_brief_steps)
+        self.session.as_ref().is_some_and(|session| session.allows_brief_steps)
     }
 
     /// Ends a pause. The calls may have changed the session's `format`, which aggregates and constraints then follow.
     pub fn resume(&mut self, results: CallResults, format: &Arc<SessionFormat>) {
         if !Arc::ptr_eq(&self.eval.format, format) {
-            let own = Arc::make_mut(&mut self.eval.format);
-            *own = SessionFormat { names: own.names.clone(), ..SessionFormat::clone(format) };
+            let current = Arc::make_mut(&mut self.eval.format);
+            *current =
+                SessionFormat { names: current.names.clone(), ..SessionFormat::clone(format) };
         }
         self.session.as_ref().expect("only a query with calls pauses").queue.answer(results);
     }
@@ -487,9 +498,9 @@ impl Fragment {
         }
     }
 
-    /// The values that it has drawn from sequences so far.
+    /// The values that the fragment has allocated from sequences so far.
     pub fn drawn(&self) -> SideEffects {
-        self.eval.draws.side_effects().only_drawn()
+        self.eval.volatile_state.side_effects().only_allocated()
     }
 
     /// Takes the writes that can no longer change. The rest are returned at the end.
@@ -518,11 +529,11 @@ impl Fragment {
 
     fn reserve_pending(&mut self) -> Result<()> {
         let bytes = self.pending.as_ref().map_or(0, |(batch, _)| batch.size_bytes());
-        self.memory.resize(&mut self.sending, bytes)
+        self.memory.resize(&mut self.pending_reservation, bytes)
     }
 
     /// The batch without hidden columns.
-    fn shown(&self, batch: Batch) -> Batch {
+    fn without_hidden_columns(&self, batch: Batch) -> Batch {
         let Some(visible) = &self.visible else { return batch };
         let rows = batch.rows();
         let is_shown = |(at, column)| visible.contains(&at).then_some(column);
@@ -539,7 +550,8 @@ impl Fragment {
         }
         let (mut end, mut bytes) = (start, 0);
         while end < rows && end - start < BATCH_ROWS {
-            bytes += batch.columns().iter().map(|of| value_bytes(of.value(end))).sum::<usize>();
+            bytes +=
+                batch.columns().iter().map(|values| value_bytes(values.value(end))).sum::<usize>();
             if bytes > RESULT_BYTES && end > start {
                 break;
             }
@@ -577,14 +589,14 @@ fn inputs_of(
         formulas: query.indexes.as_slice().into(),
         parameters,
         memory,
-        common: Map::new(),
+        ctes: Map::new(),
         failures: Failures::default(),
         locked: LockedRows::default(),
         defers: false,
         counts: None,
-        known: Arc::default(),
+        statistics: Arc::default(),
         first_outer: None,
-        upcoming: None,
+        outer_batch: None,
         transient: Arc::default(),
         invariants: std::sync::Weak::new(),
         has_effects_in_with: query.has_effects_in_with(),
@@ -603,7 +615,7 @@ fn inputs_of(
 
 /// See `SessionLink::may_stop_early`.
 fn may_stop_early(query: &Query) -> bool {
-    let mut is_partly_read = |expr: &Expr| matches!(&expr.kind, ExprKind::Subquery(it) if it.kind != SubqueryKind::Scalar && membership(it).is_none() && it.nested.query.has_call());
+    let mut is_partly_read = |expr: &Expr| matches!(&expr.kind, ExprKind::Subquery(subquery) if subquery.kind != SubqueryKind::Scalar && membership(subquery).is_none() && subquery.nested.query.has_call());
     let mut found = query.limit.is_some();
     query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_partly_read));
     query.for_each_query(&mut |inside| found = found || may_stop_early(inside));

@@ -24,7 +24,7 @@ pub fn key_of(table: &Table, row: &[Datum]) -> Result<Vec<u8>> {
 /// `54000` for a key over 8 KiB.
 pub(crate) fn updated_key(table: &Table, key: &[u8], new: &[Datum]) -> Result<Vec<u8>> {
     if table.primary_key.is_empty() {
-        Ok(table.updated_hidden_key(key, new))
+        Ok(table.updated_row_id_key(key, new))
     } else {
         key_of(table, new)
     }

@@ -41,7 +41,7 @@ mod system_rows;
 #[cfg(test)]
 mod testing;
 
-pub use backfill::{CatchUp, Copied, ExpectedEntries, Fill, RowCopy};
+pub use backfill::{CatchUp, CopyStep, ExpectedEntries, Fill, RowCopy};
 pub use errors::{concurrent_update, duplicate_key};
 pub use explain::PlainExplain;
 pub use foreign::ForeignKeyChecks;

@@ -53,11 +53,11 @@ impl Lowering<'_> {
             });
         });
 
-        for aggregate in query.grouping.iter_mut().flat_map(|it| &mut it.aggregates) {
+        for aggregate in query.grouping.iter_mut().flat_map(|grouping| &mut grouping.aggregates) {
             let operands = aggregate.arguments.iter_mut().chain(&mut aggregate.keys);
             self.guard_by_filter(operands, aggregate.filter.as_mut());
         }
-        for call in query.windows.iter_mut().flat_map(|it| &mut it.calls) {
+        for call in query.windows.iter_mut().flat_map(|window| &mut window.calls) {
             self.guard_by_filter(call.arguments.iter_mut(), call.filter.as_mut());
         }
         query.for_each_expr_mut(&mut |expr| self.expr(expr, false, &mut Map::new()));
@@ -70,19 +70,19 @@ impl Lowering<'_> {
         filter: Option<&mut Expr>,
     ) {
         let Some(filter) = filter else { return };
-        for operand in operands.filter(|it| it.has_call()) {
+        for operand in operands.filter(|operand| operand.has_call()) {
             self.evaluate_once(filter);
             *operand = operand.clone().only_if(filter.clone());
         }
     }
 
-    /// Lowers an expression. A guarded subquery has values for only some rows, so it gets a number of its own.
-    /// `reached` maps the numbers of those that were certainly evaluated before, such as the subject of a CASE.
+    /// Lowers an expression. A guarded subquery has values for only some rows, so it gets a number of its
+    /// own. `reached` maps the old numbers to the new ones for the subqueries that were certainly evaluated
+    /// before, such as the subject of a CASE.
     fn expr(&mut self, expr: &mut Expr, is_guarded: bool, reached: &mut Map<u16, u16>) {
         let branching = expr.branching();
-        let may_call = |operand: &&Expr| {
-            operand.has_call() || self.has_effects_in_with && operand.reads_common()
-        };
+        let may_call =
+            |operand: &&Expr| operand.has_call() || self.has_effects_in_with && operand.reads_cte();
         let last_call = expr.operands().iter().rposition(may_call);
         let before = reached.clone();
         let mut position = 0;
@@ -91,9 +91,9 @@ impl Lowering<'_> {
                 self.expr(operand, is_guarded, reached);
             } else {
                 // A planner may reorder the operands of AND.
-                let known =
+                let evaluated =
                     if matches!(branching, Branching::Case(_)) { &*reached } else { &before };
-                self.expr(operand, true, &mut known.clone());
+                self.expr(operand, true, &mut evaluated.clone());
             }
             if branching.is_condition(position) && Some(position) < last_call {
                 self.evaluate_once(operand);
@@ -106,10 +106,10 @@ impl Lowering<'_> {
                 expr.kind = self.call(*number, std::mem::take(arguments));
             }
             ExprKind::Subquery(subquery) if subquery.nested.query.has_call() => {
-                let own = subquery.number;
-                subquery.number = *reached
-                    .entry(own)
-                    .or_insert_with(|| if is_guarded { self.next_number() } else { own });
+                let original_number = subquery.number;
+                subquery.number = *reached.entry(original_number).or_insert_with(|| {
+                    if is_guarded { self.next_number() } else { original_number }
+                });
             }
             _ => {}
         }

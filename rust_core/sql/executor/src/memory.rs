@@ -1,5 +1,5 @@
-//! A fragment's memory account. Operators reserve memory before they buffer rows. Reservations are
-//! drawn from the node's account in increments, and released with the fragment.
+//! A fragment's memory account. Operators reserve memory before they buffer rows. Reservations are taken from
+//! the node's account in increments, and released with the fragment.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
@@ -14,7 +14,7 @@ const SPILLED_BYTES_MIN: usize = 1 << 20;
 #[derive(Debug)]
 pub(crate) struct Memory {
     used: usize,
-    of: QueryMemory,
+    query: QueryMemory,
     share: Share,
     spilled: u64,
 }
@@ -23,28 +23,28 @@ pub(crate) struct Memory {
 #[derive(Debug)]
 pub(crate) struct Reservation {
     operator: &'static str,
-    held: usize,
+    bytes: usize,
 }
 
 impl Memory {
     /// The limit and the account of the whole query.
     pub fn of_query(&self) -> &QueryMemory {
-        &self.of
+        &self.query
     }
 
     /// An empty account with a query's limit.
     pub fn new(memory: &QueryMemory) -> Self {
-        Self { used: 0, of: memory.clone(), share: memory.share(), spilled: 0 }
+        Self { used: 0, query: memory.clone(), share: memory.share(), spilled: 0 }
     }
 
     /// See `QueryMemory::demand_bytes`.
     pub fn demand_bytes(&self) -> usize {
-        self.of.demand_bytes()
+        self.query.demand_bytes()
     }
 
     /// Bytes that the values of expressions may take.
     pub fn free(&self) -> usize {
-        if self.of.account.is_some() { self.of.bytes } else { self.of.bytes - self.used }
+        if self.query.account.is_some() { self.query.bytes } else { self.query.bytes - self.used }
     }
 
     /// Grows or shrinks a reservation to `bytes`.
@@ -53,22 +53,22 @@ impl Memory {
     /// `53200` beyond the limit, or if the node's account is exhausted. The reservation is then
     /// unchanged.
     pub fn resize(&mut self, reservation: &mut Reservation, bytes: usize) -> Result<()> {
-        let others = self.used - reservation.held;
+        let others = self.used - reservation.bytes;
         let exceeded = if bytes > OPERATOR_BYTES_MAX {
             Some((OPERATOR_BYTES_MAX, "an operator"))
         } else {
-            let is_alone = self.of.account.is_none();
-            (is_alone && bytes > self.of.bytes - others).then_some((self.of.bytes, "a query"))
+            let is_alone = self.query.account.is_none();
+            (is_alone && bytes > self.query.bytes - others).then_some((self.query.bytes, "a query"))
         };
-        if let Some((limit, of)) = exceeded {
+        if let Some((limit, owner)) = exceeded {
             let operator = reservation.operator;
             return Err(Error::new(sqlstate::OUT_OF_MEMORY, "out of memory")
-                .with_detail(format!("{operator} needs more than the {limit} bytes of {of}."))
+                .with_detail(format!("{operator} needs more than the {limit} bytes of {owner}."))
                 .with_hint("Select fewer rows or columns."));
         }
         self.share.cover(others + bytes)?;
         self.used = others + bytes;
-        reservation.held = bytes;
+        reservation.bytes = bytes;
         Ok(())
     }
 
@@ -78,7 +78,7 @@ impl Memory {
     /// # Errors
     /// As `resize`, for a size that is not worth spilling or if there are no spill files.
     pub fn try_resize(&mut self, reservation: &mut Reservation, bytes: usize) -> Result<bool> {
-        if bytes > reservation.held && bytes > self.bytes_before_spilling(reservation) {
+        if bytes > reservation.bytes && bytes > self.bytes_before_spilling(reservation) {
             return Ok(false);
         }
         self.resize(reservation, bytes).map(|()| true)
@@ -86,7 +86,7 @@ impl Memory {
 
     /// The size to which a reservation can grow before its operator should spill.
     pub fn bytes_before_spilling(&self, reservation: &Reservation) -> usize {
-        self.spare_beside(reservation.held).max(reservation.held)
+        self.spare_beside(reservation.bytes).max(reservation.bytes)
     }
 
     /// The bytes that an operator which holds nothing could take without spilling.
@@ -96,12 +96,14 @@ impl Memory {
 
     /// Whether the node has temporary files.
     pub fn can_spill(&self) -> bool {
-        self.of.account.as_ref().is_some_and(|it| it.spill_files().is_some())
+        self.query.account.as_ref().is_some_and(|account| account.spill_files().is_some())
     }
 
-    fn spare_beside(&self, own: usize) -> usize {
-        let account = self.of.account.as_ref().filter(|it| it.spill_files().is_some());
-        let spare = |it: &Arc<Account>| it.spare(own).min(OPERATOR_BYTES_MAX / 4 * 3);
+    fn spare_beside(&self, reserved_bytes: usize) -> usize {
+        let account = self.query.account.as_ref().filter(|account| account.spill_files().is_some());
+        let spare = |node_account: &Arc<Account>| {
+            node_account.spare(reserved_bytes).min(OPERATOR_BYTES_MAX / 4 * 3)
+        };
         account.map_or(usize::MAX, spare).max(SPILLED_BYTES_MIN)
     }
 
@@ -110,8 +112,8 @@ impl Memory {
     /// # Errors
     /// Errors from the disk.
     pub fn spill_file(&self) -> Result<Arc<dyn SpillFile>> {
-        self.of.mark_spilled();
-        let files = self.of.account.as_deref().and_then(Account::spill_files);
+        self.query.mark_spilled();
+        let files = self.query.account.as_deref().and_then(Account::spill_files);
         Ok(files.expect("spilling requires temporary files").create()?.into())
     }
 
@@ -133,14 +135,14 @@ impl Memory {
 }
 
 impl Reservation {
-    /// Empties it, after its account has been dropped.
+    /// Empties the reservation, after its account has been dropped.
     pub fn forget(&mut self) {
-        self.held = 0;
+        self.bytes = 0;
     }
 
     /// An empty reservation. `operator` is the name for error messages.
     pub fn new(operator: &'static str) -> Self {
-        Self { operator, held: 0 }
+        Self { operator, bytes: 0 }
     }
 }
 

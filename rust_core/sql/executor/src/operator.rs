@@ -71,7 +71,8 @@ impl<'a> StepContext<'a> {
         else {
             return Ok(RowState::Unchanged(version));
         };
-        // All buffered rows have the same version, and a flush gives them another, so only their values tell.
+        // All buffered rows have the same version, and a flush gives them another, so only a comparison of
+        // the values shows a change.
         let is_same = |then: &StoredRow, now: &StoredRow| {
             then.bytes == now.bytes
                 && (then.version == now.version || self.storage.is_own(then.version))

@@ -18,13 +18,13 @@ pub(crate) struct ConnectedTables {
     /// For each partitioned table that was reached: the OID of a row's partition.
     routes: Map<u32, Expr>,
     /// The referenced keys, by the OIDs of the foreign key and of the table.
-    places: Map<(u32, u32), Arc<ParentKey>>,
+    parent_keys: Map<(u32, u32), Arc<ParentKey>>,
 }
 
 impl ConnectedTables {
     pub fn new(tables: &[Arc<Table>]) -> Self {
         let by_oid = tables.iter().map(|table| (table.oid, Arc::clone(table))).collect();
-        Self { by_oid, routes: Map::new(), places: Map::new() }
+        Self { by_oid, routes: Map::new(), parent_keys: Map::new() }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Table>> {
@@ -36,19 +36,20 @@ impl ConnectedTables {
         table.ok_or_else(|| Error::internal(format!("foreign key needs unbound table {oid}")))
     }
 
-    /// The referenced key in a foreign key's parent, or in a partition of that.
-    pub fn place(&mut self, key: &ForeignKey, table: &Arc<Table>) -> Result<Arc<ParentKey>> {
-        if let Some(place) = self.places.get(&(key.oid, table.oid)) {
-            return Ok(Arc::clone(place));
+    /// The referenced key in a foreign key's parent, or in a partition of that parent.
+    pub fn parent_key(&mut self, key: &ForeignKey, table: &Arc<Table>) -> Result<Arc<ParentKey>> {
+        if let Some(parent_key) = self.parent_keys.get(&(key.oid, table.oid)) {
+            return Ok(Arc::clone(parent_key));
         }
         let parent = self.get(key.parent)?;
-        let columns = key.parent_columns.iter().filter_map(|it| table.column_like(&parent, *it));
-        let own = ForeignKey { parent_columns: columns.collect(), ..key.clone() };
-        let place = ParentKey::of(&own, table)
+        let columns =
+            key.parent_columns.iter().filter_map(|attnum| table.column_like(&parent, *attnum));
+        let translated = ForeignKey { parent_columns: columns.collect(), ..key.clone() };
+        let parent_key = ParentKey::of(&translated, table)
             .map(Arc::new)
             .ok_or_else(|| Error::internal("referenced key is missing"))?;
-        self.places.insert((key.oid, table.oid), Arc::clone(&place));
-        Ok(place)
+        self.parent_keys.insert((key.oid, table.oid), Arc::clone(&parent_key));
+        Ok(parent_key)
     }
 
     /// The table that would hold a row's parent, and the referenced key there. If no partition would, that is a
@@ -66,9 +67,10 @@ impl ConnectedTables {
             let mut values = vec![Datum::Null; table.columns.len()];
             for (value, referenced) in key.values(row).into_iter().zip(&key.parent_columns) {
                 let column = parent.column(*referenced).expect("the referenced column exists");
-                let own =
-                    table.attnum(&column.name).and_then(|it| values.get_mut(usize::from(it) - 1));
-                *own.expect("a partition has its parent's columns") =
+                let slot = table
+                    .attnum(&column.name)
+                    .and_then(|attnum| values.get_mut(usize::from(attnum) - 1));
+                *slot.expect("a partition has its parent's columns") =
                     as_referenced(value, column.ty, eval)?.into_owned();
             }
             match Scope::new(&[], eval).value(self.route(&table), values.as_slice())? {
@@ -76,7 +78,7 @@ impl ConnectedTables {
                 _ => break,
             }
         }
-        self.place(key, &table).map(|place| (table, place))
+        self.parent_key(key, &table).map(|place| (table, place))
     }
 
     /// The error for a change of a row that `child` still references. Like PostgreSQL's, it names the table that
@@ -89,29 +91,38 @@ impl ConnectedTables {
         eval: &EvalContext,
     ) -> Result<Error> {
         let mut declared = child.declared_key(key);
-        while let Some(above) = child.partition.as_ref().and_then(|it| self.by_oid.get(&it.parent))
+        while let Some(above) =
+            child.partition.as_ref().and_then(|partition| self.by_oid.get(&partition.parent))
             && let Some(inherited) = above.foreign_key_like(child, declared)
         {
             (child, declared) = (above, inherited);
         }
-        let is_branch = |it: &&ForeignKey| {
-            it.oid == declared.oid && it.parent == key.parent && changed.moved.is_none()
+        let is_branch = |candidate: &&ForeignKey| {
+            candidate.oid == declared.oid
+                && candidate.parent == key.parent
+                && changed.moved.is_none()
         };
         let named = child.foreign_keys.iter().find(is_branch).unwrap_or(declared);
 
         let (table, parent) = (self.get(changed.table)?, self.get(named.parent)?);
         let value = |name| changed.old.as_ref()?.get(usize::from(table.attnum(name)?) - 1).cloned();
-        let row: Vec<Datum> =
-            parent.columns.iter().map(|it| value(&it.name).unwrap_or(Datum::Null)).collect();
+        let row: Vec<Datum> = parent
+            .columns
+            .iter()
+            .map(|column| value(&column.name).unwrap_or(Datum::Null))
+            .collect();
         Ok(still_referenced(&parent, &row, named, child, &eval.format))
     }
 
     fn route(&mut self, table: &Table) -> &Expr {
         self.routes.entry(table.oid).or_insert_with(|| {
-            let by = table.partitioning.as_ref().expect("the table is partitioned");
+            let partitioning = table.partitioning.as_ref().expect("the table is partitioned");
             let partitions: Vec<_> =
-                by.partitions.iter().filter_map(|oid| self.by_oid.get(oid)).collect();
-            let keys = by.keys.iter().filter_map(|it| Some(Expr::column(0, it.column()?, it.ty)));
+                partitioning.partitions.iter().filter_map(|oid| self.by_oid.get(oid)).collect();
+            let keys = partitioning
+                .keys
+                .iter()
+                .filter_map(|key| Some(Expr::column(0, key.column()?, key.ty)));
             PartitionMap::of_some(table, &partitions)
                 .expect("the table is partitioned")
                 .partition_of(keys.collect(), None)

@@ -41,10 +41,10 @@ pub struct Pause {
 
 /// The calls of one statement, shared by its operators.
 #[derive(Clone, Default)]
-pub(crate) struct CallQueue(Arc<JobMutex<State>>);
+pub(crate) struct CallQueue(Arc<JobMutex<QueueState>>);
 
 #[derive(Default)]
-struct State {
+struct QueueState {
     posted: VecDeque<(CallRequest, PendingCalls)>,
     /// The receiver of the results that the session is computing.
     served: Option<PendingCalls>,
@@ -125,7 +125,7 @@ impl CallQueue {
     }
 }
 
-impl State {
+impl QueueState {
     fn forget_results(&mut self) {
         self.memo.clear();
         self.memo_bytes = 0;

@@ -8,7 +8,7 @@ use phantom_catalog::{Column, ForeignKey, Table};
 use phantom_functions::catalog::default_format;
 use phantom_functions::{catalog, encode_key_column};
 use phantom_text::collator::Collator;
-use phantom_types::postgres::CastHow;
+use phantom_types::postgres::CastMethod;
 use phantom_types::{Datum, EvalContext, TypeId, format};
 
 /// The encoded key that some columns of a row reference; `None` with a NULL among them.
@@ -23,7 +23,7 @@ pub(crate) fn referenced_key(
 ) -> Result<Option<Vec<u8>>> {
     let mut key = Vec::new();
     for (at, (column, referenced)) in columns.enumerate() {
-        let Some(value) = row.get(usize::from(column) - 1).filter(|it| !it.is_null()) else {
+        let Some(value) = row.get(usize::from(column) - 1).filter(|datum| !datum.is_null()) else {
             return Ok(None);
         };
         encode_key_column(
@@ -76,8 +76,10 @@ pub(crate) fn as_referenced<'v>(
 /// Errors from that procedure.
 fn cast(value: &Datum, (from, to): (TypeId, TypeId), eval: &EvalContext) -> Result<Datum> {
     let procedure = catalog::cast(from, to).and_then(|cast| match cast.how {
-        CastHow::Function(oid) => catalog::procedure(oid).filter(|it| it.args.len() == 1),
-        CastHow::Binary => None,
+        CastMethod::Function(oid) => {
+            catalog::procedure(oid).filter(|procedure| procedure.args.len() == 1)
+        }
+        CastMethod::Binary => None,
     });
     match procedure {
         Some(procedure) => procedure.call_as(to, std::slice::from_ref(value), eval),
@@ -86,30 +88,41 @@ fn cast(value: &Datum, (from, to): (TypeId, TypeId), eval: &EvalContext) -> Resu
 }
 
 /// A child row with its parent's new key values.
-pub(crate) fn following(
+pub(crate) fn cascaded_row(
     old: &[Datum],
     (table, foreign_key): (&Table, &ForeignKey),
-    (its, parent): (&Table, &[Datum]),
+    (parent_table, parent): (&Table, &[Datum]),
     eval: &EvalContext,
 ) -> Result<Vec<Datum>> {
     let mut new = old.to_vec();
-    for (column, of) in foreign_key.columns.iter().zip(&foreign_key.parent_columns) {
-        let value =
-            parent.get(usize::from(*of) - 1).expect("the column is in the referenced table");
-        let its = its.column(*of).expect("the column is in the referenced table");
+    for (column, parent_attnum) in foreign_key.columns.iter().zip(&foreign_key.parent_columns) {
+        let value = parent
+            .get(usize::from(*parent_attnum) - 1)
+            .expect("the column is in the referenced table");
+        let parent_column =
+            parent_table.column(*parent_attnum).expect("the column is in the referenced table");
         let at = usize::from(*column) - 1;
         let column = table.column(*column).expect("the column is in the referencing table");
-        *new.get_mut(at).expect("a row has all columns") = assigned(column, (value, its), eval)?;
+        *new.get_mut(at).expect("a row has all columns") =
+            assigned(column, (value, parent_column), eval)?;
     }
     Ok(new)
 }
 
 /// Converts a parent's value to the type of the child's column.
-fn assigned(column: &Column, (value, of): (&Datum, &Column), eval: &EvalContext) -> Result<Datum> {
-    if value.is_null() || (column.ty, column.typmod) == (of.ty, of.typmod) {
+fn assigned(
+    column: &Column,
+    (value, parent_column): (&Datum, &Column),
+    eval: &EvalContext,
+) -> Result<Datum> {
+    if value.is_null() || (column.ty, column.typmod) == (parent_column.ty, parent_column.typmod) {
         return Ok(value.clone());
     }
     let mut text = String::new();
-    format::write_text(&cast(value, (of.ty, column.ty), eval)?, &default_format(), &mut text);
+    format::write_text(
+        &cast(value, (parent_column.ty, column.ty), eval)?,
+        &default_format(),
+        &mut text,
+    );
     format::read_text(column.ty, column.typmod, &text, eval)
 }

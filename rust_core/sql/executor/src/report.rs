@@ -96,7 +96,8 @@ impl Placement {
 
     /// Its lines in the text format.
     pub(crate) fn lines(&self, has_times: bool) -> Vec<String> {
-        let mut lines: Vec<_> = self.texts().map(|(name, it)| format!("  {name}: {it}")).collect();
+        let mut lines: Vec<_> =
+            self.texts().map(|(name, text)| format!("  {name}: {text}")).collect();
         lines.push(format!("  Task Count: {}", self.task_count));
         for NodeReport { node, task_count, actual } in &self.nodes {
             let actual = actual.map(|NodeMeasurements { workers, rows, start_ns, end_ns }| {

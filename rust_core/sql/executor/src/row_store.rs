@@ -139,8 +139,11 @@ pub(crate) fn first_of_runs(
     batch: &Batch,
 ) -> impl Iterator<Item = bool> {
     (0..batch.rows()).map(move |row| {
-        let before =
-            if row == 0 { previous.map(|it| (it, 0)) } else { Some((batch.columns(), row - 1)) };
+        let before = if row == 0 {
+            previous.map(|columns| (columns, 0))
+        } else {
+            Some((batch.columns(), row - 1))
+        };
         before.is_none_or(|before| compare_across(keys, before, (batch.columns(), row)).is_ne())
     })
 }

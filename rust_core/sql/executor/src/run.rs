@@ -8,7 +8,7 @@ use phantom_catalog::Table;
 pub struct SortedRun {
     /// The table, or the relation of an index.
     pub relation: Arc<Table>,
-    /// The set.
+    /// The set (the shard) that holds the rows.
     pub set: u32,
     /// The number of rows.
     pub rows: u64,

@@ -6,7 +6,7 @@
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicU32, Mutex, Ordering, RwLock};
 use phantom_base::{Result, sqlstate};
-use phantom_catalog::statistics::Known;
+use phantom_catalog::statistics::TableEstimate;
 use phantom_catalog::{NO_COLOCATION, Table};
 use phantom_functions::aggregates::{AGGREGATES, Function};
 use phantom_ir::bound::{Aggregate, Command, Expr, ExprKind, Query};
@@ -27,7 +27,7 @@ const STEPS_MAX: usize = 12;
 const STEP: StepBudget = StepBudget { rows: 1_024 };
 const MEMORY_BYTES: usize = 2 << 20;
 const RESULT_BYTES_MAX: usize = 128 << 10;
-/// A kept plan may read twice as many rows as plans for known values have, and so many more.
+/// A kept plan may read twice as many rows as plans for known values have read, plus this many.
 const SPARE_READS: u32 = 32;
 /// The limit on the idle fragments of a statement. Each thread that runs it at the same time needs one.
 const IDLE_MAX: usize = 4;
@@ -43,12 +43,12 @@ pub struct ShortRuns {
     /// The most rows that a short execution has read by a plan for its own values.
     rows_read: AtomicU32,
     /// The kept plan, with the version of the catalog whose statistics it rests on.
-    kept: RwLock<(u64, Arc<Reused>)>,
+    kept: RwLock<(u64, Arc<ReusableParts>)>,
 }
 
 /// The parts of executions that later ones reuse.
 #[derive(Default)]
-struct Reused {
+struct ReusableParts {
     plans: Arc<GenericPlans>,
     /// Each has the values of `ShortRuns::compiled_parameters` that it was built for.
     idle: Mutex<Vec<(Vec<Datum>, IdleFragment)>>,
@@ -105,7 +105,7 @@ impl ShortRuns {
         let is_eligible = !matches!(query.command, Command::Enforce(_) | Command::Analyze(_))
             && query.analysis.is_none()
             && !query.pauses()
-            && tables.iter().all(|it| it.colocation != NO_COLOCATION)
+            && tables.iter().all(|table| table.colocation != NO_COLOCATION)
             && query.size() <= NODES_MAX
             && is_metered(query)
             && query.parameters.len() <= NODES_MAX
@@ -130,7 +130,7 @@ impl ShortRuns {
 
     /// Records an ordinary execution, which has read so many rows.
     pub fn note_execution(&self, rows_read: u64) {
-        let rows = u32::try_from(rows_read).ok().filter(|it| *it <= ROWS_MAX);
+        let rows = u32::try_from(rows_read).ok().filter(|count| *count <= ROWS_MAX);
         self.rows_read.fetch_max(rows.unwrap_or(0), Ordering::Relaxed);
         self.attempts.note(rows.is_some());
     }
@@ -146,15 +146,15 @@ impl ShortRuns {
         mut input: FragmentInput,
         storage: &dyn Storage,
         catalog_version: u64,
-        known: impl FnOnce() -> Vec<Option<Known>>,
+        known: impl FnOnce() -> Vec<Option<TableEstimate>>,
     ) -> Option<ShortResult> {
         input.memory = QueryMemory::alone(MEMORY_BYTES.min(input.memory.bytes));
         input.eval.meter = Meter::brief();
         let slot = self.kept_uses.is_enough().then(|| self.plan_slot(catalog_version));
-        let has_plan = || slot.as_ref().is_some_and(|it| it.plans.has_any());
+        let has_plan = || slot.as_ref().is_some_and(|reused| reused.plans.has_any());
         // An INSERT of values has no plan but its writer.
         let has_reused_plan =
-            has_plan() || slot.as_ref().is_some_and(|it| !it.idle.lock().is_empty());
+            has_plan() || slot.as_ref().is_some_and(|reused| !reused.idle.lock().is_empty());
         if !has_reused_plan || self.is_nested {
             input.known = known();
         }
@@ -166,19 +166,19 @@ impl ShortRuns {
         let result = contain("executor", run);
 
         // A read that storage has refused says nothing about the plan.
-        let has_plan_failed =
-            has_plan() && result.as_ref().is_err_and(|it| it.sqlstate == sqlstate::INTERNAL_ERROR);
+        let has_plan_failed = has_plan()
+            && result.as_ref().is_err_and(|error| error.sqlstate == sqlstate::INTERNAL_ERROR);
         self.kept_uses.note(!has_plan_failed);
         if has_plan_failed && !self.kept_uses.is_enough() {
             // The tables may have grown since it was made.
             self.kept.write().1 = Arc::default();
         }
-        result.ok()?.map(|it| ShortResult { has_reused_plan, ..it })
+        result.ok()?.map(|result| ShortResult { has_reused_plan, ..result })
     }
 
     fn run_kept(
         &self,
-        reused: &Reused,
+        reused: &ReusableParts,
         input: FragmentInput,
         storage: &dyn Storage,
     ) -> Result<Option<ShortResult>> {
@@ -188,7 +188,11 @@ impl ShortRuns {
             .as_ref()
             .and_then(|all| all.iter().map(|at| input.parameters.get(*at).cloned()).collect());
         let idle = constants.as_ref().and_then(|wanted| {
-            reused.idle.lock().pop().filter(|(own, idle)| own == wanted && idle.fits(&input.tables))
+            reused
+                .idle
+                .lock()
+                .pop()
+                .filter(|(built_for, idle)| built_for == wanted && idle.fits(&input.tables))
         });
         let mut fragment = if let Some((_, idle)) = idle {
             idle.start(input, reads_max)?
@@ -213,7 +217,7 @@ impl ShortRuns {
         Ok(result)
     }
 
-    fn plan_slot(&self, catalog_version: u64) -> Arc<Reused> {
+    fn plan_slot(&self, catalog_version: u64) -> Arc<ReusableParts> {
         let (version, slot) = self.kept.read().clone();
         if version == catalog_version {
             return slot;
@@ -254,13 +258,13 @@ fn run_whole(fragment: &mut Fragment, storage: &dyn Storage) -> Result<Option<Sh
 /// Whether the budgets cover all its work. They do not cover recursion, window frames, or the squares of long numbers.
 fn is_metered(query: &Query) -> bool {
     let takes_squares = |call: &Aggregate| {
-        AGGREGATES
-            .iter()
-            .any(|it| it.oid == call.procedure && matches!(it.function, Function::Spread(_)))
+        AGGREGATES.iter().any(|aggregate| {
+            aggregate.oid == call.procedure && matches!(aggregate.function, Function::Spread(_))
+        })
     };
     let mut is_all = query.windows.is_empty()
-        && query.with.iter().all(|it| it.recursion.is_none())
-        && !query.grouping.iter().flat_map(|it| &it.aggregates).any(takes_squares);
+        && query.with.iter().all(|cte| cte.recursion.is_none())
+        && !query.grouping.iter().flat_map(|grouping| &grouping.aggregates).any(takes_squares);
     query.for_each_query(&mut |inside| is_all = is_all && is_metered(inside));
     is_all
 }
@@ -276,17 +280,17 @@ fn compiled_parameters(query: &Query) -> Option<Vec<usize>> {
     }
     let above = Query { from: Vec::new(), filter: None, ..query.clone() };
     let mut parameters = Vec::new();
-    let mut is_transient = |it: &Expr| match it.kind {
+    let mut is_transient = |node: &Expr| match node.kind {
         ExprKind::Param(at) => {
             parameters.push(usize::from(at));
             // Equal values of other types may differ, as `1.0` and `1.00` do.
-            !it.ty.is_integer()
+            !node.ty.is_integer()
         }
-        ExprKind::Steps(_) => !it.is_immutable(),
-        ExprKind::CastByText(_) => !it.reads_columns(),
-        _ => !it.reads_columns() && !it.is_immutable(),
+        ExprKind::Steps(_) => !node.is_immutable(),
+        ExprKind::CastByText(_) => !node.reads_columns(),
+        _ => !node.reads_columns() && !node.is_immutable(),
     };
     let mut found = false;
-    above.for_each_expr(&mut |it| found |= it.any(&mut is_transient));
+    above.for_each_expr(&mut |expr| found |= expr.any(&mut is_transient));
     (!found).then_some(parameters)
 }

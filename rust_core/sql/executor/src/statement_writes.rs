@@ -35,14 +35,14 @@ impl ChangedRow {
         let values = self.old.iter().chain(&self.new).chain(&self.moved).flatten();
         size_of::<Self>()
             + self.key.len()
-            + values.map(|it| size_of::<Datum>() + it.heap_bytes()).sum::<usize>()
+            + values.map(|value| size_of::<Datum>() + value.heap_bytes()).sum::<usize>()
     }
 }
 
 /// The rows and entries that a statement has completed. The default value always stays empty.
 #[derive(Clone, Default)]
 pub(crate) struct EarlierWrites {
-    shared: Option<Arc<JobMutex<State>>>,
+    shared: Option<Arc<JobMutex<SharedWrites>>>,
     pub is_incremental: bool,
     /// Whether writers add each row as soon as it is complete, because they take turns or the statement is incremental.
     pub is_eager: bool,
@@ -50,7 +50,7 @@ pub(crate) struct EarlierWrites {
 }
 
 #[derive(Default)]
-struct State {
+struct SharedWrites {
     /// Writes by the OID of their table or index, and by key.
     writes: Map<u32, Map<Vec<u8>, RowWrite>>,
     write_bytes: usize,
@@ -114,13 +114,14 @@ impl EarlierWrites {
     pub fn add(&self, mut write: RowWrite) {
         let mut state = self.state().lock();
         state.write_bytes += write.size_bytes();
-        if write.row.is_some() && write.table.indexes.iter().any(|it| it.exclusion.is_some()) {
+        if write.row.is_some() && write.table.indexes.iter().any(|index| index.exclusion.is_some())
+        {
             state.change_bytes += size_of::<Vec<u8>>() + write.key.len();
             state.arrivals.entry(write.table.oid).or_default().push(write.key.clone());
         }
-        let of_table = state.writes.entry(write.table.oid).or_default();
-        write.seen = of_table.get(&write.key).map_or(write.seen, |first| first.seen);
-        if let Some(first) = of_table.insert(write.key.clone(), write)
+        let table_writes = state.writes.entry(write.table.oid).or_default();
+        write.seen = table_writes.get(&write.key).map_or(write.seen, |first| first.seen);
+        if let Some(first) = table_writes.insert(write.key.clone(), write)
             && !self.is_incremental
         {
             state.replaced.insert((first.table.oid, first.key.into()));
@@ -156,14 +157,16 @@ impl EarlierWrites {
         }
     }
 
-    /// Takes those rows.
+    /// Takes the rows that `note_departure` has recorded.
     pub fn take_departed(&self) -> Map<TableKey, Vec<Datum>> {
         std::mem::take(&mut self.state().lock().departed)
     }
 
     /// Removes and returns all writes.
     pub fn take(&self) -> Vec<RowWrite> {
-        let Some(mut state) = self.shared.as_ref().map(|it| it.lock()) else { return Vec::new() };
+        let Some(mut state) = self.shared.as_ref().map(|shared| shared.lock()) else {
+            return Vec::new();
+        };
         state.write_bytes = 0;
         std::mem::take(&mut state.writes).into_values().flat_map(Map::into_values).collect()
     }
@@ -175,21 +178,23 @@ impl EarlierWrites {
 
     /// Takes the rows whose foreign keys are still to be enforced.
     pub fn take_changes(&self) -> Vec<ChangedRow> {
-        self.shared.as_ref().map_or_default(|it| std::mem::take(&mut it.lock().changes))
+        self.shared.as_ref().map_or_default(|shared| std::mem::take(&mut shared.lock().changes))
     }
 
     /// The size of the writes that `take` would return.
     pub fn write_bytes(&self) -> usize {
-        self.shared.as_ref().map_or(0, |it| it.lock().write_bytes)
+        self.shared.as_ref().map_or(0, |shared| shared.lock().write_bytes)
     }
 
     /// Its memory use in bytes.
     pub fn size_bytes(&self) -> usize {
-        let state = self.shared.as_ref().map(|it| it.lock());
-        state.map_or(0, |it| it.write_bytes + it.changed_keys.size_bytes() + it.change_bytes)
+        let state = self.shared.as_ref().map(|shared| shared.lock());
+        state.map_or(0, |writes| {
+            writes.write_bytes + writes.changed_keys.size_bytes() + writes.change_bytes
+        })
     }
 
-    fn state(&self) -> &JobMutex<State> {
+    fn state(&self) -> &JobMutex<SharedWrites> {
         self.shared.as_ref().expect("the set is shared")
     }
 }

@@ -42,8 +42,8 @@ pub trait Storage: Send + Sync {
     /// The row of a key, if it can be read without waiting for a disk.
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch>;
 
-    /// For DO NOTHING: whether another transaction may have been deleting a key when the statement began. The empty
-    /// key stands for the unlisted ones of a large transaction.
+    /// For DO NOTHING: whether another transaction may have been deleting a key when the statement began. A
+    /// lock on the empty key stands for all keys of a large transaction that are not listed singly.
     fn may_be_removed(&self, table: &Table, key: &[u8]) -> bool {
         [key, &[]].iter().any(|key| self.is_taken(table, key, LockStrength::KeyShare))
     }
@@ -280,7 +280,7 @@ pub struct VectorSearch<'a> {
 /// The result of a `VectorSearch`.
 #[derive(Debug, Default)]
 pub struct Neighbours {
-    /// The keys of the nearest rows, by an ascending measure of their distance. None is in `changed`.
+    /// The keys of the nearest rows, by an ascending measure of their distance. No such key is in `changed`.
     pub ranked: Vec<(f32, Vec<u8>)>,
     /// The keys whose rows may differ between the index and the snapshot.
     pub changed: Vec<Vec<u8>>,

@@ -14,6 +14,6 @@ pub fn eval() -> EvalContext {
         database: "postgres".into(),
         server_version: "x".into(),
         meter: phantom_memory::Meter::default(),
-        draws: phantom_types::VolatileState::default(),
+        volatile_state: phantom_types::VolatileState::default(),
     }
 }

@@ -74,7 +74,7 @@ impl OperandType {
         match self.ty {
             TypeId::TEXT => ty.is_text(),
             TypeId::OID => matches!(ty, TypeId::OID | TypeId::ANYENUM) || ty.is_registered(),
-            own => own == ty,
+            declared => declared == ty,
         }
     }
 }
@@ -111,8 +111,8 @@ impl Kernel {
         let Some((result, arguments)) = self.types.split_last() else { return true };
         result.holds(signature.ret)
             && arguments.len() == signature.args.len()
-            && arguments.iter().zip(signature.args).all(|(own, ty)| own.holds(*ty))
-            && (signature.strict || arguments.iter().all(|own| own.is_nullable))
+            && arguments.iter().zip(signature.args).all(|(declared, ty)| declared.holds(*ty))
+            && (signature.strict || arguments.iter().all(|declared| declared.is_nullable))
     }
 
     /// Marks a kernel whose time does not depend on the size of its arguments.
@@ -162,7 +162,7 @@ impl Kernel {
         // Without a vectorized form, call the function per row. Unselected rows yield NULL.
         let mut out = Column::with_capacity(returns, selection.of());
         let mut row_arguments = vec![Datum::Null; arguments.len()];
-        let mut grown = 0;
+        let mut uncharged_bytes = 0;
         for row in selection.iter() {
             while out.len() < row {
                 out.push_null();
@@ -171,14 +171,14 @@ impl Kernel {
                 *slot = argument.datum(row);
             }
             let value = self.call((strict, returns), &row_arguments, cx)?;
-            grown += value.heap_bytes();
-            if grown >= GROWN_BYTES {
-                cx.meter.grow(std::mem::take(&mut grown))?;
+            uncharged_bytes += value.heap_bytes();
+            if uncharged_bytes >= GROWN_BYTES {
+                cx.meter.grow(std::mem::take(&mut uncharged_bytes))?;
             }
             out.push(&value);
         }
 
-        cx.meter.grow(grown)?;
+        cx.meter.grow(uncharged_bytes)?;
         while out.len() < selection.of() {
             out.push_null();
         }

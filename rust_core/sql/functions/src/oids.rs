@@ -68,7 +68,7 @@ pub const POPULATE_ROWS: u32 = 9681;
 pub const JSON_TABLE: u32 = 9376;
 /// A row's `ctid`.
 pub const TID_OF_KEY: u32 = 9386;
-/// Returns a `tid` or an array of them, unless one is a place in a page.
+/// Returns a `tid` or an array of them, and fails if one names a block and an offset in a page.
 pub const CHECKED_TID: u32 = 9790;
 /// An option of a role's membership.
 pub const MEMBERSHIP_OPTION: u32 = 9377;

@@ -7,7 +7,7 @@ use phantom_types::codec::row::RowLayout;
 use phantom_types::{Batch, Datum, TypeId};
 
 use crate::builtins::definition::{Function, set_function};
-use crate::builtins::sets::{RowsFn, Whole};
+use crate::builtins::sets::{MaterializedRows, RowsFn};
 use crate::oids;
 
 /// The layout of packed rows. No table has a column of `void`, whose value is an empty text.
@@ -43,7 +43,7 @@ pub(crate) const UNPACK: RowsFn = |types, arguments, _| {
         rows.push_row(&layout.open(row)?.values(layout.defaults())?);
         rest = after;
     }
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 #[rustfmt::skip] // A line a function.

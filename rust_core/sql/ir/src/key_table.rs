@@ -26,6 +26,11 @@ impl KeyTable {
         self.ends.len()
     }
 
+    /// Whether the table has no key.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
     /// The number of a key, and whether it is new.
     pub fn insert(&mut self, key: &[u8]) -> (u32, bool) {
         if (self.len() + 1) * 2 > self.slots.len() {

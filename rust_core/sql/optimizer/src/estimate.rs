@@ -15,7 +15,7 @@
 use phantom_base::Map;
 use phantom_base::sync::Arc;
 use phantom_catalog::equality::is_equality;
-use phantom_catalog::statistics::Known;
+use phantom_catalog::statistics::TableEstimate;
 use phantom_catalog::{ColumnStatistics, Table};
 use phantom_ir::bound::{Expr, ExprKind, IndexFormulas, JoinKind, Query, Test};
 use phantom_ir::program::{Compiler, Shape, Source, narrow};
@@ -24,9 +24,9 @@ use phantom_types::{Column, Datum};
 use crate::implied::{Comparison, Premises, Span};
 
 /// The assumed selectivity of a condition about which nothing is known.
-pub(crate) const UNKNOWN_PART: f64 = 1.0 / 3.0;
+pub(crate) const UNKNOWN_SELECTIVITY: f64 = 1.0 / 3.0;
 /// The assumed selectivity of an equality without statistics.
-const UNKNOWN_EQUAL_PART: f64 = 0.005;
+const UNKNOWN_EQUAL_SELECTIVITY: f64 = 0.005;
 /// The assumed number of rows in a group.
 pub(crate) const UNKNOWN_GROUP_ROWS: f64 = 10.0;
 
@@ -51,6 +51,7 @@ impl Estimate {
     }
 
     /// Applies a selectivity that no statistics support.
+    #[must_use]
     pub fn times_guess(self, part: f64) -> Self {
         Self { rows: self.rows * part, is_guess: true }
     }
@@ -62,7 +63,7 @@ pub struct Estimator<'a> {
     /// The tables of the statement.
     pub tables: &'a [Arc<Table>],
     /// The size estimate of each table; may be empty.
-    pub known: &'a [Option<Known>],
+    pub known: &'a [Option<TableEstimate>],
     /// Evaluates constant expressions.
     pub compiler: Compiler<'a>,
     /// The expressions and predicates of the tables' indexes.
@@ -72,7 +73,7 @@ pub struct Estimator<'a> {
     pub has_values: bool,
     /// Whether those values are only samples, for EXPLAIN.
     pub are_samples: bool,
-    /// The columns that conditions equate with one value.
+    /// The columns that conditions equate with one value, as (relation, column number).
     pub fixed: &'a [(u16, u16)],
     /// See `Query::has_effects_in_with`.
     pub has_effects_in_with: bool,
@@ -86,22 +87,23 @@ struct BoundSelectivities {
 }
 
 impl Estimator<'_> {
-    fn of(&self, relation: u16) -> Option<(&Table, &Known)> {
+    fn table_and_size(&self, relation: u16) -> Option<(&Table, &TableEstimate)> {
         let at = usize::from(relation);
         Some((self.tables.get(at)?, self.known.get(at)?.as_ref()?))
     }
 
     /// Whether an index of a relation awaits its rebuild after an upgrade.
     pub fn is_outdated(&self, relation: u16, index_oid: u32) -> bool {
-        self.of(relation).is_some_and(|(_, known)| known.outdated_indexes.contains(&index_oid))
+        self.table_and_size(relation)
+            .is_some_and(|(_, known)| known.outdated_indexes.contains(&index_oid))
     }
 
     /// The statistics of a column reference, and the row count of its table.
     fn column(&self, expr: &Expr) -> Option<(&ColumnStatistics, f64)> {
         match &expr.kind {
             ExprKind::Column { relation, attnum } => {
-                let (table, known) = self.of(*relation)?;
-                Some((known.of.column(table, *attnum)?, known.rows))
+                let (table, known) = self.table_and_size(*relation)?;
+                Some((known.statistics.column(table, *attnum)?, known.rows))
             }
             ExprKind::Relabel(of) => self.column(of),
             _ => None,
@@ -117,13 +119,13 @@ impl Estimator<'_> {
 
     /// The statistics of a table's column.
     pub fn statistics(&self, relation: u16, attnum: u16) -> Option<&ColumnStatistics> {
-        let (table, known) = self.of(relation)?;
-        known.of.column(table, attnum)
+        let (table, known) = self.table_and_size(relation)?;
+        known.statistics.column(table, attnum)
     }
 
     /// Whether ANALYZE has seen rows of a table.
     pub fn has_statistics(&self, relation: u16) -> bool {
-        self.of(relation).is_some_and(|(_, known)| !known.of.columns.is_empty())
+        self.table_and_size(relation).is_some_and(|(_, known)| !known.statistics.columns.is_empty())
     }
 
     /// The keys of a join that still select pairs. Those with a fixed value on both sides do not.
@@ -134,19 +136,21 @@ impl Estimator<'_> {
 
     /// The rows of a table.
     pub fn table_rows(&self, relation: u16) -> Option<f64> {
-        self.of(relation).map(|(_, known)| known.rows)
+        self.table_and_size(relation).map(|(_, known)| known.rows)
     }
 
     /// The number of distinct combinations in columns of a table.
     fn distinct(&self, relation: u16, columns: &[u16]) -> Option<f64> {
-        let (table, known) = self.of(relation)?;
+        let (table, known) = self.table_and_size(relation)?;
         let has_key = !table.primary_key.is_empty()
             && table.primary_key.iter().all(|attnum| columns.contains(attnum));
-        let mut unique = table.indexes.iter().filter(|index| index.keeps_columns());
-        if has_key || unique.any(|index| index.columns().all(|it| columns.contains(&it))) {
+        let mut unique = table.indexes.iter().filter(|index| index.is_referenceable());
+        if has_key || unique.any(|index| index.columns().all(|attnum| columns.contains(&attnum))) {
             return Some(known.rows.max(1.0));
         }
-        let each = columns.iter().map(|it| known.of.column(table, *it)?.distinct_in(known.rows));
+        let each = columns
+            .iter()
+            .map(|attnum| known.statistics.column(table, *attnum)?.distinct_in(known.rows));
         Some(each.product::<Option<f64>>()?.min(known.rows).max(1.0))
     }
 
@@ -157,94 +161,105 @@ impl Estimator<'_> {
 
     /// Estimates the rows of a table that satisfy all conditions.
     pub fn scan(&self, relation: u16, conditions: &[&Expr]) -> Option<Estimate> {
-        let (_, known) = self.of(relation)?;
-        let mut estimate = Estimate { rows: known.rows, is_guess: known.of.rows.is_none() };
+        let (_, known) = self.table_and_size(relation)?;
+        let mut estimate = Estimate { rows: known.rows, is_guess: known.statistics.rows.is_none() };
         let mut by_columns: Map<Vec<Source>, Vec<&Expr>> = Map::new();
         for condition in conditions {
             let read = Source::of_all([*condition]).into_iter().collect();
             by_columns.entry(read).or_default().push(condition);
         }
         for (read, conditions) in by_columns {
-            estimate = if let Some(part) = self.part_of_all(&conditions) {
-                estimate.times(part)
+            estimate = if let Some(selectivity) = self.combined_selectivity(&conditions) {
+                estimate.times(selectivity)
             } else if let [Source::Column(_, attnum)] = read.as_slice()
-                && let Some(part) = self.sampled((relation, *attnum), &conditions)
+                && let Some(selectivity) = self.sampled((relation, *attnum), &conditions)
             {
-                estimate.times_guess(part)
+                estimate.times_guess(selectivity)
             } else {
-                estimate.times_guess(conditions.iter().map(|it| self.guess(it)).product())
+                estimate
+                    .times_guess(conditions.iter().map(|condition| self.guess(condition)).product())
             };
         }
         Some(estimate)
     }
 
     /// The selectivity of conditions on the same columns.
-    fn part_of_all(&self, conditions: &[&Expr]) -> Option<f64> {
-        let (mut part, mut there, mut all) = (1.0, 1.0, BoundSelectivities::default());
+    fn combined_selectivity(&self, conditions: &[&Expr]) -> Option<f64> {
+        let (mut selectivity, mut non_null_fraction, mut bounds) =
+            (1.0, 1.0, BoundSelectivities::default());
         for condition in conditions {
-            let Some((not_null, ends)) = self.end_of(condition) else {
-                part *= self.part(condition)?;
+            let Some((not_null, ends)) = self.bound_selectivity(condition) else {
+                selectivity *= self.selectivity(condition)?;
                 continue;
             };
             let tighter = |a: Option<f64>, b: Option<f64>| a.into_iter().chain(b).reduce(f64::min);
-            all = BoundSelectivities {
-                from: tighter(all.from, ends.from),
-                to: tighter(all.to, ends.to),
+            bounds = BoundSelectivities {
+                from: tighter(bounds.from, ends.from),
+                to: tighter(bounds.to, ends.to),
             };
-            there = not_null;
+            non_null_fraction = not_null;
         }
-        Some(match (all.from, all.to) {
+        Some(match (bounds.from, bounds.to) {
             // The two bounds exclude disjoint rows, so they are not independent.
-            (Some(from), Some(to)) => part * (from + to - there).max(0.0),
-            (from, to) => part * from.or(to).unwrap_or(1.0),
+            (Some(from), Some(to)) => selectivity * (from + to - non_null_fraction).max(0.0),
+            (from, to) => selectivity * from.or(to).unwrap_or(1.0),
         })
     }
 
     /// The selectivity of conditions on one column, among its common values and histogram bounds.
     pub fn sampled(&self, (relation, attnum): (u16, u16), conditions: &[&Expr]) -> Option<f64> {
-        let (table, known) = self.of(relation)?;
-        let of = known.of.column(table, attnum)?;
-        let is_fit = |it: &&Expr| !it.may_be_volatile() && (self.has_values || !has_parameter(it));
+        let (table, known) = self.table_and_size(relation)?;
+        let statistics = known.statistics.column(table, attnum)?;
+        let is_fit = |condition: &&Expr| {
+            !condition.may_be_volatile() && (self.has_values || !has_parameter(condition))
+        };
         if !conditions.iter().all(is_fit) {
             return None;
         }
         let mut shape = Shape::default();
-        shape.push(Source::Column(relation, attnum), of.ty.0);
+        shape.push(Source::Column(relation, attnum), statistics.ty.0);
         let mut programs = self.compiler.compile_all(conditions.iter().copied(), &shape).ok()?;
-        let values = of.common.iter().map(|(value, _)| value).chain(&of.bounds);
-        let values = values.map(|it| &it.value).filter(|value| value.fits(of.ty.0));
-        let values = [Column::from_datums(of.ty.0, values)];
-        let count = of.common.len() + of.bounds.len();
+        let values = statistics.common.iter().map(|(value, _)| value).chain(&statistics.bounds);
+        let values = values.map(|entry| &entry.value).filter(|value| value.fits(statistics.ty.0));
+        let values = [Column::from_datums(statistics.ty.0, values)];
+        let count = statistics.common.len() + statistics.bounds.len();
         if count == 0 || values[0].len() != count {
             return None;
         }
-        let held = self.compiler.eval.meter.held();
-        let kept = narrow(&mut programs, &values, count, self.compiler.eval);
-        self.compiler.eval.meter.settle(held);
-        let kept = kept.ok()?.unwrap_or_else(|| (0..count as u32).collect());
-        let of_bound = of.others() / of.bounds.len().max(1) as f64;
-        let part = |at: u32| of.common.get(at as usize).map_or(of_bound, |(_, it)| f64::from(*it));
-        Some(kept.into_iter().map(part).sum::<f64>().max(of_bound / 4.0))
+        let held_bytes = self.compiler.eval.meter.held();
+        let passing = narrow(&mut programs, &values, count, self.compiler.eval);
+        self.compiler.eval.meter.settle(held_bytes);
+        let passing = passing.ok()?.unwrap_or_else(|| (0..count as u32).collect());
+        let bound_frequency = statistics.others() / statistics.bounds.len().max(1) as f64;
+        let part = |at: u32| {
+            statistics
+                .common
+                .get(at as usize)
+                .map_or(bound_frequency, |(_, frequency)| f64::from(*frequency))
+        };
+        Some(passing.into_iter().map(part).sum::<f64>().max(bound_frequency / 4.0))
     }
 
     /// The selectivity of a condition, assumed where statistics do not give it.
     fn guess(&self, condition: &Expr) -> f64 {
         let equal = |expr: &Expr| {
             let distinct = plain_column(expr).and_then(|(of, at)| self.distinct(of, &[at]));
-            distinct.map_or(UNKNOWN_EQUAL_PART, f64::recip)
+            distinct.map_or(UNKNOWN_EQUAL_SELECTIVITY, f64::recip)
         };
-        self.part(condition).unwrap_or_else(|| match &condition.kind {
-            ExprKind::And(of) => of.iter().map(|it| self.guess(it)).product(),
-            ExprKind::Or(of) => 1.0 - of.iter().map(|it| 1.0 - self.guess(it)).product::<f64>(),
+        self.selectivity(condition).unwrap_or_else(|| match &condition.kind {
+            ExprKind::And(of) => of.iter().map(|operand| self.guess(operand)).product(),
+            ExprKind::Or(of) => {
+                1.0 - of.iter().map(|operand| 1.0 - self.guess(operand)).product::<f64>()
+            }
             ExprKind::Not(of) => 1.0 - self.guess(of),
             ExprKind::In { needle, list, .. } => (equal(needle) * list.len() as f64).min(1.0),
-            _ => equated_column(condition).map_or(UNKNOWN_PART, equal),
+            _ => equated_column(condition).map_or(UNKNOWN_SELECTIVITY, equal),
         })
     }
 
     /// For an inequality on a column: the column's non-NULL fraction, and the selectivity of that
     /// bound.
-    fn end_of(&self, condition: &Expr) -> Option<(f64, BoundSelectivities)> {
+    fn bound_selectivity(&self, condition: &Expr) -> Option<(f64, BoundSelectivities)> {
         let constant = |expr: &Expr| self.constant(expr);
         let premises = Premises { conditions: &[], constant: &constant };
         let (expr, span) = premises.span(condition)?;
@@ -264,12 +279,12 @@ impl Estimator<'_> {
     }
 
     /// The selectivity of a condition.
-    fn part(&self, condition: &Expr) -> Option<f64> {
+    fn selectivity(&self, condition: &Expr) -> Option<f64> {
         let nulls = |of: &Expr| self.column(of).map(|(column, _)| f64::from(column.nulls));
         match &condition.kind {
-            ExprKind::And(of) => of.iter().map(|condition| self.part(condition)).product(),
+            ExprKind::And(of) => of.iter().map(|condition| self.selectivity(condition)).product(),
             ExprKind::Or(of) => {
-                let none = of.iter().map(|condition| Some(1.0 - self.part(condition)?));
+                let none = of.iter().map(|condition| Some(1.0 - self.selectivity(condition)?));
                 none.product::<Option<f64>>().map(|none| 1.0 - none)
             }
             ExprKind::Is(Test::Null, of) => nulls(of),
@@ -288,7 +303,7 @@ impl Estimator<'_> {
                         let (column, rows) = self.column(expr)?;
                         part_of(column, &span, rows)
                     }
-                    None => self.part_with_unknown(condition),
+                    None => self.generic_equal_selectivity(condition),
                 }
             }
         }
@@ -296,7 +311,7 @@ impl Estimator<'_> {
 
     /// The selectivity of an equality with a value that is unknown until execution: that of an
     /// average value.
-    fn part_with_unknown(&self, condition: &Expr) -> Option<f64> {
+    fn generic_equal_selectivity(&self, condition: &Expr) -> Option<f64> {
         let (column, rows) = self.column(equated_column(condition)?)?;
         Some((1.0 - f64::from(column.nulls)) / column.distinct_in(rows)?.max(1.0))
     }
@@ -308,47 +323,62 @@ impl Estimator<'_> {
         let (relation, _) = *columns.first()?;
         let own = |(of, attnum): &(u16, u16)| (*of == relation).then_some(*attnum);
         let columns: Vec<u16> = columns.iter().map(own).collect::<Option<_>>()?;
-        let there =
+        let non_null_fractions =
             keys.filter_map(|key| self.column(key)).map(|(of, _)| 1.0 - f64::from(of.nulls));
-        Some((self.distinct(relation, &columns)?, there.product()))
+        Some((self.distinct(relation, &columns)?, non_null_fractions.product()))
     }
 
     /// The selectivity of a join's keys, and whether it is a guess. The keys of each side belong to
     /// one relation, with `left` or `right` rows.
-    pub fn matching(&self, keys: &[(&Expr, &Expr)], (left, right): (f64, f64)) -> (f64, bool) {
+    pub fn join_selectivity(
+        &self,
+        keys: &[(&Expr, &Expr)],
+        (left, right): (f64, f64),
+    ) -> (f64, bool) {
         let keys = self.selective(keys);
         if keys.is_empty() {
             return (1.0, false);
         }
         let a = self.key_values(keys.iter().map(|(key, _)| *key));
         let b = self.key_values(keys.iter().map(|(_, key)| *key));
-        let whole = |key: Option<&Expr>, rows: f64| {
+        let unfiltered_rows = |key: Option<&Expr>, rows: f64| {
             key.and_then(plain_column).and_then(|(of, _)| self.table_rows(of)).unwrap_or(rows)
         };
-        let left = whole(keys.first().map(|(key, _)| *key), left).max(1.0);
-        let right = whole(keys.first().map(|(_, key)| *key), right).max(1.0);
+        let left = unfiltered_rows(keys.first().map(|(key, _)| *key), left).max(1.0);
+        let right = unfiltered_rows(keys.first().map(|(_, key)| *key), right).max(1.0);
         match (a, b) {
             // Several key columns are rarely independent: they usually form one foreign key.
-            (Some((a, of_a)), Some((b, of_b))) if keys.len() > 1 => {
-                (of_a * of_b / a.max(b).min(left.min(right)).max(a.min(b)), false)
+            (Some((a, a_non_null)), Some((b, b_non_null))) if keys.len() > 1 => {
+                (a_non_null * b_non_null / a.max(b).min(left.min(right)).max(a.min(b)), false)
             }
-            (Some((a, of_a)), Some((b, of_b))) => (of_a * of_b / a.max(b), false),
-            (Some((distinct, there)), None) | (None, Some((distinct, there))) => {
-                (there / distinct, true)
+            (Some((a, a_non_null)), Some((b, b_non_null))) => {
+                (a_non_null * b_non_null / a.max(b), false)
             }
+            (Some((distinct, non_null_fraction)), None)
+            | (None, Some((distinct, non_null_fraction))) => (non_null_fraction / distinct, true),
             (None, None) => (left.min(right).recip(), true),
         }
     }
 
     /// The fraction of left rows that have a match among `right` rows.
-    pub fn partnered(&self, keys: &[(&Expr, &Expr)], right: f64, has_conditions: bool) -> f64 {
+    pub fn matched_fraction(
+        &self,
+        keys: &[(&Expr, &Expr)],
+        right: f64,
+        has_conditions: bool,
+    ) -> f64 {
         let keys = self.selective(keys);
-        let Some((of_left, there)) = self.key_values(keys.iter().map(|(key, _)| *key)) else {
-            return UNKNOWN_PART;
+        let Some((left_distinct, non_null_fraction)) =
+            self.key_values(keys.iter().map(|(key, _)| *key))
+        else {
+            return UNKNOWN_SELECTIVITY;
         };
-        let of_right = self.key_values(keys.iter().map(|(_, key)| *key));
-        let of_right = of_right.map_or(right, |(distinct, _)| distinct.min(right)).max(1.0);
-        there * (of_right / of_left).min(1.0) * if has_conditions { 0.5 } else { 1.0 }
+        let right_distinct = self.key_values(keys.iter().map(|(_, key)| *key));
+        let right_distinct =
+            right_distinct.map_or(right, |(distinct, _)| distinct.min(right)).max(1.0);
+        non_null_fraction
+            * (right_distinct / left_distinct).min(1.0)
+            * if has_conditions { 0.5 } else { 1.0 }
     }
 
     /// Estimates the output of a join.
@@ -371,15 +401,15 @@ impl Estimator<'_> {
             by_relations.entry(relations).or_default().push((a, b));
         }
         for keys in by_relations.values() {
-            let (part, is_guess) = self.matching(keys, (left.rows, right.rows));
+            let (part, is_guess) = self.join_selectivity(keys, (left.rows, right.rows));
             pairs = if is_guess { pairs.times_guess(part) } else { pairs.times(part) };
         }
         if has_conditions {
-            pairs = pairs.times_guess(UNKNOWN_PART);
+            pairs = pairs.times_guess(UNKNOWN_SELECTIVITY);
         }
 
         // Outer joins keep unmatched rows. Semi and anti joins return a fraction of the left side.
-        let partnered = self.partnered(keys, right.rows, has_conditions);
+        let partnered = self.matched_fraction(keys, right.rows, has_conditions);
         let is_guess = pairs.is_guess || by_relations.len() != 1;
         Some(match kind {
             JoinKind::Inner => pairs,
@@ -445,17 +475,23 @@ pub(crate) fn equated_column(condition: &Expr) -> Option<&Expr> {
 
 /// The fraction of rows whose value is in a span.
 fn part_of(column: &ColumnStatistics, span: &Span, rows: f64) -> Option<f64> {
-    let there = 1.0 - f64::from(column.nulls);
+    let non_null_fraction = 1.0 - f64::from(column.nulls);
     let part = match span {
-        Span::OneOf(keys) => {
-            keys.iter().map(|key| column.equal_to(key, rows)).sum::<Option<f64>>()?.min(there)
-        }
+        Span::OneOf(keys) => keys
+            .iter()
+            .map(|key| column.equal_to(key, rows))
+            .sum::<Option<f64>>()?
+            .min(non_null_fraction),
         Span::Compared(Comparison::Equal, key) => column.equal_to(key, rows)?,
-        Span::Compared(Comparison::NotEqual, key) => there - column.equal_to(key, rows)?,
+        Span::Compared(Comparison::NotEqual, key) => {
+            non_null_fraction - column.equal_to(key, rows)?
+        }
         Span::Compared(Comparison::Less, key) => column.before(key, false),
         Span::Compared(Comparison::LessOrEqual, key) => column.before(key, true),
-        Span::Compared(Comparison::Greater, key) => there - column.before(key, true),
-        Span::Compared(Comparison::GreaterOrEqual, key) => there - column.before(key, false),
+        Span::Compared(Comparison::Greater, key) => non_null_fraction - column.before(key, true),
+        Span::Compared(Comparison::GreaterOrEqual, key) => {
+            non_null_fraction - column.before(key, false)
+        }
     };
     Some(part.clamp(0.0, 1.0))
 }

@@ -40,7 +40,7 @@ impl Comparison {
                 ("<>", Comparison::NotEqual),
             ];
             let named = |(name, comparison)| {
-                catalog::operators_named(name).map(move |it| (it.procedure, comparison))
+                catalog::operators_named(name).map(move |operator| (operator.procedure, comparison))
             };
             names.into_iter().flat_map(named).collect()
         });
@@ -48,7 +48,7 @@ impl Comparison {
     }
 
     /// The equivalent comparison with its operands swapped.
-    pub fn turned(self) -> Self {
+    pub fn commuted(self) -> Self {
         match self {
             Self::Less => Self::Greater,
             Self::LessOrEqual => Self::GreaterOrEqual,
@@ -103,8 +103,9 @@ impl Premises<'_> {
             (ExprKind::And(of), _) => of.iter().any(|of| self.implies(of, condition)),
             (_, ExprKind::Or(of)) => of.iter().any(|of| self.implies(premise, of)),
             _ => {
-                let is_there = not_null(condition).is_some_and(|of| rules_out_null(premise, of));
-                is_there || self.confines(premise, condition)
+                let implies_not_null =
+                    not_null(condition).is_some_and(|of| rules_out_null(premise, of));
+                implies_not_null || self.confines(premise, condition)
             }
         }
     }
@@ -117,7 +118,7 @@ impl Premises<'_> {
         else {
             return false;
         };
-        of == wanted_of && wanted.holds_all_of(&found)
+        of == wanted_of && wanted.contains_all(&found)
     }
 
     /// The expression that a condition compares with values, and the values that satisfy it.
@@ -129,7 +130,7 @@ impl Premises<'_> {
                 if let Some(key) = self.key(left, right) {
                     return Some((left, Span::Compared(comparison, key)));
                 }
-                Some((right, Span::Compared(comparison.turned(), self.key(right, left)?)))
+                Some((right, Span::Compared(comparison.commuted(), self.key(right, left)?)))
             }
             ExprKind::In { equal, needle, list } if is_equality(*equal) => {
                 let keys = list.iter().map(|value| self.key(needle, value));
@@ -179,7 +180,7 @@ impl Span {
         Self::Compared(Comparison::Equal, key_of(&Datum::Bool(value)))
     }
 
-    fn holds_all_of(&self, other: &Self) -> bool {
+    fn contains_all(&self, other: &Self) -> bool {
         use Comparison::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual, NotEqual};
         match (self, other) {
             (_, Self::OneOf(keys)) => keys.iter().all(|key| self.holds(key)),
@@ -232,15 +233,15 @@ pub(crate) fn rejects_nulls_of(condition: &Expr, relations: &Set<u16>) -> bool {
     })
 }
 
-/// Whether a true condition implies that `of` is not NULL.
-fn rules_out_null(condition: &Expr, of: &Expr) -> bool {
+/// Whether a true condition implies that `operand` is not NULL.
+fn rules_out_null(condition: &Expr, operand: &Expr) -> bool {
     match &condition.kind {
-        ExprKind::In { needle, .. } => is_null_with(needle, of),
+        ExprKind::In { needle, .. } => is_null_with(needle, operand),
         ExprKind::AnyOf { procedure, all: false, needle, .. } => {
-            is_strict(*procedure) && is_null_with(needle, of)
+            is_strict(*procedure) && is_null_with(needle, operand)
         }
-        ExprKind::Is(Test::True | Test::False, inner) => is_null_with(inner, of),
-        _ => is_null_with(not_null(condition).unwrap_or(condition), of),
+        ExprKind::Is(Test::True | Test::False, inner) => is_null_with(inner, operand),
+        _ => is_null_with(not_null(condition).unwrap_or(condition), operand),
     }
 }
 

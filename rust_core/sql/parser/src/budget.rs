@@ -93,11 +93,14 @@ impl RunningCharge {
 
     /// Keeps the sum charged until the innermost `charged` ends.
     pub fn keep(self) {
-        SCOPES.with_borrow_mut(|scopes| scopes.last_mut().map(|it| it.others.extend(self.shares)));
+        SCOPES.with_borrow_mut(|scopes| {
+            scopes.last_mut().map(|scope| scope.others.extend(self.shares))
+        });
     }
 }
 
-/// Reserves the memory for the tree of a text, until the innermost `charged` ends. Outside any, the caller gets the share.
+/// Reserves the memory for the tree of a text, until the innermost `charged` ends. Outside any `charged`,
+/// returns the reservation to the caller.
 pub(super) fn charge_tree(text: &str) -> Result<Option<Share>> {
     let bytes = tree_bytes(text);
     if bytes <= FREE_BYTES {

@@ -13,10 +13,10 @@ pub(super) fn rows(text: &str, offset: usize) -> Option<Vec<Row>> {
     let mut scan = Scan { text: text.as_bytes(), at: 0, offset };
     let mut rows = Vec::new();
     loop {
-        scan.blanks();
+        scan.skip_blanks();
         rows.push(scan.row()?);
-        scan.blanks();
-        if !scan.takes(b',') {
+        scan.skip_blanks();
+        if !scan.consume(b',') {
             return (scan.at == text.len()).then_some(rows);
         }
     }
@@ -34,13 +34,13 @@ impl Scan<'_> {
         self.text.get(self.at).copied().unwrap_or(0)
     }
 
-    fn takes(&mut self, byte: u8) -> bool {
+    fn consume(&mut self, byte: u8) -> bool {
         let is_there = self.peek() == byte;
         self.at += usize::from(is_there);
         is_there
     }
 
-    fn blanks(&mut self) {
+    fn skip_blanks(&mut self) {
         while matches!(self.peek(), b' ' | b'\t' | b'\n' | b'\r' | b'\x0c') {
             self.at += 1;
         }
@@ -57,17 +57,17 @@ impl Scan<'_> {
 
     /// Parses a parenthesized row of constants.
     fn row(&mut self) -> Option<Row> {
-        self.takes(b'(').then_some(())?;
+        self.consume(b'(').then_some(())?;
         let mut items = Vec::new();
         loop {
-            self.blanks();
+            self.skip_blanks();
             let constant = self.constant()?;
             items.push(constant);
-            self.blanks();
-            if self.takes(b')') {
+            self.skip_blanks();
+            if self.consume(b')') {
                 break;
             }
-            self.takes(b',').then_some(())?;
+            self.consume(b',').then_some(())?;
         }
         Some(items)
     }
@@ -95,25 +95,25 @@ impl Scan<'_> {
     /// A string; a doubled quote stands for one.
     fn string(&mut self) -> Option<String> {
         self.at += 1;
-        let mut found = Vec::new();
+        let mut bytes = Vec::new();
         loop {
             let rest = self.text.get(self.at..)?;
             let quote = rest.iter().position(|byte| *byte == b'\'')?;
-            found.extend_from_slice(rest.get(..quote)?);
+            bytes.extend_from_slice(rest.get(..quote)?);
             self.at += quote + 1;
-            if !self.takes(b'\'') {
+            if !self.consume(b'\'') {
                 break;
             }
-            found.push(b'\'');
+            bytes.push(b'\'');
         }
         // The text was split only at quotes, so it is still valid UTF-8.
-        String::from_utf8(found).ok()
+        String::from_utf8(bytes).ok()
     }
 
     /// Parses digits with an optional sign and point. The node is an integer if the digits fit 32
     /// bits.
     fn number(&mut self) -> Option<a_const::Val> {
-        let is_negative = self.takes(b'-');
+        let is_negative = self.consume(b'-');
         let start = self.at;
         let mut points = 0;
         while matches!(self.peek(), b'0'..=b'9' | b'.') {

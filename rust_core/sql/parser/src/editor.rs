@@ -84,7 +84,8 @@ impl<'t> Editor<'t> {
 
     /// The tokens of the string literal that starts at a location.
     pub fn string_at(&self, location: i32) -> Option<Range<usize>> {
-        let first = self.token_at(location).filter(|it| self.word(*it).ends_with(['\'', '$']))?;
+        let first =
+            self.token_at(location).filter(|token| self.word(*token).ends_with(['\'', '$']))?;
         Some(
             first..first + if self.word(first + 1).eq_ignore_ascii_case("UESCAPE") { 3 } else { 1 },
         )
@@ -92,7 +93,7 @@ impl<'t> Editor<'t> {
 
     /// Adds a cast to the string literal at a location, unless it has one.
     pub fn cast_string(&mut self, location: i32, ty: &str) {
-        if let Some(tokens) = self.string_at(location).filter(|it| self.word(it.end) != "::") {
+        if let Some(tokens) = self.string_at(location).filter(|span| self.word(span.end) != "::") {
             self.append(tokens, format!("::{ty}"));
         }
     }
@@ -122,7 +123,7 @@ impl<'t> Editor<'t> {
             depth += i32::from(self.word(*token) == "(") - i32::from(self.word(*token) == ")");
             depth == 0
         });
-        close.map_or(self.tokens.len(), |it| it + 1)
+        close.map_or(self.tokens.len(), |token| token + 1)
     }
 
     /// Replaces some tokens.

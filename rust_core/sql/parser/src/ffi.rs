@@ -62,7 +62,7 @@ pub(super) fn parse(text: &str) -> Result<protobuf::ParseResult> {
         };
         let position = u32::try_from(cursor).unwrap_or(0);
         // PostgreSQL 15 reports these errors without a position, unlike newer versions.
-        let position = if is_of_marks(&message) { 0 } else { position };
+        let position = if is_constraint_attribute_error(&message) { 0 } else { position };
         let error = Error::new(sqlstate_of(&message, text), message).with_position(position);
         Err(error.with_routine(PARSER_ROUTINE))
     };
@@ -74,7 +74,7 @@ pub(super) fn parse(text: &str) -> Result<protobuf::ParseResult> {
 /// Derives an error's SQLSTATE from its message, since the library returns no code. Errors that
 /// quote the text are `42601`, as are all that match none of these patterns.
 fn sqlstate_of(message: &str, text: &str) -> phantom_base::SqlState {
-    let begins = |with: &[&str]| with.iter().any(|start| message.starts_with(start));
+    let begins = |prefixes: &[&str]| prefixes.iter().any(|start| message.starts_with(start));
     if begins(&["memory exhausted", "stack depth", "parse tree is nested too deeply"]) {
         sqlstate::STATEMENT_TOO_COMPLEX
     } else if message.contains(" at or near ") || begins(&["LIMIT #,#"]) {
@@ -103,7 +103,7 @@ fn sqlstate_of(message: &str, text: &str) -> phantom_base::SqlState {
     ]) || ["not supported", "not yet implemented"]
         .iter()
         .any(|part| message.contains(part))
-        || is_of_marks(message)
+        || is_constraint_attribute_error(message)
     {
         sqlstate::FEATURE_NOT_SUPPORTED
     } else {
@@ -113,6 +113,6 @@ fn sqlstate_of(message: &str, text: &str) -> phantom_base::SqlState {
 
 /// Whether an error is about DEFERRABLE, NOT VALID or NO INHERIT on a constraint that does not
 /// allow it.
-fn is_of_marks(message: &str) -> bool {
+fn is_constraint_attribute_error(message: &str) -> bool {
     message.contains("constraints cannot be marked ")
 }

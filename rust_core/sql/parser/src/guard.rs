@@ -45,7 +45,7 @@ pub(super) fn check_depth(text: &str) -> Result<usize> {
                 top.chain = 0;
             }
             Token::NestsLeft => {
-                open.last_mut().expect("the statement itself never closes").kept += 1;
+                open.last_mut().expect("the statement itself never closes").left_nested += 1;
                 depth += 1;
             }
             Token::End => {
@@ -88,15 +88,15 @@ pub fn check_depth_of<'t>(texts: impl Iterator<Item = &'t str>) -> Result<()> {
 
 #[derive(Default)]
 struct Bracket {
-    /// Tokens since the last one that is flat.
+    /// The number of tokens since the last comma, AND, OR, WHEN or ELSE.
     chain: usize,
     /// Set operations and joins: they nest however many commas follow.
-    kept: usize,
+    left_nested: usize,
 }
 
 impl Bracket {
     fn depth(&self) -> usize {
-        self.chain + self.kept
+        self.chain + self.left_nested
     }
 }
 

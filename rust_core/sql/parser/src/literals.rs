@@ -33,22 +33,22 @@ impl Shape {
             return None;
         }
         let mut shape = Self { text: String::with_capacity(text.len()), literals: Vec::new() };
-        let mut left = text;
-        while let Some(first) = left.bytes().next() {
+        let mut rest = text;
+        while let Some(first) = rest.bytes().next() {
             let length = match first {
-                b'\'' => shape.take_text(left)?,
-                b'0'..=b'9' => shape.take_number(left),
-                b'"' => shape.copy(left, 2 + left.get(1..)?.find('"')?),
+                b'\'' => shape.take_text(rest)?,
+                b'0'..=b'9' => shape.take_number(rest),
+                b'"' => shape.copy(rest, 2 + rest.get(1..)?.find('"')?),
                 b'$' | b'\\' => return None,
-                b'-' if left.starts_with("--") => return None,
-                b'/' if left.starts_with("/*") => return None,
-                b';' if !left.trim_end_matches([';', ' ', '\n', '\t', '\r']).is_empty() => {
+                b'-' if rest.starts_with("--") => return None,
+                b'/' if rest.starts_with("/*") => return None,
+                b';' if !rest.trim_end_matches([';', ' ', '\n', '\t', '\r']).is_empty() => {
                     return None;
                 }
-                _ if is_word(first) => shape.copy(left, word_length(left)),
-                _ => shape.copy(left, 1),
+                _ if is_word(first) => shape.copy(rest, word_length(rest)),
+                _ => shape.copy(rest, 1),
             };
-            left = left.get(length..)?;
+            rest = rest.get(length..)?;
         }
         let count = shape.literals.len();
         (count > 0 && count <= LITERALS_MAX).then_some(shape)
@@ -90,8 +90,8 @@ impl Shape {
     }
 
     /// Copies `length` bytes that are not a literal.
-    fn copy(&mut self, left: &str, length: usize) -> usize {
-        self.text.push_str(left.get(..length).unwrap_or_default());
+    fn copy(&mut self, rest: &str, length: usize) -> usize {
+        self.text.push_str(rest.get(..length).unwrap_or_default());
         length
     }
 
@@ -138,8 +138,9 @@ impl Shape {
         let is_cast = left.get(length..).is_some_and(|rest| rest.trim_start().starts_with("::"));
         // A minus without a space before it may be part of another operator.
         let before = self.text.trim_end().strip_suffix('-');
-        let before = before.filter(|it| it.ends_with([' ', '\n', '\t', '(', ',']));
-        let is_operator = |it: &&str| it.ends_with(['=', '<', '>', '(', ',', '+', '*', '/', '%']);
+        let before = before.filter(|prefix| prefix.ends_with([' ', '\n', '\t', '(', ',']));
+        let is_operator =
+            |prefix: &&str| prefix.ends_with(['=', '<', '>', '(', ',', '+', '*', '/', '%']);
         match before.map(str::trim_end).filter(is_operator) {
             Some(_) if is_cast => return self.copy(left, length),
             Some(before) => {

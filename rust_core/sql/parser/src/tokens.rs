@@ -12,13 +12,13 @@ pub(super) enum Token {
     NestsLeft,
     /// Semicolon.
     End,
-    /// ATOMIC: semicolons that follow may be of a function's body.
+    /// ATOMIC: the semicolons that follow may belong to a function's body.
     Atomic,
     /// Anything else.
     Other,
 }
 
-/// Splits a text just as far as depth needs: strings, quoted names and comments are one token.
+/// Splits a text only as finely as the depth check needs: a string, a quoted name or a comment is one token.
 pub(super) struct Tokens<'a> {
     text: &'a [u8],
     at: usize,

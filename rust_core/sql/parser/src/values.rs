@@ -22,7 +22,8 @@ const TEXT_BYTES_MIN: usize = 2 << 10;
 const ROWS_MIN: usize = 16;
 /// The minimum length of a batch in bytes, except for the last.
 const BATCH_BYTES_MIN: usize = 4 << 10;
-/// The most batches of a statement. The grammar skips blanks up to each, so that its locations are right.
+/// The most batches of a statement. To report correct locations, the grammar skips as many blanks as the
+/// batch's offset, for each batch.
 const BATCHES_MAX: usize = 32;
 
 /// A text with all rows after the first removed, and those rows.
@@ -30,12 +31,12 @@ const BATCHES_MAX: usize = 32;
 pub struct Shortened<'t> {
     pub text: String,
     whole: &'t str,
-    found: Found,
+    found: RemainingRows,
 }
 
 /// The rows after the first.
 #[derive(Debug)]
-struct Found {
+struct RemainingRows {
     /// The byte range of each batch.
     batches: Vec<Range<usize>>,
     /// The byte range from the end of the first row to that of the last.
@@ -44,12 +45,12 @@ struct Found {
     end: Option<usize>,
 }
 
-/// Whether a text is one such INSERT and nothing else; it may have a semicolon.
+/// Whether a text is one long INSERT and nothing else; it may have a semicolon.
 pub fn is_alone(text: &str) -> bool {
     find(text).is_some_and(|found| found.end.is_some())
 }
 
-fn find(text: &str) -> Option<Found> {
+fn find(text: &str) -> Option<RemainingRows> {
     if text.len() < TEXT_BYTES_MIN {
         return None;
     }
@@ -76,14 +77,14 @@ fn find(text: &str) -> Option<Found> {
 
     // The statement's end is known only if at most a semicolon follows the rows.
     let ends = batches.last()?.end;
-    let behind = text.get(ends..)?;
+    let suffix = text.get(ends..)?;
     let blank = |byte: char| byte.is_ascii_whitespace();
-    let end = match behind.find(|byte| !blank(byte)) {
+    let end = match suffix.find(|byte| !blank(byte)) {
         None => Some(text.len()),
-        Some(at) if behind.get(at..)?.trim_matches(blank) == ";" => Some(ends + at),
+        Some(at) if suffix.get(at..)?.trim_matches(blank) == ";" => Some(ends + at),
         Some(_) => None,
     };
-    Some(Found { batches, range: first_ends..ends, end })
+    Some(RemainingRows { batches, range: first_ends..ends, end })
 }
 
 /// Consumes `INSERT INTO name (columns) VALUES`.

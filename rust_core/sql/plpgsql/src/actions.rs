@@ -45,7 +45,10 @@ impl ActionQueue {
             let unread = &events[std::mem::replace(&mut self.read, events.len())..];
             self.add(&staged.actions, unread, constraints)?;
             self.checks.extend(
-                unread.iter().map(|it| it.table).filter(|it| staged.late_checks.contains_key(it)),
+                unread
+                    .iter()
+                    .map(|event| event.table)
+                    .filter(|oid| staged.late_checks.contains_key(oid)),
             );
         }
         if let Some(action) = self.due.pop_front() {
@@ -53,7 +56,7 @@ impl ActionQueue {
         }
         self.checks
             .pop_first()
-            .map_or(Ok(()), |it| Err(TriggerData::default().call(&staged.late_checks[&it])))
+            .map_or(Ok(()), |oid| Err(TriggerData::default().call(&staged.late_checks[&oid])))
     }
 
     /// Queues the actions that one statement has reported.
@@ -66,7 +69,9 @@ impl ActionQueue {
         let mut order = Vec::new();
         let mut pending = Map::new();
         for event in events {
-            let Some(action) = all.iter().find(|it| it.key == event.table) else { continue };
+            let Some(action) = all.iter().find(|candidate| candidate.key == event.table) else {
+                continue;
+            };
             let Some((reference, old)) = decode(action, event.old.as_deref())? else { continue };
             let (becomes, new) = decode(action, event.new.as_deref())?.unzip();
             let reset = new.as_ref().and_then(|new| reset_for(action, new));
@@ -89,7 +94,7 @@ impl ActionQueue {
                         new,
                         tables: Vec::new(),
                     },
-                    becomes: becomes.filter(|it| it != reference),
+                    becomes: becomes.filter(|target| target != reference),
                 }
             });
         }
@@ -106,7 +111,7 @@ impl ActionQueue {
                         "swapping keys that cascade to partitions or to BEFORE ROW triggers",
                     ));
                 }
-                next = action.as_ref().and_then(|it| it.becomes.clone());
+                next = action.as_ref().and_then(|action| action.becomes.clone());
                 chain.extend(action);
             }
             self.due.extend(chain.into_iter().rev());

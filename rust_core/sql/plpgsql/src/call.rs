@@ -1,7 +1,7 @@
 //! One call of a staged statement: a routine, a built-in function, or the BEFORE ROW triggers of a row.
 
 use phantom_base::sync::Arc;
-use phantom_statement::routine::staged::{Callable, Event, Part, Staged, Watched};
+use phantom_statement::routine::staged::{Callable, Event, Staged, StagedPart, WatchedTable};
 use phantom_types::Datum;
 
 use crate::context::{Context, Invocation, Reply, Step, Stop, TriggerData};
@@ -42,11 +42,11 @@ impl RunningCall {
     }
 
     /// Fires the next trigger. After the last, returns the row to write, or none if a trigger has skipped it.
-    fn fire(&mut self, watched: &Watched, reply: Reply) -> Step<Rows> {
+    fn fire(&mut self, watched: &WatchedTable, reply: Reply) -> Step<Rows> {
         let old_width =
             if watched.event == Event::Insert { 0 } else { watched.table.columns.len() };
         let (old, new) = self.arguments.split_at_mut(old_width);
-        let positions = || watched.fields.iter().map(|it| usize::from(it.attnum) - 1);
+        let positions = || watched.fields.iter().map(|field| usize::from(field.attnum) - 1);
 
         // The reply comes from a WHEN condition, or from a trigger whose row replaces NEW.
         let was_testing = std::mem::take(&mut self.is_testing);
@@ -78,7 +78,7 @@ impl RunningCall {
 
 /// The rows of a part: those of the reply, or else computed here if that is possible.
 pub(crate) fn rows_of(
-    part: &Part,
+    part: &StagedPart,
     values: &[Datum],
     reply: Reply,
     cx: &mut Context<'_>,

@@ -2,9 +2,9 @@
 
 use phantom_base::Set;
 use phantom_base::sync::Arc;
-use phantom_statement::routine::program::{Kind, Op, Over, Query, Sql, Target};
+use phantom_statement::routine::program::{Op, Over, Query, Sql, Target, VariableKind};
 use phantom_statement::routine::staged::Firing;
-use phantom_statement::routine::{Loaded, Shape, Usage};
+use phantom_statement::routine::{LoadedRoutine, Shape, Usage};
 use phantom_types::{TypeId, always_quoted, format};
 
 /// A text of a routine.
@@ -30,7 +30,7 @@ pub const COUNT_ALL: usize = usize::MAX - 1;
 /// A routine that is ready to run.
 #[derive(Debug)]
 pub(crate) struct Code {
-    pub loaded: Arc<Loaded>,
+    pub loaded: Arc<LoadedRoutine>,
     /// The operands of each instruction, in the order of their evaluation.
     pub operands: Vec<Vec<Operand>>,
     /// The number of all operands.
@@ -44,10 +44,10 @@ pub(crate) struct Code {
 }
 
 /// The statement of an instruction, if it has one, with the number of its rows that suffice.
-pub fn query_of<'o>(op: &'o Op, loaded: &Loaded) -> Option<(&'o Query, usize)> {
+pub fn query_of<'o>(op: &'o Op, loaded: &LoadedRoutine) -> Option<(&'o Query, usize)> {
     match op {
         Op::Run { query: query @ Query::Static { sql }, into: Some(_), strict: false, .. }
-            if sql.text.get(..6).is_some_and(|it| it.eq_ignore_ascii_case("select")) =>
+            if sql.text.get(..6).is_some_and(|keyword| keyword.eq_ignore_ascii_case("select")) =>
         {
             Some((query, 1))
         }
@@ -66,7 +66,7 @@ pub fn query_of<'o>(op: &'o Op, loaded: &Loaded) -> Option<(&'o Query, usize)> {
 }
 
 /// The expressions of an instruction.
-fn expressions_of<'o>(op: &'o Op, loaded: &Loaded) -> Vec<&'o Sql> {
+fn expressions_of<'o>(op: &'o Op, loaded: &LoadedRoutine) -> Vec<&'o Sql> {
     match (op, query_of(op, loaded)) {
         (_, Some((Query::Dynamic { text, using }, _))) => [text].into_iter().chain(using).collect(),
         (
@@ -86,7 +86,7 @@ fn expressions_of<'o>(op: &'o Op, loaded: &Loaded) -> Vec<&'o Sql> {
             [from, to].into_iter().chain(by).collect()
         }
         (Op::Raise(raise), _) => {
-            raise.arguments.iter().chain(raise.options.iter().map(|it| &it.value)).collect()
+            raise.arguments.iter().chain(raise.options.iter().map(|option| &option.value)).collect()
         }
         (Op::Assert { condition, message }, _) => [condition].into_iter().chain(message).collect(),
         _ => Vec::new(),
@@ -94,19 +94,20 @@ fn expressions_of<'o>(op: &'o Op, loaded: &Loaded) -> Vec<&'o Sql> {
 }
 
 /// The text of `Usage::Element` for an assignment.
-fn element_text(target: &Target, value: &Sql, loaded: &Loaded) -> String {
+fn element_text(target: &Target, value: &Sql, loaded: &LoadedRoutine) -> String {
     let name = target.field.as_ref().unwrap_or(&loaded.program.variables[target.slot].name);
-    let subscripts: Vec<&str> = target.subscripts.iter().map(|it| it.text.as_str()).collect();
+    let subscripts: Vec<&str> =
+        target.subscripts.iter().map(|subscript| subscript.text.as_str()).collect();
     // A text may end with a comment.
     format!("{}[{}\n] = ({}\n)", always_quoted(name), subscripts.join("\n]["), value.text)
 }
 
 /// The type and modifier of an assignment's target, if it holds dates, times or intervals.
-fn temporal_type(target: &Target, loaded: &Loaded) -> Option<(TypeId, i32)> {
+fn temporal_type(target: &Target, loaded: &LoadedRoutine) -> Option<(TypeId, i32)> {
     let (ty, typmod) = match (loaded.declared[target.slot].as_ref()?, &target.field) {
         (Shape::Scalar(ty, typmod), None) => (*ty, *typmod),
         (Shape::Row(fields), Some(name)) => {
-            fields.iter().find(|it| it.name == *name).map(|it| (it.ty, it.typmod))?
+            fields.iter().find(|field| field.name == *name).map(|field| (field.ty, field.typmod))?
         }
         _ => return None,
     };
@@ -115,37 +116,38 @@ fn temporal_type(target: &Target, loaded: &Loaded) -> Option<(TypeId, i32)> {
 }
 
 /// Finds `Code::shared_cursors`: the parameters, and the variables whose names occur in a text.
-fn shared_cursors(loaded: &Loaded, operands: &[Vec<Operand>]) -> Set<usize> {
+fn shared_cursors(loaded: &LoadedRoutine, operands: &[Vec<Operand>]) -> Set<usize> {
     let program = &loaded.program;
-    let opened = program
-        .code
-        .iter()
-        .filter_map(|it| if let Op::Open { slot, .. } = it.op { Some(slot) } else { None });
+    let opened = program.code.iter().filter_map(|instruction| {
+        if let Op::Open { slot, .. } = instruction.op { Some(slot) } else { None }
+    });
     let mut opened: Set<usize> = opened.collect();
     if opened.is_empty() {
         return opened;
     }
 
-    let is_separator = |it: char| !it.is_ascii_alphanumeric() && it != '_';
-    let words = operands.iter().flatten().flat_map(|it| it.text.split(is_separator));
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '_';
+    let words = operands.iter().flatten().flat_map(|operand| operand.text.split(is_separator));
     let words: Set<String> = words.map(str::to_ascii_lowercase).collect();
-    let read = program.names.iter().filter(|it| {
-        it.name.contains(is_separator) || words.contains(&it.name.to_ascii_lowercase())
+    let read = program.names.iter().filter(|declared| {
+        declared.name.contains(is_separator) || words.contains(&declared.name.to_ascii_lowercase())
     });
-    let read: Set<usize> = read.filter_map(|it| it.slot).collect();
-    opened.retain(|slot| program.variables[*slot].kind != Kind::Cursor || read.contains(slot));
+    let read: Set<usize> = read.filter_map(|declared| declared.slot).collect();
+    opened.retain(|slot| {
+        program.variables[*slot].kind != VariableKind::Cursor || read.contains(slot)
+    });
     opened
 }
 
 impl Code {
-    pub fn new(loaded: Arc<Loaded>) -> Self {
+    pub fn new(loaded: Arc<LoadedRoutine>) -> Self {
         let mut count = 0;
         let mut operand = |text: &str, scope, usage, rows_max| {
             count += 1;
             Operand { number: count - 1, text: text.into(), scope, usage, rows_max, target: None }
         };
         let mut operands = Vec::with_capacity(loaded.program.code.len());
-        for op in loaded.program.code.iter().map(|it| &it.op) {
+        for op in loaded.program.code.iter().map(|instruction| &instruction.op) {
             operands.push(match (op, query_of(op, &loaded)) {
                 (Op::Assign { target, value }, _) if !target.subscripts.is_empty() => {
                     let usage = Usage::Element(target.slot, target.field.clone());

@@ -6,7 +6,7 @@ use phantom_catalog::Routine;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_ir::scalar::{NoColumns, Scope};
 use phantom_memory::Meter;
-use phantom_statement::routine::staged::{Firing, Watched};
+use phantom_statement::routine::staged::{Firing, WatchedTable};
 use phantom_statement::routine::{Binding, Callee, Fields, Shape};
 use phantom_statement::{Body, LiteralReading, Prepared};
 use phantom_types::{Datum, EvalContext, RowEvent, TypeId};
@@ -24,8 +24,8 @@ const OPERATIONS_A_TURN: usize = 4_096;
 /// The size of a computed value that counts as one further operation.
 const BYTES_AN_OPERATION: usize = 16;
 
-/// Identifies the catalog version and the settings that binding depends on.
-pub(crate) type Stamp = u64;
+/// A hash of the catalog version and of the settings that binding depends on.
+pub(crate) type BindingKey = u64;
 
 /// A bound text of a routine.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ pub(crate) struct Plan {
     pub statement: Arc<Prepared>,
     /// The columns of its result.
     pub fields: Fields,
-    pub stamp: Stamp,
+    pub binding_key: BindingKey,
     /// The shapes that it assumes for the variables that have no declared type.
     pub assumed: Vec<(usize, Shape)>,
     pub is_inline: bool,
@@ -44,9 +44,9 @@ pub(crate) struct Plan {
 #[derive(Debug, Default)]
 pub struct Cache {
     catalog_version: u64,
-    pub(crate) routines: Map<(Stamp, u128), Arc<Code>>,
+    pub(crate) routines: Map<(BindingKey, u128), Arc<Code>>,
     /// By the key of the callee, and the number of the text in it.
-    pub(crate) plans: Map<(Stamp, u128, usize), Arc<Plan>>,
+    pub(crate) plans: Map<(BindingKey, u128, usize), Arc<Plan>>,
     pub(crate) casts: Map<(TypeId, TypeId, i32), Arc<Expr>>,
     /// The readings of literals in PL/pgSQL, by callee and text. They outlast the plans, until the routine changes.
     readings: Map<(u128, usize), (Arc<Routine>, Arc<LiteralReading>)>,
@@ -94,7 +94,7 @@ impl Cache {
             }
             _ => {}
         }
-        self.plans.insert((plan.stamp, callee.key, number), Arc::clone(plan));
+        self.plans.insert((plan.binding_key, callee.key, number), Arc::clone(plan));
     }
 }
 
@@ -167,7 +167,7 @@ impl TriggerData {
     /// The inputs for a row, or for a statement if it has neither an old nor a new one.
     pub fn of(
         firing: &Firing,
-        watched: &Watched,
+        watched: &WatchedTable,
         old: Option<Vec<Datum>>,
         new: Option<Vec<Datum>>,
     ) -> Self {
@@ -189,7 +189,7 @@ pub(crate) struct Context<'a> {
     pub host: &'a mut dyn Host,
     pub cache: &'a mut Cache,
     pub eval: EvalContext,
-    pub stamp: Stamp,
+    pub binding_key: BindingKey,
     /// Whether the top frame may end the transaction.
     pub may_commit: bool,
     /// Whether the top frame runs inside a block with handlers of an outer frame.
@@ -202,13 +202,14 @@ pub(crate) struct Context<'a> {
 impl<'a> Context<'a> {
     pub fn new(host: &'a mut dyn Host, cache: &'a mut Cache) -> Self {
         cache.tidy(host.catalog_version());
-        let (eval, stamp) = (EvalContext { meter: Meter::brief(), ..host.eval() }, stamp_of(host));
+        let (eval, binding_key) =
+            (EvalContext { meter: Meter::brief(), ..host.eval() }, binding_key_of(host));
         let (operations, scratch) = (OPERATIONS_A_TURN, Vec::new());
         Self {
             host,
             cache,
             eval,
-            stamp,
+            binding_key,
             may_commit: false,
             is_protected: false,
             operations,
@@ -219,7 +220,7 @@ impl<'a> Context<'a> {
     /// Takes note that the session's settings have changed.
     pub fn refresh(&mut self) {
         self.eval.format = Arc::clone(self.host.settings().format());
-        self.stamp = stamp_of(self.host);
+        self.binding_key = binding_key_of(self.host);
         self.cache.large_casts.clear();
     }
 
@@ -301,7 +302,7 @@ impl<'a> Context<'a> {
             return self.cast(value, &cast);
         }
         if let Some(result) =
-            self.cache.large_casts.iter().find_map(|it| it.result_for(&value, &cast))
+            self.cache.large_casts.iter().find_map(|pending| pending.result_for(&value, &cast))
         {
             return Ok(result?);
         }
@@ -327,7 +328,7 @@ impl<'a> Context<'a> {
     }
 }
 
-fn stamp_of(host: &dyn Host) -> Stamp {
+fn binding_key_of(host: &dyn Host) -> BindingKey {
     let key = host.settings().plan_key();
     xxhash_rust::xxh3::xxh3_64_with_seed(key.as_bytes(), host.catalog_version())
 }

@@ -52,13 +52,13 @@ impl CurrentRow {
 
     /// Records a statement of the transaction.
     pub fn note_writes(&mut self, planned: &Planned) {
-        let is_own = |it: &Arc<Table>| {
-            self.tables.contains(&it.oid) || self.keys.contains(&Datum::Oid(it.oid))
+        let is_own = |candidate: &Arc<Table>| {
+            self.tables.contains(&candidate.oid) || self.keys.contains(&Datum::Oid(candidate.oid))
         };
         if !planned.tables.iter().any(is_own) {
             return;
         }
-        if planned.query.writes().any(|it| it.command == Command::Delete)
+        if planned.query.writes().any(|query| query.command == Command::Delete)
             && self.state == KeyState::Held
         {
             self.state = KeyState::Freed;
@@ -68,7 +68,7 @@ impl CurrentRow {
             let assignments = match &write.command {
                 Command::Update { assignments } => assignments.as_slice(),
                 Command::Insert(insert) => {
-                    insert.update.as_ref().map_or(&[][..], |it| &it.assignments)
+                    insert.update.as_ref().map_or(&[][..], |update| &update.assignments)
                 }
                 _ => continue,
             };
@@ -76,8 +76,10 @@ impl CurrentRow {
                 && matches!(write.command, Command::Insert(_))
                 && (is_own(table) || table.partitioning.is_some());
             let may_move = assignments.iter().any(|(attnum, _)| {
-                planned.tables.iter().any(|it| {
-                    it.column_like(table, *attnum).is_some_and(|column| places_rows(it, column))
+                planned.tables.iter().any(|other| {
+                    other
+                        .column_like(table, *attnum)
+                        .is_some_and(|column| decides_placement(other, column))
                 })
             });
             if may_reuse || may_move {
@@ -129,12 +131,15 @@ impl CurrentRow {
 }
 
 /// Whether a column decides the key or the partition of a table's rows.
-fn places_rows(table: &Table, column: u16) -> bool {
-    let mut of_partitions =
-        table.partitioning.iter().flat_map(|it| &it.keys).flat_map(|it| it.formula.columns());
+fn decides_placement(table: &Table, column: u16) -> bool {
+    let mut partition_columns = table
+        .partitioning
+        .iter()
+        .flat_map(|partitioning| &partitioning.keys)
+        .flat_map(|key| key.formula.columns());
     table.primary_key.contains(&column)
-        || table.hashing().is_some_and(|it| it.column == column)
-        || of_partitions.any(|it| it == column)
+        || table.hashing().is_some_and(|hashing| hashing.column == column)
+        || partition_columns.any(|attnum| attnum == column)
 }
 
 /// The positions of FOR loops over cursors, which have no portals. Each counts while its loop holds the lease.

@@ -52,8 +52,8 @@ impl DeferredTriggers {
 
     /// Makes the check of a key wait for the firings whose numbers are below `turn`.
     pub fn delay_key(&mut self, key: u32, turn: usize) {
-        let known = self.key_turns.entry(key).or_default();
-        *known = turn.max(*known);
+        let latest = self.key_turns.entry(key).or_default();
+        *latest = turn.max(*latest);
     }
 
     /// Takes those of the `wanted` keys whose checks precede the firing with this number.
@@ -72,20 +72,20 @@ impl DeferredTriggers {
         let first = self.fired.len();
         let (due, others): (Map<_, _>, _) = std::mem::take(&mut self.pending)
             .into_iter()
-            .partition(|(_, it)| triggers.contains(&it.trigger));
+            .partition(|(_, firing)| triggers.contains(&firing.trigger));
         self.pending = others;
         self.fired.extend(due);
-        self.fired[first..].iter().map(|(_, it)| it.clone()).collect()
+        self.fired[first..].iter().map(|(_, firing)| firing.clone()).collect()
     }
 
     /// The OIDs of the triggers that have pending firings.
     pub fn triggers(&self) -> Set<u32> {
-        self.pending.values().map(|it| it.trigger).collect()
+        self.pending.values().map(|firing| firing.trigger).collect()
     }
 
     /// The OIDs of their tables.
     pub fn tables(&self) -> Set<u32> {
-        self.pending.values().map(|it| it.event.table).collect()
+        self.pending.values().map(|firing| firing.event.table).collect()
     }
 
     /// The memory that the firings hold, in bytes.

@@ -47,7 +47,7 @@ impl Descriptors {
 
     pub(crate) fn move_to(&mut self, number: i32, position: i64) {
         if let Some((_, descriptor)) =
-            self.open.get_mut(&number).filter(|(_, it)| it.position != position)
+            self.open.get_mut(&number).filter(|(_, descriptor)| descriptor.position != position)
         {
             descriptor.position = position;
             descriptor.moved_at = Some(self.changes);

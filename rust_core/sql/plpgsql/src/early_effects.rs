@@ -44,7 +44,8 @@ impl EarlyCalls {
         }
         self.is_calling = !self.has_locked && is_volatile_call(request.number);
         if self.is_calling {
-            self.footprint.begin_step(staged.main_query().and_then(|it| subject_of(it, request)));
+            self.footprint
+                .begin_step(staged.main_query().and_then(|planned| subject_of(planned, request)));
             let callable = call_position(request.number).map(|at| &staged.callables[at]);
             if matches!(callable, Some(Callable::Routine(_))) {
                 self.footprint.add_environment();
@@ -82,7 +83,7 @@ fn subject_of(planned: &Planned, request: &CallRequest) -> Option<(u32, Vec<u8>)
     let query = locking_query(&planned.query)?;
     let relation = query.only_table().filter(|_| !query.is_nested())?;
     let table =
-        planned.tables.get(usize::from(relation)).filter(|it| !it.primary_key.is_empty())?;
+        planned.tables.get(usize::from(relation)).filter(|table| !table.primary_key.is_empty())?;
 
     // Calls of one routine share their number.
     let mut sites = Vec::new();
@@ -99,7 +100,8 @@ fn subject_of(planned: &Planned, request: &CallRequest) -> Option<(u32, Vec<u8>)
     let ([columns], [values]) = (sites.as_slice(), request.arguments.as_slice()) else {
         return None;
     };
-    let value = |attnum: &u16| values.get(columns.iter().position(|it| *it == Some(*attnum))?);
+    let value =
+        |attnum: &u16| values.get(columns.iter().position(|column| *column == Some(*attnum))?);
     let values: Vec<&Datum> = table.primary_key.iter().map(value).collect::<Option<_>>()?;
     Some((table.oid, codec::key::lookup(values)?))
 }
@@ -119,7 +121,7 @@ fn locking_query(query: &Query) -> Option<&Query> {
 fn column_of(expr: &Expr) -> Option<u16> {
     match &expr.kind {
         ExprKind::Column { attnum, .. } => Some(*attnum),
-        ExprKind::Relabel(of) => column_of(of),
+        ExprKind::Relabel(operand) => column_of(operand),
         _ => None,
     }
 }
@@ -185,7 +187,7 @@ impl EarlyCursors {
         }
         calls.due = calls.footprint.steps().saturating_sub(ahead);
 
-        if let Some(effects) = self.effects.get_mut(&number).filter(|it| !it.are_due) {
+        if let Some(effects) = self.effects.get_mut(&number).filter(|effects| !effects.are_due) {
             effects.fetched_at = effects.fetched_at.max(depth);
             effects.are_due = !calls.footprint.has_effect_after(calls.due);
             if !effects.may_differ() {
@@ -234,9 +236,9 @@ impl EarlyCursors {
     /// # Errors
     /// `0A000` if a cursor has had other effects than in PostgreSQL.
     pub fn check(&self) -> Result<()> {
-        let action = if self.effects.values().any(|it| it.has_undone_fetch) {
+        let action = if self.effects.values().any(|effects| effects.has_undone_fetch) {
             "rolling back a fetch from"
-        } else if self.effects.values().any(|it| !it.are_due) {
+        } else if self.effects.values().any(|effects| !effects.are_due) {
             "stopping before the end of"
         } else {
             return Ok(());

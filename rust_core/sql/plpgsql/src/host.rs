@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_executor::{CallRequest, CallResults};
-use phantom_settings::{Replaced, Settings};
+use phantom_settings::{SavedSettings, Settings};
 use phantom_statement::routine::view::{Suspension, ViewUse};
 use phantom_statement::routine::{Binding, Bound, Fields};
 use phantom_statement::{FetchRows, LastValues, Prepared};
@@ -18,7 +18,7 @@ use crate::rows::Rows;
 pub trait Host {
     /// The session's settings.
     fn settings(&self) -> &Settings;
-    /// The values that the session has drawn last from sequences.
+    /// The values that the session has most recently allocated from sequences.
     fn last_values(&self) -> &LastValues;
     /// The context for evaluating expressions.
     fn eval(&self) -> EvalContext;
@@ -68,9 +68,13 @@ pub trait Host {
     /// `currval` and `random()`, and fails the cursors that have moved.
     fn prepare_restart(&mut self);
     /// See `Settings::enter_routine`.
-    fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced>;
+    fn enter(
+        &mut self,
+        definer: Option<&str>,
+        clauses: &[(String, String)],
+    ) -> Result<SavedSettings>;
     /// See `Settings::leave_routine`.
-    fn leave(&mut self, replaced: Replaced);
+    fn leave(&mut self, replaced: SavedSettings);
 }
 
 /// The result of OPEN.

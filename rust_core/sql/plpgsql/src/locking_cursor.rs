@@ -52,8 +52,9 @@ impl CursorFrame {
     pub fn new(statement: &Prepared, parameters: &[Datum], wanted: usize) -> Option<Box<Self>> {
         let Body::Staged(staged) = &statement.body else { return None };
         let cursor = staged.locking.clone().filter(|_| wanted < usize::MAX)?;
-        let source =
-            |at: usize| statement.nested.as_ref().map_or(Source::Scalar(at), |it| it.sources[at]);
+        let source = |at: usize| {
+            statement.nested.as_ref().map_or(Source::Scalar(at), |nested| nested.sources[at])
+        };
         Some(Box::new(Self {
             locking: Arc::clone(&cursor.locking),
             cursor,
@@ -89,8 +90,9 @@ impl CursorFrame {
     /// Handles a locking query that has met a replaced row. Returns false if the fetch must fail.
     pub fn skip_replaced(&mut self, reuse: KeyReuse) -> bool {
         // SKIP LOCKED may pass over any row that another transaction has changed.
-        let mut locks = self.locking.main_query().into_iter().flat_map(|it| &it.locks);
-        let may_skip = reuse == KeyReuse::Certain || locks.all(|it| it.taken == WaitPolicy::Skip);
+        let mut locks = self.locking.main_query().into_iter().flat_map(|planned| &planned.locks);
+        let may_skip =
+            reuse == KeyReuse::Certain || locks.all(|lock| lock.wait_policy == WaitPolicy::Skip);
         if !may_skip || self.keys.is_empty() {
             return false;
         }
@@ -187,7 +189,7 @@ impl CursorFrame {
         // A truncated or rewritten table has no record of the listed rows' deletions.
         let is_kept = |former: &Arc<Table>| {
             let mut now = tables_of(&locking).iter();
-            now.any(|it| it.storage_id == former.storage_id && it.sets().eq(former.sets()))
+            now.any(|table| table.storage_id == former.storage_id && table.sets().eq(former.sets()))
         };
         if !tables_of(&self.locking).iter().all(is_kept) {
             return Stop::Fail(replaced_table());
@@ -201,9 +203,13 @@ impl CursorFrame {
             Source::Scalar(slot) if slot >= self.cursor.first_array => {
                 self.keys.get(slot - self.cursor.first_array).cloned()
             }
-            _ => self.variables.iter().find(|(it, _)| it == source).map(|(_, value)| value.clone()),
+            _ => self
+                .variables
+                .iter()
+                .find(|(variable, _)| variable == source)
+                .map(|(_, value)| value.clone()),
         };
-        match query.nested.iter().flat_map(|it| &it.sources).map(value).collect() {
+        match query.nested.iter().flat_map(|nested| &nested.sources).map(value).collect() {
             Some(parameters) => Stop::Run(Arc::clone(query), parameters, rows_max),
             None => Stop::Fail(Error::unsupported(
                 "a locking cursor whose key is named like a variable",

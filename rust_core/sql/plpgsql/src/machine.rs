@@ -48,7 +48,7 @@ struct PendingEnd {
 pub struct Machine {
     /// The client's statement, with its parameters.
     statement: (Arc<Prepared>, Vec<Datum>),
-    course: StatementShare,
+    share: StatementShare,
     frames: Vec<Frame>,
     waiting: Waiting,
     /// Whether the statement stands alone, outside any transaction block.
@@ -59,7 +59,7 @@ pub struct Machine {
     /// The number of routine frames.
     depth: usize,
     /// The memory of all frames but the top one, in bytes.
-    below: Vec<usize>,
+    bytes_below: Vec<usize>,
     /// The rows that the client has requested, if it may fetch the others later.
     wanted: Option<usize>,
     pending_end: Option<PendingEnd>,
@@ -72,27 +72,27 @@ impl Machine {
     pub fn new(
         statement: Arc<Prepared>,
         parameters: Vec<Datum>,
-        (course, events): (StatementShare, Vec<RowEvent>),
+        (share, events): (StatementShare, Vec<RowEvent>),
         is_alone: bool,
         view: u64,
     ) -> Self {
         let frame = StatementFrame::new(
             &statement,
             parameters.clone(),
-            (course, events),
+            (share, events),
             0,
             FrameView::Own(view),
         );
         Self {
             statement: (statement, parameters),
-            course,
+            share,
             frames: vec![Frame::Statement(Box::new(frame))],
             waiting: Waiting::Frame,
             is_alone,
             effects: 0,
             renewals: 0,
             depth: 0,
-            below: Vec::new(),
+            bytes_below: Vec::new(),
             wanted: None,
             pending_end: None,
             text_settings: TextSettings::default(),
@@ -127,12 +127,15 @@ impl Machine {
 
     /// Whether a routine is running, and not only the statement itself.
     pub fn is_in_routine(&self) -> bool {
-        self.frames.iter().any(|it| matches!(it, Frame::Routine(_)))
+        self.frames.iter().any(|frame| matches!(frame, Frame::Routine(_)))
     }
 
     /// The number of trigger functions that are running.
     pub fn trigger_depth(&self) -> usize {
-        self.frames.iter().filter(|it| matches!(it, Frame::Routine(it) if it.is_trigger())).count()
+        self.frames
+            .iter()
+            .filter(|frame| matches!(frame, Frame::Routine(routine) if routine.is_trigger()))
+            .count()
     }
 
     /// The views of the running statements, outermost first.
@@ -208,7 +211,7 @@ impl Machine {
             Some(Frame::Cursor(frame)) => frame.size_bytes(),
             None => 0,
         };
-        top + self.below.last().copied().unwrap_or(0)
+        top + self.bytes_below.last().copied().unwrap_or(0)
     }
 
     /// Continues with the answer to the last action, until the next one.
@@ -266,14 +269,16 @@ impl Machine {
             unreachable!("the top frame is a routine");
         };
         // Any other frame ends this search at once, so its cost does not grow with the depth of a recursion.
-        let calls = outer.iter().rev().take_while(|it| match it {
-            Frame::Statement(it) => it.is_call(),
+        let calls = outer.iter().rev().take_while(|caller| match caller {
+            Frame::Statement(statement) => statement.is_call(),
             Frame::Cursor(_) => false,
-            Frame::Routine(it) => it.lets_callee_commit(),
+            Frame::Routine(routine) => routine.lets_callee_commit(),
         });
         cx.may_commit = self.is_alone && calls.count() == outer.len();
         cx.is_protected = cx.may_commit
-            && outer.iter().any(|it| matches!(it, Frame::Routine(it) if it.is_protected()));
+            && outer
+                .iter()
+                .any(|caller| matches!(caller, Frame::Routine(routine) if routine.is_protected()));
         frame.run(reply, cx)
     }
 
@@ -299,7 +304,7 @@ impl Machine {
                 return Ok(Err(Stop::Fail(too_deep())));
             }
             Stop::Call(invocation) => {
-                self.count_draw(&invocation.callee, cx);
+                self.count_seeded_random(&invocation.callee, cx);
                 self.depth += 1;
                 self.push(Frame::Routine(Box::new(RoutineFrame::new(*invocation))));
                 Reply::None
@@ -316,7 +321,7 @@ impl Machine {
             }
             Stop::Suspend(mut rows) => {
                 let frame = self.frames.pop().expect("a frame has stopped");
-                self.below.pop();
+                self.bytes_below.pop();
                 rows.rest = Some(Continuation(Box::new(frame)));
                 Reply::Rows(rows, Vec::new())
             }
@@ -354,14 +359,15 @@ impl Machine {
     /// Records the effects of a statement that is about to run.
     fn count_effects(&mut self, statement: &Prepared, parameters: &[Datum]) {
         self.effects += u64::from(has_effects(statement));
-        self.early_footprints().for_each(|it| it.add_statement(statement, parameters));
+        self.early_footprints()
+            .for_each(|footprint| footprint.add_statement(statement, parameters));
     }
 
     /// Records a call that is about to run, if it uses the state of `random()`.
-    fn count_draw(&mut self, callee: &Callee, cx: &mut Context<'_>) {
-        if callee.routine().is_some_and(|it| uses_seed(it)) {
-            self.early_footprints().for_each(Footprint::add_seeded_draw);
-            cx.host.early_cursors().0.note_statement(Footprint::add_seeded_draw);
+    fn count_seeded_random(&mut self, callee: &Callee, cx: &mut Context<'_>) {
+        if callee.routine().is_some_and(|routine| uses_seed(routine)) {
+            self.early_footprints().for_each(Footprint::add_seeded_random);
+            cx.host.early_cursors().0.note_statement(Footprint::add_seeded_random);
         }
     }
 
@@ -384,14 +390,14 @@ impl Machine {
     /// Whether a fetch would move a cursor that the running routine has not opened, in such a call.
     fn is_early_fetch(&mut self, cursor: Option<&str>) -> bool {
         let is_own = matches!((self.frames.last(), cursor),
-            (Some(Frame::Routine(it)), Some(name)) if it.has_opened(name));
+            (Some(Frame::Routine(routine)), Some(name)) if routine.has_opened(name));
         !is_own && self.early_footprints().next().is_some()
     }
 
     /// Ends the top frame, and passes its rows to the frame or the commit that waits for them.
     fn returned(&mut self, rows: Rows, cx: &mut Context<'_>) -> Result<Reply, Stop> {
         let mut events = self.pop(cx);
-        if let Some(end) = self.pending_end.take_if(|it| it.frames == self.frames.len()) {
+        if let Some(end) = self.pending_end.take_if(|pending| pending.frames == self.frames.len()) {
             self.rows_of_loops().nth(end.position).expect("the loop is running").append(rows);
             return Err(Stop::Ask(end.action));
         }
@@ -403,7 +409,7 @@ impl Machine {
 
     /// Returns the action that ends the transaction, unless a loop must fetch its last rows first.
     fn end_transaction(&mut self, action: Action, cx: &Context<'_>) -> Result<Stop, Action> {
-        if let Err(error) = self.loops().try_for_each(|it| it.hold(cx)) {
+        if let Err(error) = self.loops().try_for_each(|running| running.hold(cx)) {
             return Ok(Stop::Fail(error));
         }
         let unread = self
@@ -423,11 +429,10 @@ impl Machine {
     }
 
     fn loops(&mut self) -> impl Iterator<Item = &mut Loop> {
-        let routines = self
-            .frames
-            .iter_mut()
-            .filter_map(|it| if let Frame::Routine(it) = it { Some(it) } else { None });
-        routines.flat_map(|it| it.loops())
+        let routines = self.frames.iter_mut().filter_map(|frame| {
+            if let Frame::Routine(routine) = frame { Some(routine) } else { None }
+        });
+        routines.flat_map(|routine| routine.loops())
     }
 
     /// Pushes the frame of a staged statement.
@@ -439,8 +444,8 @@ impl Machine {
         cx: &mut Context<'_>,
     ) {
         let Body::Staged(staged) = &statement.body else { unreachable!("the statement is staged") };
-        let (course, wanted) = if self.frames.is_empty() {
-            (self.course, self.wanted)
+        let (share, wanted) = if self.frames.is_empty() {
+            (self.share, self.wanted)
         } else {
             (
                 self.cause_of_action()
@@ -448,7 +453,8 @@ impl Machine {
                 (rows_max == OPEN).then_some(0),
             )
         };
-        if let Some(cursor) = wanted.and_then(|it| CursorFrame::new(statement, &parameters, it)) {
+        if let Some(cursor) = wanted.and_then(|rows| CursorFrame::new(statement, &parameters, rows))
+        {
             return self.push(Frame::Cursor(cursor));
         }
         let view = match self.frames.last() {
@@ -457,7 +463,7 @@ impl Machine {
         };
 
         let mut frame =
-            StatementFrame::new(statement, parameters, (course, Vec::new()), self.effects, view);
+            StatementFrame::new(statement, parameters, (share, Vec::new()), self.effects, view);
         if self.frames.is_empty() {
             frame.settings_guard.texts = self.text_settings.clone();
         }
@@ -487,14 +493,14 @@ impl Machine {
 
     fn push(&mut self, frame: Frame) {
         if !self.frames.is_empty() {
-            self.below.push(self.size_bytes());
+            self.bytes_below.push(self.size_bytes());
         }
         self.frames.push(frame);
     }
 
     /// Removes the top frame. Returns the events that it leaves.
     fn pop(&mut self, cx: &mut Context<'_>) -> Vec<RowEvent> {
-        self.below.pop();
+        self.bytes_below.pop();
         match self.frames.pop().expect("a frame has ended") {
             Frame::Statement(mut frame) => {
                 frame.release(cx);
@@ -556,7 +562,7 @@ impl Machine {
     fn with_trace(&self, error: Error) -> Error {
         let trace = self.trace(true);
         let lines: Vec<&str> =
-            [error.context.as_str(), &trace].into_iter().filter(|it| !it.is_empty()).collect();
+            [error.context.as_str(), &trace].into_iter().filter(|line| !line.is_empty()).collect();
         let context = lines.join("\n");
         error.with_position(0).with_context(context)
     }

@@ -32,7 +32,7 @@ pub struct Rows {
 
 fn size_of_row(row: &[Datum]) -> usize {
     size_of::<Vec<Datum>>()
-        + row.iter().map(|it| size_of::<Datum>() + it.heap_bytes()).sum::<usize>()
+        + row.iter().map(|value| size_of::<Datum>() + value.heap_bytes()).sum::<usize>()
 }
 
 impl Rows {
@@ -67,7 +67,7 @@ impl Rows {
 
     /// Removes the first rows as a batch; `None` if there are none.
     pub fn pop_batch(&mut self, types: &[TypeId]) -> Option<Batch> {
-        let mut batch = Batch::with_room(types, self.len().min(BATCH_ROWS));
+        let mut batch = Batch::with_capacity(types, self.len().min(BATCH_ROWS));
         std::iter::from_fn(|| self.pop()).take(BATCH_ROWS).for_each(|row| batch.push_row(&row));
         (batch.rows() > 0).then_some(batch)
     }

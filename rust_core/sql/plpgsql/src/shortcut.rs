@@ -9,7 +9,7 @@ use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_statement::Prepared;
 use phantom_statement::routine::Source;
-use phantom_types::postgres::CastHow;
+use phantom_types::postgres::CastMethod;
 use phantom_types::{Datum, TypeId};
 
 /// A faster form of an inline expression.
@@ -73,21 +73,25 @@ impl Term {
             TypeId::INT8 | TypeId::FLOAT8 | TypeId::BOOL => i64::MAX,
             _ => return None,
         };
-        let of = |operand: &Expr| Self::of(operand, sources);
-        let all = |operands: &[Expr]| operands.iter().map(of).collect::<Option<_>>();
+        let term_of = |operand: &Expr| Self::of(operand, sources);
+        let all = |operands: &[Expr]| operands.iter().map(term_of).collect::<Option<_>>();
         let apply = |operation: Operation, left, right| {
             Self::Apply(operation, greatest, Box::new([left, right]))
         };
         Some(match &expr.kind {
             ExprKind::Const(value) => Self::Constant(word_of(value)?),
             ExprKind::Param(_) => Self::Variable(slot_of(expr, sources)?),
-            ExprKind::Relabel(operand) if operand.ty == expr.ty => of(operand)?,
+            ExprKind::Relabel(operand) if operand.ty == expr.ty => term_of(operand)?,
             ExprKind::And(operands) => Self::Connective(0, all(operands)?),
             ExprKind::Or(operands) => Self::Connective(1, all(operands)?),
-            ExprKind::Not(operand) => apply(i64::checked_sub, Self::Constant(1), of(operand)?),
+            ExprKind::Not(operand) => apply(i64::checked_sub, Self::Constant(1), term_of(operand)?),
             ExprKind::Call(oid, operands) => match operands.as_slice() {
-                [only] => apply(conversion(*oid, only.ty, expr.ty)?, of(only)?, Self::Constant(0)),
-                [left, right] => apply(operation(*oid, left.ty, right.ty)?, of(left)?, of(right)?),
+                [only] => {
+                    apply(conversion(*oid, only.ty, expr.ty)?, term_of(only)?, Self::Constant(0))
+                }
+                [left, right] => {
+                    apply(operation(*oid, left.ty, right.ty)?, term_of(left)?, term_of(right)?)
+                }
                 _ => return None,
             },
             _ => return None,
@@ -119,7 +123,9 @@ impl Term {
 #[expect(clippy::cast_precision_loss, reason = "SQL's cast rounds too")]
 fn conversion(procedure: u32, from: TypeId, to: TypeId) -> Option<Operation> {
     match to {
-        _ if !from.is_integer() || catalog::cast(from, to)?.how != CastHow::Function(procedure) => {
+        _ if !from.is_integer()
+            || catalog::cast(from, to)?.how != CastMethod::Function(procedure) =>
+        {
             None
         }
         TypeId::FLOAT8 => Some(|a, _| finite(a as f64)),
@@ -129,7 +135,8 @@ fn conversion(procedure: u32, from: TypeId, to: TypeId) -> Option<Operation> {
 
 /// The operation of a procedure, if that is a common operator.
 fn operation(procedure: u32, left: TypeId, right: TypeId) -> Option<Operation> {
-    let name = || Some(catalog::OPERATORS.iter().find(|it| it.procedure == procedure)?.name);
+    let name =
+        || Some(catalog::OPERATORS.iter().find(|operator| operator.procedure == procedure)?.name);
     if left.is_integer() && right.is_integer() {
         return Some(match name()? {
             "+" => i64::checked_add,
@@ -153,8 +160,8 @@ fn operation(procedure: u32, left: TypeId, right: TypeId) -> Option<Operation> {
         "+" => |a, b| finite(float(a) + float(b)),
         "-" => |a, b| finite(float(a) - float(b)),
         // A result of zero may be an underflow.
-        "*" => |a, b| finite(float(a) * float(b)).filter(|it| float(*it) != 0.0),
-        "/" => |a, b| finite(float(a) / float(b)).filter(|it| float(*it) != 0.0),
+        "*" => |a, b| finite(float(a) * float(b)).filter(|word| float(*word) != 0.0),
+        "/" => |a, b| finite(float(a) / float(b)).filter(|word| float(*word) != 0.0),
         "<" => |a, b| Some(order(a, b)?.is_lt().into()),
         "<=" => |a, b| Some(order(a, b)?.is_le().into()),
         ">" => |a, b| Some(order(a, b)?.is_gt().into()),

@@ -66,7 +66,7 @@ pub(crate) enum FrameView {
 /// A running staged statement.
 pub(crate) struct StatementFrame {
     staged: Arc<Staged>,
-    course: StatementShare,
+    share: StatementShare,
     phase: Phase,
     /// The statement's parameters, followed by its inputs so far.
     values: Vec<Datum>,
@@ -100,7 +100,7 @@ impl StatementFrame {
     pub fn new(
         statement: &Prepared,
         values: Vec<Datum>,
-        (course, events): (StatementShare, Vec<RowEvent>),
+        (share, events): (StatementShare, Vec<RowEvent>),
         effects: u64,
         view: FrameView,
     ) -> Self {
@@ -109,13 +109,15 @@ impl StatementFrame {
         };
 
         // Keep the view only if the statement or one of its routines may read through it.
-        let reads_view = staged.main.as_ref().is_some_and(|it| it.reads_view)
+        let reads_view = staged.main.as_ref().is_some_and(|main| main.reads_view)
             || staged.has_stable_routine()
-            || staged.firings().any(|it| it.callee.shares_view() || it.condition.is_some());
+            || staged
+                .firings()
+                .any(|firing| firing.callee.shares_view() || firing.condition.is_some());
 
         Self {
             staged: Arc::clone(staged),
-            course,
+            share,
             phase: Phase::Start,
             parameter_count: values.len(),
             values,
@@ -139,11 +141,11 @@ impl StatementFrame {
     /// Makes it a cursor that stops after `wanted` rows, if its calls have effects. It must take any locks first,
     /// because it cannot start again once it has returned rows.
     pub fn fetch(&mut self, wanted: usize) {
-        let is_lazy = self.staged.main_query().is_some_and(|it| {
-            (!it.takes_locks()
-                || it.query.locks_before_calls()
-                || it.query.cursor_locks().is_some())
-                && (it.query.pauses_for_effects() || self.view == FrameView::Unused)
+        let is_lazy = self.staged.main_query().is_some_and(|planned| {
+            (!planned.takes_locks()
+                || planned.query.locks_before_calls()
+                || planned.query.cursor_locks().is_some())
+                && (planned.query.pauses_for_effects() || self.view == FrameView::Unused)
         });
         if is_lazy && self.is_select() {
             if self.lease.is_none() && self.has_early_calls() {
@@ -155,8 +157,10 @@ impl StatementFrame {
     }
 
     fn has_early_calls(&self) -> bool {
-        self.staged.main_query().is_some_and(|it| {
-            it.takes_locks() && it.query.has_volatile_call() && !it.query.locks_before_calls()
+        self.staged.main_query().is_some_and(|planned| {
+            planned.takes_locks()
+                && planned.query.has_volatile_call()
+                && !planned.query.locks_before_calls()
         })
     }
 
@@ -199,25 +203,25 @@ impl StatementFrame {
     pub fn open_view(&self) -> Option<OpenView> {
         let FrameView::Own(number) = self.view else { return None };
         let has_reads = self.staged.has_stable_routine()
-            || self.staged.main.as_ref().is_some_and(|it| it.reads_view);
+            || self.staged.main.as_ref().is_some_and(|main| main.reads_view);
         let are_reads_ahead = match self.phase {
-            Phase::Main => self.pauses() || matches!(self.course, StatementShare::Batch { .. }),
+            Phase::Main => self.pauses() || matches!(self.share, StatementShare::Batch { .. }),
             Phase::Actions(_) | Phase::After(_) => false,
             _ => true,
         };
-        let has_later_reads =
-            has_reads && are_reads_ahead || self.staged.firings().any(|it| it.callee.shares_view());
+        let has_later_reads = has_reads && are_reads_ahead
+            || self.staged.firings().any(|firing| firing.callee.shares_view());
         Some(OpenView { number, has_later_reads })
     }
 
     /// Whether the statement that it waits for reads at its view.
     pub fn reads_view(&self) -> bool {
         matches!(self.phase, Phase::Main)
-            && self.staged.main.as_ref().is_some_and(|it| it.reads_view)
+            && self.staged.main.as_ref().is_some_and(|main| main.reads_view)
     }
 
     fn pauses(&self) -> bool {
-        self.staged.main_query().is_some_and(|it| it.query.pauses())
+        self.staged.main_query().is_some_and(|planned| planned.query.pauses())
     }
 
     /// Whether the main statement has not ended, and all effects since its inputs can be undone. `effects` is the
@@ -248,7 +252,7 @@ impl StatementFrame {
     /// Undoes the whole statement, so that it can be bound again. Returns false if that is impossible.
     pub fn undo(&mut self, effects: u64, cx: &mut Context<'_>) -> bool {
         let main = self.staged.main.as_ref().filter(|_| matches!(self.phase, Phase::Main));
-        let failed_effects = u64::from(main.is_some_and(|it| has_effects(&it.statement)));
+        let failed_effects = u64::from(main.is_some_and(|part| has_effects(&part.statement)));
         if self.is_continued
             || !(self.can_undo_triggers
                 || self.can_undo_calls
@@ -311,9 +315,11 @@ impl StatementFrame {
             .map(|(_, table)| table)
             .chain(planned.written_tables())
             .chain(connected);
-        let Some(table) = used
-            .find(|it| names.iter().any(|(schema, name)| it.schema == *schema && it.name == *name))
-        else {
+        let Some(table) = used.find(|candidate| {
+            names
+                .iter()
+                .any(|(schema, name)| candidate.schema == *schema && candidate.name == *name)
+        }) else {
             return Ok(());
         };
         let command =
@@ -327,17 +333,22 @@ impl StatementFrame {
 
     /// The share of this statement that the statement of a foreign key's action does.
     pub fn begin_action(&mut self, action: &Staged) -> StatementShare {
-        let mut changes =
-            action.watched.iter().filter(|it| !it.is_cascade).map(|it| (it.table.oid, it.event));
+        let mut changes = action
+            .watched
+            .iter()
+            .filter(|watched| !watched.is_cascade)
+            .map(|watched| (watched.table.oid, watched.event));
         let is_own = |change| {
             self.staged
                 .watched
                 .iter()
-                .any(|it| !it.is_cascade && (it.table.oid, it.event) == change)
+                .any(|watched| !watched.is_cascade && (watched.table.oid, watched.event) == change)
         };
-        let known = self.begun_actions.len();
+        let count_before = self.begun_actions.len();
         self.begun_actions.extend(changes.clone());
-        StatementShare::Batch { is_first: self.begun_actions.len() > known && !changes.all(is_own) }
+        StatementShare::Batch {
+            is_first: self.begun_actions.len() > count_before && !changes.all(is_own),
+        }
     }
 
     pub fn add_events(&mut self, events: Vec<RowEvent>) {
@@ -351,7 +362,7 @@ impl StatementFrame {
 
     /// The events whose triggers have not fired.
     pub fn into_events(self) -> Vec<RowEvent> {
-        if matches!(self.course, StatementShare::Batch { .. }) { self.events } else { Vec::new() }
+        if matches!(self.share, StatementShare::Batch { .. }) { self.events } else { Vec::new() }
     }
 
     /// Continues until it must wait, or has ended.
@@ -387,16 +398,17 @@ impl StatementFrame {
     /// Whether it is certain that each changed row has an event.
     fn has_all_events(&self) -> bool {
         let Some(planned) = self.staged.main_query() else { return false };
-        let keys = planned.tables.iter().flat_map(|it| &it.foreign_keys);
-        let mut actions = keys.flat_map(|it| [it.on_delete, it.on_update]);
+        let keys = planned.tables.iter().flat_map(|table| &table.foreign_keys);
+        let mut actions = keys.flat_map(|key| [key.on_delete, key.on_update]);
         let may_cascade = (ForeignKeyChecks::of_statement(&planned.query, &planned.tables)
             .children
-            || planned.written_tables().any(|it| it.partitioning.is_some()))
-            && actions.any(|it| !matches!(it, Referential::NoAction | Referential::Restrict));
+            || planned.written_tables().any(|table| table.partitioning.is_some()))
+            && actions
+                .any(|action| !matches!(action, Referential::NoAction | Referential::Restrict));
         !may_cascade
-            && planned.query.with.iter().all(|it| !it.query.is_write())
+            && planned.query.with.iter().all(|cte| !cte.query.is_write())
             && self.rows.count == self.events.len() as u64
-            && self.events.iter().all(|it| it.table == self.events[0].table)
+            && self.events.iter().all(|event| event.table == self.events[0].table)
     }
 
     /// Runs the phases in order. Each may stop, and resumes with the next reply.
@@ -416,7 +428,7 @@ impl StatementFrame {
                 }
                 Phase::Before(queue) => {
                     queue.fire(&reply, &staged.watched, &[], cx)?;
-                    match self.course {
+                    match self.share {
                         StatementShare::End { .. } => self.release(cx),
                         _ => self.phase = Phase::Input(0),
                     }
@@ -424,7 +436,7 @@ impl StatementFrame {
                 &mut Phase::Input(at) => self.next_input(&staged, at, reply, cx)?,
                 Phase::Main => self.run_main(&staged, reply, cx)?,
                 Phase::Paused(..) => self.serve_pause(&staged, reply, cx)?,
-                Phase::Actions(_) if matches!(self.course, StatementShare::Batch { .. }) => {
+                Phase::Actions(_) if matches!(self.share, StatementShare::Batch { .. }) => {
                     return Ok(());
                 }
                 Phase::Actions(queue) => {
@@ -444,12 +456,12 @@ impl StatementFrame {
         if self.staged.verb == Verb::SetConstraints {
             let firings = cx.host.deferred_triggers().take(&self.staged.deferred);
             self.phase = Phase::After(Queue::deferred(&self.staged.watched, &firings));
-            self.add_events(firings.into_iter().map(|it| it.event).collect());
+            self.add_events(firings.into_iter().map(|firing| firing.event).collect());
             return Ok(());
         }
 
         // When a statement runs in batches, only the first fires BEFORE STATEMENT triggers.
-        let queue = match self.course {
+        let queue = match self.share {
             StatementShare::Batch { is_first: false } | StatementShare::End { is_first: false } => {
                 Queue::default()
             }
@@ -472,7 +484,7 @@ impl StatementFrame {
         cx: &mut Context<'_>,
     ) -> Step {
         // A statement that locks rows may meet a newer row or schema after its calls have had effects.
-        let takes_locks = || staged.main_query().is_some_and(|it| it.takes_locks());
+        let takes_locks = || staged.main_query().is_some_and(|planned| planned.takes_locks());
         if at == 0
             && !self.can_undo_calls
             && (self.pauses() || !staged.inputs.is_empty())
@@ -488,7 +500,7 @@ impl StatementFrame {
         };
         let row = self.rows_of_input(staged, input, reply, cx)?.pop();
         self.phase = Phase::Input(at + 1);
-        match (row, input.callable.map(|it| &staged.callables[it])) {
+        match (row, input.callable.map(|callable| &staged.callables[callable])) {
             // A trigger has skipped the statement's only row.
             (None, Some(Callable::BeforeRow(_))) => self.release(cx),
             (None, _) => self.values.push(Datum::Null),
@@ -541,9 +553,9 @@ impl StatementFrame {
                 self.rows.append(rows);
                 // A cursor stops only once it has its locks, which stable calls may precede.
                 let locks_first = || {
-                    staged
-                        .main_query()
-                        .is_some_and(|it| !it.takes_locks() || it.query.locks_before_calls())
+                    staged.main_query().is_some_and(|planned| {
+                        !planned.takes_locks() || planned.query.locks_before_calls()
+                    })
                 };
                 let may_suspend = self.lease.is_some()
                     && (paused.request.number == NEXT_FETCH

@@ -9,7 +9,7 @@ use phantom_base::{Map, Result, Set};
 use phantom_catalog::{Timing, layout_of};
 use phantom_functions::pack_rows;
 use phantom_statement::routine::Callee;
-use phantom_statement::routine::staged::{Event, Firing, Staged, Verb, Watched};
+use phantom_statement::routine::staged::{Event, Firing, Staged, Verb, WatchedTable};
 use phantom_statement::schema::foreign_keys::due;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, RowEvent, TypeId};
@@ -47,7 +47,7 @@ pub(crate) struct Queue {
 }
 
 /// Whether an event is a change of this kind.
-fn is_of(event: &RowEvent, watched: &Watched) -> bool {
+fn is_of(event: &RowEvent, watched: &WatchedTable) -> bool {
     let kind = match (&event.old, &event.new) {
         (None, _) => Event::Insert,
         (_, None) => Event::Delete,
@@ -64,26 +64,28 @@ pub(crate) fn has_passed(reply: &Reply) -> bool {
 
 impl Queue {
     /// The BEFORE STATEMENT triggers.
-    pub fn before(all: &[Watched]) -> Self {
+    pub fn before(all: &[WatchedTable]) -> Self {
         let mut queue = Self::default();
-        for (at, watched) in all.iter().enumerate().filter(|(_, it)| !it.is_cascade) {
+        for (at, watched) in all.iter().enumerate().filter(|(_, watched)| !watched.is_cascade) {
             queue.add((at, watched), Timing::Before, None);
         }
         queue
     }
 
     /// The firings that were deferred. Those of dropped triggers are left out.
-    pub fn deferred(all: &[Watched], firings: &[DeferredFiring]) -> Self {
+    pub fn deferred(all: &[WatchedTable], firings: &[DeferredFiring]) -> Self {
         let job = |(at, deferred): (usize, &DeferredFiring)| {
-            let watched = all.iter().position(|it| {
-                it.table.oid == deferred.event.table && is_of(&deferred.event, it)
+            let watched = all.iter().position(|candidate| {
+                candidate.table.oid == deferred.event.table && is_of(&deferred.event, candidate)
             })?;
-            let firing =
-                all[watched].firings.iter().position(|it| it.trigger.oid == deferred.trigger)?;
+            let firing = all[watched]
+                .firings
+                .iter()
+                .position(|candidate| candidate.trigger.oid == deferred.trigger)?;
             Some(Job { watched, firing, event: Some(at) })
         };
         let jobs = firings.iter().enumerate().filter_map(job).collect();
-        let numbers = firings.iter().map(|it| it.number).collect();
+        let numbers = firings.iter().map(|firing| firing.number).collect();
         Self { jobs, were_deferred: true, numbers, ..Self::default() }
     }
 
@@ -107,28 +109,31 @@ impl Queue {
     pub fn after(staged: &Staged, events: &[RowEvent], begun: &Set<(u32, Event)>) -> Self {
         let all = &staged.watched;
         let mut queue = Self::default();
-        let has_begun = |it: &Watched| begun.contains(&(it.table.oid, it.event));
+        let has_begun = |change: &WatchedTable| begun.contains(&(change.table.oid, change.event));
         for is_cascade in [false, true] {
-            let is_due = |it: &Watched| {
-                it.is_cascade == is_cascade
-                    && (!is_cascade || has_begun(it) || events.iter().any(|of| is_of(of, it)))
+            let is_due = |change: &WatchedTable| {
+                change.is_cascade == is_cascade
+                    && (!is_cascade
+                        || has_begun(change)
+                        || events.iter().any(|reported| is_of(reported, change)))
             };
-            let mut due: Vec<(usize, &Watched)> =
-                all.iter().enumerate().filter(|(_, it)| is_due(it)).collect();
-            for watched in due.iter().filter(|(_, it)| is_cascade && !has_begun(it)) {
+            let mut due: Vec<(usize, &WatchedTable)> =
+                all.iter().enumerate().filter(|(_, change)| is_due(change)).collect();
+            for watched in due.iter().filter(|(_, change)| is_cascade && !has_begun(change)) {
                 queue.add(*watched, Timing::Before, None);
             }
             for (number, event) in events.iter().enumerate() {
-                for watched in
-                    due.iter().filter(|(_, it)| event.table == it.table.oid && is_of(event, it))
+                for watched in due
+                    .iter()
+                    .filter(|(_, change)| event.table == change.table.oid && is_of(event, change))
                 {
                     queue.add(*watched, Timing::After, Some(number));
                 }
             }
             // An upsert fires the triggers of UPDATE before those of INSERT, and MERGE those of DELETE before both.
             let is_merge = staged.verb == Verb::Merge;
-            due.sort_by_key(|(_, it)| {
-                (it.event == Event::Insert, is_merge && it.event == Event::Update)
+            due.sort_by_key(|(_, change)| {
+                (change.event == Event::Insert, is_merge && change.event == Event::Update)
             });
             for watched in due {
                 queue.add(watched, Timing::After, None);
@@ -137,11 +142,17 @@ impl Queue {
         queue
     }
 
-    fn add(&mut self, (watched, of): (usize, &Watched), timing: Timing, event: Option<usize>) {
-        let is_due = |it: &Firing| {
-            it.trigger.timing == timing && it.trigger.is_for_each_row == event.is_some()
+    fn add(
+        &mut self,
+        (watched, change): (usize, &WatchedTable),
+        timing: Timing,
+        event: Option<usize>,
+    ) {
+        let is_due = |candidate: &Firing| {
+            candidate.trigger.timing == timing
+                && candidate.trigger.is_for_each_row == event.is_some()
         };
-        let firings = of.firings.iter().enumerate().filter(|(_, it)| is_due(it));
+        let firings = change.firings.iter().enumerate().filter(|(_, candidate)| is_due(candidate));
         self.jobs.extend(firings.map(|(firing, _)| Job { watched, firing, event }));
     }
 
@@ -149,7 +160,7 @@ impl Queue {
     pub fn fire(
         &mut self,
         reply: &Reply,
-        all: &[Watched],
+        all: &[WatchedTable],
         events: &[RowEvent],
         cx: &mut Context<'_>,
     ) -> Step {
@@ -183,11 +194,11 @@ impl Queue {
         let (watched, event) = (&all[job.watched], job.event.map(|at| &events[at]));
         let firing = &watched.firings[job.firing];
         let mut row = |row: Option<&Vec<u8>>| {
-            row.map(|it| self.values(watched, watched.table.oid, it)).transpose()
+            row.map(|bytes| self.values(watched, watched.table.oid, bytes)).transpose()
         };
         let (old, new) = (
-            row(event.and_then(|it| it.old.as_ref()))?,
-            row(event.and_then(|it| it.new.as_ref()))?,
+            row(event.and_then(|changed| changed.old.as_ref()))?,
+            row(event.and_then(|changed| changed.new.as_ref()))?,
         );
         let mut data = TriggerData::of(firing, watched, old, new);
 
@@ -211,17 +222,16 @@ impl Queue {
     }
 
     /// The fields of an encoded row of the watched table, or of its partition with the OID `table`.
-    fn values(&mut self, watched: &Watched, table: u32, row: &[u8]) -> Result<Vec<Datum>> {
+    fn values(&mut self, watched: &WatchedTable, table: u32, row: &[u8]) -> Result<Vec<Datum>> {
         let partition = watched.partitions.get(&table);
         let layout = self
             .layouts
             .entry(table)
             .or_insert_with(|| layout_of(partition.unwrap_or(&watched.table)));
         let mut columns = layout.open(row)?.values(layout.defaults())?;
-        let numbers = watched
-            .fields
-            .iter()
-            .map(|field| partition.and_then(|it| it.attnum(&field.name)).unwrap_or(field.attnum));
+        let numbers = watched.fields.iter().map(|field| {
+            partition.and_then(|partition| partition.attnum(&field.name)).unwrap_or(field.attnum)
+        });
         Ok(numbers
             .map(|attnum| std::mem::replace(&mut columns[usize::from(attnum) - 1], Datum::Null))
             .collect())
@@ -229,7 +239,7 @@ impl Queue {
 
     fn transition_table(
         &mut self,
-        (at, watched): (usize, &Watched),
+        (at, watched): (usize, &WatchedTable),
         is_new: bool,
         events: &[RowEvent],
     ) -> Result<Datum> {
@@ -241,13 +251,13 @@ impl Queue {
             watched.has_moved_rows && watched.partitions.contains_key(&event.table)
         };
         let own = events.iter().filter(|event| is_of(event, watched) || is_moved(event));
-        let rows = own.filter_map(|it| {
-            Some((it.table, if is_new { it.new.as_ref() } else { it.old.as_ref() }?))
+        let rows = own.filter_map(|event| {
+            Some((event.table, if is_new { event.new.as_ref() } else { event.old.as_ref() }?))
         });
         let rows = rows
             .map(|(table, row)| self.values(watched, table, row))
             .collect::<Result<Vec<_>>>()?;
-        let types: Vec<TypeId> = watched.fields.iter().map(|it| it.ty).collect();
+        let types: Vec<TypeId> = watched.fields.iter().map(|field| field.ty).collect();
         let packed = pack_rows(&types, rows.iter().map(Vec::as_slice))?;
         self.tables.insert((at, is_new), packed.clone());
         Ok(packed)

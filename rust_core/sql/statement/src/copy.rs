@@ -17,12 +17,12 @@ pub struct Copy {
     /// The data format and its options.
     pub form: CopyForm,
     /// The direction, with the target table or the source query.
-    pub with: CopyWith,
+    pub endpoint: CopyEndpoint,
 }
 
 /// The target or source of a COPY.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CopyWith {
+pub enum CopyEndpoint {
     /// FROM STDIN into a table.
     Table {
         /// Its schema and its name.
@@ -58,7 +58,7 @@ pub struct CopyForm {
     /// The encoding of text and CSV data; `None` is the client's.
     pub encoding: Option<Encoding>,
     /// The FORCE options of CSV.
-    pub forced: Forced,
+    pub forced: ForceOptions,
 }
 
 /// The option HEADER.
@@ -66,15 +66,15 @@ pub struct CopyForm {
 pub enum Header {
     /// The first line is a row.
     Absent,
-    /// It is written, and skipped in input.
+    /// The header line is written on output, and skipped on input.
     Present,
-    /// It must have the names of the copied columns.
+    /// The header line must have the names of the copied columns.
     Match,
 }
 
 /// The columns that each FORCE option names, if it is given. An empty list stands for `*`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Forced {
+pub struct ForceOptions {
     /// `FORCE_QUOTE`: every value but NULL is quoted.
     pub quote: Option<Vec<String>>,
     /// `FORCE_NOT_NULL`: the null string is a value.
@@ -83,7 +83,7 @@ pub struct Forced {
     pub null: Option<Vec<String>>,
 }
 
-impl Forced {
+impl ForceOptions {
     /// Whether an option applies to a column.
     pub fn applies(option: Option<&Vec<String>>, column: &str) -> bool {
         option.is_some_and(|names| names.is_empty() || names.iter().any(|name| name == column))
@@ -124,9 +124,9 @@ pub enum CopyFormat {
 impl Copy {
     /// The settings that triggers must not change; `None` for COPY TO.
     pub fn fixed_settings(&self) -> Option<&Set<String>> {
-        match &self.with {
-            CopyWith::Table { fixed_settings, .. } => Some(fixed_settings),
-            CopyWith::Query(_) => None,
+        match &self.endpoint {
+            CopyEndpoint::Table { fixed_settings, .. } => Some(fixed_settings),
+            CopyEndpoint::Query(_) => None,
         }
     }
 
@@ -135,7 +135,8 @@ impl Copy {
     /// # Panics
     /// For a COPY that inserts nothing.
     pub fn insert_text(&self, rows: usize) -> String {
-        let CopyWith::Table { name: (schema, table), columns, filter, .. } = &self.with else {
+        let CopyEndpoint::Table { name: (schema, table), columns, filter, .. } = &self.endpoint
+        else {
             panic!("COPY TO inserts nothing");
         };
         let names: Vec<String> = columns.iter().map(|(name, _)| always_quoted(name)).collect();
@@ -170,28 +171,28 @@ mod tests {
             delimiter: b'\t',
             null: "\\N".into(),
             header: Header::Absent,
-            forced: Forced::default(),
+            forced: ForceOptions::default(),
             quote: b'"',
             escape: b'"',
             encoding: None,
         };
         let columns = vec![("a".into(), TypeId::INT4), ("b\"c".into(), TypeId::TEXT)];
         let need = Need {
-            of: 0,
+            object: 0,
             rights: 0,
             any: false,
             by: None,
             is_named: true,
             extent: crate::needs::Extent::Whole,
         };
-        let with = CopyWith::Table {
+        let with = CopyEndpoint::Table {
             name: ("public".into(), "t".into()),
             columns,
             need,
             filter: None,
             fixed_settings: Set::new(),
         };
-        let text = Copy { form, with }.insert_text(2);
+        let text = Copy { form, endpoint: with }.insert_text(2);
         let values = "OVERRIDING SYSTEM VALUE VALUES ($1,$2),($3,$4)";
         assert_eq!(text, format!("INSERT INTO \"public\".\"t\" (\"a\",\"b\"\"c\") {values}"));
     }

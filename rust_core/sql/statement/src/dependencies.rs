@@ -43,7 +43,7 @@ impl Dependencies {
         }
     }
 
-    /// Adds them to a statement that was bound in `catalog`.
+    /// Adds these dependencies to a statement that was bound in `catalog`.
     pub fn record_in(self, mut prepared: Prepared, catalog: &CatalogSnapshot) -> Prepared {
         prepared.is_single_use |= self.is_single_use;
         prepared.asks_session |= self.asks_session;

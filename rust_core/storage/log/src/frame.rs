@@ -61,7 +61,7 @@ pub struct Framed<'a> {
 
 /// The result of decoding at an offset.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Found<'a> {
+pub enum Decoded<'a> {
     /// A record.
     Record(Framed<'a>),
     /// The end of the file, with no byte left over.
@@ -135,12 +135,12 @@ impl Framing {
     }
 
     /// Reads the record at `at`; `bytes` is the file from its first byte on.
-    pub fn decode<'a>(&self, bytes: &'a [u8], at: u64) -> Found<'a> {
-        let (mut at, mut start, mut whole) = (at, None, Vec::new());
+    pub fn decode<'a>(&self, bytes: &'a [u8], at: u64) -> Decoded<'a> {
+        let (mut at, mut start, mut assembled) = (at, None, Vec::new());
         loop {
             let rest = bytes.get(at as usize..).unwrap_or_default();
             if rest.is_empty() && start.is_none() {
-                return Found::End;
+                return Decoded::End;
             }
 
             // A gap too small for a header must be zero padding.
@@ -148,28 +148,33 @@ impl Framing {
             if free_space < FRAME_HEADER {
                 match rest.get(..free_space as usize) {
                     Some(gap) if gap.iter().all(|byte| *byte == 0) => at += free_space,
-                    _ => return Found::Bad(at),
+                    _ => return Decoded::Bad(at),
                 }
                 continue;
             }
 
             // A record is one whole frame, or a sequence of pieces of the same kind.
-            let Some(frame) = self.frame(bytes, at) else { return Found::Bad(at) };
+            let Some(frame) = self.frame(bytes, at) else { return Decoded::Bad(at) };
             let (kind, end) = (frame.kind, frame.end);
             match (frame.part, start) {
                 (WHOLE, None) => {
                     let payload = Cow::Borrowed(frame.payload);
-                    return Found::Record(Framed { kind, at, end, payload });
+                    return Decoded::Record(Framed { kind, at, end, payload });
                 }
                 (FIRST, None) => start = Some((at, kind)),
-                (MIDDLE, Some((_, of))) if of == kind => {}
-                (LAST, Some((at, of))) if of == kind => {
-                    whole.extend_from_slice(frame.payload);
-                    return Found::Record(Framed { kind, at, end, payload: Cow::Owned(whole) });
+                (MIDDLE, Some((_, first_kind))) if first_kind == kind => {}
+                (LAST, Some((at, first_kind))) if first_kind == kind => {
+                    assembled.extend_from_slice(frame.payload);
+                    return Decoded::Record(Framed {
+                        kind,
+                        at,
+                        end,
+                        payload: Cow::Owned(assembled),
+                    });
                 }
-                _ => return Found::Bad(at),
+                _ => return Decoded::Bad(at),
             }
-            whole.extend_from_slice(frame.payload);
+            assembled.extend_from_slice(frame.payload);
             at = end;
         }
     }
@@ -196,7 +201,7 @@ impl Framing {
     /// Whether a later frame proves that the bytes at `bad` were once durable.
     pub fn proves_durable(&self, bytes: &[u8], bad: u64) -> bool {
         let lost = Lsn(self.base.0 + bad);
-        let mut frames = self.marks(bytes, bad).filter_map(|at| self.frame(bytes, at));
+        let mut frames = self.candidate_offsets(bytes, bad).filter_map(|at| self.frame(bytes, at));
         frames.any(|frame| frame.durable > lost)
     }
 
@@ -207,13 +212,13 @@ impl Framing {
 
     /// Whether there is a valid frame at or after `from`. Old frames of a recycled file do not
     /// count.
-    pub fn is_entered(&self, bytes: &[u8], from: u64) -> bool {
-        self.marks(bytes, from).any(|at| self.frame(bytes, at).is_some())
+    pub fn has_frame_from(&self, bytes: &[u8], from: u64) -> bool {
+        self.candidate_offsets(bytes, from).any(|at| self.frame(bytes, at).is_some())
     }
 
     /// The end offset of the last frame at or after `from`, whether complete or torn.
-    pub fn last_sign(&self, bytes: &[u8], from: u64) -> Option<u64> {
-        let ends = self.marks(bytes, from).map(|at| {
+    pub fn last_frame_end(&self, bytes: &[u8], from: u64) -> Option<u64> {
+        let ends = self.candidate_offsets(bytes, from).map(|at| {
             let length = bytes.get(at as usize + 4..).and_then(|rest| Reader::new(rest).u16().ok());
             let end = at + FRAME_HEADER + u64::from(length.unwrap_or(0));
             end.min((at / PAGE + 1) * PAGE).min(bytes.len() as u64)
@@ -223,20 +228,24 @@ impl Framing {
 
     /// The offsets from `from` on at which the `lsn` field would match its own address. This finds
     /// frames without following the chain of lengths.
-    fn marks<'a>(&self, bytes: &'a [u8], from: u64) -> impl Iterator<Item = u64> + use<'a> {
+    fn candidate_offsets<'a>(
+        &self,
+        bytes: &'a [u8],
+        from: u64,
+    ) -> impl Iterator<Item = u64> + use<'a> {
         let base = self.base.0;
         let places = bytes.get(from as usize + 8..).unwrap_or_default().windows(8).zip(from..);
         places.filter_map(move |(mark, at)| (mark == (base + at).to_le_bytes()).then_some(at))
     }
 }
 
-/// Whether `bytes` contains a valid frame of this database for a file base of `known` or higher.
-pub(crate) fn holds_frame_from(database: &[u8; 16], bytes: &[u8], known: Lsn) -> bool {
+/// Whether `bytes` contains a valid frame of this database for a file base of `base_min` or higher.
+pub(crate) fn holds_frame_from(database: &[u8; 16], bytes: &[u8], base_min: Lsn) -> bool {
     let marks = bytes.windows(8).skip(8).zip(0u64..);
     marks.into_iter().any(|(mark, at)| {
         let lsn = u64::from_le_bytes(mark.try_into().expect("a window has eight bytes"));
         lsn.checked_sub(at).is_some_and(|base| {
-            base >= known.0 && Framing::new(database, Lsn(base)).frame(bytes, at).is_some()
+            base >= base_min.0 && Framing::new(database, Lsn(base)).frame(bytes, at).is_some()
         })
     })
 }
@@ -274,12 +283,12 @@ mod tests {
                 let mut file = vec![0; at as usize];
                 let start = framing.encode(&mut file, at, Lsn(9), 5, &payload);
                 assert_eq!(file.len() as u64, end_of(at, size), "{size} at {at}");
-                let Found::Record(record) = framing.decode(&file, at) else {
+                let Decoded::Record(record) = framing.decode(&file, at) else {
                     panic!("{size} at {at} is bad")
                 };
                 assert_eq!((record.at, record.end, record.kind), (start, file.len() as u64, 5));
                 assert_eq!(&*record.payload, &payload);
-                assert_eq!(framing.decode(&file, file.len() as u64), Found::End);
+                assert_eq!(framing.decode(&file, file.len() as u64), Decoded::End);
             }
         }
     }
@@ -291,13 +300,13 @@ mod tests {
         framing.encode(&mut file, PAGE - 10, Lsn(0), 1, b"payload");
         for i in PAGE as usize - 10..file.len() {
             file[i] ^= 0x10;
-            assert!(matches!(framing.decode(&file, PAGE - 10), Found::Bad(_)), "byte {i}");
+            assert!(matches!(framing.decode(&file, PAGE - 10), Decoded::Bad(_)), "byte {i}");
             file[i] ^= 0x10;
         }
         let elsewhere = Framing::new(&[7; 16], Lsn(BASE.0 + PAGE));
         let foreign = Framing::new(&[8; 16], BASE);
         for other in [elsewhere, foreign] {
-            assert!(matches!(other.decode(&file, PAGE - 10), Found::Bad(_)));
+            assert!(matches!(other.decode(&file, PAGE - 10), Decoded::Bad(_)));
         }
     }
 
@@ -310,7 +319,7 @@ mod tests {
             let end = file.len() as u64;
             framing.encode(&mut file, end, Lsn(durable), 1, b"two");
             file[25] ^= 1;
-            assert_eq!(framing.decode(&file, 0), Found::Bad(0));
+            assert_eq!(framing.decode(&file, 0), Decoded::Bad(0));
             assert_eq!(framing.proves_durable(&file, 0), proof);
         }
         let mut file = vec![1; 50];

@@ -19,7 +19,7 @@ use crate::record::{Bounds, Entry, Record, Stream};
 
 /// An entry's term and location, and its content if cached.
 #[derive(Clone, Debug)]
-pub(crate) struct EntrySlot {
+pub(crate) struct IndexedEntry {
     pub term: u64,
     /// The record that holds it.
     pub lsn: Lsn,
@@ -29,6 +29,7 @@ pub(crate) struct EntrySlot {
     pub cached: Option<Arc<[u8]>>,
 }
 
+/// The latest value of a small state, such as a group's term and vote, and the address of its record.
 #[derive(Clone, Debug)]
 pub(crate) struct Slot {
     pub lsn: Lsn,
@@ -45,7 +46,7 @@ pub(crate) struct StreamState {
     /// Entries start at `floor + 1`. Equal to `released` except during replay, when it can be
     /// higher until the release records have been read.
     pub floor: u64,
-    pub entries: VecDeque<EntrySlot>,
+    pub entries: VecDeque<IndexedEntry>,
     pub slots: Map<u16, Slot>,
 }
 
@@ -72,7 +73,7 @@ impl StreamState {
         Ok(())
     }
 
-    pub fn entry(&self, index: u64) -> Option<&EntrySlot> {
+    pub fn entry(&self, index: u64) -> Option<&IndexedEntry> {
         let position = index.checked_sub(self.floor + 1)?;
         self.entries.get(position as usize)
     }
@@ -117,6 +118,7 @@ pub(crate) struct Index {
     pub node: Map<u64, Slot>,
     /// The segments, by the address of their first byte.
     pub segments: Map<Lsn, Segment>,
+    /// The eviction queue of cached entries, oldest first: stream, index and record address.
     cached: VecDeque<(Stream, u64, Lsn)>,
     cached_bytes: usize,
     cache_bytes_max: usize,
@@ -167,23 +169,23 @@ impl Index {
                 let new = Slot { lsn: at, bytes: bytes.into() };
                 let old = self.streams.entry(stream).or_default().slots.insert(slot, new);
                 self.segment_of(at).live_slots += 1;
-                self.let_slot_go(old.map(|slot| slot.lsn), end);
+                self.unreference_slot(old.map(|slot| slot.lsn), end);
             }
             Record::Node { slot, bytes } => {
                 let old = self.node.insert(slot, Slot { lsn: at, bytes: bytes.into() });
                 self.segment_of(at).live_slots += 1;
-                self.let_slot_go(old.map(|slot| slot.lsn), end);
+                self.unreference_slot(old.map(|slot| slot.lsn), end);
             }
             Record::Release { stream, index, term } => self.release(stream, index, term, at, end),
             Record::Drop { stream } => {
                 if let Some(state) = self.streams.remove(&stream) {
                     for entry in &state.entries {
-                        self.let_entry_go(entry, end);
+                        self.unreference_entry(entry, end);
                     }
                     for slot in state.slots.values() {
-                        self.let_slot_go(Some(slot.lsn), end);
+                        self.unreference_slot(Some(slot.lsn), end);
                     }
-                    self.let_slot_go(state.released_lsn, end);
+                    self.unreference_slot(state.released_lsn, end);
                 }
             }
         }
@@ -200,29 +202,29 @@ impl Index {
         replay: bool,
     ) -> Result<(), Inconsistency> {
         let state = self.streams.entry(stream).or_default();
-        let mut gone = VecDeque::new();
+        let mut stale_entries = VecDeque::new();
         if replay && first > state.released && (first <= state.floor || state.entries.is_empty()) {
             // The earlier entries, or those that this append replaces, were in reclaimed segments.
-            gone = std::mem::take(&mut state.entries);
+            stale_entries = std::mem::take(&mut state.entries);
             state.floor = first - 1;
         }
         state.check_append(first, entries, replay)?;
-        let cut = state.entries.split_off((first - state.floor - 1) as usize);
-        for entry in gone.iter().chain(&cut) {
-            self.let_entry_go(entry, end);
+        let truncated = state.entries.split_off((first - state.floor - 1) as usize);
+        for entry in stale_entries.iter().chain(&truncated) {
+            self.unreference_entry(entry, end);
         }
-        let mut place = APPEND_HEADER;
+        let mut payload_offset = APPEND_HEADER;
         let state = self.streams.entry(stream).or_default();
         for (entry, index) in entries.iter().zip(first..) {
-            place += ENTRY_HEADER;
-            state.entries.push_back(EntrySlot {
+            payload_offset += ENTRY_HEADER;
+            state.entries.push_back(IndexedEntry {
                 term: entry.term,
                 lsn: at,
-                at: place as u32,
+                at: payload_offset as u32,
                 len: entry.bytes.len() as u32,
                 cached: Some(entry.keep()),
             });
-            place += entry.bytes.len();
+            payload_offset += entry.bytes.len();
             self.cached.push_back((stream, index, at));
             self.cached_bytes += entry.bytes.len();
         }
@@ -237,18 +239,18 @@ impl Index {
             return;
         }
         let count = index.saturating_sub(state.floor).min(state.entries.len() as u64);
-        let released: Vec<EntrySlot> = state.entries.drain(..count as usize).collect();
+        let released: Vec<IndexedEntry> = state.entries.drain(..count as usize).collect();
         state.floor = state.floor.max(index);
         (state.released, state.released_term) = (index, term);
         let old = state.released_lsn.replace(at);
         for entry in &released {
-            self.let_entry_go(entry, end);
+            self.unreference_entry(entry, end);
         }
         self.segment_of(at).live_slots += 1;
-        self.let_slot_go(old, end);
+        self.unreference_slot(old, end);
     }
 
-    fn let_entry_go(&mut self, entry: &EntrySlot, end: Lsn) {
+    fn unreference_entry(&mut self, entry: &IndexedEntry, end: Lsn) {
         if let Some(bytes) = &entry.cached {
             self.cached_bytes -= bytes.len();
         }
@@ -258,7 +260,7 @@ impl Index {
         segment.freed_at = segment.freed_at.max(end);
     }
 
-    fn let_slot_go(&mut self, lsn: Option<Lsn>, end: Lsn) {
+    fn unreference_slot(&mut self, lsn: Option<Lsn>, end: Lsn) {
         if let Some(lsn) = lsn {
             let segment = self.segment_of(lsn);
             segment.live_slots -= 1;
@@ -298,12 +300,12 @@ impl Index {
                 self.cached_bytes -= bytes.len();
             }
         }
-        self.forget_stale_names();
+        self.prune_eviction_queue();
     }
 
     /// Removes truncated and released entries from the eviction queue once they outnumber live
     /// ones, which keeps the amortised cost constant.
-    fn forget_stale_names(&mut self) {
+    fn prune_eviction_queue(&mut self) {
         if self.cached.len() < 1024 || self.cached.len() < 2 * self.live_entries {
             return;
         }
@@ -330,26 +332,26 @@ impl Index {
 
     /// Whether a stream lacks early entries that were never released, which means that replay lost
     /// data.
-    pub fn without_floor(&self) -> bool {
+    pub fn has_missing_entries(&self) -> bool {
         self.streams.values().any(|state| state.floor != state.released)
     }
 
     /// The live slots of the segment at `base`, as records to rewrite.
     pub fn slots_in(&self, base: Lsn, end: Lsn) -> Vec<OwnedSlot> {
         let inside = |lsn: Lsn| lsn >= base && lsn < end;
-        let mut found = Vec::new();
+        let mut slots = Vec::new();
         for (stream, state) in &self.streams {
             for (slot, value) in state.slots.iter().filter(|(_, value)| inside(value.lsn)) {
-                found.push(OwnedSlot::State(*stream, *slot, value.bytes.clone()));
+                slots.push(OwnedSlot::State(*stream, *slot, value.bytes.clone()));
             }
             if state.released_lsn.is_some_and(inside) {
-                found.push(OwnedSlot::Release(*stream, state.released, state.released_term));
+                slots.push(OwnedSlot::Release(*stream, state.released, state.released_term));
             }
         }
         for (slot, value) in self.node.iter().filter(|(_, value)| inside(value.lsn)) {
-            found.push(OwnedSlot::Node(*slot, value.bytes.clone()));
+            slots.push(OwnedSlot::Node(*slot, value.bytes.clone()));
         }
-        found
+        slots
     }
 }
 

@@ -39,7 +39,7 @@ use phantom_base::Clock;
 
 pub use error::{Error, Result};
 pub use log::{Log, RECORD_BYTES_MAX, Work};
-pub use queue::pace::Paced;
+pub use queue::pace::SyncLatencies;
 pub use record::{Bounds, Entries, Entry, Level, Reclaimed, Record, Stream, Ticket};
 
 /// The options for `Log::open`.

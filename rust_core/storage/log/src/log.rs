@@ -20,11 +20,11 @@ use phantom_vfs::{Vfs, VfsFile, write_all_at};
 use self::reader::SegmentReader;
 use crate::frame::PAGE;
 use crate::index::{Index, Segment};
-use crate::queue::pace::Paced;
+use crate::queue::pace::SyncLatencies;
 use crate::queue::published::Published;
 use crate::queue::unframed::{LargeAppend, Unframed};
-use crate::queue::{Next, Queue};
-use crate::reclaim::{self, Failed, Oldest};
+use crate::queue::{NextStep, Queue};
+use crate::reclaim::{self, Failed, OldestSegment};
 use crate::recover;
 use crate::segment::{MAKE, SegmentRequest};
 use crate::{
@@ -45,7 +45,7 @@ pub struct Log {
     pub(crate) dir: PathBuf,
     pub(crate) options: LogOptions,
     recovered: Recovered,
-    pub(crate) state: Mutex<State>,
+    pub(crate) state: Mutex<LogState>,
     /// The status that can be read without the lock.
     pub(crate) published: Arc<Published>,
     /// Signalled when an I/O step ends, a segment is created or the log is poisoned.
@@ -56,7 +56,7 @@ pub struct Log {
     reclaiming: Mutex<()>,
 }
 
-pub(crate) struct State {
+pub(crate) struct LogState {
     pub index: Index,
     pub queue: Queue,
     scratch: Vec<u8>,
@@ -64,9 +64,9 @@ pub(crate) struct State {
 }
 
 /// An I/O step (create a segment, write or sync) that any thread may run.
-pub struct Work(pub(crate) Kind);
+pub struct Work(pub(crate) IoStep);
 
-pub(crate) enum Kind {
+pub(crate) enum IoStep {
     Make {
         making: SegmentRequest,
         file: Option<Arc<dyn VfsFile>>,
@@ -88,28 +88,28 @@ impl Work {
     /// Performs the I/O.
     pub fn run(&mut self) -> io::Result<()> {
         match &mut self.0 {
-            Kind::Make { making, file } => {
+            IoStep::Make { making, file } => {
                 *file = Some(making.run().map_err(|not| not.cause)?);
                 Ok(())
             }
-            Kind::Write { file, offset, unframed: Some(record), .. } => {
+            IoStep::Write { file, offset, unframed: Some(record), .. } => {
                 write_all_at(&**file, &record.frames(*offset), *offset)
             }
-            Kind::Write { file, offset, bytes, .. } => write_all_at(&**file, bytes, *offset),
-            Kind::Sync { file, .. } => file.sync_data(),
+            IoStep::Write { file, offset, bytes, .. } => write_all_at(&**file, bytes, *offset),
+            IoStep::Sync { file, .. } => file.sync_data(),
         }
     }
 
     /// Whether this step is a sync, the slow kind of step.
     pub fn is_sync(&self) -> bool {
-        matches!(self.0, Kind::Sync { .. })
+        matches!(self.0, IoStep::Sync { .. })
     }
 
     fn name(&self) -> &'static str {
         match self.0 {
-            Kind::Make { .. } => MAKE,
-            Kind::Write { .. } => "write the log",
-            Kind::Sync { .. } => "sync the log",
+            IoStep::Make { .. } => MAKE,
+            IoStep::Write { .. } => "write the log",
+            IoStep::Sync { .. } => "sync the log",
         }
     }
 }
@@ -134,7 +134,7 @@ impl Log {
             dir: dir.to_owned(),
             options,
             recovered: outcome.recovered,
-            state: Mutex::new(State { index, queue, scratch: Vec::new(), closed: false }),
+            state: Mutex::new(LogState { index, queue, scratch: Vec::new(), closed: false }),
             published,
             stepped: Condvar::new(),
             wake: Condvar::new(),
@@ -163,7 +163,7 @@ impl Log {
     pub fn request_sync(&self) {
         let mut state = self.state.lock();
         state.queue.wanted = state.queue.end;
-        self.mind_pace(&mut state);
+        self.start_sync_timer(&mut state);
         self.wake_for_work(state);
     }
 
@@ -187,7 +187,7 @@ impl Log {
             state.queue.wanted = wanted;
             return Ok(end);
         }
-        self.mind_pace(&mut state);
+        self.start_sync_timer(&mut state);
         self.wake_for_work(state);
         Ok(end)
     }
@@ -223,7 +223,7 @@ impl Log {
     pub fn notify(&self, at: Lsn, level: Level, ticket: Ticket) {
         let mut state = self.state.lock();
         state.queue.notify(at, level, ticket);
-        self.mind_pace(&mut state);
+        self.start_sync_timer(&mut state);
         self.wake_for_work(state);
     }
 
@@ -237,17 +237,18 @@ impl Log {
         let state = &mut *self.state.lock();
         loop {
             return Some(Work(match state.queue.next()? {
-                Next::Begin { base } => {
+                NextStep::Begin { base } => {
                     state.index.segment_of(base).pin = Some(Arc::default());
                     continue;
                 }
-                Next::Make { number, base, freed } => {
-                    Kind::Make { making: self.making(number, base, freed, true), file: None }
+                NextStep::Make { number, base, freed } => IoStep::Make {
+                    making: self.segment_request(number, base, freed, true),
+                    file: None,
+                },
+                NextStep::Write { file, offset, bytes, unframed, end } => {
+                    IoStep::Write { file, offset, bytes, unframed, end }
                 }
-                Next::Write { file, offset, bytes, unframed, end } => {
-                    Kind::Write { file, offset, bytes, unframed, end }
-                }
-                Next::Sync { file, upto } => Kind::Sync { file, upto },
+                NextStep::Sync { file, upto } => IoStep::Sync { file, upto },
             }));
         }
     }
@@ -262,22 +263,22 @@ impl Log {
                 let cause = format!("{}: {error}", Work(kind).name());
                 state.queue.poison(cause);
             }
-            (Ok(()), Kind::Make { making, file }) => {
+            (Ok(()), IoStep::Make { making, file }) => {
                 let file = file.expect("the step created the file");
                 state.index.segment_of(making.header.base).pin = Some(Arc::default());
                 state.queue.active = Some(file);
                 state.queue.ahead.is_making = false;
-                self.published.turned();
+                self.published.mark_new_segment();
             }
-            (Ok(()), Kind::Write { end, bytes, .. }) => {
+            (Ok(()), IoStep::Write { end, bytes, .. }) => {
                 state.queue.wrote(end, bytes);
                 state.index.shrink_cache(end);
             }
-            (Ok(()), Kind::Sync { upto, .. }) => {
+            (Ok(()), IoStep::Sync { upto, .. }) => {
                 state.queue.synced(upto, self.options.clock.monotonic_ns());
             }
         }
-        self.mind_pace(&mut state);
+        self.start_sync_timer(&mut state);
         self.wake_for_work(state);
         self.stepped.notify_all();
     }
@@ -286,7 +287,7 @@ impl Log {
     /// Returns false once the log was closed and nothing is left to do.
     pub fn wait_for_work(&self, timeout: Duration) -> bool {
         let mut state = self.state.lock();
-        let must_stay = |state: &State| !state.closed || state.queue.awaits_segment();
+        let must_stay = |state: &LogState| !state.closed || state.queue.awaits_segment();
         if !state.queue.has_work() && must_stay(&state) {
             self.wake.wait_for(&mut state, timeout);
         }
@@ -306,7 +307,7 @@ impl Log {
                     return Err(Error::UnknownOutcome { cause: cause.clone() });
                 }
                 state.queue.want(at, level);
-                self.mind_pace(&mut state);
+                self.start_sync_timer(&mut state);
                 if state.queue.busy || state.queue.awaits_segment() {
                     self.stepped.wait(&mut state);
                     continue;
@@ -332,7 +333,7 @@ impl Log {
             let placed = queue.place(codec::IDLE, &[], || clock.monotonic_ns());
             state.placed(&placed);
             state.queue.wanted = placed.end;
-            self.mind_pace(&mut state);
+            self.start_sync_timer(&mut state);
             self.wake_for_work(state);
         }
         Ok(())
@@ -344,7 +345,7 @@ impl Log {
     }
 
     /// The typical, recent and current sync latency.
-    pub fn pace(&self, now: Nanos) -> Paced {
+    pub fn pace(&self, now: Nanos) -> SyncLatencies {
         self.state.lock().queue.pace.report(now)
     }
 
@@ -378,7 +379,8 @@ impl Log {
         }
     }
 
-    fn mind_pace(&self, state: &mut State) {
+    /// Starts measuring a sync's latency, if one has been requested and is not complete.
+    fn start_sync_timer(&self, state: &mut LogState) {
         if state.queue.wanted > state.queue.durable {
             state.queue.pace.wanted(self.options.clock.monotonic_ns());
         }
@@ -399,8 +401,8 @@ impl Log {
     pub fn entry_bytes(&self, stream: Stream, first: u64) -> u64 {
         let state = self.state.lock();
         let Some(stream) = state.index.streams.get(&stream) else { return 0 };
-        let held = first.max(stream.floor + 1)..=stream.last();
-        held.filter_map(|index| stream.entry(index)).map(|entry| u64::from(entry.len)).sum()
+        let indexes = first.max(stream.floor + 1)..=stream.last();
+        indexes.filter_map(|index| stream.entry(index)).map(|entry| u64::from(entry.len)).sum()
     }
 
     /// Whether releasing entries up to `upto` could free a file: it would remove the stream's last
@@ -447,8 +449,8 @@ impl Log {
     /// last. Recent entries come from memory, older ones from segments.
     pub fn read(&self, stream: Stream, from: u64, bytes_max: usize) -> Result<Entries> {
         // Under the lock, take the cached entries and locate the others.
-        let mut found = Entries { first: from, list: Vec::new() };
-        let mut cold = Vec::new();
+        let mut entries = Entries { first: from, list: Vec::new() };
+        let mut uncached = Vec::new();
         {
             let state = self.state.lock();
             let Bounds { first, last, .. } = state.index.bounds(stream);
@@ -465,17 +467,17 @@ impl Log {
                 }
                 if entry.cached.is_none() {
                     let (base, segment) = state.index.file_of(entry.lsn);
-                    cold.push((found.list.len(), entry.clone(), base, segment));
+                    uncached.push((entries.list.len(), entry.clone(), base, segment));
                 }
-                found.list.push((entry.term, entry.cached.unwrap_or_default()));
+                entries.list.push((entry.term, entry.cached.unwrap_or_default()));
             }
         }
 
         // Read the others from disk. Consecutive entries often share a record.
         let mut record: Option<(Lsn, Vec<u8>)> = None;
         let mut open: Option<SegmentReader> = None;
-        for (place, entry, base, (number, _pin)) in cold {
-            let reader = match open.take().filter(|it| it.base == base) {
+        for (place, entry, base, (number, _pin)) in uncached {
+            let reader = match open.take().filter(|reader| reader.base == base) {
                 Some(reader) => reader,
                 None => SegmentReader::open(self, number, base)?,
             };
@@ -486,13 +488,13 @@ impl Log {
             };
             let range = entry.at as usize..entry.at as usize + entry.len as usize;
             let content = payload.get(range).expect("a record that verified holds its entries");
-            if let Some(slot) = found.list.get_mut(place) {
+            if let Some(slot) = entries.list.get_mut(place) {
                 slot.1 = content.into();
             }
             record = Some((lsn, payload));
             open = Some(reader);
         }
-        Ok(found)
+        Ok(entries)
     }
 
     /// Returns entries `from` to `last` if all are cached and total at most `bytes_max`. Never
@@ -505,16 +507,16 @@ impl Log {
         bytes_max: usize,
     ) -> Option<Entries> {
         let state = self.state.lock();
-        let held = state.index.streams.get(&stream)?;
-        let mut found = Entries { first: from, list: Vec::new() };
-        let mut left = bytes_max;
+        let stream_state = state.index.streams.get(&stream)?;
+        let mut entries = Entries { first: from, list: Vec::new() };
+        let mut remaining_bytes = bytes_max;
         for index in from..=last {
-            let entry = held.entry(index)?;
+            let entry = stream_state.entry(index)?;
             let bytes = entry.cached.as_ref()?;
-            left = left.checked_sub(bytes.len())?;
-            found.list.push((entry.term, Arc::clone(bytes)));
+            remaining_bytes = remaining_bytes.checked_sub(bytes.len())?;
+            entries.list.push((entry.term, Arc::clone(bytes)));
         }
-        Some(found)
+        Some(entries)
     }
 
     /// Frees the oldest segments that are no longer needed, given that batches below
@@ -524,7 +526,7 @@ impl Log {
         let mut done = Reclaimed::default();
         while let Some((base, segment)) = self.next_reclaimable(batches_below, &mut done)? {
             done.freed_bytes += segment.end.0 - base.0;
-            self.give_back(base, segment)?;
+            self.remove_segment(base, segment)?;
         }
         Ok(done)
     }
@@ -540,16 +542,16 @@ impl Log {
         let state = &mut *guard;
         state.refuse_if_poisoned()?;
         match reclaim::oldest(&mut state.index, &state.queue, batches_below) {
-            Oldest::Free(base, segment) => return Ok(Some((base, segment))),
-            Oldest::Slots(base, end) => {
+            OldestSegment::Free(base, segment) => return Ok(Some((base, segment))),
+            OldestSegment::RetainedBySlots(base, end) => {
                 for slot in state.index.slots_in(base, end) {
                     state.push(&slot.as_record(), &self.options);
                     done.moved += 1;
                 }
             }
-            Oldest::Busy => {}
-            Oldest::Batches => done.held_by_batches = true,
-            Oldest::Entries => done.holders = reclaim::holders(&state.index),
+            OldestSegment::Busy => {}
+            OldestSegment::RetainedByBatches => done.held_by_batches = true,
+            OldestSegment::RetainedByEntries => done.holders = reclaim::holders(&state.index),
         }
         let oldest = state.index.segments.keys().next().copied();
         done.oldest = oldest.unwrap_or(state.queue.end);
@@ -557,11 +559,11 @@ impl Log {
         Ok(None)
     }
 
-    fn give_back(&self, base: Lsn, segment: Segment) -> Result<()> {
-        let keeps = self.state.lock().queue.ahead.freed.len() < FREED_MAX;
-        match reclaim::give_back(&*self.fs, &self.dir, segment.number, keeps) {
+    fn remove_segment(&self, base: Lsn, segment: Segment) -> Result<()> {
+        let is_recycled = self.state.lock().queue.ahead.freed.len() < FREED_MAX;
+        match reclaim::remove_segment_file(&*self.fs, &self.dir, segment.number, is_recycled) {
             Ok(()) => {
-                if keeps {
+                if is_recycled {
                     self.state.lock().queue.ahead.freed.push(segment.number);
                 }
                 Ok(())
@@ -586,7 +588,7 @@ impl Log {
 
     /// Wakes a worker if there is work. Unlocks first: otherwise the mutex would be handed to the
     /// worker before it is scheduled, and other threads would wait for that too.
-    pub(crate) fn wake_for_work(&self, state: MutexGuard<'_, State>) {
+    pub(crate) fn wake_for_work(&self, state: MutexGuard<'_, LogState>) {
         let has_work = state.queue.has_work();
         drop(state);
         if has_work {
@@ -595,7 +597,7 @@ impl Log {
     }
 }
 
-impl State {
+impl LogState {
     fn refuse_if_poisoned(&self) -> Result<()> {
         match &self.queue.poisoned {
             Some(cause) => Err(Error::Poisoned { cause: cause.clone() }),
@@ -605,7 +607,7 @@ impl State {
 
     fn push(&mut self, record: &Record<'_>, options: &LogOptions) {
         let fits = self.index.check(record);
-        fits.unwrap_or_else(|misfit| panic!("{}: {record:?}", misfit.0));
+        fits.unwrap_or_else(|inconsistency| panic!("{}: {record:?}", inconsistency.0));
         let now = || options.clock.monotonic_ns();
         let placed = if let Some(append) = LargeAppend::of(record) {
             self.queue.place_large(append, now)

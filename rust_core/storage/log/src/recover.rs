@@ -23,7 +23,7 @@ use std::sync::Arc;
 use phantom_base::{Lsn, mark, mutant};
 use phantom_vfs::{FileClass, OpenMode, Vfs, VfsFile, read_exact_at, write_all_at};
 
-use crate::frame::{Found, Framing, PAGE, holds_frame_from};
+use crate::frame::{Decoded, Framing, PAGE, holds_frame_from};
 use crate::header::{FILE_HEADER, FORMAT, FileHeader};
 use crate::index::{Index, Segment};
 use crate::record::Record;
@@ -68,21 +68,21 @@ pub(crate) fn recover(
         return Err(Error::Corruption { file, offset: 0, what: "a segment is missing" });
     }
 
-    // Replay the segments that the log has entered.
-    let behind = numbers.split_off(recovery.count_entered(&numbers)?);
+    // Replay the segments that are in use.
+    let unused = numbers.split_off(recovery.count_used_segments(&numbers)?);
     for (i, number) in numbers.iter().enumerate() {
         recovery.segment(*number, i + 1 == numbers.len())?;
     }
 
     // Remove the later ones newest first, so that a crash leaves no gap.
-    for number in behind.iter().rev() {
+    for number in unused.iter().rev() {
         recovery.remove(&path_of(dir, *number))?;
     }
     for number in recovery.numbers_of(".tmp")? {
         recovery.remove(&temporary_path_of(dir, number))?;
     }
 
-    if recovery.index.without_floor() {
+    if recovery.index.has_missing_entries() {
         let what = "a stream lacks entries that were never released";
         return Err(Error::Corruption { file: dir.to_owned(), offset: 0, what });
     }
@@ -105,8 +105,8 @@ impl Recovery<'_> {
         Ok(numbers)
     }
 
-    /// Removes a file that the log does not need. Durably, one at a time: a gap between segments
-    /// would read as a lost file.
+    /// Removes a file that the log does not need. Each removal is synced before the next, because a gap
+    /// between segments would look like a lost file.
     fn remove(&self, path: &Path) -> Result<()> {
         self.fs.remove(path).map_err(|e| failed("remove", path, &e))?;
         self.fs.sync_dir(self.dir).map_err(|e| failed("sync", self.dir, &e))
@@ -114,13 +114,13 @@ impl Recovery<'_> {
 
     /// Counts the segments in use: all up to the last that contains a frame. The first always
     /// counts, because it determines where the log's addresses continue.
-    fn count_entered(&mut self, numbers: &[u64]) -> Result<usize> {
+    fn count_used_segments(&mut self, numbers: &[u64]) -> Result<usize> {
         for (i, number) in numbers.iter().enumerate().rev() {
             let path = path_of(self.dir, *number);
             let (_, bytes) = self.load(&path, OpenMode::Read)?;
             let is_last = i + 1 == numbers.len();
             let Some(header) = FileHeader::decode(&bytes, MAGIC) else {
-                if is_last && self.is_unmade(&bytes, i.checked_sub(1).map(|i| numbers[i]))? {
+                if is_last && self.was_never_used(&bytes, i.checked_sub(1).map(|i| numbers[i]))? {
                     mark!("log_file_without_header_removed");
                     continue;
                 }
@@ -132,28 +132,29 @@ impl Recovery<'_> {
             };
             self.check_header(&header, *number, &path)?;
             let framing = Framing::new(&self.options.database, header.base);
-            if i == 0 || framing.is_entered(&bytes, FILE_HEADER) {
+            if i == 0 || framing.has_frame_from(&bytes, FILE_HEADER) {
                 return Ok(i + 1);
             }
             mark!("segment_made_ahead_removed");
-            self.go_on_behind(&header, bytes.len() as u64);
+            self.advance_base_past(&header, bytes.len() as u64);
         }
         Ok(0)
     }
 
     /// Whether a file without a header was never used as this segment: it has no frames, or only
     /// recycled ones from before the previous segment.
-    fn is_unmade(&self, bytes: &[u8], before: Option<u64>) -> Result<bool> {
-        let mut known = Lsn(0);
+    fn was_never_used(&self, bytes: &[u8], before: Option<u64>) -> Result<bool> {
+        let mut previous_base = Lsn(0);
         if let (Some(number), false) = (before, mutant!("earlier_life_taken_for_damage")) {
             let (_, bytes) = self.load(&path_of(self.dir, number), OpenMode::Read)?;
-            known = FileHeader::decode(&bytes, MAGIC).map_or(known, |header| header.base);
+            previous_base =
+                FileHeader::decode(&bytes, MAGIC).map_or(previous_base, |header| header.base);
         }
-        Ok(!holds_frame_from(&self.options.database, bytes, known))
+        Ok(!holds_frame_from(&self.options.database, bytes, previous_base))
     }
 
     /// Moves the next segment's base past this file, so that no address is reused.
-    fn go_on_behind(&mut self, header: &FileHeader, len: u64) {
+    fn advance_base_past(&mut self, header: &FileHeader, len: u64) {
         let used = len.max(u64::from(self.options.segment_bytes)).next_multiple_of(PAGE);
         let next = &mut self.outcome.next.1;
         *next = (*next).max(Lsn(header.base.0 + used));
@@ -208,13 +209,13 @@ impl Recovery<'_> {
                     };
                     return Err(Error::Corruption { file: path, offset: bad, what });
                 }
-                let torn = framing.last_sign(&bytes, bad).unwrap_or(end);
+                let torn = framing.last_frame_end(&bytes, bad).unwrap_or(end);
                 self.outcome.recovered.cut_bytes += torn.saturating_sub(end);
                 rewrite_tail(end)?;
                 seal(&*file, &framing, end).map_err(|e| failed("seal", &path, &e))?
             }
         };
-        self.go_on_behind(&header, len.max(end));
+        self.advance_base_past(&header, len.max(end));
         let end = Lsn(header.base.0 + end);
         self.index.segment_of(header.base).end = end;
         self.outcome.end = end;
@@ -243,9 +244,9 @@ impl Recovery<'_> {
         let (mut at, mut last_at) = (FILE_HEADER, FILE_HEADER);
         loop {
             let record = match framing.decode(bytes, at) {
-                Found::Record(record) => record,
-                Found::End => return Ok((Stop::At { bad: at, end: at }, last_at)),
-                Found::Bad(bad) => return Ok((Stop::At { bad, end: at }, last_at)),
+                Decoded::Record(record) => record,
+                Decoded::End => return Ok((Stop::At { bad: at, end: at }, last_at)),
+                Decoded::Bad(bad) => return Ok((Stop::At { bad, end: at }, last_at)),
             };
             if record.kind == codec::TRAILER {
                 return Ok((Stop::Trailer(record.end), record.at));
@@ -264,12 +265,12 @@ impl Recovery<'_> {
 
             // Replay the record into the index.
             let base = framing.base.0;
-            if let Some(found) = decoded {
+            if let Some(replayed) = decoded {
                 let (from, to) = (Lsn(base + record.at), Lsn(base + record.end));
-                let applied = self.index.apply(&found, from, to, true);
-                applied.map_err(|misfit| refuse(misfit.0))?;
-                if let Record::Batch { .. } = found {
-                    (self.sink)(to, found)?;
+                let applied = self.index.apply(&replayed, from, to, true);
+                applied.map_err(|inconsistency| refuse(inconsistency.0))?;
+                if let Record::Batch { .. } = replayed {
+                    (self.sink)(to, replayed)?;
                 }
             }
             self.index.shrink_cache(Lsn(u64::MAX));
@@ -285,8 +286,8 @@ enum Stop {
     At { bad: u64, end: u64 },
 }
 
-/// Ends a segment at `at`; returns the offset behind the trailer. All before `at` must be durable,
-/// because the trailer declares it durable.
+/// Ends a segment at `at`, and returns the offset after the trailer. All bytes before `at` must be durable,
+/// because the trailer declares them durable.
 fn seal(file: &dyn VfsFile, framing: &Framing, at: u64) -> io::Result<u64> {
     let mut bytes = Vec::new();
     framing.encode(&mut bytes, at, Lsn(framing.base.0 + at), codec::TRAILER, &[]);

@@ -50,7 +50,7 @@ pub(crate) struct SegmentRequest {
     pub bytes: u64,
     /// Whether a write is waiting for the segment, so that it is created even if the reservation
     /// fails.
-    pub in_line: bool,
+    pub is_on_demand: bool,
 }
 
 /// The failure to create a segment.
@@ -123,7 +123,7 @@ impl SegmentRequest {
 
     fn reserve(&self, file: &dyn VfsFile) -> io::Result<()> {
         match file.allocate(0, self.bytes) {
-            Err(error) if self.in_line || error.kind() == io::ErrorKind::Unsupported => {
+            Err(error) if self.is_on_demand || error.kind() == io::ErrorKind::Unsupported => {
                 mark!("segment_without_reserved_blocks");
                 Ok(())
             }

@@ -101,8 +101,8 @@ fn main() {
     let [_, directory, keys, reads, memory, rate] = arguments.as_slice() else {
         panic!("usage: engine_bench DIRECTORY KEYS READS MEMORY_BYTES WRITES_PER_SECOND");
     };
-    let [keys, reads, memory_bytes, rate] =
-        [keys, reads, memory, rate].map(|it| it.parse::<u64>().expect("the argument is a number"));
+    let [keys, reads, memory_bytes, rate] = [keys, reads, memory, rate]
+        .map(|argument| argument.parse::<u64>().expect("the argument is a number"));
     let options = EngineOptions {
         keyspaces: vec![KeyspaceOptions { id: KEYSPACE, source: Source::Batch, versioned: false }],
         memory_bytes: memory_bytes as usize,

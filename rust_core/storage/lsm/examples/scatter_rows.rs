@@ -19,7 +19,8 @@ fn main() -> Result<()> {
     let [_, directory, from, to] = arguments.as_slice() else {
         panic!("usage: scatter_rows DIRECTORY FROM_PREFIX TO_PREFIX");
     };
-    let [from, to] = [from, to].map(|it| it.parse::<u64>().expect("a prefix is a number"));
+    let [from, to] =
+        [from, to].map(|argument| argument.parse::<u64>().expect("a prefix is a number"));
     let options = EngineOptions {
         ingest_bytes: 1,
         prefix_bytes: usize::MAX,

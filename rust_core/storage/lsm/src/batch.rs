@@ -29,7 +29,7 @@ pub struct Op<'a> {
     pub kind: OpKind,
     /// The keyspace that it writes to.
     pub keyspace: Keyspace,
-    /// The whole key, with its timestamp if versioned.
+    /// The storage key, with its timestamp if versioned.
     pub key: &'a [u8],
     /// The value; empty for a delete.
     pub value: &'a [u8],
@@ -217,9 +217,9 @@ pub fn decompress_ops(compressed: &[u8]) -> Result<Vec<u8>> {
         match u32::from_le_bytes(*length) as usize {
             0 => Some(block.to_vec()),
             length if length > BATCH_BYTES_MAX => None,
-            length => {
-                lz4_flex::block::decompress(block, length).ok().filter(|it| it.len() == length)
-            }
+            length => lz4_flex::block::decompress(block, length)
+                .ok()
+                .filter(|bytes| bytes.len() == length),
         }
     });
     packed.ok_or_else(|| Error::InvalidArgument { what: "a batch does not decompress".into() })
@@ -241,6 +241,7 @@ impl<'a> Ops<'a> {
         self.0.position()
     }
 
+    /// Reads an operation. Also returns the stored code of its kind, or 0 if it has unknown flags.
     #[inline]
     fn read(&mut self) -> std::result::Result<(u8, Op<'a>), Truncated> {
         let [kind, flags, s0, s1, k0, k1, k2, k3, value_len @ ..] = self.0.array::<12>()?;

@@ -1,6 +1,7 @@
 //! Reads on a thread that other work is waiting for. They never wait for the disk, and end at a budget.
 //!
-//! The budget is a property of the thread, so the code between its owner and the engine needs to know nothing of it.
+//! The budget belongs to the thread, so the code between the caller of `within` and the engine need not pass
+//! it along.
 
 use std::cell::Cell;
 use std::io;
@@ -21,8 +22,8 @@ thread_local! {
     static BUDGET: Cell<Budget> = const { Cell::new(Budget::Unlimited) };
 }
 
-/// Runs `work`, whose reads may visit so many entries. Returns `None` if one was refused, even if `work` has
-/// ignored that error.
+/// Runs `work`, whose reads may visit at most `entries` entries. Returns `None` if a read was refused, even
+/// if `work` has ignored that error.
 pub fn within<T>(entries: usize, work: impl FnOnce() -> T) -> Option<T> {
     struct Restore(Budget);
     impl Drop for Restore {

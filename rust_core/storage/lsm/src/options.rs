@@ -110,12 +110,12 @@ pub struct EngineOptions {
     pub clock: Arc<dyn Clock>,
 }
 
-/// The free space to reserve on a disk of `total` bytes, unless `said` overrides it.
+/// The free space to reserve on a disk of `total` bytes, unless `configured` overrides it.
 ///
 /// The reserve lets the node flush, compact, remove released entries and vote. It covers three
 /// memtables and their log many times over.
-pub fn disk_reserve(said: Option<u64>, total: u64) -> u64 {
-    said.unwrap_or_else(|| (total / 50).clamp(256 << 20, 4 << 30))
+pub fn disk_reserve(configured: Option<u64>, total: u64) -> u64 {
+    configured.unwrap_or_else(|| (total / 50).clamp(256 << 20, 4 << 30))
 }
 
 impl EngineOptions {

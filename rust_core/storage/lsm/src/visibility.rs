@@ -51,9 +51,9 @@ mod tests {
 
     #[test]
     fn hidden_versions_are_skipped_and_own_versions_are_always_visible() {
-        let sight = Visibility { at: 10, hidden: [3, 5, 12].into(), own: [5, 14].into() };
-        let seen: Vec<u64> = (0..20).filter(|timestamp| sight.sees(*timestamp)).collect();
+        let visibility = Visibility { at: 10, hidden: [3, 5, 12].into(), own: [5, 14].into() };
+        let seen: Vec<u64> = (0..20).filter(|timestamp| visibility.sees(*timestamp)).collect();
         assert_eq!(seen, [0, 1, 2, 4, 5, 6, 7, 8, 9, 10, 14]);
-        assert_eq!((sight.newest(), Visibility::up_to(7).newest()), (14, 7));
+        assert_eq!((visibility.newest(), Visibility::up_to(7).newest()), (14, 7));
     }
 }

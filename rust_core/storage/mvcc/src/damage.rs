@@ -1,7 +1,7 @@
 //! The errors of reads that meet a damaged table file.
 //!
-//! While another node may have a whole copy, the error is `40001`, because a second attempt will
-//! succeed there. Otherwise it is `XX001`.
+//! While another node may have an undamaged copy, the error is `40001`, because a second attempt will succeed
+//! there. Otherwise it is `XX001`.
 
 use std::ops::RangeInclusive;
 
@@ -24,7 +24,8 @@ pub fn read_error(integrity: Integrity<'_>, error: &phantom_lsm::Error) -> Error
             .with_hint("Another copy takes over; the transaction might succeed if retried.");
     }
     let relations = integrity.table(file).as_ref().and_then(relations_in);
-    let detail = relations.map(|it| format!("{RELATIONS}{:?} to {:?}.", it.start(), it.end()));
+    let detail =
+        relations.map(|range| format!("{RELATIONS}{:?} to {:?}.", range.start(), range.end()));
     plain.with_detail(detail.unwrap_or_default()).with_hint(RUNBOOK)
 }
 

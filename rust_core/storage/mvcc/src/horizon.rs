@@ -32,7 +32,7 @@ use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{GroupId, Map, Set, Timestamp, mutant};
 use phantom_lsm::Visibility;
 
-use crate::intents::{Fate, Records};
+use crate::intents::{IntentStatus, Records};
 
 /// The commit timestamps of intents, by the intents' own timestamps.
 pub type IntentCommits = Map<u64, u64>;
@@ -43,7 +43,7 @@ struct State {
     /// the end, so a point read allocates nothing.
     running: VecDeque<(Timestamp, usize)>,
     /// The timestamps and counts of reads at a follower's applied version, by group.
-    behind: Map<GroupId, Map<Timestamp, usize>>,
+    follower_reads: Map<GroupId, Map<Timestamp, usize>>,
     horizon: Timestamp,
     /// The intent records of groups in which a transaction was too large for one entry.
     records: Map<GroupId, Records>,
@@ -54,12 +54,12 @@ struct State {
     /// The floors above the minimum; the maximum for a replica that is being purged or installed.
     floors: Map<GroupId, Timestamp>,
     /// An upper bound of the horizon before the last restart.
-    former: Timestamp,
+    horizon_before_restart: Timestamp,
 }
 
 impl State {
     /// The position of a timestamp in `running`, or where it would be inserted.
-    fn place(&self, at: Timestamp) -> Result<usize, usize> {
+    fn position(&self, at: Timestamp) -> Result<usize, usize> {
         match self.running.back() {
             Some((last, _)) if *last >= at => self.running.binary_search_by_key(&at, |(at, _)| *at),
             _ => Err(self.running.len()),
@@ -72,12 +72,15 @@ impl State {
 
     fn history_floor(&self, group: GroupId) -> Timestamp {
         let forgotten = self.records.get(&group).map(|records| records.forgotten_upto);
-        self.horizon.max(self.former).max(self.floor(group)).max(forgotten.unwrap_or_default())
+        self.horizon
+            .max(self.horizon_before_restart)
+            .max(self.floor(group))
+            .max(forgotten.unwrap_or_default())
     }
 
     /// The oldest timestamp that a running or future read of a group can use.
     fn oldest(&self, group: GroupId) -> Timestamp {
-        let behind = self.behind.get(&group).and_then(|reads| reads.keys().next());
+        let behind = self.follower_reads.get(&group).and_then(|reads| reads.keys().next());
         behind.map_or(self.horizon, |at| self.horizon.min(*at))
     }
 
@@ -87,10 +90,10 @@ impl State {
         votes.next().map(|(_, vote)| *vote)
     }
 
-    /// The visibility of a read at `at` by a transaction with the sorted intents `own`.
-    fn sight(&self, group: GroupId, at: Timestamp, own: &Arc<[u64]>) -> Visibility {
+    /// The visibility of a read at `at` by a transaction with the sorted intents `own_intents`.
+    fn visibility(&self, group: GroupId, at: Timestamp, own_intents: &Arc<[u64]>) -> Visibility {
         let hidden = self.records.get(&group).map(|records| records.hidden(at));
-        Visibility { at: at.0, hidden: hidden.unwrap_or_default(), own: Arc::clone(own) }
+        Visibility { at: at.0, hidden: hidden.unwrap_or_default(), own: Arc::clone(own_intents) }
     }
 }
 
@@ -99,19 +102,19 @@ impl State {
 pub struct Horizon(Mutex<State>);
 
 impl Horizon {
-    /// Registers a read at `at` by a transaction with the sorted intents `own`. Returns `None` if
+    /// Registers a read at `at` by a transaction with the sorted intents `own_intents`. Returns `None` if
     /// `at` is below a horizon or the group's floor, where versions may have been collected.
     pub fn read(
         self: &Arc<Self>,
         group: GroupId,
         at: Timestamp,
-        own: &Arc<[u64]>,
-    ) -> Option<Reading> {
-        self.register(&mut self.0.lock(), group, at, own)
+        own_intents: &Arc<[u64]>,
+    ) -> Option<ReadGuard> {
+        self.register(&mut self.0.lock(), group, at, own_intents)
     }
 
-    /// Registers a read of other nodes' replicas, which no local floor concerns.
-    pub fn read_elsewhere(self: &Arc<Self>, at: Timestamp) -> Option<Reading> {
+    /// Registers a read of other nodes' replicas. No local floor applies to it.
+    pub fn read_elsewhere(self: &Arc<Self>, at: Timestamp) -> Option<ReadGuard> {
         self.read(GroupId(0), at, &Arc::default())
     }
 
@@ -120,17 +123,17 @@ impl Horizon {
         state: &mut State,
         group: GroupId,
         at: Timestamp,
-        own: &Arc<[u64]>,
-    ) -> Option<Reading> {
-        if at < state.horizon.max(state.former).max(state.floor(group)) {
+        own_intents: &Arc<[u64]>,
+    ) -> Option<ReadGuard> {
+        if at < state.horizon.max(state.horizon_before_restart).max(state.floor(group)) {
             return None;
         }
-        match state.place(at) {
+        match state.position(at) {
             Ok(place) => state.running[place].1 += 1,
             Err(place) => state.running.insert(place, (at, 1)),
         }
-        let sight = state.sight(group, at, own);
-        Some(Reading { horizon: Arc::clone(self), at, behind: None, sight })
+        let visibility = state.visibility(group, at, own_intents);
+        Some(ReadGuard { horizon: Arc::clone(self), at, follower_group: None, visibility })
     }
 
     /// Like `read`, on a replica that has applied all entries that a fence at `at` waited for.
@@ -141,12 +144,12 @@ impl Horizon {
         self: &Arc<Self>,
         group: GroupId,
         at: Timestamp,
-        own: &Arc<[u64]>,
-    ) -> Option<Reading> {
+        own_intents: &Arc<[u64]>,
+    ) -> Option<ReadGuard> {
         let mut state = self.0.lock();
         let applied = state.applied.get(&group).copied().unwrap_or_default();
-        let mut reading = self.register(&mut state, group, at, own)?;
-        reading.sight.at = at.min(applied.max(state.floor(group))).0;
+        let mut reading = self.register(&mut state, group, at, own_intents)?;
+        reading.visibility.at = at.min(applied.max(state.floor(group))).0;
         Some(reading)
     }
 
@@ -157,35 +160,35 @@ impl Horizon {
         group: GroupId,
         at: Timestamp,
         only_later: bool,
-    ) -> Option<(Reading, IntentCommits)> {
+    ) -> Option<(ReadGuard, IntentCommits)> {
         let reading = self.read(group, at, &Arc::default())?;
         let state = self.0.lock();
         let after = if only_later { at } else { Timestamp::MIN };
         let commits = state.records.get(&group).map(|records| records.committed_after(after));
-        let is_whole = at >= state.history_floor(group);
+        let is_complete = at >= state.history_floor(group);
         drop(state);
-        is_whole.then(|| (reading, commits.unwrap_or_default()))
+        is_complete.then(|| (reading, commits.unwrap_or_default()))
     }
 
-    /// The oldest timestamp from which a group's history is whole.
+    /// The oldest timestamp from which a group's history is complete.
     pub fn history_floor(&self, group: GroupId) -> Timestamp {
         self.0.lock().history_floor(group)
     }
 
-    /// Notes that versions up to `former` may have been collected before this start.
+    /// Notes that versions up to `horizon_before_restart` may have been collected before this start.
     pub fn set_former(&self, former: Timestamp) {
-        self.0.lock().former = former;
+        self.0.lock().horizon_before_restart = former;
     }
 
     /// An upper bound of the horizon, before or since the last restart.
     pub fn highest(&self) -> Timestamp {
         let state = self.0.lock();
-        state.horizon.max(state.former)
+        state.horizon.max(state.horizon_before_restart)
     }
 
-    /// The newest commit of a group whose record of intents may be gone.
+    /// The newest commit timestamp in a group whose intent record may have been deleted.
     pub fn forgotten_upto(&self, group: GroupId) -> Timestamp {
-        self.0.lock().records.get(&group).map_or(Timestamp::MIN, |it| it.forgotten_upto)
+        self.0.lock().records.get(&group).map_or(Timestamp::MIN, |records| records.forgotten_upto)
     }
 
     /// Records the timestamp in a group's floor record.
@@ -213,22 +216,22 @@ impl Horizon {
     /// Registers a read at the group's newest applied version, even if that is below the horizon.
     ///
     /// `at` must come from `newest_applied`, and the horizon must not move between the two calls.
-    pub fn read_applied(self: &Arc<Self>, group: GroupId, at: Timestamp) -> Reading {
+    pub fn read_applied(self: &Arc<Self>, group: GroupId, at: Timestamp) -> ReadGuard {
         let mut state = self.0.lock();
-        *state.behind.entry(group).or_default().entry(at).or_default() += 1;
-        let sight = state.sight(group, at, &Arc::default());
-        Reading { horizon: Arc::clone(self), at, behind: Some(group), sight }
+        *state.follower_reads.entry(group).or_default().entry(at).or_default() += 1;
+        let visibility = state.visibility(group, at, &Arc::default());
+        ReadGuard { horizon: Arc::clone(self), at, follower_group: Some(group), visibility }
     }
 
     /// Registers a read at the newest timestamp at or below which nothing more can commit in a replica: its
     /// applied version, or less while parts are prepared.
-    pub fn read_settled(self: &Arc<Self>, group: GroupId) -> Reading {
+    pub fn read_settled(self: &Arc<Self>, group: GroupId) -> ReadGuard {
         let mut state = self.0.lock();
         let applied = state.applied.get(&group).copied().unwrap_or_default();
         let at = state.oldest_vote(group).map_or(applied, |vote| applied.min(vote.previous()));
-        *state.behind.entry(group).or_default().entry(at).or_default() += 1;
-        let sight = state.sight(group, at, &Arc::default());
-        Reading { horizon: Arc::clone(self), at, behind: Some(group), sight }
+        *state.follower_reads.entry(group).or_default().entry(at).or_default() += 1;
+        let visibility = state.visibility(group, at, &Arc::default());
+        ReadGuard { horizon: Arc::clone(self), at, follower_group: Some(group), visibility }
     }
 
     /// The votes of a group's prepared parts, oldest first.
@@ -266,17 +269,17 @@ impl Horizon {
         state.records.remove(&group);
     }
 
-    /// The visibility for reading a group's newest versions as a transaction with the intents
-    /// `own`, and the sorted list of all intents that are pending at that moment.
-    pub fn newest(&self, group: GroupId, own: &Arc<[u64]>) -> (Visibility, Vec<Timestamp>) {
+    /// The visibility for reading a group's newest versions as a transaction with the intents `own_intents`,
+    /// and the sorted list of all intents that are pending at that moment.
+    pub fn newest(&self, group: GroupId, own_intents: &Arc<[u64]>) -> (Visibility, Vec<Timestamp>) {
         let state = self.0.lock();
         let open = state.records.get(&group).map_or_else(Vec::new, Records::pending);
-        (state.sight(group, Timestamp::MAX, own), open)
+        (state.visibility(group, Timestamp::MAX, own_intents), open)
     }
 
     /// Records the status of the intents written at `at`.
-    pub fn set_fate(&self, group: GroupId, at: Timestamp, fate: Fate) {
-        self.0.lock().records.entry(group).or_default().set(at, fate);
+    pub fn set_intent_status(&self, group: GroupId, at: Timestamp, status: IntentStatus) {
+        self.0.lock().records.entry(group).or_default().set(at, status);
     }
 
     /// The oldest intent of a group that was committed since the last call.
@@ -313,8 +316,13 @@ impl Horizon {
 
     /// Records the newest version of a group in storage. The status of all intents up to it must
     /// have been recorded.
-    pub fn applied(&self, group: GroupId, newest: Timestamp) {
-        self.0.lock().applied.entry(group).and_modify(|it| *it = newest.max(*it)).or_insert(newest);
+    pub fn record_applied(&self, group: GroupId, newest: Timestamp) {
+        self.0
+            .lock()
+            .applied
+            .entry(group)
+            .and_modify(|known| *known = newest.max(*known))
+            .or_insert(newest);
     }
 
     /// The timestamp up to which a group's versions can be collected.
@@ -332,7 +340,7 @@ impl Horizon {
     /// must keep collection from advancing while it uses the result.
     pub fn oldest(&self, group: GroupId) -> Visibility {
         let state = self.0.lock();
-        state.sight(group, state.oldest(group), &Arc::default())
+        state.visibility(group, state.oldest(group), &Arc::default())
     }
 
     /// The timestamp of the oldest running read.
@@ -359,15 +367,15 @@ impl Horizon {
 
 /// A guard for a running read. The versions that it sees are kept until it is dropped.
 #[derive(Debug)]
-pub struct Reading {
+pub struct ReadGuard {
     horizon: Arc<Horizon>,
     at: Timestamp,
     /// The group, if this is a read at a follower's applied version.
-    behind: Option<GroupId>,
-    sight: Visibility,
+    follower_group: Option<GroupId>,
+    visibility: Visibility,
 }
 
-impl Reading {
+impl ReadGuard {
     /// The read timestamp.
     pub fn at(&self) -> Timestamp {
         self.at
@@ -375,38 +383,38 @@ impl Reading {
 
     /// Another guard for the same read.
     #[must_use]
-    pub fn again(&self) -> Self {
+    pub fn clone_guard(&self) -> Self {
         const COUNTED: &str = "the read is registered";
         let mut state = self.horizon.0.lock();
-        if let Some(group) = self.behind {
+        if let Some(group) = self.follower_group {
             *state
-                .behind
+                .follower_reads
                 .get_mut(&group)
                 .and_then(|reads| reads.get_mut(&self.at))
                 .expect(COUNTED) += 1;
         } else {
-            let place = state.place(self.at).expect(COUNTED);
+            let place = state.position(self.at).expect(COUNTED);
             state.running[place].1 += 1;
         }
         Self {
             horizon: Arc::clone(&self.horizon),
             at: self.at,
-            behind: self.behind,
-            sight: self.sight.clone(),
+            follower_group: self.follower_group,
+            visibility: self.visibility.clone(),
         }
     }
 
     /// The versions that are visible to the read.
-    pub fn sight(&self) -> &Visibility {
-        &self.sight
+    pub fn visibility(&self) -> &Visibility {
+        &self.visibility
     }
 }
 
-impl Drop for Reading {
+impl Drop for ReadGuard {
     fn drop(&mut self) {
         let mut state = self.horizon.0.lock();
-        if let Some(group) = self.behind {
-            let reads = state.behind.get_mut(&group).expect("the read is registered");
+        if let Some(group) = self.follower_group {
+            let reads = state.follower_reads.get_mut(&group).expect("the read is registered");
             let count = reads.get_mut(&self.at).expect("the read is registered");
             *count -= 1;
             if *count == 0 {
@@ -414,7 +422,7 @@ impl Drop for Reading {
             }
             return;
         }
-        let place = state.place(self.at).expect("the read is registered");
+        let place = state.position(self.at).expect("the read is registered");
         state.running[place].1 -= 1;
         if state.running[place].1 == 0 {
             state.running.remove(place);
@@ -429,11 +437,15 @@ mod tests {
     #[test]
     fn a_replica_whose_floor_is_above_its_newest_version_shows_its_rows() {
         let horizon = Arc::new(Horizon::default());
-        horizon.applied(GroupId(3), Timestamp(5));
+        horizon.record_applied(GroupId(3), Timestamp(5));
         horizon.set_floor(GroupId(3), Timestamp(8));
         let read = |at| horizon.read_replica(GroupId(3), Timestamp(at), &Arc::default());
         assert!(read(7).is_none());
-        assert!(read(10).is_some_and(|it| it.sight().sees(5) && !it.sight().sees(9)));
+        assert!(
+            read(10).is_some_and(
+                |reading| reading.visibility().sees(5) && !reading.visibility().sees(9)
+            )
+        );
     }
 
     #[test]
@@ -457,26 +469,26 @@ mod tests {
     #[test]
     fn a_lagging_replica_keeps_the_versions_beneath_intents() {
         let (horizon, group) = (Arc::new(Horizon::default()), GroupId(2));
-        horizon.applied(group, Timestamp(40));
+        horizon.record_applied(group, Timestamp(40));
         assert_eq!(horizon.advance(Timestamp(100)), Timestamp(100));
         assert_eq!(horizon.collectable(group), Timestamp(40));
-        horizon.set_fate(group, Timestamp(50), Fate::Pending);
-        horizon.applied(group, Timestamp(60));
+        horizon.set_intent_status(group, Timestamp(50), IntentStatus::Pending);
+        horizon.record_applied(group, Timestamp(60));
         assert_eq!(horizon.collectable(group), Timestamp(49));
-        horizon.set_fate(group, Timestamp(50), Fate::Aborted);
+        horizon.set_intent_status(group, Timestamp(50), IntentStatus::Aborted);
         assert_eq!(horizon.collectable(group), Timestamp(60));
     }
 
     #[test]
     fn a_follower_read_far_below_the_horizon_keeps_its_versions() {
         let (horizon, group) = (Arc::new(Horizon::default()), GroupId(2));
-        horizon.applied(group, Timestamp(5));
+        horizon.record_applied(group, Timestamp(5));
         horizon.advance(Timestamp(100));
         assert!(horizon.read(group, Timestamp(5), &Arc::default()).is_none());
         assert_eq!(horizon.newest_applied(group), Some(Timestamp(5)));
         let (one, other) = (horizon.read_applied(group, Timestamp(5)), GroupId(3));
-        horizon.applied(group, Timestamp(40));
-        horizon.applied(other, Timestamp(40));
+        horizon.record_applied(group, Timestamp(40));
+        horizon.record_applied(other, Timestamp(40));
         assert_eq!((horizon.collectable(group), horizon.collectable(other)).0, Timestamp(5));
         assert_eq!(horizon.collectable(other), Timestamp(40));
         assert!(!horizon.oldest(group).sees(6), "what was dropped since is there for it");
@@ -487,11 +499,11 @@ mod tests {
     #[test]
     fn a_follower_read_keeps_the_versions_beneath_intents_that_commit_meanwhile() {
         let (horizon, group) = (Arc::new(Horizon::default()), GroupId(2));
-        horizon.set_fate(group, Timestamp(4), Fate::Pending);
-        horizon.applied(group, Timestamp(5));
+        horizon.set_intent_status(group, Timestamp(4), IntentStatus::Pending);
+        horizon.record_applied(group, Timestamp(5));
         let one = horizon.read_applied(group, Timestamp(5));
-        horizon.set_fate(group, Timestamp(4), Fate::Committed(Timestamp(9)));
-        horizon.applied(group, Timestamp(9));
+        horizon.set_intent_status(group, Timestamp(4), IntentStatus::Committed(Timestamp(9)));
+        horizon.record_applied(group, Timestamp(9));
         horizon.advance(Timestamp(100));
         assert_eq!(horizon.collectable(group), Timestamp(3), "it reads what lies below them");
         drop(one);
@@ -502,9 +514,9 @@ mod tests {
     #[test]
     fn the_oldest_read_sees_a_commit_whole_though_open_intents_hold_collection_back() {
         let (horizon, group) = (Horizon::default(), GroupId(2));
-        horizon.set_fate(group, Timestamp(5), Fate::Committed(Timestamp(20)));
-        horizon.set_fate(group, Timestamp(12), Fate::Pending);
-        horizon.applied(group, Timestamp(30));
+        horizon.set_intent_status(group, Timestamp(5), IntentStatus::Committed(Timestamp(20)));
+        horizon.set_intent_status(group, Timestamp(12), IntentStatus::Pending);
+        horizon.record_applied(group, Timestamp(30));
         horizon.advance(Timestamp(25));
         assert_eq!(horizon.collectable(group), Timestamp(11));
         let oldest = horizon.oldest(group);

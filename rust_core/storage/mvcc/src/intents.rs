@@ -31,7 +31,7 @@ pub const RECORDS: Keyspace = Keyspace::TRANSACTIONS;
 
 /// The status of the intents written at one timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum IntentStatus {
     /// Undecided: only their own transaction sees them.
     Pending,
     /// Aborted: no read will ever see them.
@@ -40,15 +40,15 @@ pub enum Fate {
     Committed(Timestamp),
 }
 
-impl Fate {
+impl IntentStatus {
     /// Adds to `ops` a record with this status for the intents written at `at`.
     pub fn write(self, group: GroupId, at: Timestamp, ops: &mut Batch) {
-        let (fate, commit) = match self {
+        let (status, commit) = match self {
             Self::Pending => (0, Timestamp::MIN),
             Self::Aborted => (1, Timestamp::MIN),
             Self::Committed(commit) => (2, commit),
         };
-        let mut value = vec![fate];
+        let mut value = vec![status];
         value.extend_from_slice(&commit.0.to_le_bytes());
         ops.put(RECORDS, &record_key(group, at), &value);
     }
@@ -81,40 +81,42 @@ fn record_key(group: GroupId, at: Timestamp) -> Vec<u8> {
 }
 
 /// Decodes an intent record; `None` if the bytes are malformed.
-pub fn read_record(key: &[u8], value: &[u8]) -> Option<(GroupId, Timestamp, Fate)> {
+pub fn read_record(key: &[u8], value: &[u8]) -> Option<(GroupId, Timestamp, IntentStatus)> {
     let (group, at) = key.split_first_chunk::<8>()?;
     let at: &[u8; 8] = at.try_into().ok()?;
-    let (fate, commit) = value.split_first()?;
+    let (status, commit) = value.split_first()?;
     let commit: &[u8; 8] = commit.try_into().ok()?;
-    let fate = match fate {
-        0 => Fate::Pending,
-        1 => Fate::Aborted,
-        2 => Fate::Committed(Timestamp(u64::from_le_bytes(*commit))),
+    let status = match status {
+        0 => IntentStatus::Pending,
+        1 => IntentStatus::Aborted,
+        2 => IntentStatus::Committed(Timestamp(u64::from_le_bytes(*commit))),
         _ => return None,
     };
-    Some((GroupId(u64::from_be_bytes(*group)), Timestamp(u64::from_be_bytes(*at)), fate))
+    Some((GroupId(u64::from_be_bytes(*group)), Timestamp(u64::from_be_bytes(*at)), status))
 }
 
-/// Whether a batch writes intents, which it does after their record.
+/// Whether a batch writes intents. Such a batch begins with their record.
 pub fn writes_intents(ops: &[u8]) -> bool {
     let first = Ops::new(ops).flatten().next().filter(|op| op.keyspace == RECORDS);
-    first.and_then(|op| read_record(op.key, op.value)).is_some_and(|it| it.2 == Fate::Pending)
+    first
+        .and_then(|op| read_record(op.key, op.value))
+        .is_some_and(|(_, _, status)| status == IntentStatus::Pending)
 }
 
 /// The timestamp from which reads see a batch's writes; `None` if it writes nothing visible.
 ///
 /// Each entry has one such timestamp. A group's entries are ordered by it, except for cross-group
 /// commits.
-pub fn seen_from(ops: &[u8]) -> Option<Timestamp> {
+pub fn visible_from(ops: &[u8]) -> Option<Timestamp> {
     let ops = Ops::new(ops).map(|op| op.expect("a batch was checked before"));
     ops.filter(|op| op.kind == OpKind::Put || op.keyspace == Keyspace(DATA)).find_map(|op| {
         if op.keyspace == Keyspace(DATA) {
             return Some(Timestamp(op.timestamp()));
         }
         let record = (op.keyspace == RECORDS).then(|| read_record(op.key, op.value)).flatten();
-        record.and_then(|(_, _, fate)| match fate {
-            Fate::Committed(commit) => Some(commit),
-            Fate::Pending | Fate::Aborted => None,
+        record.and_then(|(_, _, status)| match status {
+            IntentStatus::Committed(commit) => Some(commit),
+            IntentStatus::Pending | IntentStatus::Aborted => None,
         })
     })
 }
@@ -123,7 +125,7 @@ pub fn seen_from(ops: &[u8]) -> Option<Timestamp> {
 /// statement consults them, so a read at the current time must not scan those.
 #[derive(Debug, Default)]
 pub(crate) struct Records {
-    fates: Map<Timestamp, Fate>,
+    statuses: Map<Timestamp, IntentStatus>,
     pending: Set<Timestamp>,
     aborted: Set<Timestamp>,
     /// The sorted union of `pending` and `aborted`. Computed lazily, because one commit decides
@@ -141,20 +143,24 @@ pub(crate) struct Records {
 
 impl Records {
     /// Records a status. Committed and aborted are final: a later `Pending` is ignored.
-    pub fn set(&mut self, at: Timestamp, fate: Fate) {
-        let before = self.fates.get(&at).copied();
-        if before == Some(fate) || fate == Fate::Pending && before.is_some() {
+    pub fn set(&mut self, at: Timestamp, status: IntentStatus) {
+        let before = self.statuses.get(&at).copied();
+        if before == Some(status) || status == IntentStatus::Pending && before.is_some() {
             return;
         }
-        assert!(before.is_none_or(|it| it == Fate::Pending), "{at:?}: {fate:?} after {before:?}");
-        self.fates.insert(at, fate);
+        assert!(
+            before.is_none_or(|earlier| earlier == IntentStatus::Pending),
+            "{at:?}: {status:?} after {before:?}"
+        );
+        self.statuses.insert(at, status);
         self.pending.remove(&at);
-        match fate {
-            Fate::Pending => _ = self.pending.insert(at),
-            Fate::Aborted => _ = self.aborted.insert(at),
-            Fate::Committed(commit) => {
+        match status {
+            IntentStatus::Pending => _ = self.pending.insert(at),
+            IntentStatus::Aborted => _ = self.aborted.insert(at),
+            IntentStatus::Committed(commit) => {
                 self.newest = self.newest.max(commit);
-                self.newly_committed = Some(self.newly_committed.map_or(at, |it| it.min(at)));
+                self.newly_committed =
+                    Some(self.newly_committed.map_or(at, |oldest| oldest.min(at)));
             }
         }
         self.unseen.take();
@@ -166,11 +172,11 @@ impl Records {
             let unseen = || self.pending.union(&self.aborted).map(|at| at.0).collect();
             return Arc::clone(self.unseen.get_or_init(unseen));
         }
-        let is_hidden = |fate: &Fate| match fate {
-            Fate::Committed(commit) => *commit > read,
-            Fate::Pending | Fate::Aborted => true,
+        let is_hidden = |status: &IntentStatus| match status {
+            IntentStatus::Committed(commit) => *commit > read,
+            IntentStatus::Pending | IntentStatus::Aborted => true,
         };
-        self.fates.iter().filter(|(_, fate)| is_hidden(fate)).map(|(at, _)| at.0).collect()
+        self.statuses.iter().filter(|(_, status)| is_hidden(status)).map(|(at, _)| at.0).collect()
     }
 
     /// The intents that were committed after a timestamp, each with its commit.
@@ -178,8 +184,8 @@ impl Records {
         if self.newest <= after {
             return Map::new();
         }
-        let committed = self.fates.iter().filter_map(|(at, fate)| match fate {
-            Fate::Committed(commit) if *commit > after => Some((at.0, commit.0)),
+        let committed = self.statuses.iter().filter_map(|(at, status)| match status {
+            IntentStatus::Committed(commit) if *commit > after => Some((at.0, commit.0)),
             _ => None,
         });
         committed.collect()
@@ -200,12 +206,12 @@ impl Records {
     pub fn collectable(&self, wanted: Timestamp) -> Timestamp {
         let mut below = wanted;
         // Newest first: lowering the bound for one intent may hide the commits of older ones.
-        for (at, fate) in self.fates.iter().rev() {
-            let is_seen_by_all = match fate {
-                Fate::Pending => false,
+        for (at, status) in self.statuses.iter().rev() {
+            let is_seen_by_all = match status {
+                IntentStatus::Pending => false,
                 // Aborted versions are removed separately and shadow nothing.
-                Fate::Aborted => true,
-                Fate::Committed(commit) => *commit <= below,
+                IntentStatus::Aborted => true,
+                IntentStatus::Committed(commit) => *commit <= below,
             };
             if !is_seen_by_all {
                 below = below.min(Timestamp(at.0.saturating_sub(1)));
@@ -216,14 +222,15 @@ impl Records {
 
     /// Moves the intents that committed at or below `horizon` to the settled list.
     pub fn settle(&mut self, horizon: Timestamp) {
-        let is_settled = |fate: &Fate| match fate {
-            Fate::Committed(at) => *at <= horizon || mutant!("record_forgotten_early"),
+        let is_settled = |status: &IntentStatus| match status {
+            IntentStatus::Committed(at) => *at <= horizon || mutant!("record_forgotten_early"),
             _ => false,
         };
-        let settled = self.fates.iter().filter(|(_, fate)| is_settled(fate)).map(|(at, _)| *at);
+        let settled =
+            self.statuses.iter().filter(|(_, status)| is_settled(status)).map(|(at, _)| *at);
         let settled: Vec<Timestamp> = settled.collect();
         for at in &settled {
-            if let Some(Fate::Committed(commit)) = self.fates.remove(at) {
+            if let Some(IntentStatus::Committed(commit)) = self.statuses.remove(at) {
                 self.forgotten_upto = self.forgotten_upto.max(commit);
             }
         }
@@ -233,7 +240,7 @@ impl Records {
     /// Forgets aborted intents whose versions are all gone.
     pub fn forget_aborted(&mut self, at: Timestamp) {
         if self.aborted.remove(&at) {
-            self.fates.remove(&at);
+            self.statuses.remove(&at);
             self.unseen.take();
         }
     }
@@ -248,19 +255,23 @@ impl Records {
 mod tests {
     use super::*;
 
-    fn records(fates: &[(u64, Fate)]) -> Records {
+    fn records(statuses: &[(u64, IntentStatus)]) -> Records {
         let mut records = Records::default();
-        for (at, fate) in fates {
-            records.set(Timestamp(*at), *fate);
+        for (at, status) in statuses {
+            records.set(Timestamp(*at), *status);
         }
         records
     }
 
     #[test]
     fn intents_are_seen_from_their_commit_on_all_at_once() {
-        let commit = Fate::Committed(Timestamp(20));
-        let records =
-            records(&[(5, commit), (9, commit), (12, Fate::Aborted), (30, Fate::Pending)]);
+        let commit = IntentStatus::Committed(Timestamp(20));
+        let records = records(&[
+            (5, commit),
+            (9, commit),
+            (12, IntentStatus::Aborted),
+            (30, IntentStatus::Pending),
+        ]);
         assert_eq!(*records.hidden(Timestamp(19)), [5, 9, 12, 30]);
         assert_eq!(*records.hidden(Timestamp(20)), [12, 30]);
         assert_eq!(records.pending(), [Timestamp(30)]);
@@ -269,29 +280,30 @@ mod tests {
 
     #[test]
     fn hidden_intents_follow_each_commit_and_abort() {
-        let mut records = records(&[(5, Fate::Pending), (9, Fate::Pending)]);
+        let mut records = records(&[(5, IntentStatus::Pending), (9, IntentStatus::Pending)]);
         assert_eq!(*records.hidden(Timestamp::MAX), [5, 9]);
-        records.set(Timestamp(5), Fate::Committed(Timestamp(20)));
-        records.set(Timestamp(9), Fate::Aborted);
-        records.set(Timestamp(9), Fate::Pending);
+        records.set(Timestamp(5), IntentStatus::Committed(Timestamp(20)));
+        records.set(Timestamp(9), IntentStatus::Aborted);
+        records.set(Timestamp(9), IntentStatus::Pending);
         assert_eq!((&*records.hidden(Timestamp::MAX), records.pending()), (&[9][..], vec![]));
     }
 
     #[test]
     fn versions_below_intents_stay_until_all_reads_see_those() {
         let at = |below| Timestamp(below);
-        let one = records(&[(5, Fate::Committed(at(20))), (12, Fate::Aborted)]);
+        let one = records(&[(5, IntentStatus::Committed(at(20))), (12, IntentStatus::Aborted)]);
         assert_eq!(one.collectable(at(25)), at(25));
         assert_eq!(one.collectable(at(20)), at(20));
         assert_eq!(one.collectable(at(19)), at(4));
         // The pending intent lowers the bound below the older intent's commit.
-        let two = records(&[(5, Fate::Committed(at(20))), (10, Fate::Pending)]);
+        let two = records(&[(5, IntentStatus::Committed(at(20))), (10, IntentStatus::Pending)]);
         assert_eq!(two.collectable(at(25)), at(4));
     }
 
     #[test]
     fn a_record_is_settled_once_when_every_read_sees_its_intents() {
-        let mut records = records(&[(5, Fate::Committed(Timestamp(20))), (30, Fate::Pending)]);
+        let mut records =
+            records(&[(5, IntentStatus::Committed(Timestamp(20))), (30, IntentStatus::Pending)]);
         records.settle(Timestamp(19));
         assert_eq!(records.take_settled(), []);
         records.settle(Timestamp(20));
@@ -301,11 +313,13 @@ mod tests {
 
     #[test]
     fn a_record_round_trips_and_a_damaged_one_is_refused() {
-        for fate in [Fate::Pending, Fate::Aborted, Fate::Committed(Timestamp(7))] {
+        for status in
+            [IntentStatus::Pending, IntentStatus::Aborted, IntentStatus::Committed(Timestamp(7))]
+        {
             let mut ops = Batch::new();
-            fate.write(GroupId(2), Timestamp(9), &mut ops);
+            status.write(GroupId(2), Timestamp(9), &mut ops);
             let op = phantom_lsm::Ops::new(ops.bytes()).next().expect("one").expect("whole");
-            assert_eq!(read_record(op.key, op.value), Some((GroupId(2), Timestamp(9), fate)));
+            assert_eq!(read_record(op.key, op.value), Some((GroupId(2), Timestamp(9), status)));
             assert_eq!(read_record(&op.key[1..], op.value), None);
             assert_eq!(read_record(op.key, &op.value[1..]), None);
         }

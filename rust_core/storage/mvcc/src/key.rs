@@ -85,9 +85,11 @@ impl RelationId {
         Self { set, number: 9 }
     }
 
-    /// Whether a whole key is that of an idempotency key's row.
+    /// Whether a storage key is that of an idempotency key's row.
     pub fn is_outcome(key: &[u8]) -> bool {
-        Self::parse(key).is_some_and(|(it, _)| it.set != SYSTEM_SET && it == Self::outcomes(it.set))
+        Self::parse(key).is_some_and(|(relation, _)| {
+            relation.set != SYSTEM_SET && relation == Self::outcomes(relation.set)
+        })
     }
 
     /// Lock keys that stand for rows of reference tables in a shard; it has no rows.

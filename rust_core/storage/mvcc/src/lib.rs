@@ -1,8 +1,7 @@
 //! Multi-version concurrency control: when writes become visible, and which versions a read sees.
 //!
-//! A group's leader consults the lock table, `Admissions`, before it touches a key. It reads
-//! through a `Reader`, which is pinned to one LSM snapshot. `key` defines the layout of keys and
-//! values. Each of these rules has a test:
+//! A group's leader consults its `LockTable` before it touches a key. It reads through a `Reader`, which is
+//! pinned to one LSM snapshot. `key` defines the layout of keys and values. Each of these rules has a test:
 //!
 //! - A write latches its keys before it reads them and until its entry is applied or rejected. So
 //!   the versions that it read are still the newest when it commits.
@@ -26,12 +25,12 @@ mod reader;
 pub mod run;
 mod spans;
 
-pub use admission::{Admissions, LockOutcome, Mode, Owner, Reads, RequestId, SortedKeys};
-pub use horizon::{Horizon, Reading};
-pub use intents::Fate;
+pub use admission::{LockOutcome, LockTable, Mode, Owner, Reads, RequestId, SortedKeys};
+pub use horizon::{Horizon, ReadGuard};
+pub use intents::IntentStatus;
 pub use overlay::{
-    COVERED, CatalogLog, CatalogWrites, DecidedRows, OWN, Overlay, Own, Seen, View, ViewIter,
-    reused_key,
+    BufferedRow, COVERED, CatalogLog, CatalogWrites, DecidedRows, OWN, Overlay, View, ViewIter,
+    ViewRow, reused_key,
 };
 pub use reader::{Entry, Reader, Row, RowIter, WrittenKeys};
 pub use spans::KeySpans;

@@ -8,7 +8,7 @@ use phantom_lsm::{
 };
 
 use crate::damage::read_error;
-use crate::horizon::Reading;
+use crate::horizon::ReadGuard;
 use crate::key::{DATA, row_of};
 
 /// Reads the rows that are visible at a timestamp from an engine snapshot. Cheap to clone; may move
@@ -17,18 +17,18 @@ use crate::key::{DATA, row_of};
 pub struct Reader {
     engine: Arc<Engine>,
     pinned: Arc<Pinned>,
-    sight: Visibility,
+    visibility: Visibility,
 }
 
 /// The state that a reader and its scans keep pinned.
 struct Pinned {
     snapshot: Snapshot,
     /// `None` for a reader of the newest versions, which are never collected.
-    reading: Option<Reading>,
+    reading: Option<ReadGuard>,
 }
 
 impl Pinned {
-    fn answer(&self, error: &phantom_lsm::Error) -> phantom_base::Error {
+    fn client_error(&self, error: &phantom_lsm::Error) -> phantom_base::Error {
         read_error(self.snapshot.integrity(), error)
     }
 }
@@ -50,52 +50,53 @@ impl Row {
 impl Reader {
     /// Takes an engine snapshot for a read. All commits at or below the read's timestamp must
     /// already be applied.
-    pub fn new(engine: Arc<Engine>, reading: Reading) -> Self {
-        let sight = reading.sight().clone();
-        Self::pinned(engine, sight, Some(reading))
+    pub fn new(engine: Arc<Engine>, reading: ReadGuard) -> Self {
+        let visibility = reading.visibility().clone();
+        Self::pinned(engine, visibility, Some(reading))
     }
 
-    /// Like `new`, but registers the read only after the snapshot is taken. So its sight hides all
+    /// Like `new`, but registers the read only after the snapshot is taken. So its visibility hides all
     /// pending intents of the snapshot, even if the leader's thread writes some meanwhile.
     pub fn registered_after(
         engine: Arc<Engine>,
-        register: impl FnOnce() -> Option<Reading>,
+        register: impl FnOnce() -> Option<ReadGuard>,
     ) -> Option<Self> {
         let snapshot = engine.snapshot();
         let reading = register()?;
-        let sight = reading.sight().clone();
+        let visibility = reading.visibility().clone();
         let pinned = Arc::new(Pinned { snapshot, reading: Some(reading) });
-        Some(Self { engine, pinned, sight })
+        Some(Self { engine, pinned, visibility })
     }
 
-    /// Takes an engine snapshot to read the newest versions that `sight` allows.
-    pub fn newest(engine: Arc<Engine>, sight: Visibility) -> Self {
-        Self::pinned(engine, sight, None)
+    /// Takes an engine snapshot to read the newest versions that `visibility` allows.
+    pub fn newest(engine: Arc<Engine>, visibility: Visibility) -> Self {
+        Self::pinned(engine, visibility, None)
     }
 
-    fn pinned(engine: Arc<Engine>, sight: Visibility, reading: Option<Reading>) -> Self {
+    fn pinned(engine: Arc<Engine>, visibility: Visibility, reading: Option<ReadGuard>) -> Self {
         let pinned = Arc::new(Pinned { snapshot: engine.snapshot(), reading });
-        Self { engine, pinned, sight }
+        Self { engine, pinned, visibility }
     }
 
     /// The versions that are visible to this reader.
-    pub fn sight(&self) -> &Visibility {
-        &self.sight
+    pub fn visibility(&self) -> &Visibility {
+        &self.visibility
     }
 
     /// Reads the row of a key, blocking on the disk if necessary.
     pub fn get(&self, key: &[u8]) -> Result<Option<Row>, phantom_base::Error> {
-        let found = self.engine.get_at(&self.pinned.snapshot, Keyspace(DATA), key, &self.sight);
-        found.map_err(|error| self.pinned.answer(&error))?.map(checked).transpose()
+        let found =
+            self.engine.get_at(&self.pinned.snapshot, Keyspace(DATA), key, &self.visibility);
+        found.map_err(|error| self.pinned.client_error(&error))?.map(checked_row).transpose()
     }
 
     /// Reads the row of a key from memory only; never blocks on the disk.
     pub fn get_cached(&self, key: &[u8]) -> Result<Cached<Option<Row>>, phantom_base::Error> {
         let found =
-            self.engine.get_at_cached(&self.pinned.snapshot, Keyspace(DATA), key, &self.sight);
-        Ok(match found.map_err(|error| self.pinned.answer(&error))? {
+            self.engine.get_at_cached(&self.pinned.snapshot, Keyspace(DATA), key, &self.visibility);
+        Ok(match found.map_err(|error| self.pinned.client_error(&error))? {
             Cached::Miss => Cached::Miss,
-            Cached::Hit(found) => Cached::Hit(found.map(checked).transpose()?),
+            Cached::Hit(found) => Cached::Hit(found.map(checked_row).transpose()?),
         })
     }
 
@@ -104,7 +105,7 @@ impl Reader {
         self.engine.is_disk_bound()
     }
 
-    /// Has the disk fetch the blocks of these reads side by side. May block on the disk.
+    /// Prefetches the blocks of these reads concurrently. May block on the disk.
     pub fn prefetch<'a>(&self, reads: impl IntoIterator<Item = PlannedRead<'a>>) {
         self.engine.prefetch(Keyspace(DATA), reads);
     }
@@ -123,7 +124,7 @@ impl Reader {
                     return Ok(Some(at));
                 }
                 // An intent that its transaction has undone may lie above one that is still pending.
-                if self.sight.sees(at.0) || mutant!("undone_intent_hides_a_pending_one") {
+                if self.visibility.sees(at.0) || mutant!("undone_intent_hides_a_pending_one") {
                     break;
                 }
                 let Some(below) = at.0.checked_sub(1) else { break };
@@ -139,13 +140,13 @@ impl Reader {
         upto: u64,
     ) -> Result<Option<Timestamp>, phantom_base::Error> {
         let newest = self.engine.newest(&self.pinned.snapshot, Keyspace(DATA), key, upto);
-        Ok(newest.map_err(|error| self.pinned.answer(&error))?.map(Timestamp))
+        Ok(newest.map_err(|error| self.pinned.client_error(&error))?.map(Timestamp))
     }
 
     /// Estimates the bytes in `start..end`, including versions that this reader does not see.
     pub fn bytes_between(&self, start: &[u8], end: &[u8]) -> Result<u64, phantom_base::Error> {
         let bytes = self.engine.bytes_between(Keyspace(DATA), start, end);
-        bytes.map_err(|error| self.pinned.answer(&error))
+        bytes.map_err(|error| self.pinned.client_error(&error))
     }
 
     /// Returns fewer than `pieces` sorted keys that split a span into parts of about equal size.
@@ -155,7 +156,7 @@ impl Reader {
         pieces: usize,
     ) -> Result<Vec<Vec<u8>>, phantom_base::Error> {
         let keys = self.engine.keys_between(Keyspace(DATA), span, pieces);
-        keys.map_err(|error| self.pinned.answer(&error))
+        keys.map_err(|error| self.pinned.client_error(&error))
     }
 
     /// Scans the keys in `start..end` that have any version: also deleted, pending and aborted ones.
@@ -168,7 +169,7 @@ impl Reader {
         let (snapshot, all) = (&self.pinned.snapshot, Visibility::up_to(u64::MAX));
         let iter =
             self.engine.scan_at(snapshot, Keyspace(DATA), span, all, Some(0), Direction::Forward);
-        let iter = iter.map_err(|error| self.pinned.answer(&error))?;
+        let iter = iter.map_err(|error| self.pinned.client_error(&error))?;
         Ok(WrittenKeys { iter, pinned: Arc::clone(&self.pinned) })
     }
 
@@ -185,9 +186,9 @@ impl Reader {
         end: &[u8],
     ) -> Result<RowIter, phantom_base::Error> {
         let span = Span { start: Some(start), end: Some(end) };
-        let (snapshot, sight) = (&self.pinned.snapshot, self.sight.clone());
-        let iter = self.engine.scan_at(snapshot, Keyspace(DATA), span, sight, None, direction);
-        let mut iter = iter.map_err(|error| self.pinned.answer(&error))?;
+        let (snapshot, visibility) = (&self.pinned.snapshot, self.visibility.clone());
+        let iter = self.engine.scan_at(snapshot, Keyspace(DATA), span, visibility, None, direction);
+        let mut iter = iter.map_err(|error| self.pinned.client_error(&error))?;
         // Other readers may see the tombstones of undecided intents.
         if self.pinned.reading.is_some() {
             iter.record_deleted_runs();
@@ -199,7 +200,7 @@ impl Reader {
 /// A row returned by a scan.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry<'a> {
-    /// Its whole key.
+    /// Its storage key.
     pub key: &'a [u8],
     /// Its bytes.
     pub row: &'a [u8],
@@ -224,7 +225,8 @@ impl RowIter {
     #[expect(clippy::inline_always, reason = "unless inlined, it returns each row through memory")]
     #[expect(clippy::should_implement_trait, reason = "the result borrows from the iterator")]
     pub fn next(&mut self) -> Result<Option<Entry<'_>>, phantom_base::Error> {
-        let Some(version) = self.iter.next().map_err(|error| self.pinned.answer(&error))? else {
+        let Some(version) = self.iter.next().map_err(|error| self.pinned.client_error(&error))?
+        else {
             return Ok(None);
         };
         let value = version.value.expect("a scan without `since` shows no tombstones");
@@ -240,14 +242,18 @@ pub struct WrittenKeys {
 }
 
 impl WrittenKeys {
-    /// The next whole key.
+    /// The next storage key.
     #[expect(clippy::should_implement_trait, reason = "the result borrows from the iterator")]
     pub fn next(&mut self) -> Result<Option<&[u8]>, phantom_base::Error> {
-        Ok(self.iter.next().map_err(|error| self.pinned.answer(&error))?.map(|version| version.key))
+        Ok(self
+            .iter
+            .next()
+            .map_err(|error| self.pinned.client_error(&error))?
+            .map(|version| version.key))
     }
 }
 
-fn checked((version, value): (u64, Slice)) -> Result<Row, phantom_base::Error> {
+fn checked_row((version, value): (u64, Slice)) -> Result<Row, phantom_base::Error> {
     if row_of(&value).is_none() {
         return Err(unknown_flags());
     }

@@ -16,7 +16,7 @@ const BOUND_BYTES_MAX: usize = 1 << 10;
 /// The memory overhead of a span.
 const SPAN_BYTES: usize = 64;
 
-/// Disjoint spans of whole keys, each with an inclusive start and an exclusive end.
+/// Disjoint spans of storage keys, each with an inclusive start and an exclusive end.
 #[derive(Clone, Debug, Default)]
 pub struct KeySpans {
     ends: Map<Vec<u8>, Vec<u8>>,
@@ -34,8 +34,8 @@ fn rounded_down(start: Vec<u8>) -> Vec<u8> {
 }
 
 fn rounded_up(end: Vec<u8>) -> Vec<u8> {
-    let prefix = end.get(..BOUND_BYTES_MAX).filter(|it| it.len() < end.len());
-    match prefix.and_then(|it| it.iter().rposition(|byte| *byte < u8::MAX)) {
+    let prefix = end.get(..BOUND_BYTES_MAX).filter(|prefix| prefix.len() < end.len());
+    match prefix.and_then(|prefix| prefix.iter().rposition(|byte| *byte < u8::MAX)) {
         Some(at) => [&end[..at], &[end[at] + 1]].concat(),
         None => end,
     }
@@ -68,7 +68,7 @@ impl KeySpans {
         let mut keys = keys.peekable();
         while let Some(first) = keys.next() {
             let relation = relation_of(first);
-            let others = std::iter::from_fn(|| keys.next_if(|it| relation_of(it) == relation));
+            let others = std::iter::from_fn(|| keys.next_if(|key| relation_of(key) == relation));
             self.add(first.to_vec(), [others.last().unwrap_or(first), &[0]].concat());
         }
     }
@@ -137,9 +137,9 @@ impl KeySpans {
     fn reduce(&mut self) {
         let mut sizes: Map<RelationId, usize> = Map::new();
         for (start, end) in &self.ends {
-            // Each schema key stands for another table.
+            // Each schema key stands for a different table, so schema keys are never merged.
             if let Some(relation) =
-                relation_of(start).filter(|it| *it != RelationId::schema(it.set))
+                relation_of(start).filter(|relation| *relation != RelationId::schema(relation.set))
             {
                 *sizes.entry(relation).or_default() += size_of_span(start, end);
             }
@@ -225,7 +225,7 @@ mod tests {
             spans.add_key(key);
             assert!(spans.bytes <= BYTES_MAX);
         }
-        assert!(keys.iter().all(|it| spans.has(it)));
+        assert!(keys.iter().all(|key| spans.has(key)));
         assert!(!spans.has(&key(101, 2)));
     }
 }

@@ -182,7 +182,7 @@ impl Rule {
         self.matched += 1;
         let chosen = self.nth.is_none_or(|n| self.matched == n)
             && self.every.is_none_or(|n| self.matched.is_multiple_of(n))
-            && self.chance.is_none_or(|p| unit(random) < p);
+            && self.chance.is_none_or(|p| random_fraction(random) < p);
         self.fired += u64::from(chosen);
         chosen
     }
@@ -190,7 +190,7 @@ impl Rule {
 
 /// A number in 0..1.
 #[expect(clippy::cast_precision_loss, reason = "53 bits fit a double")]
-fn unit(random: &mut SeededRandom) -> f64 {
+fn random_fraction(random: &mut SeededRandom) -> f64 {
     (random.next_u64() >> 11) as f64 / (1u64 << 53) as f64
 }
 
@@ -249,7 +249,7 @@ fn parse_action(text: &str) -> Result<Action, String> {
 
 fn lookup<T: Copy>(names: &[(&str, T)], value: &str) -> Result<T, String> {
     let found = names.iter().find(|(name, _)| *name == value);
-    found.map(|(_, it)| *it).ok_or_else(|| format!("`{value}` is unknown here"))
+    found.map(|(_, choice)| *choice).ok_or_else(|| format!("`{value}` is unknown here"))
 }
 
 fn number(text: &str) -> Result<u64, String> {

@@ -82,17 +82,17 @@ impl Vfs for RealFs {
     }
 
     fn keep_private(&self, dir: &Path) -> io::Result<()> {
-        let found = fs::metadata(dir)?;
-        if !found.is_dir() {
+        let metadata = fs::metadata(dir)?;
+        if !metadata.is_dir() {
             return Err(rustix::io::Errno::NOTDIR.into());
         }
-        let mode = found.mode() & MODE_BITS;
+        let mode = metadata.mode() & MODE_BITS;
         let refuse = |why: String| Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
-        let own = rustix::process::geteuid().as_raw();
-        if found.uid() != own {
+        let process_uid = rustix::process::geteuid().as_raw();
+        if metadata.uid() != process_uid {
             return refuse(format!(
-                "it belongs to user {}, but this process runs as user {own}",
-                found.uid()
+                "it belongs to user {}, but this process runs as user {process_uid}",
+                metadata.uid()
             ));
         }
         if mode & OTHERS_WRITE != 0 {
@@ -133,7 +133,8 @@ impl VfsFile for RealFile {
         if !waits::is_observed() {
             return self.0.read_at(buffer, at);
         }
-        // A read from the page cache is not worth a switch of threads.
+        // A read from the page cache is too short to be worth a thread switch, so only a miss is reported as
+        // a wait.
         match self.read_cached_at(buffer, at) {
             0 => waits::during(|| self.0.read_at(buffer, at)),
             count => Ok(count),

@@ -1,7 +1,6 @@
 //! Notifies a thread's scheduler while the thread waits for a disk, so that another can run.
 //!
-//! The observer is a property of the thread. The code between the scheduler and the file thus needs
-//! to know neither.
+//! The observer is thread-local, so the code between the scheduler and the file needs to know about neither.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -41,7 +40,7 @@ pub fn during<T>(call: impl FnOnce() -> T) -> T {
             set_observer(Some(self.0.clone()));
         }
     }
-    // The observer is absent meanwhile, so that nested calls report nothing.
+    // The observer is unset during the call, so that nested calls report nothing.
     let _waiting = OBSERVER.take().map(|observer| {
         observer.clone().begin_wait();
         Waiting(observer)

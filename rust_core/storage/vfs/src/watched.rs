@@ -156,9 +156,9 @@ mod tests {
     use super::*;
     use crate::SimFs;
 
-    struct Hand(AtomicU64);
+    struct ManualClock(AtomicU64);
 
-    impl Clock for Hand {
+    impl Clock for ManualClock {
         fn wall_ns(&self) -> Nanos {
             0
         }
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn the_age_is_that_of_the_oldest_unfinished_call() {
-        let clock = Arc::new(Hand(AtomicU64::new(100)));
+        let clock = Arc::new(ManualClock(AtomicU64::new(100)));
         let fs = WatchedFs::new(Arc::new(SimFs::new(1)), Arc::clone(&clock) as _);
         let pending = fs.pending();
         let file = fs.create(Path::new("file"), FileClass::Log).unwrap();

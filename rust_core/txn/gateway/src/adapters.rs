@@ -14,12 +14,15 @@ impl gateway::Leaders for Replication {
     }
 
     fn voters(&self, group: GroupId) -> Vec<NodeId> {
-        self.routes().of(group).map_or_else(|| Self::voters(self, group), |it| it.voters.clone())
+        self.routes()
+            .of(group)
+            .map_or_else(|| Self::voters(self, group), |route| route.voters.clone())
     }
 
     fn unreachable(&self) -> Vec<String> {
-        let is_silent = |it: &NodeId| *it != self.node() && !Self::hears(self, *it, SILENCE_NS);
-        self.nodes().filter(is_silent).map(|it| self.name_of(it).to_owned()).collect()
+        let is_silent =
+            |node: &NodeId| *node != self.node() && !Self::hears(self, *node, SILENCE_NS);
+        self.nodes().filter(is_silent).map(|node| self.name_of(node).to_owned()).collect()
     }
 
     fn is_readable(&self, group: GroupId) -> bool {
@@ -66,8 +69,9 @@ impl gateway::Leaders for Replication {
     fn led_groups(&self) -> Vec<GroupId> {
         let is_reached = |leader| leader == self.node() || Self::is_connected(self, leader);
         let known: Set<GroupId> = self.groups().chain(self.routes().shards()).collect();
-        let shards =
-            known.into_iter().filter(|it| *it > GroupId::ROWS && is_reached(self.route(*it).0));
+        let shards = known
+            .into_iter()
+            .filter(|group| *group > GroupId::ROWS && is_reached(self.route(*group).0));
         std::iter::once(GroupId::ROWS).chain(shards).collect()
     }
 }

@@ -23,9 +23,9 @@ pub trait Cluster: Leaders {
     fn catalog_voters(&self) -> Vec<NodeId>;
     /// The last index that this node has applied of a group.
     fn applied_index(&self, group: GroupId) -> LogIndex;
-    /// Whether the clock has passed everything that this node has stamped before it started.
+    /// Whether the clock has passed all timestamps that this node issued before it started.
     fn is_settled(&self) -> bool;
-    /// The clock now, at or above all stamps that this node has seen.
+    /// The clock now, at or above all timestamps that this node has seen.
     fn clock_now(&mut self) -> Timestamp;
     /// The agreed wall time in Unix milliseconds, given the cluster's time. Keys expire by it.
     fn wall_ms(&self, cluster_time: Timestamp) -> u64;
@@ -64,7 +64,7 @@ struct GroupView {
 
 struct PeerView {
     is_connected: bool,
-    /// As of the copy, so that an old copy makes no peer seem silent.
+    /// Measured when the copy was taken, so that an old copy makes no peer seem silent.
     silence_ns: Option<Nanos>,
 }
 
@@ -91,7 +91,7 @@ impl ClusterView {
         let peers = replication.nodes().map(peer).collect();
 
         // The primary is the node that holds the system group's lease.
-        let is_primary = replication.leased_stamp(GroupId::SYSTEM).is_some();
+        let is_primary = replication.leased_timestamp(GroupId::SYSTEM).is_some();
         let primary_until =
             if is_primary { replication.leased_until(GroupId::SYSTEM) } else { Timestamp::MIN };
 
@@ -131,19 +131,23 @@ impl ClusterView {
 
 impl Leaders for ClusterView {
     fn leader(&self, group: GroupId) -> NodeId {
-        self.0.groups.get(&group).map_or(NodeId::NONE, |it| it.leader)
+        self.0.groups.get(&group).map_or(NodeId::NONE, |status| status.leader)
     }
 
     fn term(&self, group: GroupId) -> Term {
-        self.0.groups.get(&group).map_or(Term(0), |it| it.term)
+        self.0.groups.get(&group).map_or(Term(0), |status| status.term)
     }
 
     fn is_connected(&self, peer: NodeId) -> bool {
-        self.0.peers.get(&peer).is_some_and(|it| it.is_connected)
+        self.0.peers.get(&peer).is_some_and(|status| status.is_connected)
     }
 
     fn hears(&self, peer: NodeId, patience: Nanos) -> bool {
-        self.0.peers.get(&peer).and_then(|it| it.silence_ns).is_some_and(|it| it < patience)
+        self.0
+            .peers
+            .get(&peer)
+            .and_then(|status| status.silence_ns)
+            .is_some_and(|silence_ns| silence_ns < patience)
     }
 
     fn hlc(&self) -> Timestamp {
@@ -159,13 +163,13 @@ impl Leaders for ClusterView {
     }
 
     fn position(&self) -> (u64, Timestamp) {
-        let marks = self.0.groups.values().filter_map(|it| it.mark.as_deref());
+        let marks = self.0.groups.values().filter_map(|status| status.mark.as_deref());
         let add = |all: (u64, Timestamp), (bytes, newest)| (all.0 + bytes, all.1.max(newest));
         marks.map(SharedMark::position).fold((0, Timestamp::MIN), add)
     }
 
     fn voters(&self, group: GroupId) -> Vec<NodeId> {
-        self.0.groups.get(&group).map_or_default(|it| it.voters.clone())
+        self.0.groups.get(&group).map_or_default(|status| status.voters.clone())
     }
 
     fn unreachable(&self) -> Vec<String> {

@@ -72,6 +72,6 @@ mod tests {
                 }
             }
         }
-        assert_eq!(FrontId::all(0).map(|it| it.number(7)).collect::<Vec<_>>(), [7]);
+        assert_eq!(FrontId::all(0).map(|front| front.number(7)).collect::<Vec<_>>(), [7]);
     }
 }

@@ -25,20 +25,22 @@ use phantom_types::{Batch, Column, Datum, TypeId};
 
 use self::harness::{Scene, bound, eval, named, number, scripts_of};
 use crate::front::FrontId;
-use crate::gateway::{Context, Effect, FlowEvent, Gateway, Input, Leaders, Owner, Part, Start};
+use crate::gateway::{
+    Context, Effect, FlowEvent, Gateway, Input, Leaders, Owner, Start, TransactionPart,
+};
 
 const GROUP: GroupId = GroupId::ROWS;
 const OWN: NodeId = NodeId(1);
 const MS: Nanos = 1_000_000;
 
 #[derive(Default)]
-struct Known {
+struct ScriptedLeaders {
     leader: u32,
     linked: Set<NodeId>,
     silent: Set<NodeId>,
 }
 
-impl Leaders for Known {
+impl Leaders for ScriptedLeaders {
     fn leader(&self, _: GroupId) -> NodeId {
         NodeId(self.leader)
     }
@@ -68,7 +70,7 @@ impl Leaders for Known {
     }
 }
 
-impl Known {
+impl ScriptedLeaders {
     fn learn(&mut self, what: &str, node: NodeId) {
         let _ = match what {
             "link" => self.linked.insert(node),
@@ -80,7 +82,7 @@ impl Known {
 
 pub struct GatewayScene {
     gateway: Gateway,
-    known: Known,
+    known: ScriptedLeaders,
     now: Nanos,
     /// The current statement of each session.
     statements: Map<u64, u64>,
@@ -88,8 +90,10 @@ pub struct GatewayScene {
 
 impl Scene for GatewayScene {
     fn new() -> Self {
-        let (gateway, known) =
-            (Gateway::new(OWN, FrontId::default(), QueryMemory::alone(1 << 20)), Known::default());
+        let (gateway, known) = (
+            Gateway::new(OWN, FrontId::default(), QueryMemory::alone(1 << 20)),
+            ScriptedLeaders::default(),
+        );
         Self { gateway, known, now: 0, statements: Map::new() }
     }
 
@@ -107,7 +111,7 @@ impl Scene for GatewayScene {
             "commit" => self.start(words, "COMMIT"),
             "end" => Input::End([number(words, 1) as u8; 16]),
             "from" => Input::Reply(node(), number(words, 2), reply(words, node() == OWN)),
-            "taken" => Input::Taken(self.owner(number(words, 1)), number(words, 2) as usize),
+            "taken" => Input::Consumed(self.owner(number(words, 1)), number(words, 2) as usize),
             "cancel" => Input::Cancel(self.owner(number(words, 1))),
             "ask" => Input::AskToCancel(self.owner(number(words, 1))),
             "pass" => {
@@ -138,7 +142,7 @@ impl GatewayScene {
             let call = Call::Local { planned: bound(text, 1), parameters: Arc::from([]) };
             Work::Query(Box::new(Query::new(call, eval(), true)))
         };
-        let part = named(words, "in").map(|txn| Part {
+        let part = named(words, "in").map(|txn| TransactionPart {
             txn: [txn as u8; 16],
             level: Level::ReadCommitted,
             read_ts: None,
@@ -161,7 +165,7 @@ impl GatewayScene {
             work,
             part,
             pid,
-            held,
+            session_locks: held,
             lock_timeout_ms,
             staleness: None,
         })
@@ -204,7 +208,7 @@ fn reply(words: &[&str], is_local: bool) -> Reply {
 
 fn shown(effect: Effect) -> String {
     match effect {
-        Effect::Here(_, message) => format!("here: {}", show_message(&message)),
+        Effect::SendLocally(_, message) => format!("here: {}", show_message(&message)),
         Effect::Send(peer, _, bytes) | Effect::SendLazily(peer, bytes) => {
             let message = wire::decode_to_leader(&bytes).expect("a message");
             format!("to {peer}: {}", show_message(&message))
@@ -253,17 +257,19 @@ fn show_message(message: &ToLeader) -> String {
 
 /// Whether the gateway assumes that the leader has a transaction's writes.
 fn over(fragment: &Fragment) -> &'static str {
-    if fragment.known.is_some() { ", over what it has" } else { "" }
+    if fragment.overlay_revision.is_some() { ", over what it has" } else { "" }
 }
 
 fn show_event(event: FlowEvent) -> String {
     match event {
         FlowEvent::Rows(rows) => format!("rows {:?}", rows.batch.row(0)),
         FlowEvent::SystemRows(rows) => format!("{} spans", rows.len()),
-        FlowEvent::Sequences(sequences) => format!("{} sequences", sequences.drawn.len()),
+        FlowEvent::Sequences(sequences) => format!("{} sequences", sequences.allocated.len()),
         FlowEvent::Queued(is_queued) => format!("queued: {is_queued}"),
         FlowEvent::Filling(phase, _) => format!("{phase:?}"),
-        FlowEvent::Progress(it) => format!("{} rows scanned, {} written", it.scanned, it.written),
+        FlowEvent::Progress(counts) => {
+            format!("{} rows scanned, {} written", counts.scanned, counts.written)
+        }
         FlowEvent::RowsRead(count) => format!("{count} rows read"),
         FlowEvent::Finished(count, commit) => format!("finished {count} at {}", commit.0),
         FlowEvent::Shard(reply) => format!("{reply:?}"),

@@ -21,7 +21,8 @@ use phantom_executor::StepBudget;
 use phantom_memory::Account;
 use phantom_runtime::{Mailbox, Runtime};
 
-/// A task is heavy from this part of the node's statement memory on, and from `HEAVY_BYTES_MIN`.
+/// A task is heavy once it holds this fraction (1/n) of the node's statement memory, and at least
+/// `HEAVY_BYTES_MIN`.
 const HEAVY_PART: usize = 256;
 const HEAVY_BYTES_MIN: usize = 2 << 20;
 /// A statement that has not needed a worker for this long does not occupy its slot.
@@ -33,11 +34,12 @@ const SLOTS_PER_WORKER: usize = 4;
 /// The rows of a step for a statement without a slot while others have one. Short steps limit the
 /// memory that it holds in the queue.
 const PROBATION_ROWS: u32 = 1_024;
-/// The node is *crowded* while the statements without a slot hold this part of the memory.
+/// The node is *crowded* while the statements without a slot hold this fraction (1/n) of the memory.
 const CROWDED_PART: usize = 10;
-/// A task is then heavy from this size on.
+/// On a crowded node, a task is heavy from this size on.
 const CROWDED_BYTES: usize = 128 << 10;
-/// The rows of a task's first step while all statements hold that part. Its later steps double.
+/// The rows of a task's first step while all statements together hold more than that fraction. Its later
+/// steps double.
 const CROWDED_ROWS: u32 = 64;
 
 /// The owner of a statement, which resumes it on admission.
@@ -113,7 +115,7 @@ impl HeavyQueue {
             worked_at,
             held_at_admission,
         });
-        Ticket::of(Some(Arc::new(Place { queue: Arc::clone(self), entry })))
+        Ticket::of(Some(Arc::new(QueuePlace { queue: Arc::clone(self), entry })))
     }
 
     /// Takes the statements that have entered the queue (true) or were admitted from it (false).
@@ -130,7 +132,8 @@ impl HeavyQueue {
         (!slots.queued.is_empty()).then_some(slots.checked_at + IDLE_NS / 2)
     }
 
-    /// The statements that are admitted, those that are queued, and all that were ever queued.
+    /// The numbers of statements that are admitted, that are queued, and that were ever queued, in this
+    /// order.
     pub fn counts(&self) -> [u64; 3] {
         let slots = self.slots.lock();
         [slots.admitted.len() as u64, slots.queued.len() as u64, slots.waits]
@@ -156,7 +159,7 @@ impl HeavyQueue {
         let (slots, now) = (&mut *self.slots.lock(), self.clock.monotonic_ns());
         let is_first = slots
             .running(now)
-            .find(|it| Arc::ptr_eq(&it.0, entry) || !self.is_bystander(it, now))
+            .find(|admitted| Arc::ptr_eq(&admitted.0, entry) || !self.is_bystander(admitted, now))
             .is_none_or(|(first, _)| Arc::ptr_eq(first, entry));
         if !is_first && self.is_nearly_exhausted() && !entry.is_queued.swap(true, Ordering::Relaxed)
         {
@@ -171,7 +174,7 @@ impl HeavyQueue {
     fn has_room(&self, slots: &Slots, now: Nanos) -> bool {
         let running = slots.running(now);
         if self.is_nearly_exhausted() {
-            return running.clone().all(|it| self.is_bystander(it, now))
+            return running.clone().all(|admitted| self.is_bystander(admitted, now))
                 && running.count() < SLOTS_PER_WORKER;
         }
         let recent = running.clone().filter(|(_, since)| now < since + LONG_NS).count();
@@ -226,12 +229,12 @@ impl HeavyQueue {
 }
 
 /// A statement's slot or position in the queue, which it leaves on drop.
-struct Place {
+struct QueuePlace {
     queue: Arc<HeavyQueue>,
     entry: Arc<Entry>,
 }
 
-impl Drop for Place {
+impl Drop for QueuePlace {
     fn drop(&mut self) {
         if self.entry.is_heavy.load(Ordering::Relaxed) {
             self.queue.leave(&self.entry);
@@ -242,7 +245,7 @@ impl Drop for Place {
 /// One task's handle on the admission of its statement. The default ticket is never queued.
 #[derive(Default)]
 pub struct Ticket {
-    place: Option<Arc<Place>>,
+    place: Option<Arc<QueuePlace>>,
     /// Whether the task counts in `Entry::busy_tasks`.
     is_busy: bool,
 
@@ -253,7 +256,7 @@ pub struct Ticket {
 }
 
 impl Ticket {
-    fn of(place: Option<Arc<Place>>) -> Self {
+    fn of(place: Option<Arc<QueuePlace>>) -> Self {
         Self { place, is_busy: false, unadmitted_bytes: 0, unadmitted_rows: 0 }
     }
 
@@ -271,12 +274,12 @@ impl Ticket {
 
     /// Whether the statement waits for a slot.
     pub fn is_queued(&self) -> bool {
-        self.place.as_ref().is_some_and(|it| it.entry.is_queued.load(Ordering::Relaxed))
+        self.place.as_ref().is_some_and(|place| place.entry.is_queued.load(Ordering::Relaxed))
     }
 
     /// Returns the budget for the task's next step, at most `wanted`; `None` if it must wait.
     pub fn begin_step(&mut self, demand_bytes: usize, wanted: StepBudget) -> Option<StepBudget> {
-        let Some(Place { queue, entry }) = self.place.as_deref() else { return Some(wanted) };
+        let Some(QueuePlace { queue, entry }) = self.place.as_deref() else { return Some(wanted) };
         let short = StepBudget { rows: wanted.rows.min(PROBATION_ROWS) };
         let limit = queue.memory.limit();
 
@@ -322,7 +325,7 @@ impl Ticket {
     /// Records that the task has left the workers.
     pub fn pause(&mut self) {
         if std::mem::take(&mut self.is_busy)
-            && let Some(Place { queue, entry }) = self.place.as_deref()
+            && let Some(QueuePlace { queue, entry }) = self.place.as_deref()
         {
             entry.worked_at.store(queue.clock.monotonic_ns(), Ordering::Relaxed);
             entry.busy_tasks.fetch_sub(1, Ordering::Relaxed);
@@ -376,13 +379,21 @@ mod tests {
 
         fn admitted_after(&self, time: Nanos) -> Vec<Waiter> {
             let now = self.1.0.fetch_add(time, Ordering::Relaxed) + time;
-            self.0.poll(now).into_iter().filter(|it| !it.1).map(|it| it.0).collect()
+            self.0
+                .poll(now)
+                .into_iter()
+                .filter(|(_, is_queued)| !is_queued)
+                .map(|(waiter, _)| waiter)
+                .collect()
         }
     }
 
     /// Returns how many of the statements may run.
     fn step_all(tickets: &mut [Ticket]) -> usize {
-        tickets.iter_mut().filter_map(|it| it.begin_step(usize::MAX, StepBudget::WORKER)).count()
+        tickets
+            .iter_mut()
+            .filter_map(|ticket| ticket.begin_step(usize::MAX, StepBudget::WORKER))
+            .count()
     }
 
     #[test]

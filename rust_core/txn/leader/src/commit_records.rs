@@ -15,7 +15,7 @@ use phantom_groups::entry::TxnId;
 use phantom_groups::{Applied, Observer, Replaced, records_span};
 use phantom_lsm::{Batch, Direction, Engine, KeySpan, Keyspace, OpKind, Ops, Span};
 use phantom_mvcc::key::{DATA, value_of};
-use phantom_mvcc::{Fate, Horizon, Mode};
+use phantom_mvcc::{Horizon, IntentStatus, Mode};
 
 const KEYSPACE: Keyspace = Keyspace::PREPARED;
 
@@ -29,21 +29,22 @@ type Table = Map<(GroupId, TxnId), Arc<Record>>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// The vote while the part is prepared, and the commit timestamp afterwards. A held part does not use it.
-    pub stamp: Timestamp,
+    pub timestamp: Timestamp,
     /// All groups that the transaction prepares in, this one included.
     pub participants: Vec<GroupId>,
     /// The prepared part; `None` once it is committed.
-    pub part: Option<Part>,
+    pub part: Option<PreparedPart>,
 }
 
 /// Everything that a leader needs to commit a part, or to protect it until then.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Part {
+pub struct PreparedPart {
     /// Whether the transaction's reads must stay valid until it is resolved.
     pub is_serializable: bool,
-    /// The rows to write, by whole key, in key order. `None` deletes.
+    /// The rows to write, by storage key, in key order. `None` deletes.
     pub rows: Vec<(Vec<u8>, NewRow)>,
-    /// The locks that it holds. If they are too many, only those of tables, and `UNLISTED_LOCKS`.
+    /// The locks that the part holds. If they are too many, only its table locks, followed by
+    /// `UNLISTED_LOCKS`.
     pub locks: Vec<(Vec<u8>, Mode)>,
     /// The timestamps of its intents.
     pub intents: Vec<Timestamp>,
@@ -58,13 +59,13 @@ pub struct Hold {
     pub has_voted: bool,
     /// The read set of a serializable transaction.
     pub reads: Vec<KeySpan>,
-    /// The keys that its intents may have.
+    /// The keys that the part's intents may have.
     pub intent_keys: Vec<KeySpan>,
-    /// Its entries in `Admissions::removals`.
+    /// The part's entries in `LockTable::removals`.
     pub removals: Vec<Vec<u8>>,
 }
 
-/// The fields of a `Record`, then those of its `Part` and of its `Hold`, each in the order of their struct.
+/// The fields of a `Record`, then those of its `PreparedPart` and of its `Hold`, each in the order of their struct.
 #[derive(Encode, Decode)]
 #[cbor(flat)]
 enum StoredRecord<'a> {
@@ -104,8 +105,9 @@ impl Record {
 
     /// The approximate memory of a part that a client has prepared; 0 for any other record.
     pub fn held_bytes(&self) -> usize {
-        let Some(Part { rows, locks, hold: Some(hold), .. }) = &self.part else { return 0 };
-        let rows = rows.iter().map(|(key, row)| key.len() + row.as_ref().map_or(0, |it| it.len()));
+        let Some(PreparedPart { rows, locks, hold: Some(hold), .. }) = &self.part else { return 0 };
+        let rows =
+            rows.iter().map(|(key, row)| key.len() + row.as_ref().map_or(0, |bytes| bytes.len()));
         let locks = locks.iter().map(|(key, _)| key.len());
         let reads = hold.reads.iter().map(|(start, end)| start.len() + end.len());
         rows.chain(locks).chain(reads).map(|bytes| bytes + HELD_KEY_BYTES).sum()
@@ -113,7 +115,7 @@ impl Record {
 
     /// The vote of a part that has voted and is not resolved.
     fn vote(&self) -> Option<Timestamp> {
-        (self.part.is_some() && !self.is_held()).then_some(self.stamp)
+        (self.part.is_some() && !self.is_held()).then_some(self.timestamp)
     }
 
     /// Adds the record to an entry.
@@ -127,18 +129,23 @@ impl Record {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let stamp = self.stamp;
+        let timestamp = self.timestamp;
         let participants = Cow::from(&self.participants);
-        let Some(Part { is_serializable, rows, locks, intents, hold }) = &self.part else {
-            return cbor::encode(StoredRecord::Outcome(stamp, participants));
+        let Some(PreparedPart { is_serializable, rows, locks, intents, hold }) = &self.part else {
+            return cbor::encode(StoredRecord::Outcome(timestamp, participants));
         };
         let (rows, locks, intents) = (rows.into(), locks.into(), intents.into());
         cbor::encode(match hold {
-            None => {
-                StoredRecord::Prepared(stamp, participants, *is_serializable, rows, locks, intents)
-            }
+            None => StoredRecord::Prepared(
+                timestamp,
+                participants,
+                *is_serializable,
+                rows,
+                locks,
+                intents,
+            ),
             Some(hold) => StoredRecord::Held(
-                stamp,
+                timestamp,
                 participants,
                 *is_serializable,
                 rows,
@@ -158,7 +165,7 @@ impl Record {
                     locks: Cow<'_, [_]>,
                     intents: Cow<'_, [_]>,
                     hold| {
-            Part {
+            PreparedPart {
                 is_serializable,
                 rows: Vec::from(rows),
                 locks: Vec::from(locks),
@@ -166,13 +173,13 @@ impl Record {
                 hold,
             }
         };
-        let (stamp, participants, part) = match cbor::decode(value)? {
-            StoredRecord::Outcome(stamp, groups) => (stamp, groups, None),
-            StoredRecord::Prepared(stamp, groups, is_serializable, rows, locks, intents) => {
-                (stamp, groups, Some(part(is_serializable, rows, locks, intents, None)))
+        let (timestamp, participants, part) = match cbor::decode(value)? {
+            StoredRecord::Outcome(timestamp, groups) => (timestamp, groups, None),
+            StoredRecord::Prepared(timestamp, groups, is_serializable, rows, locks, intents) => {
+                (timestamp, groups, Some(part(is_serializable, rows, locks, intents, None)))
             }
             StoredRecord::Held(
-                stamp,
+                timestamp,
                 groups,
                 is_serializable,
                 rows,
@@ -189,20 +196,20 @@ impl Record {
                     intent_keys: keys.into(),
                     removals: removals.into(),
                 };
-                (stamp, groups, Some(part(is_serializable, rows, locks, intents, Some(hold))))
+                (timestamp, groups, Some(part(is_serializable, rows, locks, intents, Some(hold))))
             }
         };
-        Ok(Self { stamp, participants: participants.into(), part })
+        Ok(Self { timestamp, participants: participants.into(), part })
     }
 }
 
-impl Part {
+impl PreparedPart {
     /// The lock that stands for any number of others. No row has the empty key.
     pub const UNLISTED_LOCKS: (Vec<u8>, Mode) = (Vec::new(), Mode::KeyShare);
 
-    /// Its write of a key, if it has one.
+    /// The part's write of a key, if it has one.
     pub fn write_of(&self, key: &[u8]) -> Option<&(Vec<u8>, NewRow)> {
-        self.rows.get(self.rows.binary_search_by(|(of, _)| of.as_slice().cmp(key)).ok()?)
+        self.rows.get(self.rows.binary_search_by(|(row_key, _)| row_key.as_slice().cmp(key)).ok()?)
     }
 
     /// Whether it holds locks that it does not list.
@@ -220,7 +227,7 @@ pub(crate) fn write_resolution(
 ) {
     let part = record.and_then(|record| record.part.as_ref());
     for at in part.iter().flat_map(|part| &part.intents) {
-        commit.map_or(Fate::Aborted, Fate::Committed).write(group, *at, ops);
+        commit.map_or(IntentStatus::Aborted, IntentStatus::Committed).write(group, *at, ops);
     }
     let (Some(record), Some(part), Some(commit)) = (record, part, commit) else {
         return Record::delete(group, txn, ops);
@@ -232,7 +239,7 @@ pub(crate) fn write_resolution(
         };
     }
     let participants = record.participants.clone();
-    Record { stamp: commit, participants, part: None }.put(group, txn, ops);
+    Record { timestamp: commit, participants, part: None }.put(group, txn, ops);
 }
 
 fn key_of(group: GroupId, txn: TxnId) -> Vec<u8> {
@@ -248,7 +255,7 @@ fn parse_key(key: &[u8]) -> Option<(GroupId, TxnId)> {
 #[derive(Clone)]
 pub struct Records {
     table: Arc<Mutex<Table>>,
-    /// Holds collection and replica reads back below prepared parts.
+    /// Keeps garbage collection and reads of replicas below the votes of prepared parts.
     horizon: Arc<Horizon>,
     held_bytes: Arc<AtomicUsize>,
 }
@@ -303,7 +310,7 @@ impl Records {
         wanted.map(|((_, txn), record)| (*txn, Arc::clone(record))).collect()
     }
 
-    /// How many parts with a vote and how many outcomes there are.
+    /// The number of parts that have voted, and the number of outcomes.
     pub fn counts(&self) -> (usize, usize) {
         let table = self.table.lock();
         let prepared = table.values().filter(|record| record.vote().is_some()).count();
@@ -371,7 +378,7 @@ mod tests {
 
     #[test]
     fn records_keep_their_bytes() {
-        let part = Part {
+        let part = PreparedPart {
             is_serializable: true,
             rows: vec![(vec![1], Some([2].into())), (vec![3], None)],
             locks: vec![(vec![1], Mode::Update)],
@@ -379,16 +386,18 @@ mod tests {
             hold: None,
         };
         let participants = vec![GroupId(3), GroupId(4)];
-        let prepared = Record { stamp: Timestamp(7), participants, part: Some(part) };
-        let outcome = Record { stamp: Timestamp(9), part: None, ..prepared.clone() };
+        let prepared = Record { timestamp: Timestamp(7), participants, part: Some(part) };
+        let outcome = Record { timestamp: Timestamp(9), part: None, ..prepared.clone() };
         let hold = Hold {
             has_voted: false,
             reads: vec![(vec![1], vec![2])],
             intent_keys: vec![(vec![3], vec![4])],
             removals: vec![vec![5]],
         };
-        let waiting =
-            Record { part: Some(Part { hold: Some(hold), ..Part::default() }), ..prepared.clone() };
+        let waiting = Record {
+            part: Some(PreparedPart { hold: Some(hold), ..PreparedPart::default() }),
+            ..prepared.clone()
+        };
         let kept: [&[u8]; 3] = [
             b"\x87\x00\x07\x82\x03\x04\xf5\x82\x82\x41\x01\x41\x02\x82\x41\x03\xf6\x81\x82\x41\x01\x03\x81\x06",
             b"\x83\x01\x09\x82\x03\x04",

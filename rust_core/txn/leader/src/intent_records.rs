@@ -6,7 +6,7 @@ use phantom_base::{Error, GroupId, LogIndex, Timestamp, sqlstate};
 use phantom_groups::{Applied, Observer, Replaced, Replication, records_span};
 use phantom_lsm::{Direction, Engine, OpKind, Ops, Span};
 use phantom_mvcc::intents::{RECORDS, read_floor, read_record};
-use phantom_mvcc::{Fate, Horizon};
+use phantom_mvcc::{Horizon, IntentStatus};
 
 use crate::commit_records::Records;
 use crate::leader::Commits;
@@ -16,7 +16,7 @@ pub struct RecordWatcher(pub Arc<Horizon>, pub Arc<Commits>);
 
 impl Observer for RecordWatcher {
     fn applied(&mut self, applied: &Applied<'_>) {
-        let mut is_open = false;
+        let mut has_pending_intents = false;
         let ops = Ops::new(applied.batch.ops).map(|op| op.expect("a batch was checked before"));
         for op in ops {
             // Deletions are ignored: the horizon forgets a record once every read sees its intents.
@@ -26,14 +26,14 @@ impl Observer for RecordWatcher {
                     continue;
                 }
                 let record = read_record(op.key, op.value);
-                let (group, at, fate) = record.expect("leaders write valid records");
-                is_open |= fate == Fate::Pending;
-                self.0.set_fate(group, at, fate);
+                let (group, at, status) = record.expect("leaders write valid records");
+                has_pending_intents |= status == IntentStatus::Pending;
+                self.0.set_intent_status(group, at, status);
             }
         }
         if let Some(newest) = applied.seen_from {
-            self.0.applied(applied.gid, newest);
-            if !is_open {
+            self.0.record_applied(applied.gid, newest);
+            if !has_pending_intents {
                 self.1.add(applied.gid, applied.batch.txn, newest);
             }
         }
@@ -47,7 +47,7 @@ impl Observer for RecordWatcher {
         let Replaced { gid, engine, mark, floor } = replaced;
         load(engine, &self.0, *gid)?;
         if mark.newest > Timestamp::MIN {
-            self.0.applied(*gid, mark.newest);
+            self.0.record_applied(*gid, mark.newest);
         }
         // Otherwise a commit inside the snapshot would be denied, and its client would repeat it.
         self.1.begin(*gid, *floor);
@@ -69,9 +69,9 @@ pub fn begin(
     for group in replication.groups().filter(|group| replication.is_readable(*group)) {
         load(replication.engine(), horizon, group)?;
         parts.load(replication.engine(), group)?;
-        let mark = replication.status(group).map_or_default(|it| it.mark);
+        let mark = replication.status(group).map_or_default(|status| status.mark);
         if mark.newest > Timestamp::MIN {
-            horizon.applied(group, mark.newest);
+            horizon.record_applied(group, mark.newest);
             commits.begin(group, mark.newest);
         } else if mark.index > LogIndex(0) {
             commits.begin(group, replication.hlc());
@@ -82,20 +82,20 @@ pub fn begin(
 
 /// Loads a group's intent records from the engine, while none of its entries are applied.
 pub(crate) fn load(engine: &Engine, horizon: &Horizon, group: GroupId) -> Result<(), Error> {
-    let answer = |error: phantom_lsm::Error| Error::new(error.sqlstate(), error.to_string());
+    let to_sql_error = |error: phantom_lsm::Error| Error::new(error.sqlstate(), error.to_string());
     let at = engine.snapshot();
     let (start, end) = records_span(group);
     let span = Span { start: Some(&start), end: Some(&end) };
-    let mut records = engine.scan(&at, RECORDS, span, Direction::Forward).map_err(answer)?;
-    while let Some((key, value)) = records.next().map_err(answer)? {
+    let mut records = engine.scan(&at, RECORDS, span, Direction::Forward).map_err(to_sql_error)?;
+    while let Some((key, value)) = records.next().map_err(to_sql_error)? {
         if let Some((group, upto)) = read_floor(key, value) {
             horizon.note_forgotten(group, upto);
             continue;
         }
-        let Some((group, at, fate)) = read_record(key, value) else {
+        let Some((group, at, status)) = read_record(key, value) else {
             return Err(Error::new(sqlstate::DATA_CORRUPTED, "the record of intents is damaged"));
         };
-        horizon.set_fate(group, at, fate);
+        horizon.set_intent_status(group, at, status);
     }
     Ok(())
 }

@@ -15,11 +15,11 @@ type Span = (Vec<u8>, Vec<u8>);
 
 /// A read set. Clones share it, and workers add to it while they run.
 #[derive(Clone, Debug, Default)]
-pub struct ReadSet(Arc<Mutex<State>>);
+pub struct ReadSet(Arc<Mutex<RecordedReads>>);
 
 #[derive(Debug, Default)]
-struct State {
-    /// The keys that `take_new` has returned, and the others.
+struct RecordedReads {
+    /// `taken` has the keys that `take_new` has returned, and `new` all others.
     taken: KeySpans,
     new: KeySpans,
     /// The open scans, by number. That of a cursor may still be open at the commit.
@@ -50,9 +50,9 @@ impl ScanProgress {
     }
 }
 
-impl State {
+impl RecordedReads {
     fn add_open_scans(&mut self) {
-        self.new.extend(self.scans.values().filter_map(|it| it.lock().visited()));
+        self.new.extend(self.scans.values().filter_map(|scan| scan.lock().visited()));
     }
 }
 
@@ -72,7 +72,7 @@ impl ReadSet {
     /// Adds all rows of a table.
     pub fn add_table(&self, table: &Table) {
         let relations = table.sets().map(|set| RelationId { set, number: table.storage_id });
-        self.add(relations.map(|it| (it.prefix().to_vec(), it.end().to_vec())));
+        self.add(relations.map(|relation| (relation.prefix().to_vec(), relation.end().to_vec())));
     }
 
     /// Makes a scan over `span` record its progress.

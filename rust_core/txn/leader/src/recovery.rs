@@ -52,7 +52,8 @@ impl Source {
     /// # Errors
     /// `55000` for a directory that was never formed, `XX001` for a damaged one.
     pub fn open(fs: Arc<dyn Vfs>, dir: &Path, keep_ms: u64) -> Result<Self> {
-        let survivor = Survivor::open(fs, dir, keep_ms).map_err(|it| failed(it.sqlstate(), &it))?;
+        let survivor =
+            Survivor::open(fs, dir, keep_ms).map_err(|error| failed(error.sqlstate(), &error))?;
         let records = Records::new(Arc::default());
         for replica in &survivor.replicas {
             records.load(&survivor.engine, replica.gid)?;
@@ -71,10 +72,11 @@ impl Source {
             let floor = self.horizon(*gid)?.forgotten_upto(*gid).max(*floor);
             let records = self.records.select(|group, _| group == *gid).into_iter();
             let records = records.map(|(txn, record)| {
-                let participants: Vec<u64> = record.participants.iter().map(|it| it.0).collect();
+                let participants: Vec<u64> =
+                    record.participants.iter().map(|group| group.0).collect();
                 (
                     ByteArray::from(txn),
-                    record.stamp.0,
+                    record.timestamp.0,
                     participants,
                     record.part.is_some(),
                     record.is_held(),
@@ -96,7 +98,7 @@ impl Source {
         write_resolution((group, txn), self.records.get(group, txn).as_deref(), Some(at), &mut ops);
         let engine = &self.survivor.engine;
         let applied = engine.apply(&[ops.bytes()], &[], Lsn(0)).and_then(|_| engine.run_jobs());
-        applied.map_err(|it| failed(it.sqlstate(), &it))
+        applied.map_err(|error| failed(error.sqlstate(), &error))
     }
 
     /// The rows of a system relation at a timestamp.
@@ -142,7 +144,7 @@ impl Source {
             let ChangePage { ops, next } =
                 self.read(group, (Some(after), Timestamp::MAX), start)?;
             for op in Ops::new(&ops) {
-                let op = op.map_err(|it| failed(it.sqlstate(), &it))?;
+                let op = op.map_err(|error| failed(error.sqlstate(), &error))?;
                 let key = op.key.split_last_chunk::<8>().map_or(op.key, |(key, _)| key);
                 if let Some((relation, _)) = RelationId::parse(key).filter(|_| key != last) {
                     *counts.entry(relation.number).or_default() += 1;
@@ -171,7 +173,7 @@ impl Source {
         let range = (first, end);
         let read = ChangeRead { range, from, to, resume, with_before: false, bytes: PAGE_BYTES };
         let scan = ChangeScan::new(Arc::clone(&self.survivor.engine), read, lower, upper);
-        scan.run().map_err(|it| failed(it.sqlstate(), &it))
+        scan.run().map_err(|error| failed(error.sqlstate(), &error))
     }
 
     /// The status of a group's intents, as stored now.

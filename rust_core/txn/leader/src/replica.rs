@@ -7,7 +7,7 @@ use phantom_lsm::WritePressure;
 use crate::leader::{FullDisk, NoSpace, Refusal, Replica};
 
 impl Replica for Replication {
-    fn tick(&mut self) -> Option<Timestamp> {
+    fn next_timestamp(&mut self) -> Option<Timestamp> {
         self.tick_hlc()
     }
 
@@ -24,8 +24,8 @@ impl Replica for Replication {
         Self::now(self)
     }
 
-    fn observe(&mut self, stamp: Timestamp) -> bool {
-        Self::observe(self, stamp)
+    fn observe(&mut self, timestamp: Timestamp) -> bool {
+        Self::observe(self, timestamp)
     }
 
     fn applied(&self, group: GroupId) -> LogIndex {
@@ -73,5 +73,5 @@ fn no_space(replication: &mut Replication, group: GroupId) -> NoSpace {
         FullDisk { name, free, total: disk.total, reserve: disk.reserve }
     });
     let full = full.into_iter().map(|node| replication.name_of(node).to_owned()).collect();
-    NoSpace { is_leaving, own, full }
+    NoSpace { is_leaving, local_disk: own, full_members: full }
 }

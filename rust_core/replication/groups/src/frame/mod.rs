@@ -48,11 +48,11 @@ pub enum Section {
     Support,
     /// Parcels about read barriers.
     Barriers,
-    /// A request to a group's leader; one a section.
+    /// A request to a group's leader; one per section.
     Requests,
-    /// A reply; one a section.
+    /// A reply; one per section.
     Replies,
-    /// A message of the control plane; one a section.
+    /// A message of the control plane; one per section.
     Control,
     /// A fragment of a large parcel, split so that it does not delay other messages.
     Piece,
@@ -66,7 +66,7 @@ pub enum Section {
 
 impl Section {
     /// Whether the section belongs to a layer above Raft and the clock.
-    pub fn is_beside_raft(self) -> bool {
+    pub fn is_above_raft(self) -> bool {
         matches!(self, Self::Requests | Self::Replies | Self::Control | Self::Part)
     }
 
@@ -89,12 +89,12 @@ impl Section {
     fn from_code(code: u8) -> Option<Self> {
         let consensus = [Self::Raft, Self::Support, Self::Barriers, Self::Piece];
         let clock = [Self::Clock, Self::Voters];
-        let beside = [Self::Requests, Self::Replies, Self::Control, Self::Part];
-        consensus.into_iter().chain(clock).chain(beside).find(|section| section.code() == code)
+        let above_raft = [Self::Requests, Self::Replies, Self::Control, Self::Part];
+        consensus.into_iter().chain(clock).chain(above_raft).find(|section| section.code() == code)
     }
 
     /// Whether adjacent sections of this kind may be merged, as sequences of parcels can.
-    pub fn joins(self) -> bool {
+    pub fn is_mergeable(self) -> bool {
         matches!(self, Self::Raft | Self::Support | Self::Barriers)
     }
 }

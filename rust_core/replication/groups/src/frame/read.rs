@@ -62,7 +62,8 @@ impl Decoder {
     }
 }
 
-/// Validates a header before its sections have arrived.
+/// Validates a header before its sections have arrived. Returns the sender's clock, the length of the
+/// sections, and the checksum.
 fn check_header(header: &[u8], route: &Route) -> Result<(Timestamp, usize, u32), BadFrame> {
     let mut r = Reader::new(header);
     let magic = r.u16()?;

@@ -87,11 +87,11 @@ fn misaddressed_frames_are_refused_with_the_reason() {
 fn frames_follow_each_other_in_one_buffer() {
     let mut bytes = b"before".to_vec();
     for _ in 0..2 {
-        let mut builder = FrameBuilder::behind(bytes, &ROUTE, Timestamp::from_ms(5));
+        let mut builder = FrameBuilder::append_to(bytes, &ROUTE, Timestamp::from_ms(5));
         builder.add(Section::Raft, b"onetwo");
         builder.add(Section::Requests, b"three");
         builder.add(Section::Requests, b"");
-        bytes = FrameBuilder::behind(builder.finish(), &ROUTE, Timestamp::MIN).finish();
+        bytes = FrameBuilder::append_to(builder.finish(), &ROUTE, Timestamp::MIN).finish();
     }
     assert_eq!(bytes, [b"before".to_vec(), frame(), frame()].concat());
 }

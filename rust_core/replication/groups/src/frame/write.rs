@@ -24,11 +24,11 @@ pub struct FrameBuilder {
 impl FrameBuilder {
     /// An empty frame.
     pub fn new(route: &Route, hlc: Timestamp) -> Self {
-        Self::behind(Vec::new(), route, hlc)
+        Self::append_to(Vec::new(), route, hlc)
     }
 
     /// Starts an empty frame after those already in `bytes`.
-    pub fn behind(mut bytes: Vec<u8>, route: &Route, hlc: Timestamp) -> Self {
+    pub fn append_to(mut bytes: Vec<u8>, route: &Route, hlc: Timestamp) -> Self {
         let start = bytes.len();
         bytes.reserve(CAPACITY);
         bytes.extend_from_slice(&MAGIC.to_le_bytes());
@@ -59,21 +59,22 @@ impl FrameBuilder {
 
     /// Adds a section, or joins its content to the one before.
     pub fn add(&mut self, section: Section, content: &[u8]) {
-        let joined = self.open.filter(|(open, _)| *open == section && section.joins());
-        let at = joined.map_or_else(
+        let joined = self.open.filter(|(open, _)| *open == section && section.is_mergeable());
+        let length_offset = joined.map_or_else(
             || {
                 self.bytes.push(section.code());
                 self.bytes.extend_from_slice(&[0; 4]);
                 self.bytes.len() - 4
             },
-            |(_, at)| at,
+            |(_, length_offset)| length_offset,
         );
         self.bytes.extend_from_slice(content);
-        let len = u32::try_from(self.bytes.len() - at - 4).expect("a frame is at most 1 MiB");
-        if let Some(place) = self.bytes.get_mut(at..at + 4) {
-            place.copy_from_slice(&len.to_le_bytes());
+        let len =
+            u32::try_from(self.bytes.len() - length_offset - 4).expect("a frame is at most 1 MiB");
+        if let Some(length_field) = self.bytes.get_mut(length_offset..length_offset + 4) {
+            length_field.copy_from_slice(&len.to_le_bytes());
         }
-        self.open = Some((section, at));
+        self.open = Some((section, length_offset));
         assert!(self.len() <= FRAME_BYTES_MAX, "frame too large: {} bytes", self.len());
     }
 

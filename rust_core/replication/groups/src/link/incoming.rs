@@ -21,7 +21,8 @@ pub(super) const FRAME_TIME_MAX_NS: Nanos = 10_000_000_000;
 pub(super) struct Assembly {
     number: u64,
     total: usize,
-    /// An append of one entry. `bytes` then has only that entry's data, which needs no further copy.
+    /// Set if the parcel is an append of one entry. `bytes` then has only that entry's data, which needs no
+    /// further copy.
     head: Option<Parcel>,
     bytes: SharedBuffer,
 }

@@ -58,7 +58,7 @@ pub struct Link {
     /// The route that incoming frames must carry; `None` while disconnected.
     in_route: Option<Route>,
     out: [OutQueue; STREAMS],
-    beats: Heartbeats,
+    heartbeats: Heartbeats,
     decoders: [Decoder; STREAMS],
     /// When the first bytes of each stream's incomplete frame arrived.
     began_at: [Option<Nanos>; STREAMS],
@@ -69,7 +69,7 @@ pub struct Link {
     parts: PartOrder,
     /// The size limit of each send queue.
     queue_bytes_max: usize,
-    /// A larger part takes stream 1.
+    /// A part of a request or reply that is larger than this takes stream 1.
     small_part_bytes_max: usize,
 }
 
@@ -80,7 +80,7 @@ impl Link {
             out_route: route,
             in_route: None,
             out: Default::default(),
-            beats: Heartbeats::default(),
+            heartbeats: Heartbeats::default(),
             decoders: Default::default(),
             began_at: Default::default(),
             heard_at: None,
@@ -104,7 +104,7 @@ impl Link {
     pub fn disconnect(&mut self) {
         self.in_route = None;
         self.out = Default::default();
-        self.beats = Heartbeats::default();
+        self.heartbeats = Heartbeats::default();
         self.decoders = Default::default();
         self.began_at = Default::default();
         self.heard_at = None;

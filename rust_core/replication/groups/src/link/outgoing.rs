@@ -12,7 +12,8 @@ use crate::frame::{FRAME_BYTES_MAX, FrameBuilder, SECTION_BYTES_MAX, Section};
 const WHOLE_BYTES_MAX: usize = (512 << 10) + 65;
 /// The most pieces in the bulk queue.
 const QUEUED_PIECES_MAX: usize = 8;
-/// The large parcels that may wait, in sizes of a queue. All links share the bytes of their entries.
+/// The limit on the bytes of large parcels that wait to be cut into pieces, as a multiple of a queue's size
+/// limit. The links share the bytes of these entries instead of copying them.
 const UNCUT_QUEUES_MAX: usize = 4;
 /// A queue of this size is sent at once: waiting for more would save little.
 const LAZY_BYTES_MAX: usize = 64 << 10;
@@ -52,8 +53,8 @@ impl Link {
     }
 
     /// Whether a liveness message is pending.
-    pub fn has_beats(&self) -> bool {
-        let Heartbeats { heartbeat, answer, asked, given } = &self.beats;
+    pub fn has_heartbeats(&self) -> bool {
+        let Heartbeats { heartbeat, answer, asked, given } = &self.heartbeats;
         [heartbeat, answer, asked, given].into_iter().any(Option::is_some)
     }
 
@@ -74,10 +75,10 @@ impl Link {
         let mut bytes = Vec::with_capacity(length);
         encode_parcel(parcel, &mut bytes);
         match parcel {
-            Parcel::Heartbeat(_) => return self.beats.heartbeat = Some(bytes),
-            Parcel::HeartbeatAnswer(_) => return self.beats.answer = Some(bytes),
-            Parcel::SupportAsked(_) => return self.beats.asked = Some(bytes),
-            Parcel::SupportGiven(_) => return self.beats.given = Some(bytes),
+            Parcel::Heartbeat(_) => return self.heartbeats.heartbeat = Some(bytes),
+            Parcel::HeartbeatAnswer(_) => return self.heartbeats.answer = Some(bytes),
+            Parcel::SupportAsked(_) => return self.heartbeats.asked = Some(bytes),
+            Parcel::SupportGiven(_) => return self.heartbeats.given = Some(bytes),
             Parcel::Group(_) => {}
         }
 
@@ -142,20 +143,20 @@ impl Link {
 
     /// Writes a frame of the pending liveness messages and the clock's `reports`. None of them
     /// depends on `hlc`, which is the minimum while the clock issues no timestamps.
-    pub fn take_beats(
+    pub fn take_heartbeats(
         &mut self,
         into: &mut Vec<u8>,
         reports: &[(Section, Vec<u8>)],
         hlc: Timestamp,
     ) {
-        if reports.is_empty() && !self.has_beats() {
+        if reports.is_empty() && !self.has_heartbeats() {
             return;
         }
-        let mut builder = FrameBuilder::behind(std::mem::take(into), &self.out_route, hlc);
+        let mut builder = FrameBuilder::append_to(std::mem::take(into), &self.out_route, hlc);
         for (section, report) in reports {
             builder.add(*section, report);
         }
-        let Heartbeats { heartbeat, answer, asked, given } = std::mem::take(&mut self.beats);
+        let Heartbeats { heartbeat, answer, asked, given } = std::mem::take(&mut self.heartbeats);
         for promise in [asked, given].into_iter().flatten() {
             builder.add(Section::Support, &promise);
         }
@@ -175,17 +176,17 @@ impl Link {
         let Some(queue) = self.out.get_mut(usize::from(stream)) else { return };
         let start = into.len();
         while !queue.waiting.is_empty() {
-            let taken = into.len() - start;
-            let capacity = if taken == 0 {
-                limit.clamp(HEADER_CAPACITY, FRAME_BYTES_MAX)
+            let written_bytes = into.len() - start;
+            let capacity = if written_bytes == 0 {
+                limit.clamp(FIRST_FRAME_BYTES_MIN, FRAME_BYTES_MAX)
             } else {
-                limit.saturating_sub(taken).min(FRAME_BYTES_MAX)
+                limit.saturating_sub(written_bytes).min(FRAME_BYTES_MAX)
             };
-            let mut builder = FrameBuilder::behind(std::mem::take(into), &self.out_route, hlc);
+            let mut builder = FrameBuilder::append_to(std::mem::take(into), &self.out_route, hlc);
             while let Some((section, bytes)) = queue.waiting.front() {
                 let fits = builder.len_with(bytes) <= capacity;
-                let must = taken == 0 && builder.is_empty();
-                if !fits && !must {
+                let is_first_message = written_bytes == 0 && builder.is_empty();
+                if !fits && !is_first_message {
                     break;
                 }
                 builder.add(*section, bytes);
@@ -201,32 +202,32 @@ impl Link {
     }
 
     /// Whether a stream has a queued message that needs no timestamp.
-    pub fn has_beside(&self, stream: u8) -> bool {
+    pub fn has_clockless_messages(&self, stream: u8) -> bool {
         let queue = self.out.get(usize::from(stream));
-        queue.is_some_and(|queue| queue.waiting.iter().any(needs_no_stamp))
+        queue.is_some_and(|queue| queue.waiting.iter().any(needs_no_timestamp))
     }
 
     /// Writes the messages that need no timestamp, in frames without one.
     ///
     /// Statements and control messages carry their own timestamps, and so does a leader's
     /// step-down. All other Raft messages stay queued in order.
-    pub fn take_beside(&mut self, into: &mut Vec<u8>, stream: u8, limit: usize) {
+    pub fn take_clockless_messages(&mut self, into: &mut Vec<u8>, stream: u8, limit: usize) {
         let Some(queue) = self.out.get_mut(usize::from(stream)) else { return };
         let waiting = std::mem::take(&mut queue.waiting);
-        let (beside, rafts): (VecDeque<_>, VecDeque<_>) =
-            waiting.into_iter().partition(needs_no_stamp);
-        queue.waiting = beside;
+        let (clockless, raft_messages): (VecDeque<_>, VecDeque<_>) =
+            waiting.into_iter().partition(needs_no_timestamp);
+        queue.waiting = clockless;
         self.write_frames(into, stream, limit, Timestamp::MIN);
         if let Some(queue) = self.out.get_mut(usize::from(stream)) {
-            queue.waiting.extend(rafts);
+            queue.waiting.extend(raft_messages);
         }
     }
 }
 
 /// A first frame is never smaller than this, whatever the caller's limit: one small section.
-const HEADER_CAPACITY: usize = 4 << 10;
+const FIRST_FRAME_BYTES_MIN: usize = 4 << 10;
 
 /// Whether a message may be sent without this node's clock.
-fn needs_no_stamp((section, bytes): &(Section, Vec<u8>)) -> bool {
-    section.is_beside_raft() || (*section == Section::Raft && is_transferring(bytes))
+fn needs_no_timestamp((section, bytes): &(Section, Vec<u8>)) -> bool {
+    section.is_above_raft() || (*section == Section::Raft && is_transferring(bytes))
 }

@@ -42,7 +42,7 @@ impl PartOrder {
     ) -> Result<(), BadFrame> {
         let (code, part) = part.split_last().ok_or(BadFrame::Part)?;
         let (bytes, number) = part.split_last_chunk().ok_or(BadFrame::Part)?;
-        let section = KINDS.into_iter().find(|it| it.code() == *code).ok_or(BadFrame::Part)?;
+        let section = KINDS.into_iter().find(|kind| kind.code() == *code).ok_or(BadFrame::Part)?;
         let number = u64::from_le_bytes(*number);
         if number != self.next_in && !mutant!("parts_out_of_order") {
             mark!("a_part_has_overtaken_another");
@@ -66,7 +66,7 @@ impl Link {
     /// The size of the parts that wait on stream 1.
     pub fn queued_part_bytes(&self) -> usize {
         let [_, bulk] = &self.out;
-        let parts = bulk.waiting.iter().filter(|(it, _)| *it == Section::Part);
+        let parts = bulk.waiting.iter().filter(|(section, _)| *section == Section::Part);
         parts.map(|(_, bytes)| bytes.len()).sum()
     }
 

@@ -1,6 +1,7 @@
 //! Cuts large parcels into pieces as the bulk stream drains.
 //!
-//! So no turn copies a whole entry, and other messages of the stream pass between its pieces.
+//! Cutting lazily means that no turn copies a whole entry, and that other messages of the stream can pass
+//! between the pieces.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -35,11 +36,13 @@ impl Pieces {
         let total = head.len() + tail.len();
         let (start, end) = (self.offset, total.min(self.offset + PIECE_BYTES));
         let sizes = [start, total]
-            .map(|it| u32::try_from(it).expect("an entry is far below 4 GiB").to_le_bytes());
-        let of_head = head.get(start.min(head.len())..end.min(head.len()))?;
-        let of_tail = tail.get(start.saturating_sub(head.len())..end.saturating_sub(head.len()))?;
+            .map(|size| u32::try_from(size).expect("an entry is far below 4 GiB").to_le_bytes());
+        let head_bytes = head.get(start.min(head.len())..end.min(head.len()))?;
+        let tail_bytes =
+            tail.get(start.saturating_sub(head.len())..end.saturating_sub(head.len()))?;
         let piece =
-            [&(self.finished + 1).to_le_bytes(), sizes.as_flattened(), of_head, of_tail].concat();
+            [&(self.finished + 1).to_le_bytes(), sizes.as_flattened(), head_bytes, tail_bytes]
+                .concat();
 
         self.offset = end;
         if end == total {

@@ -52,7 +52,7 @@ fn taken(link: &mut Link, stream: u8, limit: usize) -> Vec<u8> {
 
 fn taken_beside(link: &mut Link) -> Vec<u8> {
     let mut bytes = Vec::new();
-    link.take_beside(&mut bytes, STREAM_CONTROL, 1 << 20);
+    link.take_clockless_messages(&mut bytes, STREAM_CONTROL, 1 << 20);
     bytes
 }
 
@@ -64,9 +64,9 @@ fn parcels_arrive_in_order_whatever_the_limit() {
         for parcel in &parcels {
             sender.send_parcel(parcel);
         }
-        let came = transfer(&mut sender, &mut receiver, STREAM_CONTROL, limit);
+        let arrived = transfer(&mut sender, &mut receiver, STREAM_CONTROL, limit);
         let expected: Vec<_> = parcels.into_iter().map(Inbound::Parcel).collect();
-        assert_eq!(came, expected, "limit {limit}");
+        assert_eq!(arrived, expected, "limit {limit}");
     }
 }
 
@@ -76,8 +76,8 @@ fn a_large_entry_travels_in_pieces_on_the_bulk_stream() {
     let large = append(20 << 20);
     sender.send_parcel(&large);
     assert!(!sender.has_out(STREAM_CONTROL));
-    let came = transfer(&mut sender, &mut receiver, STREAM_BULK, 1 << 20);
-    assert_eq!(came, [Inbound::Parcel(large)]);
+    let arrived = transfer(&mut sender, &mut receiver, STREAM_BULK, 1 << 20);
+    assert_eq!(arrived, [Inbound::Parcel(large)]);
 }
 
 #[test]
@@ -89,9 +89,9 @@ fn the_largest_entry_is_not_copied_at_once_and_holds_no_other_message_back() {
     }
     assert!(sender.out[1].bytes < 3 << 20 && !sender.has_out(STREAM_CONTROL));
     sender.send(STREAM_BULK, Section::Replies, vec![7]).unwrap();
-    let came = transfer(&mut sender, &mut receiver, STREAM_BULK, 1 << 20);
-    assert_eq!(came[0], Inbound::Payload(Section::Replies, vec![7]));
-    assert_eq!(came[1..], parcels.map(Inbound::Parcel));
+    let arrived = transfer(&mut sender, &mut receiver, STREAM_BULK, 1 << 20);
+    assert_eq!(arrived[0], Inbound::Payload(Section::Replies, vec![7]));
+    assert_eq!(arrived[1..], parcels.map(Inbound::Parcel));
 }
 
 #[test]
@@ -145,10 +145,13 @@ fn messages_that_need_no_timestamp_are_sent_while_the_others_stay_queued_in_orde
     sender.send_parcel(&resignation);
     sender.send(STREAM_CONTROL, Section::Control, b"news".to_vec()).unwrap();
     sender.send_parcel(&append(2));
-    assert!(sender.has_beside(STREAM_CONTROL) && !sender.has_beside(STREAM_BULK));
+    assert!(
+        sender.has_clockless_messages(STREAM_CONTROL)
+            && !sender.has_clockless_messages(STREAM_BULK)
+    );
     let bytes = taken_beside(&mut sender);
     assert_eq!(taken_beside(&mut sender), b"");
-    assert!(!sender.has_beside(STREAM_CONTROL) && sender.has_out(STREAM_CONTROL));
+    assert!(!sender.has_clockless_messages(STREAM_CONTROL) && sender.has_out(STREAM_CONTROL));
     receiver.feed(STREAM_CONTROL, &bytes).unwrap();
     let frame = receiver.next_frame(STREAM_CONTROL, 0).unwrap().expect("a frame");
     assert_eq!(frame.hlc, Timestamp::MIN);

@@ -1,10 +1,10 @@
 //! The durable limit of garbage collection, from which a restart learns which versions may have
 //! been collected.
 //!
-//! The horizon is only in memory. It never passes the clock's durable bound minus the time for which
-//! versions are kept, and never the *ceiling*, a slot of the log that follows the oldest retention
-//! hold or frontier. So the lower of the two is a floor for reads of history after a restart. A node that
-//! has never known either has no ceiling, and writes nothing.
+//! The horizon is only in memory. It never passes the clock's durable bound minus the time for which versions
+//! are kept, and never the *ceiling*, a slot of the log that follows the oldest retention hold or frontier.
+//! So the lower of the two is a floor for reads of history after a restart. A node that has never had a hold
+//! or a frontier has no ceiling, and writes nothing.
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Lsn, Timestamp};
@@ -39,7 +39,7 @@ impl Replication {
     /// The timestamp that the horizon must not pass, if versions are kept for `keep_ms`. Right after
     /// a start, no earlier horizon has passed it either.
     pub fn collection_limit(&self, keep_ms: u64) -> Timestamp {
-        self.ceiling.limit(self.stamps.bound(), keep_ms)
+        self.ceiling.limit(self.node_clock.bound(), keep_ms)
     }
 
     /// Moves the ceiling towards `wanted`, which must not be below the horizon. A higher ceiling takes

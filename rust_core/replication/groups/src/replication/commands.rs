@@ -21,7 +21,7 @@ impl Replication {
     ) -> std::result::Result<LogIndex, Refused> {
         self.refuse_while_starting()?;
         let now = self.clock.monotonic_ns();
-        // A full leader with a transfer target must drain its proposals.
+        // A leader with a full disk and a transfer target must drain its proposals.
         let index = if entry.is_removal && !(self.disk().is_short() && self.is_leaving(gid)) {
             self.machine.propose_removal(now, gid, entry.bytes, token)?
         } else {
@@ -31,7 +31,7 @@ impl Replication {
         Ok(index)
     }
 
-    /// Begins elections; an answer per group.
+    /// Begins an election in each group, and returns one result per group.
     pub fn campaign(
         &mut self,
         gids: &[GroupId],
@@ -48,7 +48,7 @@ impl Replication {
     /// Starts elections that the control plane, being unresponsive, has not started.
     pub fn campaign_alone(&mut self, gids: &[GroupId]) {
         let now = self.clock.monotonic_ns();
-        if self.stamps.is_settled() {
+        if self.node_clock.is_settled() {
             for gid in gids {
                 // Refused if a leader was elected meanwhile.
                 let _ = self.machine.campaign_alone(now, *gid);
@@ -102,19 +102,19 @@ impl Replication {
 
     /// A fresh timestamp, if this node's lease of the group covers it: no later leader exists at
     /// that time.
-    pub fn leased_stamp(&mut self, gid: GroupId) -> Option<Timestamp> {
+    pub fn leased_timestamp(&mut self, gid: GroupId) -> Option<Timestamp> {
         if self.links.is_empty() {
             // A single node has no rival, however slow its disk or its election is.
             return Some(self.hlc());
         }
-        if self.leader(gid) != self.node() || !self.stamps.is_settled() {
+        if self.leader(gid) != self.node() || !self.node_clock.is_settled() {
             return None;
         }
         let now = self.clock.monotonic_ns();
-        let stamp = self.stamps.tick(&*self.clock)?;
-        self.machine.look(stamp, self.stamps.uncertainty_ms(now));
-        (self.machine.lease(now, gid, stamp).is_some() || mutant!("primary_without_a_lease"))
-            .then_some(stamp)
+        let timestamp = self.node_clock.tick(&*self.clock)?;
+        self.machine.set_time(timestamp, self.node_clock.uncertainty_ms(now));
+        (self.machine.lease(now, gid, timestamp).is_some() || mutant!("primary_without_a_lease"))
+            .then_some(timestamp)
     }
 
     /// Bytes of all entries that are applied here, and the newest commit among them.
@@ -125,43 +125,44 @@ impl Replication {
     }
 
     pub(super) fn refuse_while_starting(&self) -> std::result::Result<(), Refused> {
-        if self.stamps.is_settled() { Ok(()) } else { Err(Refused::Starting) }
+        if self.node_clock.is_settled() { Ok(()) } else { Err(Refused::Starting) }
     }
 
     /// Issues a timestamp above all that this node has issued or seen; `None` until the clock's
     /// bound is durable.
     #[inline]
     pub fn tick_hlc(&mut self) -> Option<Timestamp> {
-        self.stamps.tick(&*self.clock)
+        self.node_clock.tick(&*self.clock)
     }
 
-    /// The clock now, at or above all stamps that this node has seen. It is not issued to anything.
+    /// The current time, at or above all timestamps that this node has seen. It is not issued to anything.
     #[inline]
     pub fn clock_now(&mut self) -> Timestamp {
-        self.stamps.now(&*self.clock)
+        self.node_clock.now(&*self.clock)
     }
 
     /// The agreed wall time in Unix milliseconds, given the cluster's time.
     #[inline]
     pub fn wall_ms(&self, cluster_time: Timestamp) -> u64 {
-        self.stamps.wall_ms(cluster_time, &*self.clock)
+        self.node_clock.wall_ms(cluster_time, &*self.clock)
     }
 
-    /// Merges a stamp into the clock; false if it is too far ahead.
+    /// Merges a timestamp into the clock; false if it is too far ahead.
     #[inline]
-    pub fn observe(&mut self, stamp: Timestamp) -> bool {
-        self.stamps.merge(stamp, &*self.clock).is_ok()
+    pub fn observe(&mut self, timestamp: Timestamp) -> bool {
+        self.node_clock.merge(timestamp, &*self.clock).is_ok()
     }
 
-    /// Whether the clock has passed everything that this node has stamped before it started.
+    /// Whether the clock has passed all timestamps that this node issued before its restart.
     #[inline]
     pub fn is_settled(&self) -> bool {
-        self.stamps.is_settled()
+        self.node_clock.is_settled()
     }
 
     /// Whether the cluster has shards, on this node or on others.
     #[inline]
     pub fn has_shards(&self) -> bool {
+        // Groups 1 and 2 are not shards.
         self.marks.len() > 2 || self.routes.shards().next().is_some()
     }
 
@@ -177,15 +178,15 @@ impl Replication {
         self.clock.monotonic_ns()
     }
 
-    /// The newest stamp issued or seen.
+    /// The newest timestamp that this node has issued or seen.
     #[inline]
     pub fn hlc(&self) -> Timestamp {
-        self.stamps.last()
+        self.node_clock.last()
     }
 
     /// How far other nodes' clocks may be ahead of this node's, in milliseconds.
     pub fn uncertainty_ms(&self) -> u64 {
-        self.stamps.uncertainty_ms(self.clock.monotonic_ns())
+        self.node_clock.uncertainty_ms(self.clock.monotonic_ns())
     }
 
     /// The group's leader as known here, possibly this node; `NONE` if unknown.

@@ -19,9 +19,8 @@ use crate::link::{Link, STREAM_BULK, STREAM_CONTROL};
 /// The interval between checks for entries to release.
 const RELEASE_EVERY_NS: Nanos = 250_000_000;
 
-/// The polling interval while the clock issues no timestamps, since no waker signals the end of
-/// that.
-const LOOK_AGAIN_NS: Nanos = 10_000_000;
+/// The polling interval while the clock issues no timestamps, since no waker signals when it resumes.
+const CLOCK_POLL_NS: Nanos = 10_000_000;
 
 /// Larger appends are split into several records: the log's limit is 96 MiB.
 const RECORD_BYTES: usize = 16 << 20;
@@ -42,7 +41,7 @@ impl Replication {
         if let Some(error) = &self.failed {
             return Err(error.clone());
         }
-        if self.is_at_rest() {
+        if self.is_idle() {
             return Ok(Effects::default());
         }
         let moved = match self.drive(budget_ns) {
@@ -60,14 +59,14 @@ impl Replication {
 
     /// Whether there is no work: no wakeup, no pending output and no due timer. This is the case in
     /// a turn of only reads.
-    fn is_at_rest(&self) -> bool {
+    fn is_idle(&self) -> bool {
         let has_more = self.has_more || self.machine.has_ready() || self.pending.has_any();
         let due = self.machine.next_tick().min(self.next_release);
-        let due = due.min(self.watch.next_look()).min(self.syncs.next_look());
-        let due = due.min(self.lazy.sync_at.unwrap_or(Nanos::MAX)).min(self.pressures.next_look());
+        let due = due.min(self.space_watch.next_measurement()).min(self.syncs.next_check());
+        let due = due.min(self.lazy.sync_at.unwrap_or(Nanos::MAX)).min(self.pressures.next_check());
         !has_more
             && !self.runtime.has_rung()
-            && self.stamps.is_settled()
+            && self.node_clock.is_settled()
             && self.clock.monotonic_ns() < due
     }
 
@@ -76,17 +75,17 @@ impl Replication {
         if self.links.is_empty() {
             return Vec::new();
         }
-        let is_covered = self.stamps.present(&*self.clock).is_some();
+        let is_covered = self.node_clock.present(&*self.clock).is_some();
         let (now, due) = (self.clock.monotonic_ns(), &self.reports_due);
-        let peers = self.stamps.peers();
+        let peers = self.node_clock.peers();
         let waiting = |link: &Link| {
             let peer = link.peer();
-            let has_liveness = link.has_beats() || due.get(&peer).is_some_and(|at| *at <= now);
+            let has_liveness = link.has_heartbeats() || due.get(&peer).is_some_and(|at| *at <= now);
             let is_acquainted = peers.is_acquainted(peer);
             let has_out = [STREAM_CONTROL, STREAM_BULK].map(|stream| {
                 let has_liveness = has_liveness && stream == STREAM_CONTROL;
                 let is_due = link.due_at(stream).is_some_and(|at| at <= now);
-                let has_rest = is_due && (is_covered || link.has_beside(stream));
+                let has_rest = is_due && (is_covered || link.has_clockless_messages(stream));
                 (has_liveness || (is_acquainted && has_rest)).then_some((peer, stream))
             });
             has_out.into_iter().flatten()
@@ -108,9 +107,9 @@ impl Replication {
             moved |= self.take_clock_events(now);
             self.update_raft_time();
             moved |= self.watch_space(now);
-            let took = self.stamps.is_settled() && self.take_ready(now)?;
-            moved |= took;
-            let more = took && (self.machine.has_ready() || self.runtime.has_rung());
+            let had_ready = self.node_clock.is_settled() && self.take_ready(now)?;
+            moved |= had_ready;
+            let more = had_ready && (self.machine.has_ready() || self.runtime.has_rung());
             let is_over = now.saturating_sub(start) >= budget_ns;
             if !more || is_over || mutant!("second_poll_has_work") {
                 break more;
@@ -163,11 +162,11 @@ impl Replication {
         }
         let durable = self.log.durable();
         self.machine.durable(now, durable);
-        if let Some(bound) = self.stamps.look(&*self.clock, durable) {
+        if let Some(bound) = self.node_clock.advance(&*self.clock, durable) {
             let bytes = encode_bound(bound);
             let record = Record::Node { slot: node_slot::HLC_BOUND, bytes: &bytes };
             let end = self.log.push(&[record])?;
-            self.stamps.extended(bound, end);
+            self.node_clock.extended(bound, end);
             moved = true;
         }
         Ok(moved)
@@ -175,9 +174,9 @@ impl Replication {
 
     /// Forwards clock events. A node whose clock must wait steps down in all groups.
     fn take_clock_events(&mut self, now: Nanos) -> bool {
-        let all = self.stamps.take_events();
-        let moved = !all.is_empty();
-        for event in all {
+        let events = self.node_clock.take_events();
+        let moved = !events.is_empty();
+        for event in events {
             if matches!(event, ClockEvent::Waits { .. }) {
                 let gids: Vec<GroupId> = self.machine.groups().collect();
                 for gid in gids {
@@ -196,10 +195,10 @@ impl Replication {
     /// keeps the clock from issuing timestamps, but no read-index round starts.
     pub(super) fn take_ready(&mut self, now: Nanos) -> Result<bool> {
         // Collect Raft's output.
-        let stamp = self.stamps.tick(&*self.clock);
+        let timestamp = self.node_clock.tick(&*self.clock);
         self.machine.tick(now);
         let view = LogView::new(&self.log);
-        let ready = self.machine.ready(now, stamp, &view);
+        let ready = self.machine.ready(now, timestamp, &view);
         view.finish()?;
         if ready.is_empty() {
             return Ok(false);
@@ -209,7 +208,7 @@ impl Replication {
         // Queue the records for the log's next group commit.
         if !records.is_empty() {
             let end = self.push_records(&records, now)?;
-            self.watch.pushed(end);
+            self.space_watch.pushed(end);
             self.machine.pushed(end);
         }
 
@@ -230,7 +229,9 @@ impl Replication {
         // Keep the results and events for the caller.
         self.pending.done.extend(done);
         self.pending.barriers.extend(barriers);
-        if events.iter().any(|it| matches!(it, Event::MembersChanged { gid: GroupId::SYSTEM, .. }))
+        if events
+            .iter()
+            .any(|event| matches!(event, Event::MembersChanged { gid: GroupId::SYSTEM, .. }))
         {
             self.follow_voters();
         }
@@ -241,8 +242,8 @@ impl Replication {
     /// Applies committed entries at once if possible, or hands them to the apply worker.
     fn apply(&mut self, now: Nanos, range: Committed) -> Result<()> {
         let Committed { gid, first, .. } = range;
-        let stands = self.applied_index(gid);
-        let is_next = stands.next() == first && self.runtime.does_at_once();
+        let applied_index = self.applied_index(gid);
+        let is_next = applied_index.next() == first && self.runtime.does_at_once();
         let mark = if is_next { self.applier.try_apply(range)? } else { None };
         match mark {
             Some(mark) => self.applied(now, gid, mark),
@@ -264,7 +265,7 @@ impl Replication {
 
     /// Pushes records in the machine's order: a term and a commit index must precede their entries.
     fn push_records(&mut self, records: &[LogRecord], now: Nanos) -> Result<Lsn> {
-        if records.iter().any(is_of_membership) {
+        if records.iter().any(is_membership_record) {
             mark_membership(&self.log, &self.formation)?;
         }
         let encoded: Vec<_> = records.iter().flat_map(encode_record).collect();
@@ -290,8 +291,8 @@ impl Replication {
             self.runtime.submit(Pool::Background, Box::new(job));
         }
         // Keep the entries after a snapshot, or a large one would be outdated once it is installed.
-        let is_held = self.has_running_snapshot(now) && !self.disk().is_short();
-        let too_long = self.log.bytes() > self.log_bytes_max && !is_held;
+        let is_held_by_snapshot = self.has_running_snapshot(now) && !self.disk().is_short();
+        let too_long = self.log.bytes() > self.log_bytes_max && !is_held_by_snapshot;
         if too_long {
             self.engine.freeze();
             self.engine_worker.ring();
@@ -327,9 +328,9 @@ impl Replication {
 
     /// How long `poll` will have no work, unless a worker or a command brings some.
     pub fn sleep_ns(&mut self) -> Nanos {
-        if !self.stamps.is_settled() {
+        if !self.node_clock.is_settled() {
             // The machine's pending output must wait for the clock.
-            return LOOK_AGAIN_NS;
+            return CLOCK_POLL_NS;
         }
         let has_more = self.has_more || self.machine.has_ready();
         if has_more && !mutant!("second_poll_has_work") {
@@ -341,10 +342,14 @@ impl Replication {
         let queued = self.links.values().flat_map(due).flatten();
         let output = self.reports_due.values().copied().chain(queued).filter(|at| *at > now);
         let output = output.chain(self.lazy.sync_at).min().unwrap_or(Nanos::MAX);
-        let next = self.machine.next_tick().min(self.next_release).min(self.watch.next_look());
-        let left = next.min(output).min(self.pressures.next_look()).saturating_sub(now);
-        let is_covered = self.stamps.present(&*self.clock).is_some();
-        if is_covered { left } else { left.min(LOOK_AGAIN_NS) }
+        let next = self
+            .machine
+            .next_tick()
+            .min(self.next_release)
+            .min(self.space_watch.next_measurement());
+        let left = next.min(output).min(self.pressures.next_check()).saturating_sub(now);
+        let is_covered = self.node_clock.present(&*self.clock).is_some();
+        if is_covered { left } else { left.min(CLOCK_POLL_NS) }
     }
 }
 
@@ -357,8 +362,8 @@ fn reclaim(engine: &Engine) -> phantom_lsm::Result<()> {
     Ok(())
 }
 
-/// Whether older releases could not read a record.
-fn is_of_membership(record: &LogRecord) -> bool {
+/// Whether a record concerns member lists or snapshots, which older releases cannot read.
+fn is_membership_record(record: &LogRecord) -> bool {
     match record {
         LogRecord::Append { entries, .. } => {
             entries.iter().any(|entry| entry.data.first() == Some(&MEMBERS_KIND))

@@ -74,7 +74,7 @@ pub enum Refused {
     Starting,
     /// Some member has not announced the release level that a statement needs.
     #[error("some members have not announced release level {}", ReleaseLevel::of(*.missing).0)]
-    NotNamed {
+    FeaturesNotAnnounced {
         /// The features that are missing.
         missing: u64,
     },
@@ -104,7 +104,7 @@ pub enum Refused {
 impl Refused {
     /// The error to send to a client whose statement was refused.
     pub fn to_client_error(&self) -> phantom_base::Error {
-        let Self::NotNamed { .. } = self else {
+        let Self::FeaturesNotAnnounced { .. } = self else {
             return phantom_base::Error::new(self.sqlstate(), self.to_string()).into_refusal();
         };
         let message = "the statement needs all members to run this release";
@@ -120,7 +120,7 @@ impl Refused {
             Self::Raft(refused) => refused.sqlstate(),
             Self::NoSpaceForSnapshot { .. } => sqlstate::DISK_FULL,
             Self::Starting => sqlstate::CANNOT_CONNECT_NOW,
-            Self::NotNamed { .. }
+            Self::FeaturesNotAnnounced { .. }
             | Self::Purging(_)
             | Self::BadMembers(_)
             | Self::BadChunk(_)

@@ -10,7 +10,7 @@
 //! group      see `groups/stored.rs`
 //! bootstrap  bytes of the control plane: what the members agreed on, for a member that missed it
 //! promises   see `clock/promises`
-//! bound      stamp u64 | slack in ms u64           of the clock; one release wrote no slack
+//! bound      timestamp u64 | slack in ms u64       of the clock; one release wrote no slack
 //! state      term u64 | vote u32 | commit u64 | lead u32 | lead_epoch u64      its state slot
 //! ```
 
@@ -67,8 +67,8 @@ pub mod group_slot {
 const VERSION: u16 = 2;
 /// The version of a directory with shard groups, whose rows older releases would not find.
 const VERSION_SHARDED: u16 = 3;
-/// The version of a directory whose nodes or groups may differ from the formation, which older
-/// releases would go by.
+/// The version of a directory whose nodes or groups may differ from the formation. Older releases would take
+/// them from the formation.
 const VERSION_MEMBERSHIP: u16 = 4;
 /// The oldest readable version; opening the directory upgrades it.
 const VERSION_MIN: u16 = 1;
@@ -212,7 +212,7 @@ pub fn form_with_peers(
     peers: Option<&Peers>,
 ) -> Result<()> {
     formation.check()?;
-    let is_listed = |peers: &Peers| peers.nodes.iter().any(|it| it.node == formation.node);
+    let is_listed = |peers: &Peers| peers.nodes.iter().any(|peer| peer.node == formation.node);
     if !peers.map_or_else(|| formation.is_founder(), is_listed) {
         return Err(Error::BadFormation("must include this node"));
     }
@@ -302,7 +302,9 @@ pub fn mark_membership(log: &Log, formation: &Formation) -> Result<()> {
 
 fn raise_version(log: &Log, formation: &Formation, version: u16) -> Result<()> {
     let stored = log.node_state(node_slot::FORMATION);
-    if stored.is_some_and(|bytes| Reader::new(&bytes).u16().is_ok_and(|it| it < version)) {
+    if stored.is_some_and(|bytes| {
+        Reader::new(&bytes).u16().is_ok_and(|stored_version| stored_version < version)
+    }) {
         let bytes = formation.encode_as(version);
         log.push(&[Record::Node { slot: node_slot::FORMATION, bytes: &bytes }])?;
     }

@@ -22,15 +22,15 @@ use phantom_vfs::{Space, Vfs};
 use super::Replication;
 
 /// The interval between measurements.
-const LOOK_EVERY_NS: Nanos = 250_000_000;
+const MEASURE_EVERY_NS: Nanos = 250_000_000;
 /// Free space is measured early once the log has grown by this fraction of the reserve.
-const LOOK_PART: u64 = 64;
-/// Under this part of the reserve not even deletes are proposed.
-const SCARCE_PART: u64 = 2;
-/// Under this part of the reserve no entry is taken.
-const NONE_PART: u64 = 4;
+const MEASURE_DIVISOR: u64 = 64;
+/// Below the reserve divided by this, not even deletes are proposed.
+const SCARCE_DIVISOR: u64 = 2;
+/// Below the reserve divided by this, the node stores no entry of a leader.
+const NONE_DIVISOR: u64 = 4;
 /// The extra fraction of the reserve that must be free to leave a level.
-const MARGIN_PART: u64 = 8;
+const MARGIN_DIVISOR: u64 = 8;
 /// How long writes wait for a leadership to be handed over before they are refused.
 const LEAVE_NS: Nanos = 2_000_000_000;
 /// How long this node keeps leading if it is elected again after a transfer.
@@ -56,14 +56,15 @@ impl DiskReport {
     }
 
     /// The report after a measurement.
-    fn after(&self, space: Space, said: Option<u64>) -> Self {
+    fn after(&self, space: Space, configured_reserve: Option<u64>) -> Self {
         let Space { free, total } = space;
-        let reserve = disk_reserve(said, total);
-        let margin = |is_in: bool| if is_in { reserve / MARGIN_PART } else { 0 };
-        let free_space = if free < reserve / NONE_PART + margin(self.free_space == FreeSpace::None)
+        let reserve = disk_reserve(configured_reserve, total);
+        let margin = |is_in: bool| if is_in { reserve / MARGIN_DIVISOR } else { 0 };
+        let free_space = if free
+            < reserve / NONE_DIVISOR + margin(self.free_space == FreeSpace::None)
         {
             FreeSpace::None
-        } else if free < reserve / SCARCE_PART + margin(self.free_space <= FreeSpace::Scarce) {
+        } else if free < reserve / SCARCE_DIVISOR + margin(self.free_space <= FreeSpace::Scarce) {
             FreeSpace::Scarce
         } else if free < reserve + margin(self.is_short()) {
             FreeSpace::Short
@@ -86,37 +87,37 @@ struct PendingTransfer {
 /// Watches one disk.
 pub(super) struct SpaceWatch {
     fs: Arc<dyn Vfs>,
-    said: Option<u64>,
+    configured_reserve: Option<u64>,
     report: DiskReport,
-    looks: Mailbox<io::Result<Space>>,
-    is_looking: bool,
-    next_look: Nanos,
+    measurements: Mailbox<io::Result<Space>>,
+    is_measuring: bool,
+    next_measurement: Nanos,
     /// The log's end at the last measurement, and now.
-    looked_at: Lsn,
+    measured_log_end: Lsn,
     log_end: Lsn,
     leaving: Map<GroupId, PendingTransfer>,
 }
 
 impl SpaceWatch {
-    /// Takes the first measurement. `said` overrides the reserve derived from the disk's size.
+    /// Takes the first measurement. `configured_reserve` overrides the reserve derived from the disk's size.
     pub fn open(
         fs: Arc<dyn Vfs>,
-        said: Option<u64>,
+        configured_reserve: Option<u64>,
         runtime: &Runtime,
     ) -> phantom_lsm::Result<Self> {
         let unknown = DiskReport { free_space: FreeSpace::Enough, free: 0, total: 0, reserve: 0 };
         let space = fs
             .space()
             .map_err(|error| phantom_lsm::Error::io("read the disk's free space", &error))?;
-        let report = unknown.after(space, said);
+        let report = unknown.after(space, configured_reserve);
         Ok(Self {
             fs,
-            said,
+            configured_reserve,
             report,
-            looks: runtime.mailbox(),
-            is_looking: false,
-            next_look: 0,
-            looked_at: Lsn(0),
+            measurements: runtime.mailbox(),
+            is_measuring: false,
+            next_measurement: 0,
+            measured_log_end: Lsn(0),
             log_end: Lsn(0),
             leaving: Map::new(),
         })
@@ -127,8 +128,8 @@ impl SpaceWatch {
     }
 
     /// When to measure next; never while a measurement is running.
-    pub fn next_look(&self) -> Nanos {
-        if self.is_looking { Nanos::MAX } else { self.next_look }
+    pub fn next_measurement(&self) -> Nanos {
+        if self.is_measuring { Nanos::MAX } else { self.next_measurement }
     }
 
     /// Records the log's new end.
@@ -138,13 +139,13 @@ impl SpaceWatch {
 
     /// Takes a measurement's result and starts the next if it is due; returns whether it did
     /// either.
-    fn look(&mut self, now: Nanos, runtime: &Runtime, incidents: &Incidents) -> bool {
+    fn poll(&mut self, now: Nanos, runtime: &Runtime, incidents: &Incidents) -> bool {
         let mut moved = false;
-        for space in self.looks.take() {
+        for space in self.measurements.take() {
             moved = true;
-            self.is_looking = false;
+            self.is_measuring = false;
             match space {
-                Ok(space) => self.report = self.report.after(space, self.said),
+                Ok(space) => self.report = self.report.after(space, self.configured_reserve),
                 // Keep the last report: a disk that fails here will soon fail in other ways.
                 Err(error) => {
                     mark!("disk_did_not_tell_its_space");
@@ -152,14 +153,14 @@ impl SpaceWatch {
                 }
             }
         }
-        let grown = self.log_end.0.saturating_sub(self.looked_at.0);
-        let is_due = now >= self.next_look || grown > self.report.reserve / LOOK_PART;
-        if is_due && !self.is_looking {
-            self.is_looking = true;
-            self.next_look = now + LOOK_EVERY_NS;
-            self.looked_at = self.log_end;
-            let (fs, looks) = (Arc::clone(&self.fs), self.looks.clone());
-            runtime.submit(Pool::Background, Box::new(move || looks.post(fs.space())));
+        let grown = self.log_end.0.saturating_sub(self.measured_log_end.0);
+        let is_due = now >= self.next_measurement || grown > self.report.reserve / MEASURE_DIVISOR;
+        if is_due && !self.is_measuring {
+            self.is_measuring = true;
+            self.next_measurement = now + MEASURE_EVERY_NS;
+            self.measured_log_end = self.log_end;
+            let (fs, measurements) = (Arc::clone(&self.fs), self.measurements.clone());
+            runtime.submit(Pool::Background, Box::new(move || measurements.post(fs.space())));
             moved = true;
         }
         moved
@@ -169,7 +170,7 @@ impl SpaceWatch {
 impl Replication {
     /// The current report on the node's disk.
     pub fn disk(&self) -> DiskReport {
-        self.watch.report()
+        self.space_watch.report()
     }
 
     /// Whether this node's disk is full and it is about to transfer the group's leadership, or may
@@ -177,7 +178,7 @@ impl Replication {
     /// new leader.
     pub fn is_leaving(&mut self, gid: GroupId) -> bool {
         let now = self.clock.monotonic_ns();
-        let leaving = self.watch.leaving.get(&gid).copied().unwrap_or_default();
+        let leaving = self.space_watch.leaving.get(&gid).copied().unwrap_or_default();
         let in_time = leaving.since.is_none_or(|since| now < since + LEAVE_NS);
         let has_transfer_target =
             in_time && now >= leaving.kept_until && self.machine.has_transfer_target(now, gid);
@@ -187,7 +188,7 @@ impl Replication {
     /// Measures free space if due and acts on it; returns whether there was any work.
     pub(super) fn watch_space(&mut self, now: Nanos) -> bool {
         let before = self.disk().free_space;
-        let moved = self.watch.look(now, &self.runtime, self.engine.incidents());
+        let moved = self.space_watch.poll(now, &self.runtime, self.engine.incidents());
         if self.disk().free_space != before {
             self.space_changed();
         }
@@ -206,7 +207,7 @@ impl Replication {
         if report.is_short() {
             self.flush();
         } else {
-            self.watch.leaving.clear();
+            self.space_watch.leaving.clear();
         }
     }
 
@@ -222,7 +223,7 @@ impl Replication {
         let gids: Vec<GroupId> = self.machine.groups().collect();
         for gid in gids {
             let has_transfer_target = self.machine.has_transfer_target(now, gid);
-            let leaving = self.watch.leaving.entry(gid).or_default();
+            let leaving = self.space_watch.leaving.entry(gid).or_default();
             if !has_transfer_target {
                 leaving.since = None;
                 continue;

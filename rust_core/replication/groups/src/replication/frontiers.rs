@@ -33,7 +33,7 @@ struct Frontier {
 /// The newest frontier of each group.
 #[derive(Default)]
 pub(super) struct Frontiers {
-    known: Map<GroupId, Frontier>,
+    by_group: Map<GroupId, Frontier>,
     /// The oldest announcement that each local replica has not reached yet.
     awaited: Map<GroupId, (LogIndex, Timestamp)>,
     has_changed: bool,
@@ -42,33 +42,39 @@ pub(super) struct Frontiers {
 impl Frontiers {
     pub fn read(log: &Log) -> Result<Self> {
         let stored = log.node_state(node_slot::FRONTIERS).map(|bytes| decode(&bytes)).transpose();
-        let known = stored.map_err(|_| Error::Damaged("invalid frontiers".into()))?;
-        Ok(Self { known: known.unwrap_or_default(), ..Self::default() })
+        let by_group = stored.map_err(|_| Error::Damaged("invalid frontiers".into()))?;
+        Ok(Self { by_group: by_group.unwrap_or_default(), ..Self::default() })
     }
 
     /// The frontier of the local replica of a group; `MIN` if it has none.
     pub fn local(&self, gid: GroupId) -> Timestamp {
-        self.known.get(&gid).filter(|it| it.is_local).map_or(Timestamp::MIN, |it| it.at)
+        self.by_group
+            .get(&gid)
+            .filter(|frontier| frontier.is_local)
+            .map_or(Timestamp::MIN, |frontier| frontier.at)
     }
 
     /// Notes that the local replica is gone. Returns whether it had a frontier.
     pub fn forget_replica(&mut self, gid: GroupId) -> bool {
         self.awaited.remove(&gid);
-        let was_local = self.known.get_mut(&gid).is_some_and(|it| std::mem::take(&mut it.is_local));
+        let was_local = self
+            .by_group
+            .get_mut(&gid)
+            .is_some_and(|frontier| std::mem::take(&mut frontier.is_local));
         self.has_changed |= was_local;
         was_local
     }
 
     fn advance(&mut self, gid: GroupId, new: Frontier) {
-        if self.known.get(&gid).is_none_or(|old| old.at < new.at) {
-            self.known.insert(gid, new);
+        if self.by_group.get(&gid).is_none_or(|old| old.at < new.at) {
+            self.by_group.insert(gid, new);
             self.has_changed = true;
         }
     }
 
     fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(self.known.len() * 13);
-        for (gid, frontier) in &self.known {
+        let mut bytes = Vec::with_capacity(self.by_group.len() * 13);
+        for (gid, frontier) in &self.by_group {
             bytes.extend_from_slice(&(gid.0 as u32).to_le_bytes());
             bytes.extend_from_slice(&frontier.at.0.to_le_bytes());
             bytes.push(frontier.is_local.into());
@@ -78,12 +84,12 @@ impl Frontiers {
 }
 
 fn decode(bytes: &[u8]) -> std::result::Result<Map<GroupId, Frontier>, Truncated> {
-    let (mut r, mut known) = (Reader::new(bytes), Map::new());
+    let (mut r, mut by_group) = (Reader::new(bytes), Map::new());
     while !r.is_empty() {
         let (gid, at, [is_local]) = (GroupId(r.u32()?.into()), Timestamp(r.u64()?), r.array()?);
-        known.insert(gid, Frontier { at, is_local: is_local == 1 });
+        by_group.insert(gid, Frontier { at, is_local: is_local == 1 });
     }
-    Ok(known)
+    Ok(by_group)
 }
 
 impl Replication {
@@ -113,9 +119,10 @@ impl Replication {
     /// The oldest timestamp at which a recovery may cut; `MAX` if there is none.
     pub fn least_frontier(&self) -> Timestamp {
         let now_ms = self.hlc().ms();
-        let known = self.frontiers.known.values().map(|it| it.at);
-        // A single node announces no frontiers, and would keep those from before it shrank.
-        let held = known.filter(|at| !self.links.is_empty() && now_ms < at.ms() + HELD_MS);
-        held.min().unwrap_or(Timestamp::MAX)
+        let frontiers = self.frontiers.by_group.values().map(|frontier| frontier.at);
+        // A single node announces no frontiers. Without the check of the links, those from before the cluster
+        // shrank would still count.
+        let recent = frontiers.filter(|at| !self.links.is_empty() && now_ms < at.ms() + HELD_MS);
+        recent.min().unwrap_or(Timestamp::MAX)
     }
 }

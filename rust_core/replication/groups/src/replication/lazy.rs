@@ -19,7 +19,7 @@ use crate::link::{AT_ONCE, Link};
 pub const LAZY_NS: Nanos = 10_000_000;
 
 #[derive(Default)]
-struct Group {
+struct LazyGroup {
     /// The lazy entries at the end of the log, and their term.
     entries: Option<(Term, RangeInclusive<LogIndex>)>,
     /// Some output of the group may be waiting until then.
@@ -28,10 +28,10 @@ struct Group {
     hurried_until: Nanos,
 }
 
-/// The classes of a node's output.
+/// Tracks which of a node's output is lazy, and when it is due.
 pub(super) struct Lazy {
     delay_ns: Nanos,
-    groups: Map<GroupId, Group>,
+    groups: Map<GroupId, LazyGroup>,
     /// When the lazy records in the log must be synced.
     pub sync_at: Option<Nanos>,
 }
@@ -46,15 +46,17 @@ impl Lazy {
         now + self.delay_ns
     }
 
-    /// Notes a proposal: with its term if it is lazy.
+    /// Records a proposal. `lazy_in` is its term if the proposal is lazy, and `None` otherwise.
     pub fn proposed(&mut self, gid: GroupId, index: LogIndex, lazy_in: Option<Term>) {
         let entries = &mut self.groups.entry(gid).or_default().entries;
-        let run =
-            entries.take().filter(|(term, it)| Some(*term) == lazy_in && it.end().next() == index);
-        *entries = lazy_in.map(|term| (term, run.map_or(index, |(_, it)| *it.start())..=index));
+        let run = entries
+            .take()
+            .filter(|(term, indexes)| Some(*term) == lazy_in && indexes.end().next() == index);
+        *entries =
+            lazy_in.map(|term| (term, run.map_or(index, |(_, indexes)| *indexes.start())..=index));
     }
 
-    fn has_all(&self, gid: GroupId, entries: &[Entry]) -> bool {
+    fn are_all_lazy(&self, gid: GroupId, entries: &[Entry]) -> bool {
         let lazy = self.groups.get(&gid).and_then(|group| group.entries.as_ref());
         lazy.is_some_and(|(term, indexes)| {
             entries.iter().all(|entry| entry.term == *term && indexes.contains(&entry.index))
@@ -84,7 +86,7 @@ impl Lazy {
                 {
                     due_at
                 }
-                (LogRecord::Append { gid, entries }, _) if self.has_all(*gid, entries) => {
+                (LogRecord::Append { gid, entries }, _) if self.are_all_lazy(*gid, entries) => {
                     due_at.min(self.delay(*gid, now))
                 }
                 _ => AT_ONCE,
@@ -125,8 +127,8 @@ impl Replication {
             Body::Commit { .. } => gid > GroupId::ROWS,
             Body::Append { entries, .. } if !entries.is_empty() && gid >= GroupId::ROWS => {
                 let learners = self.machine.members(gid).map(|members| &members.learners);
-                self.lazy.has_all(gid, entries)
-                    || learners.is_some_and(|all| all.iter().any(|it| it.node == peer))
+                self.lazy.are_all_lazy(gid, entries)
+                    || learners.is_some_and(|all| all.iter().any(|learner| learner.node == peer))
             }
             Body::Answer { .. } => {
                 // A follower's barrier opens only once it has applied the commit index.

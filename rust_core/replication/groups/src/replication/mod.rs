@@ -86,11 +86,11 @@ pub use survivor::{SurvivingReplica, Survivor};
 pub use workers::apply::{Applied, Both, Mark, NoObserver, Observer, Replaced};
 
 use ceiling::Ceiling;
-use clock::{Stamps, read_support};
+use clock::{NodeClock, read_support};
 use formation::{node_slot, read_bound, read_formation, renew_formation};
 use free_space::SpaceWatch;
 use frontiers::Frontiers;
-use groups::stored::{self, Dropped, Found};
+use groups::stored::{self, Dropped, StoredReplicas};
 use lazy::Lazy;
 use peers::{Features, read_features};
 use pressure::Pressures;
@@ -206,7 +206,7 @@ impl Effects {
 pub struct Status {
     /// Term, leader, indexes, members.
     pub group: GroupStatus,
-    /// How far the hash goes, and the hash: equal on replicas at equal index.
+    /// The applied index and the hash of the entries up to it. Replicas at the same index have the same hash.
     pub mark: Mark,
     /// How much of a snapshot this replica has installed.
     pub installed: Progress,
@@ -224,7 +224,7 @@ pub struct Replication {
     engine: Arc<Engine>,
     log: Arc<Log>,
     machine: Machine,
-    stamps: Stamps,
+    node_clock: NodeClock,
     ceiling: Ceiling,
     frontiers: Frontiers,
     links: Map<NodeId, Link>,
@@ -238,11 +238,11 @@ pub struct Replication {
     /// Only a waker: the durable position is read from the log itself.
     log_moved: Mailbox<()>,
     reports: Mailbox<Report>,
-    /// The applied marks of the readable replicas.
+    /// The mark of each readable replica: how far it has applied its log.
     marks: Map<GroupId, Mark>,
     /// The marks that other threads follow.
     shared_marks: Map<GroupId, Arc<SharedMark>>,
-    /// The floors of the readable replicas.
+    /// The floor of each readable replica: the oldest timestamp at which it may be read.
     floors: Map<GroupId, Timestamp>,
     /// The groups for `take_replaced`.
     replaced: Set<GroupId>,
@@ -267,7 +267,7 @@ pub struct Replication {
     pressures: Pressures,
     /// Bytes of entries that this start applies again: tables did not hold them.
     replayed_bytes: u64,
-    watch: SpaceWatch,
+    space_watch: SpaceWatch,
     /// The last turn ran out of its time budget.
     has_more: bool,
     /// Why the node must end.
@@ -289,16 +289,16 @@ impl Replication {
         let watch = SpaceWatch::open(fs, settings.disk_reserve, &runtime)?;
         let log = Arc::clone(engine.log());
         let formation = own_formation(&log, settings.cluster)?;
-        let incarnation = count_start(&log)?;
-        let mut stamps = Stamps::restore(read_bound(&log)?, &*clock);
-        stamps.set_network(settings.limits.network);
+        let incarnation = increment_incarnation(&log)?;
+        let mut node_clock = NodeClock::restore(read_bound(&log)?, &*clock);
+        node_clock.set_network(settings.limits.network);
 
         let identity = Identity { node: formation.node, incarnation };
         let noop = NewEntry::noop().bytes;
         let support = read_support(&log)?;
         let features = read_features(&log)?;
         let mut machine = Machine::new(identity, settings.limits, &support, noop, random);
-        let Found { marks, floors, dropped, unpurged, replayed_bytes } =
+        let StoredReplicas { marks, floors, dropped, unpurged, replayed_bytes } =
             stored::restore(&mut machine, &engine, formation.node, clock.monotonic_ns())?;
 
         let (log_moved, reports) = (runtime.mailbox(), runtime.mailbox());
@@ -310,7 +310,7 @@ impl Replication {
 
         // Nothing may fail from here on, since only `drop` stops the services.
         runtime.serve("log", 1, Arc::new(LogWorker::new(Arc::clone(&log), log_moved.clone())));
-        let workers = serve(&runtime, &settings, &engine, applier, &reports);
+        let workers = start_workers(&runtime, &settings, &engine, applier, &reports);
 
         let mut opened = Self {
             peers,
@@ -323,7 +323,7 @@ impl Replication {
             engine,
             log,
             machine,
-            stamps,
+            node_clock,
             links: Map::new(),
             small_part_bytes_max: settings.small_part_bytes_max,
             lazy: Lazy::new(settings.lazy_ns),
@@ -355,7 +355,7 @@ impl Replication {
             syncs: SyncWatch::default(),
             pressures: Pressures::default(),
             replayed_bytes,
-            watch,
+            space_watch: watch,
             has_more: false,
             failed: None,
         };
@@ -390,8 +390,8 @@ struct Workers {
     snapshots: Snapshots,
 }
 
-/// Starts those workers.
-fn serve(
+/// Starts the workers that write to the engine.
+fn start_workers(
     runtime: &Runtime,
     settings: &Settings,
     engine: &Arc<Engine>,
@@ -469,7 +469,7 @@ fn own_formation(log: &Log, cluster: Option<u64>) -> Result<Formation> {
 }
 
 /// Counts this start, durably.
-fn count_start(log: &Log) -> Result<u32> {
+fn increment_incarnation(log: &Log) -> Result<u32> {
     let before = match log.node_state(node_slot::INCARNATION) {
         Some(bytes) => {
             Reader::new(&bytes).u32().map_err(|_| Error::Damaged("invalid start count".into()))?

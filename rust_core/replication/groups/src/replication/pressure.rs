@@ -10,7 +10,7 @@ use phantom_lsm::WritePressure;
 use super::Replication;
 
 /// The interval between checks while writes must wait. Compactions do not signal their progress.
-const LOOK_EVERY_NS: Nanos = 2_000_000;
+const CHECK_EVERY_NS: Nanos = 2_000_000;
 /// A voter that has been silent for this long does not count towards a majority.
 const SILENCE_NS: Nanos = 2_000_000_000;
 /// The offset of the pressure in a clock report.
@@ -20,15 +20,15 @@ const PRESSURE_AT: usize = 25;
 #[derive(Default)]
 pub(super) struct Pressures {
     own: WritePressure,
-    looked_at: Nanos,
+    checked_at: Nanos,
     /// Only the peers that are under pressure.
     peers: Map<NodeId, WritePressure>,
 }
 
 impl Pressures {
     /// When this node's pressure must be checked, even without other work.
-    pub fn next_look(&self) -> Nanos {
-        if self.own > WritePressure::Paced { self.looked_at + LOOK_EVERY_NS } else { Nanos::MAX }
+    pub fn next_check(&self) -> Nanos {
+        if self.own > WritePressure::Paced { self.checked_at + CHECK_EVERY_NS } else { Nanos::MAX }
     }
 
     /// Adds this node's pressure to a clock report.
@@ -65,9 +65,11 @@ impl Replication {
             return own;
         }
         let voters = self.voters(gid);
-        let others = voters.iter().filter(|it| **it != self.node() && self.hears(**it, SILENCE_NS));
-        let mut others: Vec<_> =
-            others.map(|it| self.pressures.peers.get(it).copied().unwrap_or_default()).collect();
+        let others =
+            voters.iter().filter(|voter| **voter != self.node() && self.hears(**voter, SILENCE_NS));
+        let mut others: Vec<_> = others
+            .map(|voter| self.pressures.peers.get(voter).copied().unwrap_or_default())
+            .collect();
         others.sort_unstable();
         others.into_iter().take(voters.len() / 2).fold(own, Ord::max)
     }
@@ -80,7 +82,7 @@ impl Replication {
     /// Reports this node's pressure to its peers, if it has changed.
     pub(super) fn watch_pressure(&mut self, now: Nanos) {
         let own = if self.links.is_empty() { WritePressure::Free } else { self.own_pressure() };
-        self.pressures.looked_at = now;
+        self.pressures.checked_at = now;
         if std::mem::replace(&mut self.pressures.own, own) != own {
             self.reports_due.values_mut().for_each(|at| *at = 0);
         }

@@ -55,7 +55,7 @@ pub fn is_replaceable(table: &StoredTable) -> bool {
 
 /// Verifies the tables that snapshots cannot replace, which are small.
 pub(super) fn verify_irreplaceable(engine: &Engine) -> Result<()> {
-    for table in engine.integrity().tables().iter().filter(|it| !is_replaceable(it)) {
+    for table in engine.integrity().tables().iter().filter(|table| !is_replaceable(table)) {
         engine.integrity().verify_table(table.file)?;
     }
     Ok(())
@@ -73,7 +73,8 @@ impl Repair<'_> {
         self.0.quarantined = groups;
     }
 
-    /// Begins an installation in a follower, whatever entries it has. `prepare_install` goes on.
+    /// Logs the start of a snapshot installation in a follower, whatever entries it has. The caller continues
+    /// with `prepare_install`.
     ///
     /// # Errors
     /// The outer error is fatal; the inner one is a refusal.
@@ -81,7 +82,7 @@ impl Repair<'_> {
         self.0.begin_install(gid, phantom_raft::Machine::begin_repair)
     }
 
-    /// Starts to set a table aside. The caller repeats this until that is done.
+    /// Starts to set a table aside. The caller repeats this until the table is set aside.
     pub fn set_aside(self, file: u64) {
         let engine = Arc::clone(&self.0.engine);
         let job = move || {
@@ -100,7 +101,8 @@ impl Repair<'_> {
             return Ok(());
         };
         let reads_table = |gid: &GroupId| {
-            groups_in(table).contains(gid) && !purged_groups(table).any(|it| it.contains(gid))
+            groups_in(table).contains(gid)
+                && !purged_groups(table).any(|groups| groups.contains(gid))
         };
         let has_rows = |gid| node.is_readable(gid) || node.snapshots.is_receiving(gid);
         if !is_replaceable(table) || node.groups().filter(reads_table).any(has_rows) {

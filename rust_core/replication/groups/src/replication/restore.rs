@@ -34,19 +34,19 @@ const TERM: Term = Term(1);
 pub struct Restorer {
     engine: Arc<Engine>,
     /// The relations of the system's set that are restored.
-    kept: Vec<u32>,
-    part: Part,
+    system_relations: Vec<u32>,
+    part: NodeShare,
 }
 
 /// The share of one node, among nodes that are numbered from 1.
-struct Part {
+struct NodeShare {
     node: u32,
     nodes: u32,
     /// The number of nodes that vote in groups 1 and 2. The later ones are learners.
     founders: u32,
 }
 
-impl Part {
+impl NodeShare {
     fn has_set(&self, set: u32) -> bool {
         set <= FIRST_SET || set % self.nodes + 1 == self.node
     }
@@ -77,12 +77,21 @@ fn relation_of(id: u64) -> RelationId {
 
 impl Restorer {
     /// Begins in a directory without a database. `name` must be random.
-    pub fn create(fs: Arc<dyn Vfs>, dir: &Path, name: [u8; 16], kept: Vec<u32>) -> Result<Self> {
+    pub fn create(
+        fs: Arc<dyn Vfs>,
+        dir: &Path,
+        name: [u8; 16],
+        system_relations: Vec<u32>,
+    ) -> Result<Self> {
         let engine = Engine::open(fs, dir, EngineOptions::new(name, Arc::new(NoClock)))?;
         if engine.log().node_state(node_slot::FORMATION).is_some() {
             return Err(Error::BadFormation("already exists in the directory to restore into"));
         }
-        Ok(Self { engine: Arc::new(engine), kept, part: Part { node: 1, nodes: 1, founders: 1 } })
+        Ok(Self {
+            engine: Arc::new(engine),
+            system_relations,
+            part: NodeShare { node: 1, nodes: 1, founders: 1 },
+        })
     }
 
     /// Restores only the share of `node`: the shards whose set modulo `nodes` is one less than it.
@@ -91,7 +100,7 @@ impl Restorer {
         if !(1..=nodes).contains(&node) || !(1..=nodes).contains(&founders) {
             return Err(Error::BadFormation("must include this node and its founders"));
         }
-        self.part = Part { node, nodes, founders };
+        self.part = NodeShare { node, nodes, founders };
         Ok(())
     }
 
@@ -106,7 +115,7 @@ impl Restorer {
                 return Err(Error::Damaged("a page has an operation that is not a row".into()));
             };
             let is_kept = if relation.set == SYSTEM_SET {
-                self.kept.contains(&relation.number)
+                self.system_relations.contains(&relation.number)
             } else {
                 self.part.has_set(relation.set)
             };
@@ -153,8 +162,10 @@ impl Restorer {
         // Give each group its members, and a log that begins after the restored state.
         // A replica cannot be read while its newest timestamp is below its floor.
         let mark = Mark { index: INDEX, newest: at.max(now), ..Mark::default() }.encode();
-        let own = (1..=groups).map(GroupId).filter(|gid| self.part.has_set(set_of_group(*gid)));
-        let groups: Vec<_> = own.map(|gid| (gid, self.part.members(gid).encode())).collect();
+        let local_groups =
+            (1..=groups).map(GroupId).filter(|gid| self.part.has_set(set_of_group(*gid)));
+        let groups: Vec<_> =
+            local_groups.map(|gid| (gid, self.part.members(gid).encode())).collect();
         let hard =
             encode_hard_state(&HardState { term: TERM, commit: INDEX, ..HardState::default() });
         let bound = encode_bound(Bound { at: at.max(now), slack_ms: 0 });

@@ -37,16 +37,18 @@ impl Routes {
         }
         let before = self.voter_changes;
         for (group, route) in led {
-            let known = self.groups.get(&group);
-            if known.is_none_or(|known| known.term <= route.term) {
-                self.voter_changes += u64::from(known.is_none_or(|it| it.voters != route.voters));
+            let current = self.groups.get(&group);
+            if current.is_none_or(|current| current.term <= route.term) {
+                self.voter_changes +=
+                    u64::from(current.is_none_or(|old| old.voters != route.voters));
                 self.groups.insert(group, route);
             }
         }
         if self.voter_changes > before {
-            let all = self.groups.values().map(|route| &route.voters);
-            self.voters = all.clone().flatten().copied().collect();
-            self.indispensable = all.filter(|it| it.len() < 3).flatten().copied().collect();
+            let voter_lists = self.groups.values().map(|route| &route.voters);
+            self.voters = voter_lists.clone().flatten().copied().collect();
+            self.indispensable =
+                voter_lists.filter(|voters| voters.len() < 3).flatten().copied().collect();
         }
     }
 
@@ -90,11 +92,11 @@ impl Replication {
         self.routes.announce(leader, led);
     }
 
-    /// A group's leader and its term: those of the local replica, unless that knows less than the route.
+    /// A group's leader and its term. They come from the local replica, unless the announced route is newer.
     #[inline]
     pub fn route(&self, group: GroupId) -> (NodeId, Term) {
         let local = (self.leader(group), self.term(group));
-        let Some(route) = self.routes.of(group).filter(|it| it.leader != self.node()) else {
+        let Some(route) = self.routes.of(group).filter(|route| route.leader != self.node()) else {
             return local;
         };
         // A voter notices a lost leader sooner than the routes do.

@@ -56,7 +56,7 @@ impl SharedMark {
 impl Replication {
     /// The node's clock.
     pub fn shared_clock(&self) -> Arc<SharedClock> {
-        self.stamps.shared()
+        self.node_clock.shared()
     }
 
     /// The progress of a replica, which follows it until it is dropped; `None` unless it is readable.
@@ -85,7 +85,7 @@ impl Replication {
     /// The timestamp below which a group's lease, as last checked, covers a read of this node's clock.
     pub fn leased_until(&self, gid: GroupId) -> Timestamp {
         if self.links.is_empty() && gid == GroupId::SYSTEM {
-            return Timestamp::MAX; // See `leased_stamp`.
+            return Timestamp::MAX; // See `leased_timestamp`.
         }
         let expiry_ms = self.machine.lease_expiry(gid).ms();
         Timestamp::from_ms(expiry_ms.saturating_sub(self.uncertainty_ms() + DRIFT_MS))

@@ -59,7 +59,7 @@ impl Survivor {
         // Read the node's own records.
         let log = engine.log();
         let formation = read_formation(log)?;
-        let bound = read_bound(log)?.map_or(Timestamp::MIN, |it| it.at);
+        let bound = read_bound(log)?.map_or(Timestamp::MIN, |stored| stored.at);
         let collected = Ceiling::read(log)?.limit(bound, keep_ms);
         let (frontiers, dropped) = (Frontiers::read(log)?, read_dropped(log)?);
 

@@ -9,7 +9,7 @@ use phantom_base::{GroupId, Map, Nanos, mark};
 use super::Replication;
 
 /// The interval between checks.
-const LOOK_EVERY_NS: Nanos = 50_000_000;
+const CHECK_EVERY_NS: Nanos = 50_000_000;
 /// Slower syncs than this do not lengthen elections any more.
 const PACE_MAX_NS: Nanos = 2_000_000_000;
 /// A node is an outlier if its syncs take this many times the median.
@@ -25,15 +25,15 @@ const KEEP_NS: Nanos = 10_000_000_000;
 /// Monitors the log's sync latency.
 #[derive(Debug, Default)]
 pub(super) struct SyncWatch {
-    next_look: Nanos,
+    next_check: Nanos,
     recent_ns: Nanos,
     kept_until: Map<GroupId, Nanos>,
 }
 
 impl SyncWatch {
     /// When the next check is due.
-    pub fn next_look(&self) -> Nanos {
-        self.next_look
+    pub fn next_check(&self) -> Nanos {
+        self.next_check
     }
 }
 
@@ -51,25 +51,25 @@ impl Replication {
 
     /// Checks the members' sync latencies if due, and acts on them.
     pub(super) fn check_sync_latencies(&mut self, now: Nanos) {
-        if now < self.syncs.next_look {
+        if now < self.syncs.next_check {
             return;
         }
-        self.syncs.next_look = now + LOOK_EVERY_NS;
+        self.syncs.next_check = now + CHECK_EVERY_NS;
         let pace = self.log.pace(now);
         self.syncs.recent_ns = pace.recent;
         // Include recent syncs: members do not all notice at once that their disks have become
         // slow.
-        self.stamps.set_sync(pace.usual.max(pace.recent));
+        self.node_clock.set_sync(pace.usual.max(pace.recent));
         self.update_silence(pace.pending);
-        let usual = median(self.stamps.syncs(now));
-        self.machine.set_sync(usual.min(PACE_MAX_NS));
-        let own = if pace.pending >= STALL_NS { pace.pending } else { pace.usual };
-        if own >= SLOW_FROM_NS && own > SLOW_TIMES.saturating_mul(usual) {
-            self.leave_to_quicker(now);
+        let median_sync_ns = median(self.node_clock.syncs(now));
+        self.machine.set_sync(median_sync_ns.min(PACE_MAX_NS));
+        let own_sync_ns = if pace.pending >= STALL_NS { pace.pending } else { pace.usual };
+        if own_sync_ns >= SLOW_FROM_NS && own_sync_ns > SLOW_TIMES.saturating_mul(median_sync_ns) {
+            self.step_down_for_faster_member(now);
         }
     }
 
-    fn leave_to_quicker(&mut self, now: Nanos) {
+    fn step_down_for_faster_member(&mut self, now: Nanos) {
         let gids: Vec<GroupId> = self.machine.groups().collect();
         for gid in gids {
             let is_kept = self.syncs.kept_until.get(&gid).is_some_and(|until| now < *until);

@@ -17,7 +17,7 @@ use phantom_groups::{Formation, FormedMember, Peer, Peers, form_with_peers};
 use phantom_sim::streams::Links;
 use phantom_sim::{Boot, DIR, MS, Machines, Simulation, cluster_id, fresh_disks};
 
-use crate::world::{Common, Replica};
+use crate::world::{Replica, SharedState};
 
 /// The longest delay between an election becoming due and the campaign.
 const BACK_OFF_MAX: Nanos = 300 * MS;
@@ -28,7 +28,7 @@ const PATIENCE_WHEN_FULL: Nanos = 3_000 * MS;
 pub struct World {
     machines: Machines<Replica>,
     pub links: Links<STREAMS>,
-    pub common: Common,
+    pub common: SharedState,
     /// A node whose directory is damaged, and must never open again.
     pub retired: Option<usize>,
 }
@@ -70,7 +70,7 @@ impl World {
         });
         let mut machines = Machines::new(seed, disks);
         let links = Links::new(machines.nodes.len(), &mut machines.random);
-        Self { machines, links, common: Common::default(), retired: None }
+        Self { machines, links, common: SharedState::default(), retired: None }
     }
 
     /// Feeds bytes in pieces; whether all were taken.

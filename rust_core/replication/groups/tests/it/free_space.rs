@@ -192,12 +192,12 @@ fn a_full_node_leads_if_nobody_else_can_and_serves_reads() {
     assert!(term(&world).0 <= before.0 + 3, "{before} to {}", term(&world));
     world.start((lead + 1) % 3);
     settle(&mut world, 15_000);
-    let with_space = leader(&world, ROWS);
-    assert_eq!(with_space, (lead + 1) % 3, "the one with space leads once it has caught up");
-    assert!(refused(&mut world, with_space), "a majority is full all the same");
-    assert!(opens_a_barrier(&mut world, with_space));
+    let voters_with_space = leader(&world, ROWS);
+    assert_eq!(voters_with_space, (lead + 1) % 3, "the one with space leads once it has caught up");
+    assert!(refused(&mut world, voters_with_space), "a majority is full all the same");
+    assert!(opens_a_barrier(&mut world, voters_with_space));
     empty(&mut world);
-    write(&mut world, with_space, 10);
+    write(&mut world, voters_with_space, 10);
     world.judge_contents();
 }
 

@@ -12,14 +12,14 @@ use phantom_raft::{BarrierAnswer, BarrierOutcome, Done, Event, Outcome};
 struct Proposed {
     gid: GroupId,
     index: LogIndex,
-    stamp: Timestamp,
+    timestamp: Timestamp,
 }
 
 /// The latest write that had been acknowledged when a barrier was requested.
 #[derive(Clone, Copy, Debug, Default)]
 struct Acknowledged {
     index: LogIndex,
-    stamp: Timestamp,
+    timestamp: Timestamp,
 }
 
 #[derive(Default)]
@@ -39,7 +39,7 @@ pub struct Judge {
     pub lost: Map<GroupId, Set<u64>>,
     pub barriers_opened: u64,
     pub elections: u64,
-    /// The first and the last stamp that was read by lease in each term.
+    /// The first and the last timestamp that was read by lease in each term.
     leases: Map<(GroupId, Term), (Timestamp, Timestamp)>,
     pub lease_reads: u64,
 }
@@ -62,8 +62,8 @@ impl Observer for Witness {
 }
 
 impl Judge {
-    pub fn propose(&mut self, token: u64, gid: GroupId, index: LogIndex, stamp: Timestamp) {
-        self.proposed.insert(token, Proposed { gid, index, stamp });
+    pub fn propose(&mut self, token: u64, gid: GroupId, index: LogIndex, timestamp: Timestamp) {
+        self.proposed.insert(token, Proposed { gid, index, timestamp });
     }
 
     /// Whether a write has no answer yet.
@@ -86,7 +86,7 @@ impl Judge {
     pub fn done(&mut self, done: &Done) {
         let proposed = self.proposed.remove(&done.token).expect("answered once");
         assert_eq!((proposed.gid, proposed.index), (done.gid, done.index));
-        let Proposed { gid, index, stamp } = proposed;
+        let Proposed { gid, index, timestamp } = proposed;
         match done.outcome {
             _ if self.pieces.remove(&done.token) => {}
             Outcome::Committed => {
@@ -95,7 +95,7 @@ impl Judge {
                 self.kept.entry(gid).or_default().insert(token);
                 let newest = self.acknowledged.entry(gid).or_default();
                 newest.index = newest.index.max(index);
-                newest.stamp = newest.stamp.max(stamp);
+                newest.timestamp = newest.timestamp.max(timestamp);
             }
             Outcome::Superseded => {
                 self.lost.entry(gid).or_default().insert(done.token);
@@ -106,7 +106,7 @@ impl Judge {
 
     pub fn barrier(&mut self, answer: &BarrierAnswer) {
         let asked = self.barriers.remove(&answer.token).expect("answered once");
-        if let BarrierOutcome::Open { applied, stamp, .. } = answer.outcome {
+        if let BarrierOutcome::Open { applied, timestamp, .. } = answer.outcome {
             self.barriers_opened += 1;
             assert!(
                 applied >= asked.index,
@@ -115,10 +115,10 @@ impl Judge {
                 asked.index
             );
             assert!(
-                stamp > asked.stamp,
-                "{}: a barrier covers {stamp:?}, {:?} was acknowledged",
+                timestamp > asked.timestamp,
+                "{}: a barrier covers {timestamp:?}, {:?} was acknowledged",
                 answer.gid,
-                asked.stamp
+                asked.timestamp
             );
         }
     }
@@ -126,15 +126,18 @@ impl Judge {
     /// Checks that a group's leases are disjoint: no other term served a lease read at this
     /// timestamp.
     pub fn lease(&mut self, gid: GroupId, outcome: BarrierOutcome) {
-        let BarrierOutcome::Open { stamp, term, .. } = outcome else { panic!("{outcome:?}") };
+        let BarrierOutcome::Open { timestamp, term, .. } = outcome else { panic!("{outcome:?}") };
         self.lease_reads += 1;
-        let own = self.leases.entry((gid, term)).or_insert((stamp, stamp));
-        *own = (own.0.min(stamp), own.1.max(stamp));
+        let span = self.leases.entry((gid, term)).or_insert((timestamp, timestamp));
+        *span = (span.0.min(timestamp), span.1.max(timestamp));
         for ((group, other), (first, last)) in &self.leases {
-            let is_before = *other < term && *last < stamp;
-            let is_after = *other > term && stamp < *first;
-            let is_apart = *group != gid || *other == term || is_before || is_after;
-            assert!(is_apart, "{gid}: {stamp:?} in {term}, {first:?} to {last:?} in {other}");
+            let is_before = *other < term && *last < timestamp;
+            let is_after = *other > term && timestamp < *first;
+            let has_uncorrelated_from = *group != gid || *other == term || is_before || is_after;
+            assert!(
+                has_uncorrelated_from,
+                "{gid}: {timestamp:?} in {term}, {first:?} to {last:?} in {other}"
+            );
         }
     }
 

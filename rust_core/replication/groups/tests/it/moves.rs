@@ -91,14 +91,15 @@ impl Run {
 
     pub fn leader(&mut self, gid: GroupId) -> Option<(usize, Status)> {
         let all = (0..NODES).filter_map(|n| Some((n, self.status(n, gid)?)));
-        all.filter(|(_, it)| it.group.role == RoleName::Leader).max_by_key(|(_, it)| it.group.term)
+        all.filter(|(_, status)| status.group.role == RoleName::Leader)
+            .max_by_key(|(_, status)| status.group.term)
     }
 
     /// Writes a lasting record, and puts or deletes one row and one other record.
     pub fn write(&mut self, gid: GroupId) {
         let Some((n, _)) = self.leader(gid) else { return };
         let (row, deletes) = (self.world.random.below(ROWS), self.world.random.one_in(3));
-        self.world.propose_entry(n, gid, |token, stamp| {
+        self.world.propose_entry(n, gid, |token, timestamp| {
             let mut txn = [0; 16];
             txn[..8].copy_from_slice(&token.to_le_bytes());
             let key = [&rows_span(gid).0[..], &row.to_be_bytes()].concat();
@@ -107,10 +108,10 @@ impl Run {
             NewEntry::batch(txn, &[], |ops| {
                 ops.put(Keyspace::PREPARED, &key_of(gid, token), b"");
                 if deletes {
-                    ops.delete_at(Keyspace::DATA, &key, stamp.0);
+                    ops.delete_at(Keyspace::DATA, &key, timestamp.0);
                     ops.delete(Keyspace::TRANSACTIONS, &key_of(gid, row));
                 } else {
-                    ops.put_at(Keyspace::DATA, &key, stamp.0, &value);
+                    ops.put_at(Keyspace::DATA, &key, timestamp.0, &value);
                     ops.put(Keyspace::TRANSACTIONS, &key_of(gid, row), &token.to_le_bytes());
                 }
             })
@@ -122,7 +123,7 @@ impl Run {
         let Some((n, status)) = self.leader(gid) else { return };
         let step = self.piece_steps.entry((gid, status.group.term)).or_default();
         let (id, offset) = (*step / (PIECES + 1), *step % (PIECES + 1));
-        let token = self.world.propose_entry(n, gid, |token, stamp| {
+        let token = self.world.propose_entry(n, gid, |token, timestamp| {
             if offset < PIECES {
                 return NewEntry::piece(&Piece {
                     id,
@@ -133,7 +134,7 @@ impl Run {
             }
             let mut entry = NewEntry::batch(u128::from(token).to_le_bytes(), &[], |ops| {
                 ops.put(Keyspace::PREPARED, &key_of(gid, token), b"");
-                ops.put_at(Keyspace::DATA, &key_in_pieces(gid), stamp.0, &reference(id));
+                ops.put_at(Keyspace::DATA, &key_in_pieces(gid), timestamp.0, &reference(id));
             });
             entry.set_has_references();
             entry
@@ -164,17 +165,17 @@ impl Run {
 
     /// Simulates a node's control plane for one group.
     fn control(&mut self, n: usize, gid: GroupId) {
-        if let Some(known) = self.status(n, gid).map(|it| it.group.committed_list) {
+        if let Some(known) = self.status(n, gid).map(|status| status.group.committed_list) {
             let newest = self.lists.get_mut(&gid).unwrap();
             assert!(known.index != newest.index || known == *newest, "{known:?} and {newest:?}");
-            *newest = std::cmp::max_by_key(known, newest.clone(), |it| it.index);
+            *newest = std::cmp::max_by_key(known, newest.clone(), |list| list.index);
         }
         let list = self.lists[&gid].clone();
         let Some(replication) = self.replication(n) else { return };
         // A fatal error shows again at the next poll.
         let is_dropped = replication.drop_replica(gid, &list) == Ok(Ok(true));
         let _ = replication.add_replica(gid, list);
-        if let Some(status) = replication.status(gid).filter(|it| !it.group.is_installing) {
+        if let Some(status) = replication.status(gid).filter(|status| !status.group.is_installing) {
             let (start, end) = rows_span(gid);
             let (span, below) = (Span { start: Some(&start), end: Some(&end) }, status.mark.newest);
             replication.engine().set_gc(Keyspace::DATA, span, below.0, Arc::default()).unwrap();
@@ -186,27 +187,30 @@ impl Run {
     /// Takes the next step of a snapshot for the replica on `n`.
     fn transfer(&mut self, n: usize, gid: GroupId) {
         let now = self.world.now();
-        let before = self.transfers.remove(&(n, gid)).filter(|it| now < it.since + PATIENCE);
-        let reply = before.and_then(|it| self.world.common.snapshots.remove(&it.token));
+        let before =
+            self.transfers.remove(&(n, gid)).filter(|transfer| now < transfer.since + PATIENCE);
+        let reply = before.and_then(|transfer| self.world.common.snapshots.remove(&transfer.token));
         if let (Some(waiting), None) = (before, &reply) {
             self.transfers.insert((n, gid), waiting);
             return;
         }
         let token = self.world.token();
-        let (sender, name) = before.map_or((n, 0), |it| (it.sender, it.name));
+        let (sender, name) = before.map_or((n, 0), |transfer| (transfer.sender, transfer.name));
         let mut next = Transfer { token, since: now, sender, name };
         let is_asked = match reply {
-            None | Some(Err(_)) => {
-                self.replication(n).is_some_and(|it| it.prepare_install(gid, token) == Ok(Ok(())))
-            }
+            None | Some(Err(_)) => self
+                .replication(n)
+                .is_some_and(|replication| replication.prepare_install(gid, token) == Ok(Ok(()))),
             Some(Ok(SnapshotReply::Prepared(request))) => {
                 next.sender = trouble::any(&mut self.world);
                 let sender = self.replication(next.sender);
-                sender.is_some_and(|it| it.open_snapshot(gid, (request, None), token).is_ok())
+                sender.is_some_and(|replication| {
+                    replication.open_snapshot(gid, (request, None), token).is_ok()
+                })
             }
-            Some(Ok(SnapshotReply::Chunk(chunk, _))) => {
-                self.replication(n).is_some_and(|it| it.install_chunk(gid, &chunk, token).is_ok())
-            }
+            Some(Ok(SnapshotReply::Chunk(chunk, _))) => self
+                .replication(n)
+                .is_some_and(|replication| replication.install_chunk(gid, &chunk, token).is_ok()),
             Some(Ok(SnapshotReply::Written(true))) => {
                 self.counts[0] += 1;
                 false
@@ -215,7 +219,9 @@ impl Run {
                 if let SnapshotReply::Opened(name) = other {
                     next.name = name;
                 }
-                self.replication(next.sender).map(|it| it.read_snapshot(next.name, token)).is_some()
+                self.replication(next.sender)
+                    .map(|replication| replication.read_snapshot(next.name, token))
+                    .is_some()
             }
         };
         if is_asked {
@@ -262,9 +268,10 @@ impl Run {
             let retired = self.world.retired;
             (0..NODES).filter(|n| Some(*n) != retired).all(|n| {
                 let listed = led.group.list.on(NodeId(n as u32 + 1));
-                let own = self.status(n, *gid).map(|it| (it.group.replica, it.mark.index));
+                let own =
+                    self.status(n, *gid).map(|status| (status.group.replica, status.mark.index));
                 let has_rows = own.is_some() || self.contents(n, *gid).is_empty();
-                own == listed.map(|it| (it.replica, led.group.last)) && has_rows
+                own == listed.map(|member| (member.replica, led.group.last)) && has_rows
             })
         })
     }
@@ -281,10 +288,11 @@ impl Run {
                 found.push((key.to_vec(), value.to_vec()));
             }
         }
-        let ((start, end), sight) = (rows_span(gid), Visibility::up_to(u64::MAX));
+        let ((start, end), visibility) = (rows_span(gid), Visibility::up_to(u64::MAX));
         let span = Span { start: Some(&start), end: Some(&end) };
-        let mut rows =
-            engine.scan_at(&at, Keyspace::DATA, span, sight, None, Direction::Forward).unwrap();
+        let mut rows = engine
+            .scan_at(&at, Keyspace::DATA, span, visibility, None, Direction::Forward)
+            .unwrap();
         while let Some(row) = rows.next().unwrap() {
             found.push((row.key.to_vec(), row.value.unwrap().to_vec()));
         }
@@ -342,9 +350,16 @@ fn run(seed: u64) -> [u64; 5] {
     run.heal();
     trouble::crash_all(&mut run.world);
     run.heal();
-    let writes = run.world.common.judge.lock().kept.values().map(|it| it.len() as u64).sum();
+    let writes =
+        run.world.common.judge.lock().kept.values().map(|writes| writes.len() as u64).sum();
     let [snapshots, crashes, drops] = run.counts;
-    [writes, run.lists.values().map(|it| u64::from(it.additions)).sum(), snapshots, crashes, drops]
+    [
+        writes,
+        run.lists.values().map(|list| u64::from(list.additions)).sum(),
+        snapshots,
+        crashes,
+        drops,
+    ]
 }
 
 #[test]
@@ -356,7 +371,7 @@ fn replicas_that_join_move_and_crash_inside_snapshots_lose_nothing_and_agree() {
     }
     println!("{seeds} seeds: [writes, additions, snapshots, crashes in them, drops] {total:?}");
     assert!(
-        seeds < 10 || total.iter().all(|it| *it >= seeds / 2),
+        seeds < 10 || total.iter().all(|count| *count >= seeds / 2),
         "too little happened: {total:?}"
     );
 }

@@ -65,13 +65,13 @@ struct Outcome {
 fn propose(world: &mut World, leader: usize, rows: u64, admission: Admission) -> Client {
     let mut row = |_| [(); 18].map(|()| world.random.next_u64().to_le_bytes());
     let rows: Vec<_> = (0..rows).map(&mut row).collect();
-    let token = world.propose_entry(leader, ROWS, |token, stamp| {
+    let token = world.propose_entry(leader, ROWS, |token, timestamp| {
         NewEntry::batch(u128::from(token).to_le_bytes(), &[], |ops| {
             for [key, value @ ..] in &rows {
                 ops.put_at(
                     Keyspace::DATA,
                     [[0; 8], *key].as_flattened(),
-                    stamp.0,
+                    timestamp.0,
                     value.as_flattened(),
                 );
             }
@@ -90,7 +90,7 @@ fn overload(slow: &[usize], down: Option<usize>, steps: u64) -> Outcome {
     if let Some(down) = down {
         world.crash((leader + down) % 3, phantom_vfs::Crash::KeepAll);
     }
-    let node = |it| SlowNode { n: (leader + it) % 3, compactions: Vec::new(), free_at: 0 };
+    let node = |offset| SlowNode { n: (leader + offset) % 3, compactions: Vec::new(), free_at: 0 };
     let mut slow: Vec<_> = slow.iter().map(node).collect();
     for node in &slow {
         world.up(node.n).runtime.let_service_wait("flush", true);
@@ -105,7 +105,13 @@ fn overload(slow: &[usize], down: Option<usize>, steps: u64) -> Outcome {
         let admitted = queue.poll(now, |_| pressure);
         for (at, (client, rows)) in clients.iter_mut().zip(CLIENT_ROWS).enumerate() {
             let is_kept = |token| {
-                world.common.judge.lock().kept.get(&ROWS).is_some_and(|it| it.contains(&token))
+                world
+                    .common
+                    .judge
+                    .lock()
+                    .kept
+                    .get(&ROWS)
+                    .is_some_and(|tokens| tokens.contains(&token))
             };
             *client = match std::mem::replace(client, Client::Idle) {
                 Client::Idle => {

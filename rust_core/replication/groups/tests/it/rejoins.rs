@@ -57,7 +57,8 @@ fn damage(run: &mut Run, n: usize, kind: u64) {
             assert!(engine.log().verify_segment(number).is_err());
         }
         1 => {
-            let table = engine.integrity().tables().into_iter().find(|it| !is_replaceable(it));
+            let table =
+                engine.integrity().tables().into_iter().find(|table| !is_replaceable(table));
             let table = table.unwrap();
             flip(run, n, format!("tables/{:010}.tbl", table.file), table.size_bytes);
             assert!(engine.integrity().verify_table(table.file).is_err());
@@ -66,8 +67,11 @@ fn damage(run: &mut Run, n: usize, kind: u64) {
             let fs = run.world.nodes[n].fs.clone();
             let prefix = if kind == 2 { "manifest-" } else { "CURRENT" };
             let names = fs.list(Path::new(DIR)).unwrap().into_iter();
-            let name: PathBuf =
-                names.filter(|it| it.to_string_lossy().starts_with(prefix)).max().unwrap().into();
+            let name: PathBuf = names
+                .filter(|name| name.to_string_lossy().starts_with(prefix))
+                .max()
+                .unwrap()
+                .into();
             let size_bytes = fs.content(&Path::new(DIR).join(&name)).unwrap().len() as u64;
             flip(run, n, name, size_bytes / 2);
             fs.crash_at_change(fs.changes() + 1 + run.world.random.below(20));
@@ -184,5 +188,8 @@ fn a_failed_preallocation_is_reported() {
         run.world.calm_step(5 * MS);
         incidents.extend(engine_of(&mut run, 0).incidents().take());
     }
-    assert_eq!(incidents.first().and_then(|it| it.job), Some("preallocation of the log"));
+    assert_eq!(
+        incidents.first().and_then(|incident| incident.job),
+        Some("preallocation of the log")
+    );
 }

@@ -60,18 +60,18 @@ impl Healer {
         let Some((n, file)) = self.damaged else { return };
         let Some(node) = run.replication(n) else { return };
         let Some(table) = node.engine().integrity().table(file) else {
-            if GROUPS.iter().all(|it| node.is_readable(*it)) {
+            if GROUPS.iter().all(|group| node.is_readable(*group)) {
                 self.damaged = None;
                 self.repairs += 1;
             }
             return;
         };
-        if node.engine().integrity().damaged().iter().all(|(it, _)| it.file != file) {
+        if node.engine().integrity().damaged().iter().all(|(damaged, _)| damaged.file != file) {
             assert!(node.engine().integrity().verify_table(file).is_err());
         }
 
         if self.sets_aside
-            && !(table.is_set_aside() && GROUPS.iter().all(|it| node.is_readable(*it)))
+            && !(table.is_set_aside() && GROUPS.iter().all(|group| node.is_readable(*group)))
         {
             return Repair(node).set_aside(file);
         }
@@ -79,7 +79,7 @@ impl Healer {
         let is_affected = |gid: &GroupId| {
             groups_in(&table).contains(gid)
                 && node.is_readable(*gid)
-                && !purged_groups(&table).any(|it| it.contains(gid))
+                && !purged_groups(&table).any(|groups| groups.contains(gid))
         };
         if let Some(gid) = GROUPS.into_iter().find(is_affected) {
             let _ = node.leave(gid);
@@ -90,7 +90,10 @@ impl Healer {
 
     fn crash(&mut self, run: &mut Run) {
         let Some((n, _)) = self.damaged else { return };
-        if run.replication(n).is_some_and(|it| !GROUPS.iter().all(|gid| it.is_readable(*gid))) {
+        if run
+            .replication(n)
+            .is_some_and(|replication| !GROUPS.iter().all(|gid| replication.is_readable(*gid)))
+        {
             run.world.crash(n, Crash::AnySubset(50));
             run.world.start(n);
             self.crashes += 1;
@@ -149,7 +152,10 @@ fn run(seed: u64) -> [u64; 3] {
 fn damaged_replicas_that_crash_inside_their_repair_lose_nothing_and_agree() {
     let (seeds, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "repair", 10, run);
     println!("{seeds} seeds: [repairs, replicas emptied, crashes in repairs] {total:?}");
-    assert!(seeds < 10 || total.iter().all(|it| *it >= seeds), "too little happened: {total:?}");
+    assert!(
+        seeds < 10 || total.iter().all(|count| *count >= seeds),
+        "too little happened: {total:?}"
+    );
 }
 
 /// A calm cluster, and the damaged table of its first node, which has rows of all groups.
@@ -164,7 +170,7 @@ fn with_damaged_table() -> (Run, u64) {
     let engine = run.replication(0).unwrap().engine().clone();
     engine.flush().unwrap();
     let tables = engine.integrity().tables();
-    let table = tables.iter().find(|it| it.keyspace() == Keyspace::PREPARED).unwrap();
+    let table = tables.iter().find(|table| table.keyspace() == Keyspace::PREPARED).unwrap();
     assert_eq!(groups_in(table), GroupId(1)..=GroupId(3));
     flip(&run, 0, table, 5);
     assert!(engine.integrity().verify_table(table.file).is_err());
@@ -177,7 +183,10 @@ fn a_table_is_discarded_only_after_all_its_replicas_are_durably_installing() {
     for gid in GROUPS {
         let (leader, _) = run.leader(gid).unwrap();
         assert!(Repair(run.replication(leader).unwrap()).empty(gid).unwrap().is_err());
-        while run.leader(gid).is_none_or(|(n, it)| n == 0 || it.group.commit < it.group.last) {
+        while run
+            .leader(gid)
+            .is_none_or(|(n, status)| n == 0 || status.group.commit < status.group.last)
+        {
             let _ = run.replication(0).unwrap().leave(gid);
             run.world.calm_step(5 * MS);
         }

@@ -11,18 +11,18 @@ use crate::world::GROUPS;
 fn served_after(world: &mut World) -> u64 {
     let begin = world.now();
     let reads = world.common.judge.lock().lease_reads;
-    let (mut write, mut is_written) = (None, false);
+    let (mut write, mut is_plain_values) = (None, false);
     while world.now() < begin + 60_000 * MS {
         for n in 0..world.nodes.len() {
             write = write.or_else(|| world.propose(n, GROUPS[1], 100));
             let judge = world.common.judge.lock();
-            is_written = write.is_some_and(|token| !judge.awaits(token));
+            is_plain_values = write.is_some_and(|token| !judge.awaits(token));
             drop(judge);
-            if is_written {
+            if is_plain_values {
                 world.barrier(n, GROUPS[1]);
             }
         }
-        if is_written && world.common.judge.lock().lease_reads > reads {
+        if is_plain_values && world.common.judge.lock().lease_reads > reads {
             return (world.now() - begin) / MS;
         }
         settle(world, 1);

@@ -46,7 +46,7 @@ pub struct Replica {
 }
 
 /// The state shared by all replicas of a world.
-pub struct Common {
+pub struct SharedState {
     pub judge: Arc<Mutex<Judge>>,
     /// The events that nodes have reported.
     pub events: Vec<(NodeId, Event)>,
@@ -59,7 +59,7 @@ pub struct Common {
     pub network: Network,
 }
 
-impl Default for Common {
+impl Default for SharedState {
     fn default() -> Self {
         let (events, network) = (Vec::new(), Network::Lan);
         Self {
@@ -79,7 +79,7 @@ fn answer(error: &phantom_groups::Error) -> Error {
 }
 
 impl Replica {
-    pub fn open(boot: Boot, cluster: u64, common: &Common) -> Result<Self, Error> {
+    pub fn open(boot: Boot, cluster: u64, common: &SharedState) -> Result<Self, Error> {
         let Boot { fs, clock, runtime, random } = boot;
         let random = Box::new(random.fork(2));
         let settings = Settings {
@@ -109,7 +109,7 @@ impl Replica {
         Ok(fed)
     }
 
-    pub fn poll(&mut self, id: NodeId, common: &mut Common) -> Result<Polled, Error> {
+    pub fn poll(&mut self, id: NodeId, common: &mut SharedState) -> Result<Polled, Error> {
         let effects = self.replication.poll(2 * MS).map_err(|error| answer(&error))?;
         let mut judge = common.judge.lock();
         for done in &effects.done {
@@ -139,7 +139,7 @@ impl Replica {
     }
 
     /// Releases the checker from the answers that this incarnation will never give.
-    pub fn forget_tokens(&self, common: &Common) {
+    pub fn forget_tokens(&self, common: &SharedState) {
         common.judge.lock().forget(&self.owed);
     }
 }
@@ -159,11 +159,11 @@ impl World {
     ) -> Option<u64> {
         let token = self.token();
         let up = self.nodes[n].up.as_mut()?;
-        let stamp = up.replication.tick_hlc()?;
-        let entry = make(token, stamp);
+        let timestamp = up.replication.tick_hlc()?;
+        let entry = make(token, timestamp);
         let index = up.replication.propose(gid, entry, token).ok()?;
         up.owed.insert(token);
-        self.common.judge.lock().propose(token, gid, index, stamp);
+        self.common.judge.lock().propose(token, gid, index, timestamp);
         Some(token)
     }
 

@@ -27,11 +27,11 @@ enum Waiter {
 #[derive(Debug)]
 struct Round {
     context: u64,
-    /// Committed when it began.
+    /// The commit index when the round began.
     index: LogIndex,
-    stamp: Timestamp,
+    timestamp: Timestamp,
     waiters: Vec<Waiter>,
-    yes: Set<ReplicaId>,
+    confirmed_by: Set<ReplicaId>,
 }
 
 /// A follower's read-index request to its leader.
@@ -42,12 +42,12 @@ struct ReadIndexRequest {
     asked_at: Nanos,
 }
 
-/// Confirmed; waits for `index` to be applied here.
+/// A barrier that is confirmed, and waits for `index` to be applied here.
 #[derive(Debug)]
 struct Opening {
     token: Token,
     index: LogIndex,
-    stamp: Timestamp,
+    timestamp: Timestamp,
     term: Term,
 }
 
@@ -56,15 +56,15 @@ struct Opening {
 pub struct Barriers {
     waiting: Vec<Waiter>,
     rounds: VecDeque<Round>,
-    asks: Vec<ReadIndexRequest>,
+    requests: Vec<ReadIndexRequest>,
     openings: Vec<Opening>,
     /// Tokens in all of the above.
     tokens: usize,
 }
 
 impl Barriers {
-    pub fn asking(&self) -> bool {
-        !self.asks.is_empty()
+    pub fn has_requests(&self) -> bool {
+        !self.requests.is_empty()
     }
 }
 
@@ -87,25 +87,25 @@ impl Group {
         !self.barriers.waiting.is_empty()
     }
 
-    /// Starts one round, or sends one request to the leader, for all waiting barriers. `stamp`
-    /// is the current time.
-    pub fn begin_round(&mut self, stamp: Timestamp, cx: &mut Context<'_>) {
+    /// Starts one round, or sends one request to the leader, for all waiting barriers. `timestamp` is the
+    /// current time.
+    pub fn begin_round(&mut self, timestamp: Timestamp, cx: &mut Context<'_>) {
         if self.barriers.waiting.is_empty() {
             return;
         }
         if mutant!("barrier_skipped") {
-            return self.skip_round(stamp, cx);
+            return self.skip_round(timestamp, cx);
         }
 
         // A lease confirms barriers without any message.
-        if self.has_lease(stamp, cx) {
+        if self.has_lease(timestamp, cx) {
             mark!("round_spared_by_a_lease");
             for waiter in std::mem::take(&mut self.barriers.waiting) {
-                self.confirm(waiter, self.commit, stamp, cx);
+                self.confirm(waiter, self.commit, timestamp, cx);
             }
         } else if self.is_leader() {
             // A leader's commit index is current only once it has committed in its own term.
-            if !self.has_committed_own() {
+            if !self.has_committed_in_term() {
                 mark!("barrier_waits_for_own_term");
                 return;
             }
@@ -113,8 +113,8 @@ impl Group {
             // A majority must confirm that this replica still leads.
             let waiters = std::mem::take(&mut self.barriers.waiting);
             let context = cx.fresh_context();
-            let yes = [self.me.replica].into();
-            let round = Round { context, index: self.commit, stamp, waiters, yes };
+            let confirmed_by = [self.me.replica].into();
+            let round = Round { context, index: self.commit, timestamp, waiters, confirmed_by };
             self.barriers.rounds.push_back(round);
             self.send_to_voters(self.term, &Body::Round { context }, cx);
             self.close_rounds(cx);
@@ -128,15 +128,15 @@ impl Group {
                     Waiter::Follower { .. } => unreachable!("read barrier on a non-leader"),
                 })
                 .collect();
-            self.barriers.asks.push(ReadIndexRequest { request, tokens, asked_at: cx.now });
+            self.barriers.requests.push(ReadIndexRequest { request, tokens, asked_at: cx.now });
             self.send(leader, self.term, Body::Ask { request }, cx);
         }
     }
 
     /// A deliberate bug for mutation tests: confirms reads without a quorum.
-    fn skip_round(&mut self, stamp: Timestamp, cx: &mut Context<'_>) {
+    fn skip_round(&mut self, timestamp: Timestamp, cx: &mut Context<'_>) {
         for waiter in std::mem::take(&mut self.barriers.waiting) {
-            self.confirm(waiter, self.applied, stamp, cx);
+            self.confirm(waiter, self.applied, timestamp, cx);
         }
     }
 
@@ -146,7 +146,7 @@ impl Group {
         }
         // Confirming a later round implies confirming the earlier ones.
         for round in self.barriers.rounds.iter_mut().filter(|round| round.context <= context) {
-            round.yes.insert(from);
+            round.confirmed_by.insert(from);
         }
         self.heard(from, cx.now);
         self.close_rounds(cx);
@@ -165,29 +165,39 @@ impl Group {
     /// its vote since its answer no longer counts.
     fn is_confirmed(&self, round: &Round) -> bool {
         let counts_all = mutant!("learner_confirms_a_round");
-        let yes = if counts_all { round.yes.len() } else { self.count_voters(&round.yes) };
-        yes >= self.quorum()
+        let confirmations = if counts_all {
+            round.confirmed_by.len()
+        } else {
+            self.count_voters(&round.confirmed_by)
+        };
+        confirmations >= self.quorum()
     }
 
     pub(super) fn close_rounds(&mut self, cx: &mut Context<'_>) {
         while self.barriers.rounds.front().is_some_and(|round| self.is_confirmed(round)) {
             let round = self.barriers.rounds.pop_front().expect("the queue is not empty");
             for waiter in round.waiters {
-                self.confirm(waiter, round.index, round.stamp, cx);
+                self.confirm(waiter, round.index, round.timestamp, cx);
             }
         }
         self.open_barriers(cx);
     }
 
-    fn confirm(&mut self, waiter: Waiter, index: LogIndex, stamp: Timestamp, cx: &mut Context<'_>) {
+    fn confirm(
+        &mut self,
+        waiter: Waiter,
+        index: LogIndex,
+        timestamp: Timestamp,
+        cx: &mut Context<'_>,
+    ) {
         match waiter {
             Waiter::Own(token) => {
-                let opening = Opening { token, index, stamp, term: self.term };
+                let opening = Opening { token, index, timestamp, term: self.term };
                 self.barriers.openings.push(opening);
                 self.open_barriers(cx);
             }
             Waiter::Follower { replica, request } => {
-                self.send(replica, self.term, Body::Answer { request, index, stamp }, cx);
+                self.send(replica, self.term, Body::Answer { request, index, timestamp }, cx);
                 self.send_commit_now(cx.now);
             }
         }
@@ -204,14 +214,15 @@ impl Group {
         &mut self,
         request: u64,
         index: LogIndex,
-        stamp: Timestamp,
+        timestamp: Timestamp,
         cx: &mut Context<'_>,
     ) {
-        let found = self.barriers.asks.iter().position(|ask| ask.request == request);
-        let Some(at) = found else { return }; // A duplicate reply to a resent request.
-        let ask = self.barriers.asks.remove(at);
+        let position = self.barriers.requests.iter().position(|ask| ask.request == request);
+        let Some(at) = position else { return }; // A duplicate reply to a resent request.
+        let ask = self.barriers.requests.remove(at);
         let term = self.term;
-        let openings = ask.tokens.into_iter().map(|token| Opening { token, index, stamp, term });
+        let openings =
+            ask.tokens.into_iter().map(|token| Opening { token, index, timestamp, term });
         self.barriers.openings.extend(openings);
         self.open_barriers(cx);
     }
@@ -220,9 +231,9 @@ impl Group {
     pub(super) fn open_barriers(&mut self, cx: &mut Context<'_>) {
         let (gid, applied) = (self.gid, self.applied);
         for opening in self.barriers.openings.extract_if(.., |o| o.index <= applied) {
-            let Opening { token, stamp, term, .. } = opening;
+            let Opening { token, timestamp, term, .. } = opening;
             self.barriers.tokens -= 1;
-            let outcome = BarrierOutcome::Open { applied, stamp, term };
+            let outcome = BarrierOutcome::Open { applied, timestamp, term };
             cx.out.barriers.push(BarrierAnswer { token, gid, outcome });
         }
     }
@@ -236,7 +247,7 @@ impl Group {
             Waiter::Own(token) => Some(token),
             Waiter::Follower { .. } => None, // It asks again, or hears of the new leader.
         });
-        let asked = std::mem::take(&mut barriers.asks).into_iter().flat_map(|ask| ask.tokens);
+        let asked = std::mem::take(&mut barriers.requests).into_iter().flat_map(|ask| ask.tokens);
         for token in own.chain(asked) {
             barriers.tokens -= 1;
             let outcome = BarrierOutcome::Refused(refused);
@@ -259,23 +270,25 @@ impl Group {
     /// context is safe: any confirmation of it was sent after the round began.
     pub(super) fn repeat_round(&mut self, cx: &mut Context<'_>) {
         let Some(round) = self.barriers.rounds.back() else { return };
-        for member in self.other_voters().filter(|member| !round.yes.contains(&member.replica)) {
+        for member in
+            self.other_voters().filter(|member| !round.confirmed_by.contains(&member.replica))
+        {
             self.send(member.replica, self.term, Body::Round { context: round.context }, cx);
         }
     }
 
     /// Resends unanswered read-index requests, which may have been lost.
-    pub(super) fn repeat_asks(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn repeat_requests(&mut self, cx: &mut Context<'_>) {
         let (Some(leader), now) = (self.leader, cx.now) else { return };
         let patience = cx.limits.heartbeat_ns * 2;
-        let mut again = Vec::new();
-        for ask in &mut self.barriers.asks {
+        let mut overdue = Vec::new();
+        for ask in &mut self.barriers.requests {
             if now.saturating_sub(ask.asked_at) >= patience {
                 ask.asked_at = now;
-                again.push(ask.request);
+                overdue.push(ask.request);
             }
         }
-        for request in again {
+        for request in overdue {
             self.send(leader, self.term, Body::Ask { request }, cx);
         }
     }

@@ -3,7 +3,7 @@
 use phantom_base::LogIndex;
 
 use super::{Group, Role};
-use crate::progress::State;
+use crate::progress::ProgressState;
 
 impl Group {
     /// Describes each broken invariant; empty if all hold.
@@ -18,9 +18,9 @@ impl Group {
         // Invariants of the log.
         let last = self.log.last_position();
         must(self.commit <= last.index, "committed entries are in the log");
-        must(self.handed <= self.commit, "only committed entries are delivered");
-        must(self.applied <= self.handed, "only delivered entries are applied");
-        must(self.handed <= self.log.durable(), "only durable entries are delivered");
+        must(self.delivered <= self.commit, "only committed entries are delivered");
+        must(self.applied <= self.delivered, "only delivered entries are applied");
+        must(self.delivered <= self.log.durable(), "only durable entries are delivered");
         must(last.term <= self.term, "no entry has a future term");
         must(self.log.first().previous() <= self.applied, "only applied entries are released");
 
@@ -39,7 +39,7 @@ impl Group {
                         follower.next > follower.matched,
                         "the next index is above the match index",
                     );
-                    if let State::Replicate(window) = &follower.state {
+                    if let ProgressState::Replicate(window) = &follower.state {
                         let sent = window.last();
                         must(
                             sent.is_none_or(|i| i < follower.next),

@@ -25,7 +25,7 @@ impl Group {
         if self.is_leader() {
             return Err(Refused::Leads);
         }
-        self.check_may_stand(cx)?;
+        self.check_may_campaign(cx)?;
         if self.hears_leader(cx) || self.bound_to(cx).is_some() {
             return Err(Refused::SupportsLeader);
         }
@@ -33,9 +33,9 @@ impl Group {
             return Err(Refused::SupportsCandidate);
         }
 
-        let known = self.hastened.take().unwrap_or(ElectionCause::Silence);
-        cx.out.elections.count(cause.unwrap_or(known));
-        self.leave_leader(cx);
+        let recorded_cause = self.early_election_cause.take().unwrap_or(ElectionCause::Silence);
+        cx.out.elections.count(cause.unwrap_or(recorded_cause));
+        self.forget_leader(cx);
         self.reset_deadline(cx);
 
         // A sole voter needs no pre-vote.
@@ -45,13 +45,13 @@ impl Group {
             let last = self.log.last_position();
             self.send_to_voters(self.term.next(), &Body::PreVote { last }, cx);
         } else {
-            self.stand(cx);
+            self.become_candidate(cx);
         }
         Ok(())
     }
 
     /// Raises the term, votes for itself and asks the others.
-    pub(super) fn stand(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn become_candidate(&mut self, cx: &mut Context<'_>) {
         assert_eq!(self.bound_to(cx), None, "{}: a leader's supporter may not campaign", self.gid);
         self.term = self.term.next();
         self.vote = Some(self.me.replica);
@@ -62,7 +62,7 @@ impl Group {
         self.fail_barriers(self.not_leader(), cx);
         self.save(self.commit, cx);
         self.voted(cx);
-        cx.out.hold(self.needs, DurableAction::OwnVote { gid: self.gid, term: self.term });
+        cx.out.hold(self.newest_batch, DurableAction::OwnVote { gid: self.gid, term: self.term });
         let last = self.log.last_position();
         let is_transfer_target = self.permit.term.next() == self.term;
         let permit = if is_transfer_target { self.permit } else { LeadershipTransfer::default() };
@@ -85,7 +85,7 @@ impl Group {
         let has_own = votes.granted.contains(&self.me.replica);
         if self.count_voters(&votes.granted) >= needed && has_own {
             match &self.role {
-                Role::PreCandidate(_) => self.stand(cx),
+                Role::PreCandidate(_) => self.become_candidate(cx),
                 _ => self.become_leader(cx),
             }
         } else if voter_count - self.count_voters(&votes.refused) < needed {
@@ -148,7 +148,7 @@ impl Group {
         }
     }
 
-    /// A grant names the term that was asked for, one above ours.
+    /// Handles a granted pre-vote. It names the term that was asked for, which is one above this replica's.
     pub(super) fn on_pre_vote_granted(
         &mut self,
         from: ReplicaId,
@@ -171,8 +171,8 @@ impl Group {
     }
 
     pub(super) fn on_vote(&mut self, from: ReplicaId, last: Position, cx: &mut Context<'_>) {
-        let free = self.vote.is_none() && self.leader.is_none();
-        let granted = self.vote == Some(from) || (free && self.has_votable_log(last));
+        let can_vote = self.vote.is_none() && self.leader.is_none();
+        let granted = self.vote == Some(from) || (can_vote && self.has_votable_log(last));
         if granted && self.vote.is_none() {
             self.vote = Some(from);
             self.fortified = None; // What held has passed, or was for this candidate.
@@ -202,7 +202,7 @@ impl Group {
         if let Role::Leader(led) = &self.role {
             cx.out.uncommitted -= led.uncommitted_bytes();
             if why == StepDownCause::NewerTerm {
-                self.free_the_fortified(led, cx);
+                self.release_fortified_followers(led, cx);
             }
             // Pending proposals may still be resolved here; after this deadline their outcome is
             // unknown.
@@ -240,7 +240,7 @@ impl Group {
     }
 
     /// Forgets the leader of this term, and fails the barriers that only it could have confirmed.
-    pub(super) fn leave_leader(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn forget_leader(&mut self, cx: &mut Context<'_>) {
         if self.leader.take().is_some() {
             self.fail_barriers(self.not_leader(), cx);
         }
@@ -251,16 +251,16 @@ impl Group {
         if cx.now < self.deadline {
             return false;
         }
-        self.leave_leader(cx);
+        self.forget_leader(cx);
         if matches!(self.role, Role::PreCandidate(_)) {
             self.role = Role::Follower;
         }
         self.reset_deadline(cx);
         if let Some(leader) = self.bound_to(cx) {
-            self.ask_the_silent(leader, cx);
+            self.probe_silent_leader(leader, cx);
             return false;
         }
-        self.check_may_stand(cx).is_ok()
+        self.check_may_campaign(cx).is_ok()
     }
 
     pub(super) fn reset_deadline(&mut self, cx: &mut Context<'_>) {
@@ -287,7 +287,7 @@ impl Group {
             self.heard_at = None;
             self.fail_barriers(self.not_leader(), cx);
             self.deadline = cx.now;
-            self.hastened = Some(ElectionCause::Resignation);
+            self.early_election_cause = Some(ElectionCause::Resignation);
         }
     }
 }

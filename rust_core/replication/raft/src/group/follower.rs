@@ -37,7 +37,8 @@ impl Group {
         }
         let matched = entries.last().map_or(prev.index, |entry| entry.index);
         let is_new = |e: &Entry| self.log.term_at(e.index) != Some(e.term);
-        if cx.free_space == FreeSpace::None && self.spares_full && entries.iter().any(is_new) {
+        if cx.free_space == FreeSpace::None && self.skips_full_members && entries.iter().any(is_new)
+        {
             // Send no reply: entries that are not stored must not be acknowledged.
             mark!("entries_not_taken_for_want_of_space");
             return;
@@ -48,7 +49,7 @@ impl Group {
             self.append(new_entries, commit, cx);
         }
         self.commit = commit;
-        self.lacks = None;
+        self.missing_entry = None;
         let epoch = self.reported_epoch(from, true, cx);
         self.answer(from, Body::Accepted { matched, epoch }, cx);
     }
@@ -58,21 +59,24 @@ impl Group {
         let (Some(head), Some(tail)) = (entries.first(), entries.last()) else { return };
         assert!(head.index > self.commit, "{}: truncates committed {}", self.gid, head.index);
         assert!(tail.term <= self.term, "{}: {:?} has a future term", self.gid, tail.position());
-        let cuts = head.index <= self.log.last();
-        if cuts {
+        let truncates = head.index <= self.log.last();
+        if truncates {
             mark!("entries_cut");
-            self.cut_in = cx.out.batch;
+            self.truncation_batch = cx.out.batch;
         }
         // The entries now at and after `head` are not the committed ones. A crash between the two
         // records must not leave them below the new commit index.
-        let before = if cuts { commit.min(head.index.previous()) } else { commit };
-        if before > self.commit_saved {
-            self.save(before, cx);
+        let safe_commit = if truncates { commit.min(head.index.previous()) } else { commit };
+        if safe_commit > self.commit_saved {
+            self.save(safe_commit, cx);
         }
         self.log.append(entries);
         cx.out.record(LogRecord::Append { gid: self.gid, entries: entries.to_vec() });
-        self.needs = cx.out.batch;
-        cx.out.hold(self.needs, DurableAction::Durable { gid: self.gid, upto: tail.position() });
+        self.newest_batch = cx.out.batch;
+        cx.out.hold(
+            self.newest_batch,
+            DurableAction::Durable { gid: self.gid, upto: tail.position() },
+        );
         self.on_entries(entries, cx);
     }
 
@@ -95,7 +99,7 @@ impl Group {
     /// Records contact with the leader and restarts the election timer.
     pub fn hear_leader(&mut self, cx: &mut Context<'_>) {
         self.heard_at = Some(cx.now);
-        self.hastened = None;
+        self.early_election_cause = None;
         self.reset_deadline(cx);
     }
 

@@ -12,7 +12,7 @@
 use phantom_base::{NodeId, ReplicaId, Term, Timestamp, mark, mutant};
 
 use super::{Context, Group, Role};
-use crate::progress::{Progress, State};
+use crate::progress::{Progress, ProgressState};
 use crate::{Body, ElectionCause, LeadershipTransfer, Refused, StepDownCause};
 
 impl Group {
@@ -26,7 +26,7 @@ impl Group {
         }
         if !self
             .transfer_targets(transfer_target, cx)
-            .any(|f| matches!(f.state, State::Replicate(_)))
+            .any(|f| matches!(f.state, ProgressState::Replicate(_)))
         {
             return Err(Refused::NoTransferTarget);
         }
@@ -41,7 +41,8 @@ impl Group {
         wanted: NodeId,
         cx: &Context<'_>,
     ) -> impl Iterator<Item = &'a Progress> + use<'a> {
-        self.with_space(cx).filter(move |f| wanted == NodeId::NONE || wanted == f.member.node)
+        self.voters_with_space(cx)
+            .filter(move |f| wanted == NodeId::NONE || wanted == f.member.node)
     }
 
     /// Whether a leadership transfer is pending, so that proposals are refused.
@@ -50,7 +51,7 @@ impl Group {
     }
 
     /// Transfers leadership once the target has caught up.
-    pub fn go_if_ready(&mut self, cx: &mut Context<'_>) {
+    pub fn transfer_if_ready(&mut self, cx: &mut Context<'_>) {
         if !self.is_leaving() || !self.may_hand_over(cx) {
             return;
         }
@@ -76,7 +77,7 @@ impl Group {
     }
 
     /// Abandons a transfer whose target has not caught up within an election timeout.
-    pub(super) fn stay_without_transfer_target(&mut self, cx: &Context<'_>) {
+    pub(super) fn abort_overdue_transfer(&mut self, cx: &Context<'_>) {
         let patience = cx.limits.election_min_ns;
         if let Role::Leader(leader) = &mut self.role
             && leader.leaving_since.is_some_and(|since| cx.now.saturating_sub(since) > patience)
@@ -97,15 +98,15 @@ impl Group {
         if self.is_leader() || self.leader.is_some_and(|leader| leader != from) {
             return;
         }
-        self.leave_leader(cx);
+        self.forget_leader(cx);
         self.heard_at = None;
         self.reset_deadline(cx);
         // A target whose clock is behind `served` waits for its election timer.
-        let may_stand = self.check_may_stand(cx).is_ok() && self.bound_to(cx).is_none();
+        let may_stand = self.check_may_campaign(cx).is_ok() && self.bound_to(cx).is_none();
         if transfer_target == self.me.replica && may_stand {
             self.permit = LeadershipTransfer { term: self.term, served };
             cx.out.elections.count(ElectionCause::Handover);
-            self.stand(cx);
+            self.become_candidate(cx);
         }
     }
 
@@ -115,9 +116,9 @@ impl Group {
             return;
         }
         if let Some(leader) = self.leader.or_else(|| self.fortified_in_this_term()) {
-            self.part_from(leader, permit);
+            self.release_promise_to(leader, permit);
         }
-        self.leave_leader(cx);
+        self.forget_leader(cx);
         self.heard_at = None;
     }
 }

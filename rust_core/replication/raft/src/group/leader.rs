@@ -6,7 +6,7 @@ use std::sync::Arc;
 use phantom_base::{LogIndex, Nanos, NodeId, ReplicaId, Timestamp, mark, mutant};
 
 use super::{Context, Group, Role};
-use crate::progress::{Progress, State};
+use crate::progress::{Progress, ProgressState};
 use crate::quorum;
 use crate::{
     Body, Entries, Entry, Event, FreeSpace, Line, LineAnswer, Member, Position, Refused,
@@ -81,7 +81,7 @@ impl Group {
             expiry: Timestamp::MIN,
         }));
         cx.out.events.push(Event::BecameLeader { gid: self.gid, term: self.term });
-        // Without an entry of its own term it could commit nothing and open no barrier.
+        // Without an entry of its own term, the leader could commit nothing and open no barrier.
         self.append_own(Arc::clone(cx.noop), cx);
     }
 
@@ -147,7 +147,7 @@ impl Group {
         assert!(matched <= last, "{from} matches {matched}, the log ends at {last}");
         follower.heard_at = cx.now;
         follower.epoch = follower.epoch.max(epoch);
-        if follower.state == State::TooFarBehind && matched >= released {
+        if follower.state == ProgressState::TooFarBehind && matched >= released {
             follower.probe();
         }
         let has_advanced = follower.accepted(matched, cx.now);
@@ -164,14 +164,15 @@ impl Group {
         hint: Position,
         cx: &mut Context<'_>,
     ) {
-        let meet = self.log.last_at_or_below(hint.index, hint.term);
+        let last_common = self.log.last_at_or_below(hint.index, hint.term);
         let first = self.log.first();
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(follower) = leader.follower(from) else { return };
         follower.heard_at = cx.now;
         // If no retained entry can match, the search ends before the last released entry.
-        let meet = meet.map_or_else(|| first.previous().previous(), |position| position.index);
-        if follower.rejected(prev, meet) {
+        let last_common =
+            last_common.map_or_else(|| first.previous().previous(), |position| position.index);
+        if follower.rejected(prev, last_common) {
             mark!("fell_back_to_probing");
             leader.unsent = true;
         }
@@ -209,7 +210,7 @@ impl Group {
 
     /// Whether an entry of this term is committed. Only then is the commit index known to be the
     /// newest, which lease reads and read-index rounds require.
-    pub(super) fn has_committed_own(&self) -> bool {
+    pub(super) fn has_committed_in_term(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if self.commit >= leader.term_start)
     }
 
@@ -233,7 +234,7 @@ impl Group {
     /// entries follow soon.
     pub fn send_appends(&mut self, entries: &dyn Entries, cx: &mut Context<'_>) {
         let now = cx.now;
-        let needs_all = !(self.spares_full && self.can_spare_the_short(cx));
+        let needs_all = !(self.skips_full_members && self.can_skip_full_members(cx));
         let Role::Leader(leader) = &mut self.role else { return };
         let notice_at = leader.notice_at;
         if !std::mem::take(&mut leader.unsent) && notice_at.is_none_or(|at| now < at) {
@@ -243,12 +244,12 @@ impl Group {
         let mut lags = false;
         for follower in &mut followers {
             if follower.is_short_of_space() {
-                self.send_to_the_short(follower, needs_all && follower.is_voter, entries, cx);
+                self.send_to_full_member(follower, needs_all && follower.is_voter, entries, cx);
             } else {
                 while self.send_append(follower, Some(entries), cx) {}
             }
             let commit = self.commit.min(follower.matched);
-            let replicates = matches!(follower.state, State::Replicate(_));
+            let replicates = matches!(follower.state, ProgressState::Replicate(_));
             if !replicates || commit <= follower.commit_told {
                 continue;
             }
@@ -270,7 +271,7 @@ impl Group {
         }
     }
 
-    /// Sends one append, without entries if there is no `source`; whether another may follow.
+    /// Sends one append, without entries if there is no `source`. Returns whether another may follow.
     pub(super) fn send_append(
         &self,
         follower: &mut Progress,
@@ -278,7 +279,7 @@ impl Group {
         cx: &mut Context<'_>,
     ) -> bool {
         // Learners receive only committed entries.
-        let probing = matches!(follower.state, State::Probe { .. });
+        let probing = matches!(follower.state, ProgressState::Probe { .. });
         let gets_all = follower.is_voter || mutant!("learner_sent_uncommitted_entries");
         let end = if gets_all { self.log.last() } else { self.commit };
         let nothing_new = follower.next > end;
@@ -292,7 +293,7 @@ impl Group {
         let Some(prev_term) = self.log.term_at(prev) else {
             mark!("member_too_far_behind");
             let (gid, first) = (self.gid, self.log.first());
-            (follower.state, follower.told_at) = (State::TooFarBehind, cx.now);
+            (follower.state, follower.told_at) = (ProgressState::TooFarBehind, cx.now);
             self.send(to, self.term, Body::TooFarBehind { released: self.log.released() }, cx);
             let node = follower.member.node;
             cx.out.events.push(Event::MemberTooFarBehind { gid, node, first });
@@ -320,17 +321,17 @@ impl Group {
         !probing
     }
 
-    /// This group's heartbeat line for each peer, and whether the line is needed because either
-    /// side has an update for the other.
+    /// This group's heartbeat line for each peer. The flag says whether the line must be sent, because the
+    /// leader or the follower has an update for the other.
     pub fn lines(&self, cx: &Context<'_>) -> Vec<(NodeId, Line, bool)> {
         let Role::Leader(leader) = &self.role else { return Vec::new() };
         let (all_have, last) = (self.all_have(), self.log.last());
-        let knows_all = |follower: &Progress| {
-            let held = cx.support.held(follower.member.node);
+        let is_up_to_date = |follower: &Progress| {
+            let promise = cx.support.held(follower.member.node);
             self.commit == last
                 && follower.misses_nothing(last)
                 && follower.all_have >= all_have
-                && (follower.epoch == held.epoch && held.until > Timestamp::MIN)
+                && (follower.epoch == promise.epoch && promise.until > Timestamp::MIN)
         };
         let line = |follower: &Progress| Line {
             gid: self.gid,
@@ -340,7 +341,7 @@ impl Group {
             commit: self.commit.min(follower.matched),
             all_have,
         };
-        leader.followers.iter().map(|f| (f.member.node, line(f), !knows_all(f))).collect()
+        leader.followers.iter().map(|f| (f.member.node, line(f), !is_up_to_date(f))).collect()
     }
 
     /// Handles a line of a heartbeat's answer.
@@ -409,7 +410,7 @@ impl Group {
             assert_eq!(led, Ok(()), "{}: a leader can step down", self.gid);
             return;
         }
-        self.stay_without_transfer_target(cx);
+        self.abort_overdue_transfer(cx);
         self.repeat_round(cx);
     }
 

@@ -26,7 +26,7 @@ use crate::{BarrierOutcome, Body, ElectionCause, LeadershipTransfer, Member, quo
 
 /// A lapsed promise triggers an election only if the leader was also silent for this many
 /// heartbeats.
-const BEATS: u64 = 3;
+const SILENT_HEARTBEATS: u64 = 3;
 
 /// A follower's promise to vote for no candidate but its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub struct Fortified {
     term: Term,
     /// Set once the leader has stepped down: the promise ends at this time at the latest.
     released: Option<Timestamp>,
-    /// The batch of its record.
+    /// The batch of log records that must be durable before the promise is reported.
     needs: Batch,
 }
 
@@ -58,7 +58,7 @@ impl Group {
 
     /// The leader that this replica has fortified in the current term.
     pub(super) fn fortified_in_this_term(&self) -> Option<ReplicaId> {
-        self.fortified.filter(|it| it.term == self.term).map(|it| it.leader)
+        self.fortified.filter(|promise| promise.term == self.term).map(|promise| promise.leader)
     }
 
     /// The only replica that this one may vote for, while a promise binds it.
@@ -81,46 +81,49 @@ impl Group {
     pub(super) fn fortify(&mut self, leader: ReplicaId, cx: &mut Context<'_>) {
         let member = Member::of(leader);
         let Some(epoch) = cx.support.supported(member.node) else {
-            if self.fortified.is_some_and(|it| it.leader != leader) {
+            if self.fortified.is_some_and(|promise| promise.leader != leader) {
                 self.fortified = None; // Its majority has passed that promise.
             }
             return;
         };
-        let is_same = |it: &Fortified| it.leader == leader && it.term == self.term;
-        if self.fortified.is_some_and(|it| is_same(&it) && it.epoch >= epoch) {
+        let is_same = |promise: &Fortified| promise.leader == leader && promise.term == self.term;
+        if self.fortified.is_some_and(|promise| is_same(&promise) && promise.epoch >= epoch) {
             return;
         }
         let (term, needs) = (self.term, cx.out.batch);
         self.fortified = Some(Fortified { leader, epoch, term, released: None, needs });
         self.save(self.commit, cx);
-        assert_eq!(self.needs, needs, "the promise is in the record of this batch");
+        assert_eq!(self.newest_batch, needs, "the promise is in the record of this batch");
     }
 
     /// The epoch in which `leader` is fortified in this term, or 0. A promise that is not yet
     /// durable is reported only in an answer that `waits` for the sync.
     pub(super) fn reported_epoch(&self, leader: ReplicaId, waits: bool, cx: &Context<'_>) -> u64 {
-        let holds = |it: &Fortified| {
-            let is_durable = waits || it.needs <= cx.out.durable;
-            it.leader == leader && it.term == self.term && it.released.is_none() && is_durable
+        let holds = |promise: &Fortified| {
+            let is_durable = waits || promise.needs <= cx.out.durable;
+            promise.leader == leader
+                && promise.term == self.term
+                && promise.released.is_none()
+                && is_durable
         };
-        self.fortified.as_ref().filter(|it| holds(it)).map_or(0, |it| it.epoch)
+        self.fortified.as_ref().filter(|promise| holds(promise)).map_or(0, |promise| promise.epoch)
     }
 
     /// Records that `from` has stepped down. A promise to it ends once the local clock reaches
     /// `transfer.served`.
-    pub(super) fn part_from(&mut self, from: ReplicaId, transfer: LeadershipTransfer) {
-        if let Some(it) = &mut self.fortified
-            && it.leader == from
-            && it.term <= transfer.term
+    pub(super) fn release_promise_to(&mut self, from: ReplicaId, transfer: LeadershipTransfer) {
+        if let Some(promise) = &mut self.fortified
+            && promise.leader == from
+            && promise.term <= transfer.term
         {
             // Each release stays valid, so the earliest one applies.
             let served = transfer.served;
-            it.released = Some(it.released.map_or(served, |before| before.min(served)));
+            promise.released = Some(promise.released.map_or(served, |before| before.min(served)));
         }
     }
 
     /// Releases the fortified followers when a newer term ends this leadership.
-    pub(super) fn free_the_fortified(&self, leader: &Leader, cx: &mut Context<'_>) {
+    pub(super) fn release_fortified_followers(&self, leader: &Leader, cx: &mut Context<'_>) {
         let served = cx.support.hlc();
         for follower in leader.followers.iter().filter(|follower| follower.epoch > 0) {
             self.send(follower.member.replica, self.term, Body::Resignation { served }, cx);
@@ -137,7 +140,7 @@ impl Group {
     }
 
     /// Asks a silent leader whether it still leads, since its step-down message may have been lost.
-    pub(super) fn ask_the_silent(&self, leader: ReplicaId, cx: &mut Context<'_>) {
+    pub(super) fn probe_silent_leader(&self, leader: ReplicaId, cx: &mut Context<'_>) {
         mark!("silent_leader_asked");
         let last = self.log.last_position();
         self.send(leader, self.term.next(), Body::PreVote { last }, cx);
@@ -148,14 +151,14 @@ impl Group {
     /// then only its disk is slow.
     pub fn support_lapsed(&mut self, node: NodeId, cx: &mut Context<'_>) -> bool {
         let is_of_node = self.promised().is_some_and(|(promised, _)| promised == node);
-        let patience = BEATS * cx.limits.heartbeat_ns;
+        let patience = SILENT_HEARTBEATS * cx.limits.heartbeat_ns;
         let is_heard = self.heard_at.is_some_and(|at| cx.now.saturating_sub(at) < patience);
         let is_due = is_of_node && !is_heard && !self.is_leader();
         if is_due {
             mark!("election_without_the_timer");
             let spread = cx.limits.heartbeat_ns.max(1);
             self.deadline = self.deadline.min(cx.now + cx.random.below(spread));
-            self.hastened = Some(ElectionCause::SupportWithdrawn);
+            self.early_election_cause = Some(ElectionCause::SupportWithdrawn);
         }
         is_due
     }
@@ -163,31 +166,32 @@ impl Group {
     /// Up to when a majority of fortified voters supports this leader, as far as is known at `now`.
     fn expiry(&self, now: Timestamp, cx: &Context<'_>) -> Timestamp {
         let Role::Leader(leader) = &self.role else { return Timestamp::MIN };
-        let mut untils = [Timestamp::MIN; VOTERS_MAX];
-        let mut places = untils.iter_mut();
-        *places.next().expect("each voter has a slot") = cx.support.own(now);
+        let mut expiries = [Timestamp::MIN; VOTERS_MAX];
+        let mut slots = expiries.iter_mut();
+        *slots.next().expect("each voter has a slot") = cx.support.own(now);
         let mut count = 1;
         let counts = |f: &&Progress| f.is_voter || mutant!("learner_supports_a_lease");
-        for (follower, place) in leader.followers.iter().filter(counts).zip(places) {
+        for (follower, slot) in leader.followers.iter().filter(counts).zip(slots) {
             count += 1;
-            let held = cx.support.held(follower.member.node);
-            if held.epoch == follower.epoch {
-                *place = held.until;
+            let promise = cx.support.held(follower.member.node);
+            if promise.epoch == follower.epoch {
+                *slot = promise.until;
             }
         }
-        let (voters, _) = untils.split_at_mut(count);
+        let (voters, _) = expiries.split_at_mut(count);
         quorum::reached(voters)
     }
 
-    /// Whether this leader may read at `stamp` without a round: an entry of its term is applied,
-    /// and `stamp` plus the clock uncertainty is below the lease's expiry.
-    pub fn has_lease(&mut self, stamp: Timestamp, cx: &Context<'_>) -> bool {
-        let expiry = self.expiry(stamp, cx);
+    /// Whether this leader may read at `timestamp` without a round: an entry of its term is applied, and
+    /// `timestamp` plus the clock uncertainty is below the lease's expiry.
+    pub fn has_lease(&mut self, timestamp: Timestamp, cx: &Context<'_>) -> bool {
+        let expiry = self.expiry(timestamp, cx);
         let Role::Leader(leader) = &mut self.role else { return false };
         if self.applied < leader.term_start {
             return false;
         }
-        let end = Timestamp(stamp.0.saturating_add(cx.uncertainty_ms << 16));
+        // The milliseconds of a timestamp lie above its 16 logical bits.
+        let end = Timestamp(timestamp.0.saturating_add(cx.uncertainty_ms << 16));
         // Promises are never shortened, so the expiry does not decrease under one member list.
         leader.expiry = leader.expiry.max(expiry);
         end < leader.expiry || mutant!("read_below_an_expired_lease")
@@ -195,8 +199,8 @@ impl Group {
 
     /// The outcome of a barrier under a lease: every write that this leader acknowledged is applied
     /// here.
-    pub fn opened(&self, stamp: Timestamp) -> BarrierOutcome {
-        BarrierOutcome::Open { applied: self.applied, stamp, term: self.term }
+    pub fn lease_outcome(&self, timestamp: Timestamp) -> BarrierOutcome {
+        BarrierOutcome::Open { applied: self.applied, timestamp, term: self.term }
     }
 
     /// The latest lease expiry computed in this term.

@@ -33,7 +33,7 @@ use crate::{
 use barrier::Barriers;
 use leader::Leader;
 use lease::Fortified;
-use membership::Lists;
+use membership::MemberLists;
 
 pub use status::{GroupStatus, MemberStatus, RoleName};
 
@@ -83,7 +83,7 @@ struct Votes {
 pub struct Group {
     gid: GroupId,
     me: Member,
-    lists: Lists,
+    lists: MemberLists,
     term: Term,
     vote: Option<ReplicaId>,
     /// The leader of this term, if this replica knows it.
@@ -94,7 +94,7 @@ pub struct Group {
     /// The commit index of the newest `State` record.
     commit_saved: LogIndex,
     /// The last index that was handed to the caller to apply.
-    handed: LogIndex,
+    delivered: LogIndex,
     applied: LogIndex,
     /// All members hold entries up to here durably.
     all_have: LogIndex,
@@ -104,32 +104,41 @@ pub struct Group {
     permit: LeadershipTransfer,
     /// When the last message from this term's leader arrived.
     heard_at: Option<Nanos>,
-    /// When it voted in this term; not kept across restarts.
+    /// When this replica voted in this term; not kept across restarts.
     voted_at: Option<Nanos>,
     /// When the election timer expires.
     deadline: Nanos,
     /// Why the timer was brought forward.
-    hastened: Option<ElectionCause>,
+    early_election_cause: Option<ElectionCause>,
     /// The batch of this group's newest record. Answers wait until it is durable.
-    needs: Batch,
-    /// The batch of the newest record that cut entries.
-    cut_in: Batch,
+    newest_batch: Batch,
+    /// The batch of the newest record that truncated entries.
+    truncation_batch: Batch,
     /// This node's proposals, by index and term.
     proposals: Map<(LogIndex, Term), Token>,
     /// When the outcome of proposals from a lost leadership is reported as unknown.
     proposals_until: Nanos,
     barriers: Barriers,
     /// The last entry that the leader has released, if this replica lacks it.
-    lacks: Option<Position>,
-    /// Whether a committed entry rejects this replica's state. After a restart, it arrives again.
+    missing_entry: Option<Position>,
+    /// Whether a committed entry rejects this replica's state. Not stored: after a restart, the leader sends
+    /// that entry again.
     is_rejected: bool,
     is_installing: bool,
-    spares_full: bool,
+    skips_full_members: bool,
 }
 
 impl Group {
     pub fn restore(restored: Restored, entries: &dyn Entries, cx: &mut Context<'_>) -> Self {
-        let Restored { gid, me, members, hard, applied, spares_full, is_installing } = restored;
+        let Restored {
+            gid,
+            me,
+            members,
+            hard,
+            applied,
+            skips_full_members: spares_full,
+            is_installing,
+        } = restored;
         assert_eq!(members.check(), Ok(()), "{gid}: invalid members {members:?}");
         assert_eq!(me.node, cx.identity.node, "{gid}: the replica belongs to another node");
         let log = GroupLog::restore(gid, entries);
@@ -141,7 +150,7 @@ impl Group {
         let mut group = Self {
             gid,
             me,
-            lists: Lists::restore(gid, members, applied, entries),
+            lists: MemberLists::restore(gid, members, applied, entries),
             term: hard.term,
             vote: (hard.vote != ReplicaId(0)).then_some(hard.vote),
             leader: None,
@@ -149,7 +158,7 @@ impl Group {
             log,
             commit,
             commit_saved: commit,
-            handed: applied,
+            delivered: applied,
             applied,
             all_have: LogIndex(0),
             fortified: None,
@@ -157,16 +166,16 @@ impl Group {
             heard_at: None,
             voted_at: None,
             deadline: 0,
-            hastened: None,
-            needs: Batch(0),
-            cut_in: Batch(0),
+            early_election_cause: None,
+            newest_batch: Batch(0),
+            truncation_batch: Batch(0),
             proposals: Map::new(),
             proposals_until: 0,
             barriers: Barriers::default(),
-            lacks: None,
+            missing_entry: None,
             is_rejected: false,
             is_installing,
-            spares_full,
+            skips_full_members: spares_full,
         };
 
         // A promise made before the restart still binds this replica.
@@ -250,7 +259,7 @@ impl Group {
         match body {
             Body::PreVote { last } => return self.on_pre_vote(from, term, last, cx),
             Body::PreVoteAnswer { granted, transfer } => {
-                self.part_from(from, transfer);
+                self.release_promise_to(from, transfer);
                 if granted {
                     return self.on_pre_vote_granted(from, term, cx);
                 }
@@ -264,7 +273,7 @@ impl Group {
                 }
             }
             Body::Resignation { served } | Body::Handover { served, .. } => {
-                self.part_from(from, LeadershipTransfer { term, served });
+                self.release_promise_to(from, LeadershipTransfer { term, served });
             }
             _ => {}
         }
@@ -309,7 +318,9 @@ impl Group {
             Body::Rejected { prev, hint } => self.on_rejected(from, prev, hint, cx),
             Body::RoundAnswer { context } => self.on_round_answer(from, context, cx),
             Body::Ask { request } => self.on_ask(from, request, cx),
-            Body::Answer { request, index, stamp } => self.on_answer(request, index, stamp, cx),
+            Body::Answer { request, index, timestamp } => {
+                self.on_answer(request, index, timestamp, cx);
+            }
         }
     }
 
@@ -345,10 +356,10 @@ impl Group {
         let parcel = Parcel::Group(Message { gid, from, to, term, body });
         let is_vote =
             matches!(&parcel, Parcel::Group(m) if matches!(m.body, Body::VoteAnswer { .. }));
-        if self.needs <= cx.out.durable || (is_vote && mutant!("vote_before_sync")) {
+        if self.newest_batch <= cx.out.durable || (is_vote && mutant!("vote_before_sync")) {
             cx.out.messages.push((member.node, parcel));
         } else {
-            cx.out.hold(self.needs, DurableAction::Send { to: member.node, parcel });
+            cx.out.hold(self.newest_batch, DurableAction::Send { to: member.node, parcel });
         }
     }
 
@@ -372,19 +383,19 @@ impl Group {
             term: self.term,
             vote: self.vote.unwrap_or(none),
             commit,
-            lead: self.fortified.map(|it| it.leader).or(self.leader).unwrap_or(none),
-            lead_epoch: self.fortified.map_or(0, |it| it.epoch),
+            lead: self.fortified.map(|promise| promise.leader).or(self.leader).unwrap_or(none),
+            lead_epoch: self.fortified.map_or(0, |promise| promise.epoch),
         };
         self.commit_saved = commit;
         cx.out.record(LogRecord::State { gid: self.gid, state });
-        self.needs = cx.out.batch;
+        self.newest_batch = cx.out.batch;
     }
 
     /// Records that the log is durable up to `upto`. Records older than the last truncation are
     /// ignored: their entries may have been truncated and appended again, and a crash may keep only
     /// the truncation.
     pub fn synced(&mut self, upto: Position, cx: &mut Context<'_>) {
-        if cx.out.durable < self.cut_in {
+        if cx.out.durable < self.truncation_batch {
             phantom_base::mark!("durable_before_the_newest_cut");
             return;
         }
@@ -397,22 +408,22 @@ impl Group {
     /// The range that may be applied now and was not handed out before: committed and durable.
     pub fn take_committed(&mut self) -> Option<(LogIndex, LogIndex)> {
         let upto = self.commit.min(self.log.durable());
-        if upto <= self.handed || self.is_installing {
+        if upto <= self.delivered || self.is_installing {
             return None;
         }
-        let first = self.handed.next();
-        self.handed = upto;
+        let first = self.delivered.next();
+        self.delivered = upto;
         Some((first, upto))
     }
 
     /// The caller has applied up to `index`: answers proposals and opens barriers.
     pub fn applied(&mut self, index: LogIndex, cx: &mut Context<'_>) {
         assert!(
-            index >= self.applied && index <= self.handed,
+            index >= self.applied && index <= self.delivered,
             "{}: applied {index} after {}, handed out {}",
             self.gid,
             self.applied,
-            self.handed
+            self.delivered
         );
         self.applied = index;
         while let Some(slot) = self.proposals.first_entry() {
@@ -466,7 +477,7 @@ impl Group {
             phantom_base::mark!("proposal_fate_unknown");
             self.give_up_proposals(cx);
         }
-        self.repeat_asks(cx);
+        self.repeat_requests(cx);
         self.election_due(cx)
     }
 
@@ -475,7 +486,7 @@ impl Group {
         let beat = cx.now + cx.limits.heartbeat_ns;
         if self.is_leader() {
             beat
-        } else if !self.proposals.is_empty() || self.barriers.asking() {
+        } else if !self.proposals.is_empty() || self.barriers.has_requests() {
             beat.min(self.deadline)
         } else {
             self.deadline

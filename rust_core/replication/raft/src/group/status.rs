@@ -3,7 +3,7 @@
 use phantom_base::{GroupId, LogIndex, Nanos, NodeId, ReplicaId, Term, Timestamp};
 
 use super::{Group, Role};
-use crate::progress::State;
+use crate::progress::ProgressState;
 use crate::{Limits, Members, Position};
 
 /// A replica's role, for display.
@@ -116,8 +116,8 @@ impl Group {
                     replica: f.member.replica,
                     matched: f.matched,
                     applied: f.applied,
-                    replicating: matches!(f.state, State::Replicate(_)),
-                    too_far_behind: f.state == State::TooFarBehind,
+                    replicating: matches!(f.state, ProgressState::Replicate(_)),
+                    too_far_behind: f.state == ProgressState::TooFarBehind,
                     short_of_space: f.is_short_of_space(),
                     is_voter: f.is_voter,
                     is_heard: f.is_heard(now, limits),

@@ -19,7 +19,7 @@ use crate::{Contradiction, FreeSpace, Heartbeat, HeartbeatAnswer, Line, Parcel};
 
 /// The heartbeat state for one peer.
 #[derive(Debug, Default)]
-pub(super) struct Pair {
+pub(super) struct PeerHeartbeats {
     /// The sum in the last heartbeat to the peer.
     led: u64,
     /// The peer answered with another sum, so every group gets a line.
@@ -28,7 +28,7 @@ pub(super) struct Pair {
 
 /// The contribution of a group and its term to a sum: two rounds of `SplitMix64`'s mixing (Steele
 /// et al., 2014).
-fn share(gid: GroupId, term: Term) -> u64 {
+fn group_hash(gid: GroupId, term: Term) -> u64 {
     let mix = |number: u64| {
         let number = (number ^ number >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let number = (number ^ number >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -39,14 +39,14 @@ fn share(gid: GroupId, term: Term) -> u64 {
 
 impl Machine {
     /// Sends each peer a heartbeat for the groups that this node leads.
-    pub(super) fn beat(&mut self, now: Nanos) {
+    pub(super) fn send_heartbeats(&mut self, now: Nanos) {
         let mut beats: Map<NodeId, (u64, Vec<Line>)> = Map::new();
         let pairs = std::mem::take(&mut self.pairs);
         let (cx, groups) = self.split(now);
         for (gid, group) in groups.all() {
             for (peer, line, is_needed) in group.lines(&cx) {
                 let (led, lines) = beats.entry(peer).or_default();
-                *led = led.wrapping_add(share(*gid, group.term()));
+                *led = led.wrapping_add(group_hash(*gid, group.term()));
                 if is_needed || pairs.get(&peer).is_some_and(|pair| pair.differs) {
                     lines.push(line);
                 }
@@ -66,8 +66,8 @@ impl Machine {
         from: NodeId,
         beat: &Heartbeat,
     ) -> Result<(), Contradiction> {
-        let known = beat.lines.iter().filter(|line| self.groups.contains_key(&line.gid));
-        self.changed.extend(known.map(|line| line.gid));
+        let local_lines = beat.lines.iter().filter(|line| self.groups.contains_key(&line.gid));
+        self.changed.extend(local_lines.map(|line| line.gid));
 
         // Pass each line to its group, and stop at the first contradiction.
         let (mut cx, groups) = self.split(now);
@@ -77,8 +77,8 @@ impl Machine {
             let Some(group) = groups.get_mut(&line.gid) else { continue };
             match group.on_line(from, line, &mut cx) {
                 Ok(answer) => lines.extend(answer),
-                Err(lie) => {
-                    validated = Err(lie);
+                Err(contradiction) => {
+                    validated = Err(contradiction);
                     break;
                 }
             }
@@ -104,8 +104,8 @@ impl Machine {
     fn follow_all(&mut self, now: Nanos, leader: NodeId, led: u64) -> u64 {
         let (mut cx, groups) = self.split(now);
         let followed = || groups.all().iter().filter(|(_, group)| group.follows(leader));
-        let shares = followed().map(|(gid, group)| share(*gid, group.term()));
-        let sum = shares.fold(0, u64::wrapping_add);
+        let hashes = followed().map(|(gid, group)| group_hash(*gid, group.term()));
+        let sum = hashes.fold(0, u64::wrapping_add);
         if sum == led {
             let all = groups.all_mut().values_mut().filter(|group| group.follows(leader));
             all.for_each(|group| group.hear_leader(&mut cx));

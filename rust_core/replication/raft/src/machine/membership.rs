@@ -36,7 +36,7 @@ impl Machine {
         expected: LogIndex,
         (step, node): (Step, NodeId),
     ) -> Result<LogIndex, Refused> {
-        self.with(now, gid, |group, cx| group.change_members(expected, step, node, cx))
+        self.with_group(now, gid, |group, cx| group.change_members(expected, step, node, cx))
     }
 
     /// Forbids or allows campaigns in all groups.
@@ -47,12 +47,12 @@ impl Machine {
     /// Begins to install a snapshot in a replica that is too far behind. From now on the caller
     /// must not report ranges of the group as applied, nor release its entries.
     pub fn begin_install(&mut self, now: Nanos, gid: GroupId) -> Result<(), Refused> {
-        self.with(now, gid, Group::begin_install)
+        self.with_group(now, gid, Group::begin_install)
     }
 
     /// Like `begin_install`, for a follower whose applied state is damaged.
     pub fn begin_repair(&mut self, now: Nanos, gid: GroupId) -> Result<(), Refused> {
-        self.with(now, gid, Group::begin_repair)
+        self.with_group(now, gid, Group::begin_repair)
     }
 
     /// Succeeds if this replica's applied state may be sent as a snapshot to a replica with this
@@ -64,7 +64,7 @@ impl Machine {
         term: Term,
         committed: Position,
     ) -> Result<(), Refused> {
-        self.with(now, gid, |group, cx| Ok(group.offer_snapshot(term, committed, cx)))?
+        self.with_group(now, gid, |group, cx| Ok(group.offer_snapshot(term, committed, cx)))?
     }
 
     /// Ends an installation, once the state up to the entry `at` is durable. `term` and the
@@ -76,6 +76,6 @@ impl Machine {
         (term, at): (Term, Position),
         members: &Members,
     ) -> Result<(), Refused> {
-        self.with(now, gid, |group, cx| group.finish_install(term, at, members, cx))
+        self.with_group(now, gid, |group, cx| group.finish_install(term, at, members, cx))
     }
 }

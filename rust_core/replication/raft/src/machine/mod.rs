@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use phantom_base::{GroupId, LogIndex, Lsn, Map, Nanos, NodeId, Random, Set, Term, Timestamp};
 
-use beats::Pair;
+use beats::PeerHeartbeats;
 
 use crate::group::{Context, Group, GroupStatus};
 use crate::out::{Batch, DurableAction, Out};
@@ -40,8 +40,8 @@ pub struct Machine {
     groups: GroupMap<Group>,
     /// Groups that the next `Ready` must check: a node has thousands, and most are idle.
     touched: Set<GroupId>,
-    /// Groups in which a round of reads waits for a stamp.
-    unstamped: Set<GroupId>,
+    /// Groups in which a read-index round waits for a timestamp.
+    awaiting_timestamp: Set<GroupId>,
     /// Groups whose followers have not been sent the latest commit index, and when the first is
     /// due.
     notices: Set<GroupId>,
@@ -54,7 +54,7 @@ pub struct Machine {
     free_space: FreeSpace,
     support: Support,
     /// The state sent to each peer in heartbeats.
-    pairs: Map<NodeId, Pair>,
+    pairs: Map<NodeId, PeerHeartbeats>,
     /// The groups whose status may have changed since `take_changed`, other than by time alone.
     changed: Set<GroupId>,
     withdrawals: u64,
@@ -91,7 +91,7 @@ impl Machine {
             contexts: u64::from(identity.incarnation) << CONTEXT_BITS,
             groups: GroupMap::default(),
             touched: Set::new(),
-            unstamped: Set::new(),
+            awaiting_timestamp: Set::new(),
             notices: Set::new(),
             next_notice: Nanos::MAX,
             out: Out::default(),
@@ -117,7 +117,7 @@ impl Machine {
         let (mut cx, _) = self.split(now);
         let group = Group::restore(restored, entries, &mut cx);
         let peers = group.members().nodes().filter(|peer| *peer != self.identity.node);
-        peers.for_each(|peer| self.support.meet(peer));
+        peers.for_each(|peer| self.support.add_peer(peer));
         if let Some((peer, epoch)) = group.promised() {
             self.support.remember(peer, epoch);
         }
@@ -129,14 +129,14 @@ impl Machine {
     /// Removes a replica, ending its pending requests; later messages for it are dropped. The
     /// caller may drop its entries from the log only after pushing the records of the next `Ready`.
     pub fn remove_group(&mut self, now: Nanos, gid: GroupId) -> Result<(), Refused> {
-        self.with(now, gid, |group, cx| {
+        self.with_group(now, gid, |group, cx| {
             group.stop(cx);
             Ok(())
         })?;
         self.groups.remove(&gid);
         self.changed.insert(gid);
         self.touched.remove(&gid);
-        self.unstamped.remove(&gid);
+        self.awaiting_timestamp.remove(&gid);
         self.notices.remove(&gid);
         Ok(())
     }
@@ -159,7 +159,7 @@ impl Machine {
         (cx, &mut self.groups)
     }
 
-    fn with<T>(
+    fn with_group<T>(
         &mut self,
         now: Nanos,
         gid: GroupId,
@@ -191,8 +191,8 @@ impl Machine {
                 self.on_heartbeat_answer(now, from, &answer);
                 Ok(())
             }
-            Parcel::SupportAsked(wish) => {
-                let answer = self.support.on_asked(from, wish).map(Parcel::SupportGiven);
+            Parcel::SupportAsked(request) => {
+                let answer = self.support.on_asked(from, request).map(Parcel::SupportGiven);
                 self.out.messages.extend(answer.map(|answer| (from, answer)));
                 Ok(())
             }
@@ -230,7 +230,7 @@ impl Machine {
         data: impl Into<Arc<[u8]>>,
         token: Token,
     ) -> Result<LogIndex, Refused> {
-        self.with(now, gid, |group, cx| group.propose(data.into(), false, token, cx))
+        self.with_group(now, gid, |group, cx| group.propose(data.into(), false, token, cx))
     }
 
     /// Like `propose`, for an entry that frees space. It is also accepted at `FreeSpace::Short`.
@@ -241,24 +241,24 @@ impl Machine {
         data: impl Into<Arc<[u8]>>,
         token: Token,
     ) -> Result<LogIndex, Refused> {
-        self.with(now, gid, |group, cx| group.propose(data.into(), true, token, cx))
+        self.with_group(now, gid, |group, cx| group.propose(data.into(), true, token, cx))
     }
 
     /// Asks for a read barrier; `token` comes back in `Ready::barriers`.
     pub fn barrier(&mut self, now: Nanos, gid: GroupId, token: Token) -> Result<(), Refused> {
-        self.with(now, gid, |group, cx| group.barrier(token, cx))
+        self.with_group(now, gid, |group, cx| group.barrier(token, cx))
     }
 
     /// Begins an election; legal at any time.
     pub fn campaign(&mut self, now: Nanos, gid: GroupId, prevote: bool) -> Result<(), Refused> {
-        self.with(now, gid, |group, cx| group.campaign(prevote, None, cx))
+        self.with_group(now, gid, |group, cx| group.campaign(prevote, None, cx))
     }
 
     /// Like `campaign`, for when the control plane, which normally starts elections, is
     /// unresponsive.
     pub fn campaign_alone(&mut self, now: Nanos, gid: GroupId) -> Result<(), Refused> {
         let cause = Some(ElectionCause::Alone);
-        self.with(now, gid, |group, cx| group.campaign(true, cause, cx))
+        self.with_group(now, gid, |group, cx| group.campaign(true, cause, cx))
     }
 
     /// How many campaigns were begun here, and why.
@@ -268,7 +268,7 @@ impl Machine {
 
     /// Gives leadership up; the followers may elect at once.
     pub fn step_down(&mut self, now: Nanos, gid: GroupId) -> Result<(), Refused> {
-        self.with(now, gid, |group, cx| group.step_down(StepDownCause::Asked, cx))
+        self.with_group(now, gid, |group, cx| group.step_down(StepDownCause::Asked, cx))
     }
 
     /// Transfers leadership as soon as a member has caught up, refusing proposals meanwhile. If
@@ -284,7 +284,7 @@ impl Machine {
         gid: GroupId,
         transfer_target: NodeId,
     ) -> Result<(), Refused> {
-        self.with(now, gid, |group, cx| group.leave(transfer_target, cx))
+        self.with_group(now, gid, |group, cx| group.leave(transfer_target, cx))
     }
 
     /// Whether this node has begun to transfer a group's leadership, and still leads it.
@@ -337,7 +337,7 @@ impl Machine {
 
     /// Runs timers and sends heartbeats. Cheap when nothing is due.
     pub fn tick(&mut self, now: Nanos) {
-        self.mind_support(now);
+        self.tick_support(now);
         if now >= self.next_notice {
             self.touched.extend(&self.notices);
             self.next_notice = Nanos::MAX;
@@ -371,7 +371,7 @@ impl Machine {
         self.next_tick = next_tick.min(self.next_lapse(now));
 
         if heartbeat {
-            self.beat(now);
+            self.send_heartbeats(now);
             self.next_heartbeat = now + self.limits.heartbeat_ns;
         }
     }
@@ -388,31 +388,32 @@ impl Machine {
 
     /// Takes all pending work.
     ///
-    /// `stamp` is a fresh timestamp of the node's clock for the read-index rounds that start here;
+    /// `timestamp` is a fresh timestamp of the node's clock for the read-index rounds that start here;
     /// without one they wait. The frames of this `Ready` must carry it or a later one.
     pub fn ready(
         &mut self,
         now: Nanos,
-        stamp: impl Into<Option<Timestamp>>,
+        timestamp: impl Into<Option<Timestamp>>,
         entries: &dyn Entries,
     ) -> Ready {
         // Visit only the groups that have had input, or that were waiting for a timestamp.
-        let stamp = stamp.into();
+        let timestamp = timestamp.into();
         let mut touched = std::mem::take(&mut self.touched);
-        if stamp.is_some() {
-            touched.append(&mut self.unstamped);
+        if timestamp.is_some() {
+            touched.append(&mut self.awaiting_timestamp);
         }
         self.changed.extend(&touched);
 
         // Let each group start its read round, send its appends and report its commits.
         let (mut cx, groups) = self.split(now);
-        let (mut committed, mut unstamped, mut notices) = (Vec::new(), Set::new(), Vec::new());
+        let (mut committed, mut awaiting_timestamp, mut notices) =
+            (Vec::new(), Set::new(), Vec::new());
         for gid in touched {
             let Some(group) = groups.get_mut(&gid) else { continue };
-            group.go_if_ready(&mut cx);
-            match stamp {
-                Some(stamp) => group.begin_round(stamp, &mut cx),
-                None if group.wants_round() => drop(unstamped.insert(gid)),
+            group.transfer_if_ready(&mut cx);
+            match timestamp {
+                Some(timestamp) => group.begin_round(timestamp, &mut cx),
+                None if group.wants_round() => drop(awaiting_timestamp.insert(gid)),
                 None => {}
             }
             group.send_appends(entries, &mut cx);
@@ -421,15 +422,15 @@ impl Machine {
                 committed.push(Committed { gid, first, last });
             }
         }
-        self.unstamped.extend(unstamped);
+        self.awaiting_timestamp.extend(awaiting_timestamp);
         for (gid, at) in notices {
             self.schedule_notice(gid, at);
         }
 
         // Hand the accumulated output to the caller.
         let out = &mut self.out;
-        for peer in std::mem::take(&mut out.met) {
-            self.support.meet(peer);
+        for peer in std::mem::take(&mut out.new_peers) {
+            self.support.add_peer(peer);
         }
         let ready = Ready {
             records: std::mem::take(&mut out.records),
@@ -450,7 +451,7 @@ impl Machine {
 
     /// Sends a group's commit index with the next `Ready`, if some follower lacks it.
     pub fn send_commit_now(&mut self, now: Nanos, gid: GroupId) {
-        if let Some(group) = self.groups.get_mut(&gid).filter(|it| it.notice_at().is_some()) {
+        if let Some(group) = self.groups.get_mut(&gid).filter(|group| group.notice_at().is_some()) {
             group.send_commit_now(now);
             self.touched.insert(gid);
         }

@@ -12,8 +12,8 @@ const MS: Nanos = 1_000_000;
 impl Machine {
     /// Sets the current time, and how far other clocks may be ahead of it. Before the first call no
     /// support is requested and no promise expires.
-    pub fn look(&mut self, hlc: Timestamp, uncertainty_ms: u64) {
-        self.support.look(hlc);
+    pub fn set_time(&mut self, hlc: Timestamp, uncertainty_ms: u64) {
+        self.support.set_time(hlc);
         self.uncertainty_ms = uncertainty_ms;
     }
 
@@ -22,7 +22,7 @@ impl Machine {
     pub fn set_network(&mut self, network: Network) {
         if network != self.limits.network {
             self.limits.adopt(network);
-            self.support.set_lasting(network.support_ns());
+            self.support.set_duration(network.support_ns());
             self.out.events.push(Event::NetworkChanged(network));
         }
     }
@@ -47,13 +47,18 @@ impl Machine {
         self.support.last_state()
     }
 
-    /// Opens a barrier without a round, if this node leads the group with a lease that covers
-    /// `stamp`, a fresh timestamp of its clock.
-    pub fn lease(&mut self, now: Nanos, gid: GroupId, stamp: Timestamp) -> Option<BarrierOutcome> {
-        self.support.look(stamp);
+    /// Opens a barrier without a round, if this node leads the group with a lease that covers `timestamp`, a
+    /// fresh reading of its clock.
+    pub fn lease(
+        &mut self,
+        now: Nanos,
+        gid: GroupId,
+        timestamp: Timestamp,
+    ) -> Option<BarrierOutcome> {
+        self.support.set_time(timestamp);
         let (cx, groups) = self.split(now);
         let group = groups.get_mut(&gid)?;
-        group.has_lease(stamp, &cx).then(|| group.opened(stamp))
+        group.has_lease(timestamp, &cx).then(|| group.lease_outcome(timestamp))
     }
 
     /// The expiry of a group's lease when `lease` last checked it; the minimum unless this node leads.
@@ -72,12 +77,14 @@ impl Machine {
     }
 
     pub(super) fn ask_support(&mut self) {
-        let wishes = self.support.ask().into_iter();
-        self.out.messages.extend(wishes.map(|(peer, wish)| (peer, Parcel::SupportAsked(wish))));
+        let requests = self.support.ask().into_iter();
+        self.out
+            .messages
+            .extend(requests.map(|(peer, request)| (peer, Parcel::SupportAsked(request))));
     }
 
     /// Withdraws expired promises and logs the support state if needed.
-    pub(super) fn mind_support(&mut self, now: Nanos) {
+    pub(super) fn tick_support(&mut self, now: Nanos) {
         if self.stopped {
             return;
         }

@@ -68,7 +68,7 @@ struct PromisedSupport {
 #[derive(Debug)]
 pub struct Support {
     incarnation: u32,
-    lasts_ms: u64,
+    duration_ms: u64,
     ahead_ms: u64,
     hlc: Timestamp,
     /// Promises given before the restart may last until this time.
@@ -99,7 +99,7 @@ impl Support {
         };
         Self {
             incarnation,
-            lasts_ms: support_ns / MS,
+            duration_ms: support_ns / MS,
             ahead_ms: AHEAD_MS,
             hlc: Timestamp::MIN,
             floor,
@@ -113,7 +113,7 @@ impl Support {
     }
 
     /// Registers a peer to request support from.
-    pub fn meet(&mut self, peer: NodeId) {
+    pub fn add_peer(&mut self, peer: NodeId) {
         let epoch = (u64::from(self.incarnation) << COUNT_BITS) + 1;
         let (until, held) = (Timestamp::MIN, Timestamp::MIN);
         self.asked.entry(peer).or_insert(RequestedSupport { epoch, until, held });
@@ -126,19 +126,19 @@ impl Support {
     }
 
     /// Advances the clock.
-    pub fn look(&mut self, hlc: Timestamp) {
+    pub fn set_time(&mut self, hlc: Timestamp) {
         self.hlc = self.hlc.max(hlc);
     }
 
-    /// The latest time passed to `look`.
+    /// The latest time passed to `set_time`.
     pub fn hlc(&self) -> Timestamp {
         self.hlc
     }
 
     /// Sets the duration of future requests and the limit of future promises. Existing promises
     /// stay.
-    pub fn set_lasting(&mut self, support_ns: u64) {
-        self.lasts_ms = support_ns / MS;
+    pub fn set_duration(&mut self, support_ns: u64) {
+        self.duration_ms = support_ns / MS;
     }
 
     /// Sets the log sync latency, so that the bound is renewed early enough.
@@ -152,7 +152,7 @@ impl Support {
         if self.hlc == Timestamp::MIN || self.is_silent {
             return Vec::new();
         }
-        let until = later(self.hlc, self.lasts_ms);
+        let until = later(self.hlc, self.duration_ms);
         let ask = |(peer, asked): (&NodeId, &mut RequestedSupport)| {
             asked.until = asked.until.max(until);
             (*peer, Promise { epoch: asked.epoch, until: asked.until })
@@ -171,8 +171,8 @@ impl Support {
             }
             return;
         }
-        let is_of_this_life = epoch >> COUNT_BITS == u64::from(self.incarnation);
-        if is_of_this_life && epoch >= asked.epoch {
+        let is_of_this_incarnation = epoch >> COUNT_BITS == u64::from(self.incarnation);
+        if is_of_this_incarnation && epoch >= asked.epoch {
             mark!("support_was_withdrawn");
             let next = epoch + 1;
             (asked.epoch, asked.held) = (next, Timestamp::MIN);
@@ -184,19 +184,19 @@ impl Support {
     }
 
     /// Handles a peer's request for support, and returns the answer if there is one.
-    pub fn on_asked(&mut self, peer: NodeId, wish: Promise) -> Option<Promise> {
-        let most = later(self.hlc, self.lasts_ms + OFFSET_MAX_MS);
-        let until = wish.until.min(self.bound).min(most);
+    pub fn on_asked(&mut self, peer: NodeId, request: Promise) -> Option<Promise> {
+        let latest = later(self.hlc, self.duration_ms + OFFSET_MAX_MS);
+        let until = request.until.min(self.bound).min(latest);
         let given = self.given.entry(peer).or_default();
-        if wish.epoch <= given.withdrawn {
+        if request.epoch <= given.withdrawn {
             return Some(Promise { epoch: given.withdrawn, until: Timestamp::MIN });
         }
-        if wish.epoch < given.epoch || until <= self.hlc {
+        if request.epoch < given.epoch || until <= self.hlc {
             return None; // It has asked in a newer one since; or nothing can be promised now.
         }
-        if wish.epoch > given.epoch {
+        if request.epoch > given.epoch {
             let older_until = given.older_until.max(given.until);
-            let (epoch, until) = (wish.epoch, Timestamp::MIN);
+            let (epoch, until) = (request.epoch, Timestamp::MIN);
             *given = PromisedSupport { epoch, until, older_until, withdrawn: given.withdrawn };
         }
         given.until = given.until.max(until);
@@ -228,12 +228,12 @@ impl Support {
 
     /// Takes the state to log, if the bound needs renewal or an epoch was withdrawn.
     pub fn take_record(&mut self) -> Option<SupportState> {
-        let is_short = self.is_short();
-        if !is_short && !self.has_changed {
+        let needs_renewal = self.bound_needs_renewal();
+        if !needs_renewal && !self.has_changed {
             return None;
         }
-        if is_short {
-            let ahead_ms = self.lasts_ms + self.ahead_ms;
+        if needs_renewal {
+            let ahead_ms = self.duration_ms + self.ahead_ms;
             self.logged = self.logged.max(later(self.hlc, ahead_ms));
         }
         self.has_changed = false;
@@ -253,8 +253,8 @@ impl Support {
         SupportState { bound, withdrawn }
     }
 
-    fn is_short(&self) -> bool {
-        let left_ms = self.hlc.ms() + self.lasts_ms + self.ahead_ms / 2;
+    fn bound_needs_renewal(&self) -> bool {
+        let left_ms = self.hlc.ms() + self.duration_ms + self.ahead_ms / 2;
         let is_idle = self.hlc == Timestamp::MIN || self.asked.is_empty();
         !is_idle && self.logged == self.bound && self.bound.ms() < left_ms
     }
@@ -289,7 +289,7 @@ impl Support {
 
     /// The end of this node's support for itself.
     pub fn own(&self, now: Timestamp) -> Timestamp {
-        later(now, self.lasts_ms)
+        later(now, self.duration_ms)
     }
 
     /// Milliseconds until the next promise lapses unless it is renewed.

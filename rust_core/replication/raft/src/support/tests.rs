@@ -16,8 +16,8 @@ fn at(ms: u64) -> Timestamp {
 /// A node whose first bound is durable, at 1,000 ms of its clock.
 fn node() -> Support {
     let mut support = Support::restore(1, SECOND, &SupportState::default());
-    support.meet(PEER);
-    support.look(at(1_000));
+    support.add_peer(PEER);
+    support.set_time(at(1_000));
     let record = support.take_record().expect("nothing can be promised without a bound");
     assert_eq!(record.bound, at(4_000));
     support.durable(record.bound);
@@ -35,7 +35,7 @@ fn support_is_requested_unless_the_disk_is_stalled_or_the_time_unknown() {
     support.is_silent = true;
     assert_eq!(support.ask(), []);
     let mut timeless = Support::restore(1, SECOND, &SupportState::default());
-    timeless.meet(PEER);
+    timeless.add_peer(PEER);
     assert_eq!(timeless.ask(), [], "the clock may not be known yet");
 }
 
@@ -44,10 +44,10 @@ fn a_promise_is_kept_until_the_clock_has_passed_it_and_withdrawn_for_good() {
     let mut support = node();
     assert_eq!(support.on_asked(PEER, wish(FIRST, 2_000)), Some(wish(FIRST, 2_000)));
     assert_eq!(support.on_asked(PEER, wish(FIRST, 1_500)), Some(wish(FIRST, 2_000)), "not shorter");
-    support.look(at(2_000));
+    support.set_time(at(2_000));
     assert_eq!(support.withdraw(), []);
     assert!(support.binds(PEER, FIRST));
-    support.look(at(2_001));
+    support.set_time(at(2_001));
     assert_eq!(support.withdraw(), [PEER]);
     assert!(!support.binds(PEER, FIRST));
     let no = Promise { epoch: FIRST, until: Timestamp::MIN };
@@ -59,7 +59,7 @@ fn a_promise_is_kept_until_the_clock_has_passed_it_and_withdrawn_for_good() {
 #[test]
 fn nothing_is_promised_beyond_the_durable_bound_nor_far_beyond_the_own_clock() {
     let mut support = node();
-    support.look(at(3_500));
+    support.set_time(at(3_500));
     assert_eq!(support.on_asked(PEER, wish(FIRST, 4_500)), Some(wish(FIRST, 4_000)));
     let record = support.take_record().expect("half of it is gone");
     assert_eq!(record.bound, at(6_500));
@@ -76,9 +76,9 @@ fn after_a_restart_promises_last_until_the_bound_that_was_found() {
     let mut support = Support::restore(2, SECOND, &state);
     support.remember(PEER, 5);
     assert!(!support.binds(PEER, 3) && support.binds(PEER, 5));
-    support.look(at(4_000));
+    support.set_time(at(4_000));
     assert_eq!(support.withdraw(), []);
-    support.look(at(4_001));
+    support.set_time(at(4_001));
     assert_eq!(support.withdraw(), [PEER]);
     assert!(!support.binds(PEER, 5));
 }
@@ -91,7 +91,7 @@ fn a_promise_outlasts_the_restart_of_its_requester() {
     assert_eq!(support.on_asked(PEER, wish(reborn, 2_100)), Some(wish(reborn, 2_100)));
     support.withdraw();
     assert!(support.binds(PEER, FIRST));
-    support.look(at(2_001));
+    support.set_time(at(2_001));
     assert_eq!(support.withdraw(), [], "the newer one holds");
     assert!(!support.binds(PEER, FIRST) && support.binds(PEER, reborn));
     assert_eq!(support.on_asked(PEER, wish(FIRST, 9_000)).map(|no| no.until), Some(Timestamp::MIN));
@@ -100,7 +100,7 @@ fn a_promise_outlasts_the_restart_of_its_requester() {
 #[test]
 fn each_peer_has_epochs_of_its_own() {
     let mut support = node();
-    support.meet(NodeId(3));
+    support.add_peer(NodeId(3));
     support.ask();
     support.on_given(NodeId(3), wish(FIRST, 1_900));
     support.on_given(PEER, wish(FIRST, 9_000));
@@ -140,14 +140,14 @@ impl Side {
         self.pending.clear();
         self.incarnation += 1;
         self.support = Support::restore(self.incarnation, SECOND, &self.durable);
-        self.support.meet(peer);
+        self.support.add_peer(peer);
         if let Some(epoch) = promised {
             self.support.remember(peer, epoch);
         }
     }
 
     fn look(&mut self) {
-        self.support.look(at(self.clock_ms));
+        self.support.set_time(at(self.clock_ms));
         self.support.withdraw();
         self.pending.extend(self.support.take_record());
     }
@@ -159,8 +159,8 @@ fn pair(seed: u64) -> u64 {
     let mut random = SeededRandom::new(seed);
     let (asker_id, promiser_id) = (NodeId(1), NodeId(2));
     let (mut asker, mut promiser) = (Side::new(), Side::new());
-    asker.support.meet(promiser_id);
-    promiser.support.meet(asker_id);
+    asker.support.add_peer(promiser_id);
+    promiser.support.add_peer(asker_id);
     let (mut wishes, mut answers) = (Vec::new(), Vec::new());
     let (mut newest, mut fortified, mut told) = (0, None, 0);
     for _ in 0..2_000 {

@@ -30,7 +30,10 @@ impl Run {
     fn leader(&mut self) -> Option<u32> {
         let cluster = &mut self.chaos.cluster;
         let leading = (1..=NODES).filter_map(|n| {
-            cluster.status(n).filter(|it| it.role == RoleName::Leader).map(|it| (it.term, n))
+            cluster
+                .status(n)
+                .filter(|status| status.role == RoleName::Leader)
+                .map(|status| (status.term, n))
         });
         leading.max().map(|(_, n)| n)
     }
@@ -62,9 +65,9 @@ impl Run {
 
     fn follow(&mut self, n: u32, is_newest: bool) {
         for source in 1..=NODES {
-            let known = self.chaos.cluster.status(source).map(|it| it.committed_list);
+            let known = self.chaos.cluster.status(source).map(|status| status.committed_list);
             let Some(list) = known else { continue };
-            match self.lists.binary_search_by_key(&list.index, |it| it.index) {
+            match self.lists.binary_search_by_key(&list.index, |known_list| known_list.index) {
                 Ok(at) => assert_eq!(self.lists[at], list, "committed lists never change"),
                 Err(at) => self.lists.insert(at, list),
             }
@@ -166,7 +169,7 @@ fn nothing_acknowledged_is_lost_while_members_change_at_random() {
     let (count, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "changes", 300, run);
     println!("acknowledged, changes, snapshots: {total:?}");
     assert!(
-        count < 100 || total.iter().all(|it| *it >= count / 2),
+        count < 100 || total.iter().all(|sum| *sum >= count / 2),
         "too little happened: {total:?}"
     );
 }

@@ -70,7 +70,7 @@ pub struct Seen {
     pub superseded: Vec<(u64, Arc<[u8]>)>,
     /// By token: the acknowledged index when the barrier was requested.
     pub barriers: Map<u64, u64>,
-    /// The first and the last stamp that was read by lease in each term, and how many were.
+    /// The first and the last timestamp that was read by lease in each term, and the number of such reads.
     leases: Map<Term, (Timestamp, Timestamp)>,
     pub lease_reads: u64,
     /// The promise that each incarnation of a node held from each peer.
@@ -91,7 +91,7 @@ pub struct Cluster {
     /// The rates of `set_packets`.
     slow: u64,
     flip: u64,
-    stamp: u64,
+    last_timestamp: u64,
 }
 
 impl Cluster {
@@ -124,7 +124,7 @@ impl Cluster {
             one_way_cuts: Vec::new(),
             slow: 0,
             flip: 0,
-            stamp: 0,
+            last_timestamp: 0,
         }
     }
 
@@ -147,16 +147,16 @@ impl Cluster {
         node.hlc = node.hlc.max(Timestamp::from_ms(now_ms + node.ahead_ms));
         let hlc = node.hlc;
         if let Some(machine) = &mut self.machines.nodes[index_of(n)].up {
-            machine.look(hlc, OFFSET_MAX_MS);
+            machine.set_time(hlc, OFFSET_MAX_MS);
         }
     }
 
     /// Issues a timestamp of a node. Without clocks, all nodes share one counter.
-    fn tick_stamp(&mut self, n: u32) -> Timestamp {
+    fn tick_timestamp(&mut self, n: u32) -> Timestamp {
         self.look(n);
-        self.stamp += 1;
+        self.last_timestamp += 1;
         if !self.has_clocks {
-            return Timestamp(self.stamp);
+            return Timestamp(self.last_timestamp);
         }
         let node = self.node(n);
         node.hlc = node.hlc.next();
@@ -183,10 +183,10 @@ impl Cluster {
 
     /// Takes a node's `Ready` and performs it, except for syncing and applying.
     pub fn pump(&mut self, n: u32) {
-        let (now, stamp) = (self.now(), self.tick_stamp(n));
+        let (now, timestamp) = (self.now(), self.tick_timestamp(n));
         let node = &mut self.states[index_of(n)];
         let Some(machine) = self.machines.nodes[index_of(n)].up.as_mut() else { return };
-        let ready = machine.ready(now, stamp, &node.log);
+        let ready = machine.ready(now, timestamp, &node.log);
         let Ready { records, messages, committed, done, barriers, events } = ready;
         for record in &records {
             self.seen.lines.push(format!("n{n} logs {}", show_record(record)));
@@ -231,7 +231,8 @@ impl Cluster {
             if lost {
                 continue;
             }
-            let shown = if self.has_clocks && self.shows_stamp(&parcel) { stamp.0 } else { 0 };
+            let shown =
+                if self.has_clocks && self.carries_timestamp(&parcel) { timestamp.0 } else { 0 };
             let mut bytes = shown.to_le_bytes().to_vec();
             encode_parcel(&parcel, &mut bytes);
             self.net.send(n, to.0, bytes);
@@ -244,12 +245,12 @@ impl Cluster {
     }
 
     /// Liveness and step-down messages may be sent without a timestamp.
-    fn shows_stamp(&self, parcel: &Parcel) -> bool {
+    fn carries_timestamp(&self, parcel: &Parcel) -> bool {
         let needs_none = match parcel {
             Parcel::Group(m) => matches!(m.body, Body::Resignation { .. } | Body::Handover { .. }),
             _ => true,
         };
-        !needs_none || self.stamp.is_multiple_of(2)
+        !needs_none || self.last_timestamp.is_multiple_of(2)
     }
 
     /// Checks that a promise that one node holds is withdrawn only after the giver's clock has
@@ -350,11 +351,11 @@ impl Cluster {
         if !self.has_clocks {
             return false;
         }
-        let (now, stamp) = (self.now(), self.tick_stamp(n));
-        let opened = self.machine(n).lease(now, GROUP, stamp);
-        if let Some(BarrierOutcome::Open { applied, stamp, term }) = opened {
+        let (now, timestamp) = (self.now(), self.tick_timestamp(n));
+        let opened = self.machine(n).lease(now, GROUP, timestamp);
+        if let Some(BarrierOutcome::Open { applied, timestamp, term }) = opened {
             self.seen.lines.push(format!("n{n} reads by lease: {applied} {term}"));
-            self.seen.judge_lease(applied, stamp, term);
+            self.seen.judge_lease(applied, timestamp, term);
         }
         opened.is_some()
     }
@@ -449,7 +450,15 @@ impl Simulation for Cluster {
             let lists = lists.chain(node.installed.clone()).chain([made_for.clone()]);
             let members = lists.max_by_key(|list| list.index).expect("one at least");
             let (gid, spares_full) = (GROUP, true);
-            let restored = Restored { gid, me, members, hard, applied, spares_full, is_installing };
+            let restored = Restored {
+                gid,
+                me,
+                members,
+                hard,
+                applied,
+                skips_full_members: spares_full,
+                is_installing,
+            };
             machine.add_group(now, restored, &node.log);
         }
         node.to_apply.clear();
@@ -545,19 +554,22 @@ impl Seen {
 
     /// Checks that a lease read sees all acknowledged writes and overlaps no other term's lease
     /// reads.
-    fn judge_lease(&mut self, applied: LogIndex, stamp: Timestamp, term: Term) {
+    fn judge_lease(&mut self, applied: LogIndex, timestamp: Timestamp, term: Term) {
         let newest = self.acknowledged;
         assert!(applied.0 >= newest, "stale lease: {applied}, acknowledged {newest}");
         self.lease_reads += 1;
-        let own = self.leases.entry(term).or_insert((stamp, stamp));
-        *own = (own.0.min(stamp), own.1.max(stamp));
+        let span = self.leases.entry(term).or_insert((timestamp, timestamp));
+        *span = (span.0.min(timestamp), span.1.max(timestamp));
         for (other, (first, last)) in &self.leases {
-            let is_apart = match other.cmp(&term) {
-                std::cmp::Ordering::Less => *last < stamp,
-                std::cmp::Ordering::Greater => stamp < *first,
+            let has_uncorrelated_from = match other.cmp(&term) {
+                std::cmp::Ordering::Less => *last < timestamp,
+                std::cmp::Ordering::Greater => timestamp < *first,
                 std::cmp::Ordering::Equal => true,
             };
-            assert!(is_apart, "{stamp:?} in {term}, {first:?} to {last:?} in {other}");
+            assert!(
+                has_uncorrelated_from,
+                "{timestamp:?} in {term}, {first:?} to {last:?} in {other}"
+            );
         }
     }
 

@@ -90,7 +90,7 @@ fn machine(n: u32, incarnation: u32, disk: &Disk, now: Nanos) -> Machine {
             members,
             hard,
             applied,
-            spares_full: true,
+            skips_full_members: true,
             is_installing: false,
         };
         machine.add_group(now, restored, disk);
@@ -135,7 +135,7 @@ impl Nodes {
         }
         let (now, hlc) = (self.now, Timestamp::from_ms(self.now / 1_000_000));
         let machine = &mut self.machines[n];
-        machine.look(hlc, OFFSET_MAX_MS);
+        machine.set_time(hlc, OFFSET_MAX_MS);
         machine.tick(now);
         let ready = machine.ready(now, hlc, &self.disks[n]);
         let moved = !ready.is_empty();
@@ -224,7 +224,7 @@ fn followers_elect_a_leader_even_if_the_resignation_was_lost() {
     assert!(nodes.elections > 0);
     let leaders: Vec<_> = (0..3).map(|n| nodes.leader(n, 3)).collect();
     assert!(
-        leaders[0] != NodeId::NONE && leaders.iter().all(|it| *it == leaders[0]),
+        leaders[0] != NodeId::NONE && leaders.iter().all(|leader| *leader == leaders[0]),
         "{leaders:?}"
     );
     assert_eq!(nodes.pass(1_000).lines, 0);

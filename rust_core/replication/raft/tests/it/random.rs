@@ -35,7 +35,7 @@ impl Chaos {
             append_bytes: if random.one_in(2) { 8 } else { 1 << 20 },
             window_messages: 1 + random.below(8) as usize,
             window_bytes: 64,
-            alone_bytes: 40,
+            send_alone_bytes: 40,
             commit_notice_ns: if random.one_in(2) { 0 } else { Limits::default().commit_notice_ns },
             uncommitted_group_bytes: 200,
             ..Limits::default()

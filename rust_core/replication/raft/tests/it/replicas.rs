@@ -19,7 +19,8 @@ impl Cluster {
         (step, node): (Step, u32),
         expected: Option<LogIndex>,
     ) -> Result<(), Refused> {
-        let expected = expected.or(self.status(n).map(|it| it.list.index)).unwrap_or_default();
+        let expected =
+            expected.or(self.status(n).map(|status| status.list.index)).unwrap_or_default();
         let now = self.now();
         self.machine(n).change_members(now, GROUP, expected, (step, NodeId(node))).map(drop)
     }
@@ -28,11 +29,11 @@ impl Cluster {
     pub fn follow(&mut self, n: u32, members: &Members) -> bool {
         let node = self.node(n);
         let own = node.replica.as_ref().and_then(|list| list.on(node.id));
-        let listed = members.on(node.id).filter(|it| it.replica > node.last_replica);
+        let listed = members.on(node.id).filter(|member| member.replica > node.last_replica);
         if listed.is_none() && !own.is_some_and(|own| members.has_removed(own.replica)) {
             return false;
         }
-        node.last_replica = listed.map_or(node.last_replica, |it| it.replica);
+        node.last_replica = listed.map_or(node.last_replica, |member| member.replica);
         node.replica = listed.map(|_| members.clone());
         node.flushed = 0;
         node.log.drop_group();

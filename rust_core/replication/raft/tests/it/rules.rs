@@ -169,12 +169,12 @@ fn an_entry_that_was_cut_and_comes_again_is_durable_only_with_its_second_record(
         members,
         hard,
         applied,
-        spares_full: true,
+        skips_full_members: true,
         is_installing: false,
     };
     let identity = Identity { node: me.node, incarnation: 1 };
     let random = Box::new(SeededRandom::new(1));
-    let (mut log, stamp) = (FakeLog::default(), Timestamp(1));
+    let (mut log, timestamp) = (FakeLog::default(), Timestamp(1));
     let mut machine =
         Machine::new(identity, Limits::default(), &SupportState::default(), *b"noop", random);
     machine.add_group(0, restored, &log);
@@ -187,12 +187,12 @@ fn an_entry_that_was_cut_and_comes_again_is_durable_only_with_its_second_record(
         let (from, to, term) = (ReplicaId(leader), me.replica, Term(term));
         let message = Message { gid: GROUP, from, to, term, body };
         machine.step(0, NodeId(leader), Parcel::Group(message)).expect("it may be true");
-        machine.ready(0, stamp, &log).records.into_iter().for_each(|record| log.take(record));
+        machine.ready(0, timestamp, &log).records.into_iter().for_each(|record| log.take(record));
         machine.pushed(Lsn(end));
     }
     for (end, wanted) in [(1, None), (2, None), (3, Some(LogIndex(1)))] {
         machine.durable(0, Lsn(end));
-        let committed = machine.ready(0, stamp, &log).committed;
+        let committed = machine.ready(0, timestamp, &log).committed;
         assert_eq!(committed.first().map(|range| range.last), wanted, "durable up to {end}");
         assert_eq!(machine.check(), Vec::<String>::new());
     }
@@ -246,7 +246,7 @@ fn all_groups_share_one_heartbeat_to_a_peer() {
                     members,
                     hard,
                     applied,
-                    spares_full: true,
+                    skips_full_members: true,
                     is_installing: false,
                 };
                 machine.add_group(0, restored, &logs[0]);

@@ -78,8 +78,8 @@ impl Script {
         let now = self.cluster.now();
         match words[0] {
             "nodes" => {
-                let founders = words.get(2).and_then(|it| it.strip_prefix("founders="));
-                let founders = founders.map_or(number(1), |it| it.parse().expect(line));
+                let founders = words.get(2).and_then(|word| word.strip_prefix("founders="));
+                let founders = founders.map_or(number(1), |digits| digits.parse().expect(line));
                 self.cluster = Cluster::founded(number(1), founders, limits(), 1);
                 if words.get(2) != Some(&"stopped") {
                     self.cluster.start_all();

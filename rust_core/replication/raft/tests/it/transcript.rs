@@ -23,7 +23,8 @@ pub fn show_record(record: &LogRecord) -> String {
 }
 
 pub fn show_members(members: &Members) -> String {
-    let nodes = |list: &[phantom_raft::Member]| list.iter().map(|it| it.node.0).collect::<Vec<_>>();
+    let nodes =
+        |list: &[phantom_raft::Member]| list.iter().map(|member| member.node.0).collect::<Vec<_>>();
     let (voters, learners) = (nodes(&members.voters), nodes(&members.learners));
     format!("members at {}: voters {voters:?} learners {learners:?}", members.index)
 }
@@ -38,7 +39,7 @@ pub fn show_parcel(parcel: &Parcel) -> String {
                 Body::Round { context } => format!("Round {}", show_context(*context)),
                 Body::RoundAnswer { context } => format!("RoundAnswer {}", show_context(*context)),
                 Body::Ask { request } => format!("Ask {}", show_context(*request)),
-                Body::Answer { request, index, stamp } => {
+                Body::Answer { request, index, timestamp: stamp } => {
                     format!("Answer {} {index} {stamp:?}", show_context(*request))
                 }
                 Body::PreVote { last } => format!("PreVote {{ last: {last:?} }}"),

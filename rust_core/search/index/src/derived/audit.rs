@@ -13,7 +13,7 @@ use phantom_mvcc::{Reader, RowIter};
 
 use super::refresh::STEP_ROWS;
 use super::segment::SegmentBuilder;
-use super::{Format, Generation, Index, Notes, Part};
+use super::{Format, Generation, Index, LiveSegment, Notes};
 
 /// The result of an audit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl<B> Index<B> {
     /// Requests an audit unless one is under way, and returns its result once it has ended. With
     /// `is_new`, the result of an earlier request is discarded.
     pub fn poll_audit(&mut self, is_new: bool) -> Option<Result<Findings>> {
-        self.audit.take_if(|it| is_new && it.result.get().is_some());
+        self.audit.take_if(|request| is_new && request.result.get().is_some());
         self.audit.get_or_insert_default().result.get().cloned()
     }
 
@@ -47,8 +47,10 @@ impl<B> Index<B> {
         format: &Arc<F>,
         reader: &Reader,
     ) -> Option<Audit<F>> {
-        let request = self.audit.as_mut().filter(|it| !it.has_begun && !self.is_refreshing)?;
-        let generation = self.generation.clone().filter(|it| it.damage().is_none())?;
+        let request =
+            self.audit.as_mut().filter(|request| !request.has_begun && !self.is_refreshing)?;
+        let generation =
+            self.generation.clone().filter(|generation| generation.damage().is_none())?;
         request.has_begun = true;
         Some(Audit {
             format: Arc::clone(format),
@@ -117,7 +119,7 @@ impl<F: Format> Audit<F> {
     }
 
     /// Indexes the next rows of a part. After the last, returns whether the part matches them.
-    fn compare(&mut self, part: &Part<F::Body>) -> Result<Option<bool>> {
+    fn compare(&mut self, part: &LiveSegment<F::Body>) -> Result<Option<bool>> {
         let segment = &part.segment;
         let mut builder = match self.builder.take() {
             Some(builder) => builder,
@@ -129,7 +131,8 @@ impl<F: Format> Audit<F> {
             if part.is_live(row) {
                 let key = segment.key(row);
                 let stored = self.reader.get(&self.relation.key(key))?;
-                let Some(stored) = stored.filter(|it| it.version == segment.version(row)) else {
+                let Some(stored) = stored.filter(|stored| stored.version == segment.version(row))
+                else {
                     return Ok(Some(false));
                 };
                 builder.add(&self.format, key, stored.version, stored.bytes())?;
@@ -140,10 +143,10 @@ impl<F: Format> Audit<F> {
             return Ok(None);
         }
 
-        let found = self.format.digest(segment.body(), &self.seeds)?;
+        let actual = self.format.digest(segment.body(), &self.seeds)?;
         self.seeds.retain(Option::is_some);
         let expected = self.format.digest(builder.finish(&self.format)?.body(), &self.seeds)?;
-        Ok(Some(expected.starts_with(&found)))
+        Ok(Some(expected.starts_with(&actual)))
     }
 
     fn scan_rows(&mut self) -> Result<Option<Findings>> {
@@ -158,7 +161,7 @@ impl<F: Format> Audit<F> {
         for _ in 0..STEP_ROWS {
             let Some(row) = rows.next()? else {
                 if self.findings.unmatched_rows > 0 {
-                    self.notes.lose(Timestamp::MIN);
+                    self.notes.mark_unknown_until(Timestamp::MIN);
                 }
                 return Ok(Some(self.findings));
             };

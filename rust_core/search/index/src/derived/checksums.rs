@@ -3,8 +3,8 @@
 //! The kernel may drop a mapped page and read it again at any time, so the check of the whole file
 //! at its opening is not enough. That check also records a checksum of each block, in memory.
 //!
-//! A failed check marks the segment for good. A reader looks at the mark before it returns a result,
-//! and the index's next refresh builds the segment's rows again.
+//! A failed check marks the segment as damaged for good. A reader looks at that mark before it returns a
+//! result, and the index's next refresh builds the segment's rows again.
 
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -69,7 +69,7 @@ impl Checksums {
         self.damage.get()
     }
 
-    /// Verifies a slice of the segment's bytes, and returns whether it is whole.
+    /// Verifies a slice of the segment's bytes, and returns whether it is undamaged.
     pub fn verify(&self, part: &[u8]) -> bool {
         let Some(file) = self.file.as_ref().filter(|_| !part.is_empty()) else { return true };
         let start = part.as_ptr().addr() - file.bytes.as_ptr().addr();

@@ -9,7 +9,7 @@ use phantom_mvcc::Reader;
 
 use super::refresh::{SAVED_BYTES, STEP_ROWS};
 use super::segment::{ROWS_MAX, SegmentBuilder};
-use super::{Files, Format, Part, Segment};
+use super::{Files, Format, LiveSegment, Segment};
 
 /// A segment with fewer live rows than this, in percent, is rewritten.
 const LIVE_PERCENT_MIN: usize = 70;
@@ -17,16 +17,16 @@ const LIVE_PERCENT_MIN: usize = 70;
 const SAVE_AFTER_NS: Nanos = 30_000_000_000;
 
 /// The parts to make one segment of, and whether that must get a file even if it is small.
-pub(super) type MergeChoice<B> = (Vec<Part<B>>, bool);
+pub(super) type MergeChoice<B> = (Vec<LiveSegment<B>>, bool);
 
-fn live_bytes<B>(part: &Part<B>) -> usize {
+fn live_bytes<B>(part: &LiveSegment<B>) -> usize {
     part.segment.row_bytes / part.segment.row_count() * part.live_count()
 }
 
 /// As many of some parts as fit into one segment, and at least one.
-pub(crate) fn fitting<'a, F: Format>(
-    parts: impl Iterator<Item = &'a Part<F::Body>>,
-) -> Vec<Part<F::Body>> {
+pub(crate) fn parts_that_fit<'a, F: Format>(
+    parts: impl Iterator<Item = &'a LiveSegment<F::Body>>,
+) -> Vec<LiveSegment<F::Body>> {
     let (mut rows, mut bytes) = (0, 0);
     let fits = parts.take_while(|part| {
         let is_first = rows == 0;
@@ -39,27 +39,31 @@ pub(crate) fn fitting<'a, F: Format>(
 /// The maintenance that is due, if any.
 pub(super) fn choose<F: Format>(
     format: &F,
-    parts: &[Part<F::Body>],
+    parts: &[LiveSegment<F::Body>],
     unsaved_ns: Nanos,
 ) -> Option<MergeChoice<F::Body>> {
     if let Some(overdue) = format.overdue(parts) {
         return Some((overdue, true));
     }
     if unsaved_ns >= SAVE_AFTER_NS {
-        return Some((fitting::<F>(parts.iter().filter(|part| !part.segment.is_saved())), true));
+        return Some((
+            parts_that_fit::<F>(parts.iter().filter(|part| !part.segment.is_saved())),
+            true,
+        ));
     }
-    let mut tiers: Map<u32, Vec<&Part<F::Body>>> = Map::new();
-    let is_small = |it: &&Part<F::Body>| {
-        it.live_count() <= ROWS_MAX / 2 && live_bytes(it) <= F::ROW_BYTES_MAX / 2
+    let mut tiers: Map<u32, Vec<&LiveSegment<F::Body>>> = Map::new();
+    let is_small = |part: &&LiveSegment<F::Body>| {
+        part.live_count() <= ROWS_MAX / 2 && live_bytes(part) <= F::ROW_BYTES_MAX / 2
     };
     for part in parts.iter().filter(is_small) {
         tiers.entry(part.live_count().ilog(F::FAN_IN)).or_default().push(part);
     }
     if let Some(tier) = tiers.into_values().find(|tier| tier.len() >= F::FAN_IN) {
-        return Some((fitting::<F>(tier.into_iter()), false));
+        return Some((parts_that_fit::<F>(tier.into_iter()), false));
     }
-    let is_sparse =
-        |it: &&Part<F::Body>| it.live_count() * 100 < it.segment.row_count() * LIVE_PERCENT_MIN;
+    let is_sparse = |part: &&LiveSegment<F::Body>| {
+        part.live_count() * 100 < part.segment.row_count() * LIVE_PERCENT_MIN
+    };
     parts.iter().find(is_sparse).map(|part| (vec![part.clone()], false))
 }
 
@@ -67,28 +71,28 @@ pub(super) fn choose<F: Format>(
 pub struct Replacement<B> {
     old: Vec<Arc<Segment<B>>>,
     new: Segment<B>,
-    /// For each of its rows, the old segment and the row there.
+    /// For each row of the new segment: the position of its old segment in `old`, and its row number there.
     origins: Vec<(u32, u32)>,
 }
 
 impl<B> Replacement<B> {
     /// Replaces the old segments among `parts`, and returns the numbers of their files.
-    pub(super) fn install(self, parts: &mut Vec<Part<B>>) -> Vec<u64> {
+    pub(super) fn install(self, parts: &mut Vec<LiveSegment<B>>) -> Vec<u64> {
         let mut take = |old: &Arc<Segment<B>>| {
             let at = parts.iter().position(|part| Arc::ptr_eq(&part.segment, old))?;
             Some(parts.remove(at))
         };
         // A segment whose rows have all died is gone already.
-        let old: Vec<Option<Part<B>>> = self.old.iter().map(&mut take).collect();
-        let mut new = Part::new(Arc::new(self.new), true);
+        let old: Vec<Option<LiveSegment<B>>> = self.old.iter().map(&mut take).collect();
+        let mut new = LiveSegment::new(Arc::new(self.new), true);
         for (row, (from, old_row)) in self.origins.into_iter().enumerate() {
             new.set_live(
                 row,
-                old[from as usize].as_ref().is_some_and(|it| it.is_live(old_row as usize)),
+                old[from as usize].as_ref().is_some_and(|part| part.is_live(old_row as usize)),
             );
         }
         // A comparison of all rows may have revived rows that the merge left out.
-        if new.live_count() < old.iter().flatten().map(Part::live_count).sum() {
+        if new.live_count() < old.iter().flatten().map(LiveSegment::live_count).sum() {
             parts.extend(old.into_iter().flatten());
             return new.segment.file.into_iter().collect();
         }
@@ -102,7 +106,7 @@ pub struct Maintenance<F: Format> {
     format: Arc<F>,
     files: Arc<Files>,
     reader: Reader,
-    parts: Vec<Part<F::Body>>,
+    parts: Vec<LiveSegment<F::Body>>,
     must_save: bool,
     origins: Vec<(u32, u32)>,
     next: usize,
@@ -136,7 +140,7 @@ impl<F: Format> Maintenance<F> {
             let (key, version) = (segment.key(*row as usize), segment.version(*row as usize));
             let stored = self.reader.get(&self.files.relation.key(key))?;
             let lost = || Error::internal("a row of an index is not in its table");
-            let stored = stored.filter(|it| it.version == version).ok_or_else(lost)?;
+            let stored = stored.filter(|stored| stored.version == version).ok_or_else(lost)?;
             builder.add(&self.format, key, version, stored.bytes())?;
         }
         self.next = self.origins.len().min(self.next + STEP_ROWS);

@@ -31,12 +31,12 @@ use phantom_mvcc::Reader;
 use self::audit::AuditRequest;
 pub use self::audit::{Audit, Findings};
 pub use self::checksums::Checksums;
-pub(crate) use self::maintain::fitting;
+pub(crate) use self::maintain::parts_that_fit;
 pub use self::maintain::{Maintenance, Replacement};
 pub use self::notes::Notes;
 pub use self::refresh::Refresh;
 pub(crate) use self::segment::binary_search;
-pub use self::segment::{Bytes, Files, Part, Segment, remove_files_except};
+pub use self::segment::{Bytes, Files, LiveSegment, Segment, remove_files_except};
 
 /// The format of an index's segment bodies.
 pub trait Format: Send + Sync + 'static {
@@ -59,7 +59,7 @@ pub trait Format: Send + Sync + 'static {
         Ok(true)
     }
     /// The parts to merge before any others, if the format has a reason of its own.
-    fn overdue(&self, _parts: &[Part<Self::Body>]) -> Option<Vec<Part<Self::Body>>> {
+    fn overdue(&self, _parts: &[LiveSegment<Self::Body>]) -> Option<Vec<LiveSegment<Self::Body>>> {
         None
     }
     /// Like `finish`, for a body that begins at this offset of its file.
@@ -86,7 +86,7 @@ pub struct Generation<B> {
     /// The timestamp.
     pub at: Timestamp,
     /// Its segments, each with at least one live row.
-    pub parts: Vec<Part<B>>,
+    pub parts: Vec<LiveSegment<B>>,
 }
 
 impl<B> Generation<B> {
@@ -95,16 +95,16 @@ impl<B> Generation<B> {
         self.parts.iter().map(|part| &part.segment.checksums)
     }
 
-    /// The damage that a read has found in it. Results that were computed from it are invalid.
+    /// The damage that a read has found in this generation. Results that were computed from it are invalid.
     pub fn damage(&self) -> Option<&Error> {
-        self.checksums().find_map(|it| it.damage())
+        self.checksums().find_map(|checksums| checksums.damage())
     }
 
     /// Checks the result of a read. Bytes that change after their check can cause an internal error, so all
     /// segments are verified after one.
     pub fn verified<T>(&self, result: Result<T>) -> Result<T> {
-        if result.as_ref().is_err_and(|it| it.sqlstate == sqlstate::INTERNAL_ERROR) {
-            self.checksums().for_each(|it| _ = it.verify_all());
+        if result.as_ref().is_err_and(|error| error.sqlstate == sqlstate::INTERNAL_ERROR) {
+            self.checksums().for_each(|checksums| _ = checksums.verify_all());
         }
         self.damage().map_or(result, |damage| Err(damage.clone()))
     }
@@ -145,8 +145,8 @@ impl<B: Send + Sync> Index<B> {
         self.generation.as_ref()
     }
 
-    fn whole_generation(&self) -> Option<&Arc<Generation<B>>> {
-        self.generation.as_ref().filter(|it| it.damage().is_none())
+    fn undamaged_generation(&self) -> Option<&Arc<Generation<B>>> {
+        self.generation.as_ref().filter(|generation| generation.damage().is_none())
     }
 
     /// Its notes.
@@ -154,19 +154,23 @@ impl<B: Send + Sync> Index<B> {
         &self.notes
     }
 
-    /// The generation, if a reader with this sight sees the same rows. The sight must have been taken before the call.
-    pub fn current(&self, sight: &Visibility) -> Option<&Arc<Generation<B>>> {
-        self.whole_generation().filter(|_| !self.is_refreshing && !self.notes.has_changes(sight))
+    /// The generation, if a reader with this visibility sees the same rows. The visibility must have been
+    /// taken before the call.
+    pub fn current(&self, visibility: &Visibility) -> Option<&Arc<Generation<B>>> {
+        self.undamaged_generation()
+            .filter(|_| !self.is_refreshing && !self.notes.has_changes(visibility))
     }
 
     /// Whether a refresh could start, and has a reason to.
-    pub fn wants_refresh(&self, sight: &Visibility) -> bool {
-        !self.is_refreshing && (self.replacement.is_some() || self.current(sight).is_none())
+    pub fn wants_refresh(&self, visibility: &Visibility) -> bool {
+        !self.is_refreshing && (self.replacement.is_some() || self.current(visibility).is_none())
     }
 
     /// Whether a refresh should not wait for its usual time.
     pub fn is_refresh_urgent(&self) -> bool {
-        self.whole_generation().is_none() || self.replacement.is_some() || self.notes.has_many()
+        self.undamaged_generation().is_none()
+            || self.replacement.is_some()
+            || self.notes.is_filling_up()
     }
 
     /// Starts a refresh to the rows of `reader`. `aborted` lists the intents that will never commit, sorted.
@@ -177,8 +181,10 @@ impl<B: Send + Sync> Index<B> {
         aborted: &[u64],
     ) -> Refresh<F> {
         assert!(!std::mem::replace(&mut self.is_refreshing, true), "a refresh is already running");
-        let keys =
-            self.notes.take(reader.sight(), aborted).filter(|_| self.whole_generation().is_some());
+        let keys = self
+            .notes
+            .take(reader.visibility(), aborted)
+            .filter(|_| self.undamaged_generation().is_some());
         let parts = self.generation.as_ref().map(|generation| generation.parts.clone());
         let replacement = self.replacement.take();
         Refresh::new(format, Arc::clone(&self.files), reader, (parts, replacement), keys)
@@ -192,7 +198,7 @@ impl<B: Send + Sync> Index<B> {
                 let message = "the index cannot be built; the node's log has the cause";
                 audit.fail(Error::new(sqlstate::INDEX_CORRUPTED, message));
             }
-            return self.notes.lose(Timestamp::MIN);
+            return self.notes.mark_unknown_until(Timestamp::MIN);
         };
         let has_unsaved = generation.parts.iter().any(|part| !part.segment.is_saved());
         self.unsaved_since = has_unsaved.then(|| self.unsaved_since.unwrap_or(now));
@@ -210,7 +216,7 @@ impl<B: Send + Sync> Index<B> {
             return None;
         }
         let unsaved_ns = self.unsaved_since.map_or(0, |since| now - since);
-        let parts = maintain::choose(&**format, &self.whole_generation()?.parts, unsaved_ns)?;
+        let parts = maintain::choose(&**format, &self.undamaged_generation()?.parts, unsaved_ns)?;
         self.is_maintaining = true;
         Some(Maintenance::new(Arc::clone(format), Arc::clone(&self.files), reader.clone(), parts))
     }

@@ -15,8 +15,8 @@ const HISTORY_BYTES_MAX: usize = 4 << 20;
 const KEY_OVERHEAD_BYTES: usize = 32;
 
 #[derive(Default)]
-struct State {
-    /// By the timestamp of their version, which may be that of intents.
+struct NotesState {
+    /// The written keys, by the timestamp of their version. That may be the timestamp of uncommitted intents.
     keys: Map<u64, Vec<Vec<u8>>>,
     bytes: usize,
     /// The keys of versions up to this timestamp are unknown.
@@ -48,7 +48,7 @@ impl History {
     }
 }
 
-impl State {
+impl NotesState {
     fn lose(&mut self, until: u64) {
         self.lost_until = self.lost_until.max(Some(until));
         if let Some(history) = &mut self.history {
@@ -57,8 +57,8 @@ impl State {
     }
 }
 
-/// Shared between the apply worker and an index.
-pub struct Notes(Mutex<State>);
+/// The keys that were written since the last refresh. Shared between the apply worker and an index.
+pub struct Notes(Mutex<NotesState>);
 
 fn size_bytes(key: &[u8]) -> usize {
     key.len() + KEY_OVERHEAD_BYTES
@@ -67,12 +67,12 @@ fn size_bytes(key: &[u8]) -> usize {
 impl Notes {
     /// Notes that have missed the versions up to a timestamp.
     pub fn after(missed: Timestamp) -> Self {
-        Self(Mutex::new(State { lost_until: Some(missed.0), ..State::default() }))
+        Self(Mutex::new(NotesState { lost_until: Some(missed.0), ..NotesState::default() }))
     }
 
     /// Like `after`, with a history.
     pub fn with_history(missed: Timestamp) -> Self {
-        let mut state = State { history: Some(History::default()), ..State::default() };
+        let mut state = NotesState { history: Some(History::default()), ..NotesState::default() };
         state.lose(missed.0);
         Self(Mutex::new(state))
     }
@@ -88,8 +88,9 @@ impl Notes {
         let state = self.0.lock();
         let history = state.history.as_ref()?;
         let (oldest, differs) = (a.at.min(b.at), |at: &u64| a.sees(*at) != b.sees(*at));
-        let exceptions =
-            [&a.hidden, &a.own, &b.hidden, &b.own].into_iter().flat_map(|it| it.iter());
+        let exceptions = [&a.hidden, &a.own, &b.hidden, &b.own]
+            .into_iter()
+            .flat_map(|timestamps| timestamps.iter());
         let intents: Vec<u64> =
             exceptions.copied().filter(|at| *at <= oldest && differs(at)).collect();
         if oldest < history.floor || intents.iter().any(|at| *at <= history.floor) {
@@ -98,7 +99,9 @@ impl Notes {
         let mut keys = Vec::new();
         for noted in [&history.keys, &state.keys] {
             let newer = noted.range(oldest.saturating_add(1)..).filter(|(at, _)| differs(at));
-            for more in newer.map(|(_, it)| it).chain(intents.iter().filter_map(|at| noted.get(at)))
+            for more in newer
+                .map(|(_, written)| written)
+                .chain(intents.iter().filter_map(|at| noted.get(at)))
             {
                 if keys.len() + more.len() > count_max {
                     return None;
@@ -122,27 +125,27 @@ impl Notes {
     }
 
     /// Notes that any row may have changed, up to a timestamp.
-    pub fn lose(&self, until: Timestamp) {
+    pub fn mark_unknown_until(&self, until: Timestamp) {
         self.0.lock().lose(until.0);
     }
 
-    pub(super) fn has_many(&self) -> bool {
+    pub(super) fn is_filling_up(&self) -> bool {
         self.0.lock().bytes > BYTES_MAX / 4
     }
 
     /// Whether a reader may see a version that no refresh has taken.
-    pub(super) fn has_changes(&self, sight: &Visibility) -> bool {
+    pub(super) fn has_changes(&self, visibility: &Visibility) -> bool {
         let state = self.0.lock();
         let mut unseen = state.keys.keys().chain(&state.lost_intents);
-        state.lost_until.is_some() || unseen.any(|at| sight.sees(*at))
+        state.lost_until.is_some() || unseen.any(|at| visibility.sees(*at))
     }
 
     /// Takes the keys of the versions that a reader sees, sorted; `None` if not all of them are known.
-    pub(super) fn take(&self, sight: &Visibility, aborted: &[u64]) -> Option<Vec<Vec<u8>>> {
+    pub(super) fn take(&self, visibility: &Visibility, aborted: &[u64]) -> Option<Vec<Vec<u8>>> {
         let mut state = self.0.lock();
-        let is_open = |at: &u64| !sight.sees(*at) && aborted.binary_search(at).is_err();
+        let is_open = |at: &u64| !visibility.sees(*at) && aborted.binary_search(at).is_err();
         let mut keys = Vec::new();
-        let State { keys: by_time, history, .. } = &mut *state;
+        let NotesState { keys: by_time, history, .. } = &mut *state;
         by_time.retain(|at, noted| {
             if !is_open(at) {
                 if let Some(history) = history.as_mut() {
@@ -154,12 +157,12 @@ impl Notes {
         });
         state.bytes -= keys.iter().map(|key| size_bytes(key)).sum::<usize>();
         let is_lost =
-            state.lost_until.is_some() || state.lost_intents.iter().any(|at| sight.sees(*at));
+            state.lost_until.is_some() || state.lost_intents.iter().any(|at| visibility.sees(*at));
         state.lost_intents.retain(is_open);
-        if let Some(until) = state.lost_until.take_if(|until| *until <= sight.at) {
+        if let Some(until) = state.lost_until.take_if(|until| *until <= visibility.at) {
             state
                 .lost_intents
-                .extend(sight.hidden.iter().filter(|at| **at <= until && is_open(at)));
+                .extend(visibility.hidden.iter().filter(|at| **at <= until && is_open(at)));
         }
         drop(state);
         keys.sort_unstable();

@@ -6,7 +6,7 @@ use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Reader, RowIter};
 
 use super::segment::SegmentBuilder;
-use super::{Files, Format, Generation, Part, Replacement};
+use super::{Files, Format, Generation, LiveSegment, Replacement};
 
 /// One step examines this many rows.
 pub(super) const STEP_ROWS: usize = 1_024;
@@ -16,7 +16,7 @@ pub(super) const SAVED_BYTES: usize = 1 << 20;
 const ROW_BYTES: usize = 256;
 
 /// The parts of the last generation, if there was one, and a replacement for some of them.
-type PreviousParts<B> = (Option<Vec<Part<B>>>, Option<Replacement<B>>);
+type PreviousParts<B> = (Option<Vec<LiveSegment<B>>>, Option<Replacement<B>>);
 
 enum Source {
     /// The keys that may have changed, sorted.
@@ -31,7 +31,7 @@ pub struct Refresh<F: Format> {
     reader: Reader,
     before: Option<PreviousParts<F::Body>>,
     source: Source,
-    parts: Vec<Part<F::Body>>,
+    parts: Vec<LiveSegment<F::Body>>,
     added: NewSegments<F>,
     /// The files of segments that a replacement has made obsolete.
     obsolete: Vec<u64>,
@@ -42,7 +42,7 @@ struct NewSegments<F: Format> {
     format: Arc<F>,
     expected_bytes: usize,
     builder: Option<SegmentBuilder<F>>,
-    parts: Vec<Part<F::Body>>,
+    parts: Vec<LiveSegment<F::Body>>,
 }
 
 impl<F: Format> NewSegments<F> {
@@ -65,7 +65,7 @@ impl<F: Format> NewSegments<F> {
                 .ok("save of an index", files.save(&*self.format, &segment))
                 .unwrap_or(segment);
         }
-        self.parts.push(Part::new(Arc::new(segment), true));
+        self.parts.push(LiveSegment::new(Arc::new(segment), true));
         Ok(())
     }
 }
@@ -79,7 +79,8 @@ impl<F: Format> Refresh<F> {
         keys: Option<Vec<Vec<u8>>>,
     ) -> Self {
         let expected_bytes = keys.as_ref().map_or(usize::MAX, |keys| keys.len() * ROW_BYTES);
-        let source = keys.map_or(Source::Scan(None, Vec::new()), |it| Source::Keys(it.into_iter()));
+        let source =
+            keys.map_or(Source::Scan(None, Vec::new()), |keys| Source::Keys(keys.into_iter()));
         let added = NewSegments { format, expected_bytes, builder: None, parts: Vec::new() };
         let (parts, obsolete) = (Vec::new(), Vec::new());
         Self { files, reader, before: Some(before), source, parts, added, obsolete }
@@ -111,7 +112,7 @@ impl<F: Format> Refresh<F> {
     fn begin(&mut self, (parts, replacement): PreviousParts<F::Body>) -> Result<()> {
         self.parts = parts.unwrap_or_else(|| {
             let segments = self.files.open_all(&*self.added.format).into_iter();
-            segments.map(|segment| Part::new(Arc::new(segment), false)).collect()
+            segments.map(|segment| LiveSegment::new(Arc::new(segment), false)).collect()
         });
         if let Some(replacement) = replacement {
             self.obsolete = replacement.install(&mut self.parts);
@@ -123,7 +124,7 @@ impl<F: Format> Refresh<F> {
             *rows = Some(Box::new(self.reader.scan(&relation.prefix(), &relation.end())?));
             *next = vec![0; self.parts.len()];
             for part in &mut self.parts {
-                *part = Part::new(Arc::clone(&part.segment), false);
+                *part = LiveSegment::new(Arc::clone(&part.segment), false);
             }
         }
         Ok(())
@@ -141,7 +142,7 @@ impl<F: Format> Refresh<F> {
                 for part in &mut self.parts {
                     if let Some(at) = part.segment.find(&key).ok().filter(|at| part.is_live(*at)) {
                         is_indexed =
-                            row.as_ref().is_some_and(|it| it.version == part.segment.version(at));
+                            row.as_ref().is_some_and(|row| row.version == part.segment.version(at));
                         part.set_live(at, is_indexed);
                         break;
                     }
@@ -173,12 +174,13 @@ impl<F: Format> Refresh<F> {
             all.partition(|part| part.live_count() > 0 || part.segment.is_damaged());
         let dead = dead.iter().filter_map(|part| part.segment.file);
         dead.chain(self.obsolete.drain(..)).for_each(|number| self.files.remove(number));
-        Ok(Generation { at: Timestamp(self.reader.sight().at), parts })
+        Ok(Generation { at: Timestamp(self.reader.visibility().at), parts })
     }
 }
 
-/// Advances a part's cursor to a key, and marks its row live if that has this version.
-fn revive<B>(part: &mut Part<B>, next: &mut usize, key: &[u8], version: Timestamp) -> bool {
+/// Advances a part's cursor to a key, and marks the row there as live if it has this key and version. Returns
+/// whether it did.
+fn revive<B>(part: &mut LiveSegment<B>, next: &mut usize, key: &[u8], version: Timestamp) -> bool {
     let segment = &part.segment;
     while *next < segment.row_count() && segment.key(*next) < key {
         *next += 1;

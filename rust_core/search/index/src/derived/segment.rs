@@ -59,7 +59,7 @@ impl<B> Segment<B> {
         if !content.starts_with(MAGIC) || xxh3_64(content) != u64::from_le_bytes(*sum) {
             return Err(damaged());
         }
-        let field = |at| word(content, at).map(|it| it as usize).ok_or_else(damaged);
+        let field = |at| word(content, at).map(|number| number as usize).ok_or_else(damaged);
         let (row_count, key_bytes, row_bytes) = (field(8)?, field(16)?, field(24)?);
         let body = HEADER_BYTES + row_count * ENTRY_BYTES + key_bytes..content.len();
         content.get(body.clone()).ok_or_else(damaged)?;
@@ -121,7 +121,7 @@ impl<B> Segment<B> {
         self.bytes[keys..].get(start as usize..self.entry(row, 8) as usize).unwrap_or_default()
     }
 
-    /// Verifies the keys at which a bisection has ended. If those are whole, its result is right.
+    /// Verifies the keys at which a binary search has ended. If those are undamaged, its result is right.
     fn verified(
         &self,
         found: std::result::Result<usize, usize>,
@@ -197,7 +197,7 @@ impl<F: Format> SegmentBuilder<F> {
 
     pub fn finish(self, format: &F) -> Result<Segment<F::Body>> {
         let header = [self.entries.len() / ENTRY_BYTES, self.keys.len(), self.row_bytes];
-        let header = header.map(|it| (it as u64).to_le_bytes());
+        let header = header.map(|number| (number as u64).to_le_bytes());
         let body =
             format.finish_at(self.body, HEADER_BYTES + self.entries.len() + self.keys.len())?;
         let mut bytes =
@@ -208,21 +208,21 @@ impl<F: Format> SegmentBuilder<F> {
     }
 }
 
-/// A segment within a generation.
-pub struct Part<B> {
+/// A segment within a generation, with the bitmap of its rows that are live in that generation.
+pub struct LiveSegment<B> {
     /// The segment.
     pub segment: Arc<Segment<B>>,
     live: Arc<Vec<u64>>,
     live_count: usize,
 }
 
-impl<B> Clone for Part<B> {
+impl<B> Clone for LiveSegment<B> {
     fn clone(&self) -> Self {
         Self { segment: Arc::clone(&self.segment), live: Arc::clone(&self.live), ..*self }
     }
 }
 
-impl<B> Part<B> {
+impl<B> LiveSegment<B> {
     /// A part whose rows are all live, or none.
     pub(super) fn new(segment: Arc<Segment<B>>, is_live: bool) -> Self {
         let rows = segment.row_count();
@@ -333,10 +333,12 @@ impl Files {
     /// Opens all files, the largest first, and removes those that are damaged or of another format.
     pub(super) fn open_all<F: Format>(&self, format: &F) -> Vec<Segment<F::Body>> {
         let names = list_files(&*self.fs, &self.dir, &self.incidents);
-        let own =
-            names.iter().filter_map(|name| parse_name(name)).filter(|(of, _)| *of == self.name);
+        let own_files = names
+            .iter()
+            .filter_map(|name| parse_name(name))
+            .filter(|(relation, _)| *relation == self.name);
         let mut segments = Vec::new();
-        for number in own.map(|(_, number)| number).collect::<Set<u64>>() {
+        for number in own_files.map(|(_, number)| number).collect::<Set<u64>>() {
             self.next.fetch_max(number.saturating_add(1), Ordering::Relaxed);
             let read = self.read_through(number).map_err(|error| io_error(&error));
             match read.and_then(|()| self.open(format, number)) {
@@ -362,8 +364,10 @@ impl Files {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         // The directory usually exists already; any other failure is reported below.
         let _ = self.fs.make_dir(&self.dir);
-        let file =
-            self.fs.create(&self.path(number), FileClass::Derived).map_err(|it| io_error(&it))?;
+        let file = self
+            .fs
+            .create(&self.path(number), FileClass::Derived)
+            .map_err(|error| io_error(&error))?;
         let written = write_all_at(&*file, &segment.bytes, 0).map_err(|error| io_error(&error));
         written.and_then(|()| self.open(format, number)).inspect_err(|_| self.remove(number))
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use phantom_base::{Clock, GroupId, Lsn, Random, SeededRandom};
 use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, Span};
 use phantom_mvcc::key::{DATA, RelationId, value_of};
-use phantom_mvcc::{Fate, Horizon};
+use phantom_mvcc::{Horizon, IntentStatus};
 use phantom_vfs::{Crash, FaultScript, SimFs, Vfs};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -101,19 +101,19 @@ impl Replica {
         let first = self.random.below(60) as u8;
         let held = || self.intents.iter().chain(&self.prepared).flat_map(|(_, keys)| keys);
         let keys = first..=first + self.random.below(4) as u8;
-        keys.filter(|key| !held().any(|it| it == key)).collect()
+        keys.filter(|key| !held().any(|held_key| held_key == key)).collect()
     }
 
     fn write(&mut self, at: u64, keys: &[u8]) {
         let mut ops = Batch::new();
         for key in keys {
-            let whole = RELATION.key(&[*key]);
+            let storage_key = RELATION.key(&[*key]);
             if self.random.one_in(5) {
-                ops.delete_at(Keyspace(DATA), &whole, at);
+                ops.delete_at(Keyspace(DATA), &storage_key, at);
             } else {
                 ops.put_at(
                     Keyspace(DATA),
-                    &whole,
+                    &storage_key,
                     at,
                     &value_of(&self.random.next_u64().to_le_bytes()),
                 );
@@ -121,7 +121,7 @@ impl Replica {
             self.index.notes().add(Timestamp(at), &[*key]);
         }
         self.engine.apply(&[ops.bytes()], &[], Lsn(0)).unwrap();
-        self.horizon.applied(GROUP, Timestamp(at));
+        self.horizon.record_applied(GROUP, Timestamp(at));
     }
 
     fn reader(&self) -> Reader {
@@ -133,15 +133,19 @@ impl Replica {
         let (at, keys) = (self.clock, self.free_keys());
         match self.random.below(20) {
             0 => {
-                self.horizon.set_fate(GROUP, Timestamp(at), Fate::Pending);
+                self.horizon.set_intent_status(GROUP, Timestamp(at), IntentStatus::Pending);
                 self.write(at, &keys);
                 self.intents.push((at, keys));
             }
             1 | 2 if let Some((written, _)) = self.intents.pop() => {
                 let commits = self.random.one_in(2);
-                let fate = if commits { Fate::Committed(Timestamp(at)) } else { Fate::Aborted };
-                self.horizon.set_fate(GROUP, Timestamp(written), fate);
-                self.horizon.applied(GROUP, Timestamp(at));
+                let status = if commits {
+                    IntentStatus::Committed(Timestamp(at))
+                } else {
+                    IntentStatus::Aborted
+                };
+                self.horizon.set_intent_status(GROUP, Timestamp(written), status);
+                self.horizon.record_applied(GROUP, Timestamp(at));
             }
             3 => {
                 self.horizon.set_prepared(GROUP, Timestamp(at), true);
@@ -153,7 +157,7 @@ impl Replica {
             }
             7 => self.collect(),
             8 if self.random.one_in(8) => {
-                self.index.notes().lose(Timestamp(at - 1).min(self.applied()));
+                self.index.notes().mark_unknown_until(Timestamp(at - 1).min(self.applied()));
             }
             9 | 10 => self.finish_maintenance(),
             11..=14 => self.check(),
@@ -185,7 +189,7 @@ impl Replica {
     /// Refreshes the index if it asks for that, and compares it with the rows.
     fn check(&mut self) {
         let (reader, now) = (self.reader(), self.clock * SECOND);
-        if self.index.wants_refresh(reader.sight()) {
+        if self.index.wants_refresh(reader.visibility()) {
             let aborted = self.horizon.aborted(GROUP);
             let mut job = self.index.refresh(Arc::clone(&self.format), reader.clone(), &aborted);
             let generation = std::iter::repeat_with(|| job.step().unwrap()).flatten().next();
@@ -331,7 +335,7 @@ fn an_audit_finds_writes_that_the_index_has_missed_and_the_next_refresh_adds_the
     replica.check();
     for (at, keys) in [(2, [5, 6, 7, 8]), (3, [1, 2, 3, 4])] {
         replica.write(at, &keys);
-        replica.index.notes.take(replica.reader().sight(), &[]);
+        replica.index.notes.take(replica.reader().visibility(), &[]);
         let found = replica.audit();
         assert!(if at == 2 { found.unmatched_rows } else { found.wrong_segments } > 0, "{found:?}");
         replica.check();

@@ -48,7 +48,7 @@ impl Area {
     }
 }
 
-fn of_geohash(text: &str) -> Option<Point> {
+fn parse_geohash(text: &str) -> Option<Point> {
     let (mut corner, mut widths, mut axis) = ([-180.0, -90.0], [360.0, 180.0], 0);
     for digit in text.chars().take(12) {
         let bits = GEOHASH_DIGITS.find(digit)?;
@@ -61,12 +61,12 @@ fn of_geohash(text: &str) -> Option<Point> {
     (!text.is_empty()).then_some(Point { lat: corner[1], lon: corner[0] })
 }
 
-fn of_text(text: &str) -> Option<Point> {
-    let number = |it: &str| it.trim().parse().ok();
+fn parse_text(text: &str) -> Option<Point> {
+    let number = |digits: &str| digits.trim().parse().ok();
     if let Some((lat, lon)) = text.split_once(',') {
         return Some(Point { lat: number(lat)?, lon: number(lon.split(',').next()?)? });
     }
-    let Some((name, rest)) = text.split_once('(') else { return of_geohash(text) };
+    let Some((name, rest)) = text.split_once('(') else { return parse_geohash(text) };
     let mut numbers = rest.trim_end().strip_suffix(')')?.split_whitespace().map(number);
     let point = Point { lon: numbers.next()??, lat: numbers.next()?? };
     name.trim().eq_ignore_ascii_case("point").then_some(point)
@@ -75,7 +75,8 @@ fn of_text(text: &str) -> Option<Point> {
 impl Point {
     /// Reads `{"lat": .., "lon": ..}`, `[lon, lat]`, `"lat,lon"`, a geohash, or a point in WKT or `GeoJSON`.
     pub(super) fn read(value: &Value) -> Option<Self> {
-        Self::read_unchecked(value).filter(|it| it.lat.abs() <= 90.0 && it.lon.abs() <= 180.0)
+        Self::read_unchecked(value)
+            .filter(|point| point.lat.abs() <= 90.0 && point.lon.abs() <= 180.0)
     }
 
     /// Like `read`, but coordinates out of range continue over the poles and the date line.
@@ -97,16 +98,18 @@ impl Point {
     }
 
     fn read_unchecked(value: &Value) -> Option<Self> {
-        let number = |it: &Value| it.as_f64().or_else(|| it.as_str()?.trim().parse().ok());
+        let number = |coordinate: &Value| {
+            coordinate.as_f64().or_else(|| coordinate.as_str()?.trim().parse().ok())
+        };
         let point = match value {
-            Value::String(text) => of_text(text)?,
+            Value::String(text) => parse_text(text)?,
             Value::Array(numbers) if (2..=3).contains(&numbers.len()) => {
                 Self { lon: numbers[0].as_f64()?, lat: numbers[1].as_f64()? }
             }
             Value::Object(members) if members.len() == 2 => match members.get("type") {
-                Some(name) if name.as_str()?.eq_ignore_ascii_case("point") => {
-                    Self::read_unchecked(members.get("coordinates").filter(|it| it.is_array())?)?
-                }
+                Some(name) if name.as_str()?.eq_ignore_ascii_case("point") => Self::read_unchecked(
+                    members.get("coordinates").filter(|coordinates| coordinates.is_array())?,
+                )?,
                 _ => Self { lat: number(members.get("lat")?)?, lon: number(members.get("lon")?)? },
             },
             _ => return None,

@@ -226,8 +226,8 @@ pub enum Combine {
 }
 
 impl Combine {
-    /// Each score comes with its share of the divisor of `Avg`.
-    pub fn of(self, scores: impl Iterator<Item = (f64, f64)>) -> Option<f64> {
+    /// Combines pairs of a score and its weight. Only `Avg` uses the weights: it divides by their sum.
+    pub fn apply(self, scores: impl Iterator<Item = (f64, f64)>) -> Option<f64> {
         let combine = |left: f64, right: f64| match self {
             Self::Avg | Self::Sum => left + right,
             Self::Max => left.max(right),
@@ -235,7 +235,9 @@ impl Combine {
             Self::Multiply => left * right,
             Self::First => left,
         };
-        let (score, divisor) = scores.reduce(|all, it| (combine(all.0, it.0), all.1 + it.1))?;
+        let (score, divisor) = scores.reduce(|(total, weights), (score, weight)| {
+            (combine(total, score), weights + weight)
+        })?;
         match self {
             Self::Avg => (divisor != 0.0).then(|| score / divisor),
             _ => Some(score),

@@ -18,37 +18,39 @@ use super::aggregate::Aggregations;
 use super::request::{Request, SortBy};
 use super::sort::{Hit, Key, TopHits, compare};
 use super::text::{Compiler, Documents, Plan, TextBody, text_of};
-use crate::derived::{Generation, Part, Segment};
+use crate::derived::{Generation, LiveSegment, Segment};
 
 /// The limit on the documents of a reply, in bytes.
 const REPLY_BYTES_MAX: usize = 32 << 20;
 
 /// Finds the nested objects of hits that match a query.
-struct Inner {
+struct InnerHits {
     plan: Plan,
-    /// From that of the objects up to the rows.
+    /// The levels from that of the objects up to the rows.
     levels: Vec<usize>,
     /// The matches in each segment that has had a hit.
     matches: Map<usize, Vec<(u32, f32)>>,
 }
 
-impl Inner {
-    fn of(&mut self, hit: &Hit, segment: &Segment<TextBody>) -> Result<Value> {
+impl InnerHits {
+    fn for_hit(&mut self, hit: &Hit, segment: &Segment<TextBody>) -> Result<Value> {
         if let Entry::Vacant(entry) = self.matches.entry(hit.part) {
             entry.insert(self.plan.list(segment, true)?);
         }
         let (body, matches) = (segment.body(), &self.matches[&hit.part]);
         let docs = body.descendants(&self.levels, hit.row as u32);
-        let own = &matches[matches.partition_point(|it| it.0 < docs.start)..];
-        let shown = own.iter().take_while(|it| it.0 < docs.end).map(|&(mut doc, score)| {
-            let mut offsets = Vec::new();
-            for level in self.levels.iter().filter_map(|it| body.level(*it)) {
-                let parent = level.parent(doc);
-                offsets.insert(0, std::mem::replace(&mut doc, parent) - level.first_child(parent));
-            }
-            json!([offsets, score])
-        });
-        Ok(shown.collect())
+        let from_first = &matches[matches.partition_point(|(doc, _)| *doc < docs.start)..];
+        let inner_hits =
+            from_first.iter().take_while(|(doc, _)| *doc < docs.end).map(|&(mut doc, score)| {
+                let mut offsets = Vec::new();
+                for level in self.levels.iter().filter_map(|number| body.level(*number)) {
+                    let parent = level.parent(doc);
+                    offsets
+                        .insert(0, std::mem::replace(&mut doc, parent) - level.first_child(parent));
+                }
+                json!([offsets, score])
+            });
+        Ok(inner_hits.collect())
     }
 }
 
@@ -63,7 +65,7 @@ pub struct Search {
     has_scores: bool,
     query: Plan,
     post_filter: Option<Plan>,
-    inner: Vec<Inner>,
+    inner: Vec<InnerHits>,
     keys: Vec<Key>,
     aggregations: Aggregations,
     next_part: usize,
@@ -92,10 +94,10 @@ impl Search {
         let has_scores = request.size > 0 && (is_by_score || request.track_scores)
             || request.min_score.is_some();
 
-        let post_filter = request.post_filter.as_ref().map(|it| compiler.plan(it, false));
+        let post_filter = request.post_filter.as_ref().map(|filter| compiler.plan(filter, false));
         let inner = request.inner.iter().map(|(level, query)| {
             let plan = Compiler { level: *level, ..compiler }.plan(query, true)?;
-            Ok(Inner { plan, levels: mapping.levels_between(*level, 0)?, matches: Map::new() })
+            Ok(InnerHits { plan, levels: mapping.levels_between(*level, 0)?, matches: Map::new() })
         });
         Ok(Self {
             query: compiler.plan(&request.query, has_scores)?,
@@ -146,7 +148,7 @@ impl Search {
         (self.next_part == generation.parts.len()).then(|| self.reply()).transpose()
     }
 
-    fn search(&mut self, part: &Part<TextBody>, is_late: impl Fn() -> bool) -> Result<()> {
+    fn search(&mut self, part: &LiveSegment<TextBody>, is_late: impl Fn() -> bool) -> Result<()> {
         let (segment, request) = (&*part.segment, &self.request);
         let mut matches = self.query.matches(segment, self.has_scores)?;
         let passes = self.post_filter.as_ref().map(|filter| filter.set(segment)).transpose()?;
@@ -216,9 +218,9 @@ impl Search {
 
             // A hit is a positional array, with any inner hits last.
             let values =
-                self.keys.iter().zip(&hit.values).map(|(key, it)| key.json(it.as_ref(), id));
+                self.keys.iter().zip(&hit.values).map(|(key, value)| key.json(value.as_ref(), id));
             let score = self.has_scores.then_some(hit.score);
-            let mut shown = json!([
+            let mut hit_json = json!([
                 id,
                 score,
                 values.collect::<Value>(),
@@ -226,12 +228,15 @@ impl Search {
                 stored.seq_no,
                 source
             ]);
-            if let Some(parts) = shown.as_array_mut().filter(|_| !self.inner.is_empty()) {
+            if let Some(parts) = hit_json.as_array_mut().filter(|_| !self.inner.is_empty()) {
                 parts.push(
-                    self.inner.iter_mut().map(|it| it.of(hit, segment)).collect::<Result<_>>()?,
+                    self.inner
+                        .iter_mut()
+                        .map(|inner| inner.for_hit(hit, segment))
+                        .collect::<Result<_>>()?,
                 );
             }
-            hits.push(shown);
+            hits.push(hit_json);
         }
 
         let skipped = u8::from(!self.has_searched);
@@ -243,11 +248,11 @@ impl Search {
 }
 
 /// Keeps some documents of a block, and their scores if it has any.
-fn retain(docs: &mut Vec<u32>, scores: &mut Vec<f32>, keeps: impl Fn(u32, f32) -> bool) {
+fn retain(docs: &mut Vec<u32>, scores: &mut Vec<f32>, should_keep: impl Fn(u32, f32) -> bool) {
     let mut kept = 0;
     for at in 0..docs.len() {
         let score = scores.get(at).copied();
-        if keeps(docs[at], score.unwrap_or(0.0)) {
+        if should_keep(docs[at], score.unwrap_or(0.0)) {
             docs[kept] = docs[at];
             if let Some(score) = score {
                 scores[kept] = score;

@@ -12,7 +12,7 @@ use super::geo::Point;
 use super::mapping::{Field, FieldType, Scalar};
 use super::request::{Request, Sort, SortBy, SortMode};
 use super::sort_values::{BoundObjects, Objects};
-use super::text::{Column, Compiler, Kind, TextBody, key_of};
+use super::text::{Column, ColumnKind, Compiler, TextBody, key_of};
 use crate::derived::Segment;
 
 /// Ranks of present values lie between those of missing ones.
@@ -50,7 +50,7 @@ fn score_bits(score: f32) -> u64 {
 pub struct Key {
     by: SortBy,
     field: usize,
-    kind: Kind,
+    kind: ColumnKind,
     /// For a sort by distance: the point to measure from, and the unit in metres.
     origin: Point,
     unit_m: f64,
@@ -94,16 +94,16 @@ impl Key {
         Ok(Self {
             by: sort.by,
             field: at,
-            kind: field.map_or(Ok(Kind::Float), Kind::of)?,
+            kind: field.map_or(Ok(ColumnKind::Float), ColumnKind::of)?,
             origin: sort.origin,
             unit_m: sort.unit_m,
             is_descending: sort.desc,
             takes_greatest: sort.max,
-            mode: sort.mode.map(|mode| (mode, field.map_or(FieldType::Double, |it| it.ty))),
+            mode: sort.mode.map(|mode| (mode, field.map_or(FieldType::Double, |field| field.ty))),
             objects: Objects::new(&sort.nested, compiler)?,
             missing_rank: if sort.missing_first { MISSING_FIRST } else { MISSING_LAST },
             missing: sort.missing.as_ref().map(convert).transpose()?,
-            after: after.filter(|it| !it.is_null()).map(convert).transpose()?,
+            after: after.filter(|value| !value.is_null()).map(convert).transpose()?,
         })
     }
 
@@ -134,9 +134,9 @@ impl Key {
         class(left).cmp(&class(right)).then(by_value)
     }
 
-    /// The rank of a value that is here, or of the gap before it.
-    fn rank(&self, value: u64, is_here: bool) -> u128 {
-        let doubled = 2 * u128::from(value) + u128::from(is_here);
+    /// The rank of a value that occurs in the segment if `is_present`, or else of the gap before it.
+    fn rank(&self, value: u64, is_present: bool) -> u128 {
+        let doubled = 2 * u128::from(value) + u128::from(is_present);
         if self.is_descending { 2 * PRESENT - doubled } else { PRESENT + doubled }
     }
 }
@@ -165,7 +165,9 @@ impl<'a> BoundKey<'a> {
             None => return self.key.missing_rank,
             Some(SortValue::Number(bits)) => return self.key.rank(*bits, true),
             Some(SortValue::Bytes(key)) if self.key.by == SortBy::Id => segment.find(key),
-            Some(SortValue::Bytes(keyword)) => self.column.map_or(Err(0), |it| it.find(keyword)),
+            Some(SortValue::Bytes(keyword)) => {
+                self.column.map_or(Err(0), |column| column.find(keyword))
+            }
         };
         let (Ok(at) | Err(at)) = place;
         self.key.rank(at as u64, place.is_ok())
@@ -179,8 +181,8 @@ impl<'a> BoundKey<'a> {
             SortBy::Field if self.key.mode.is_some() || self.key.objects.level > 0 => {
                 self.reduce(doc, |bits| bits)
             }
-            SortBy::Field if self.key.takes_greatest => self.column?.of(doc).max(),
-            SortBy::Field => self.column?.of(doc).min(),
+            SortBy::Field if self.key.takes_greatest => self.column?.doc_values(doc).max(),
+            SortBy::Field => self.column?.doc_values(doc).min(),
             SortBy::Distance => self.distance(doc),
         }
     }
@@ -188,14 +190,14 @@ impl<'a> BoundKey<'a> {
     fn distance(&self, doc: u32) -> Option<u64> {
         let Key { origin, unit_m, .. } = *self.key;
         self.reduce(doc, |bits| {
-            float_bits(origin.distance_m(Point::decode(Kind::int(bits))) / unit_m)
+            float_bits(origin.distance_m(Point::decode(ColumnKind::int(bits))) / unit_m)
         })
     }
 
     /// One value for the converted values of all of a document's objects.
     fn reduce(&self, doc: u32, convert: impl Fn(u64) -> u64) -> Option<u64> {
         let column = self.column?;
-        let values = self.objects.of(doc).flat_map(|it| column.of(it)).map(convert);
+        let values = self.objects.of(doc).flat_map(|object| column.doc_values(object)).map(convert);
         match self.key.mode {
             Some((mode, ty)) => mode.reduce(values.collect(), ty),
             None if self.key.takes_greatest => values.max(),
@@ -212,7 +214,7 @@ impl<'a> BoundKey<'a> {
         let Some(raw) = self.raw(doc, score) else { return self.key.missing.clone() };
         Some(match (self.key.by, self.column) {
             (SortBy::Id, _) => SortValue::Bytes(segment.key(doc as usize).to_vec()),
-            (_, Some(column)) if self.key.kind == Kind::Keyword => {
+            (_, Some(column)) if self.key.kind == ColumnKind::Keyword => {
                 SortValue::Bytes(column.keyword(raw).to_vec())
             }
             _ => SortValue::Number(raw),
@@ -249,7 +251,8 @@ impl<'a> TopHits<'a> {
     /// Takes a match. Documents come in ascending order.
     #[inline]
     pub fn offer(&mut self, doc: u32, score: f32) {
-        let worst = self.heap.peek().filter(|_| self.heap.len() == self.limit).map(|it| &it.0);
+        let worst =
+            self.heap.peek().filter(|_| self.heap.len() == self.limit).map(|(ranks, ..)| ranks);
         let first = self.keys[0].rank(doc, score);
         if worst.is_some_and(|worst| first > worst[0] || first == worst[0] && worst.len() == 1) {
             return;
@@ -262,7 +265,7 @@ impl<'a> TopHits<'a> {
         {
             return;
         }
-        let spare = worst.is_some().then(|| self.heap.pop()).flatten().map(|it| it.0);
+        let spare = worst.is_some().then(|| self.heap.pop()).flatten().map(|(ranks, ..)| ranks);
         let ranks = std::mem::replace(&mut self.ranks, spare.unwrap_or_default());
         self.heap.push((ranks, doc, score.to_bits()));
     }

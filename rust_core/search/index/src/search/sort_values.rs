@@ -4,7 +4,7 @@ use phantom_base::Result;
 
 use super::mapping::{FieldType, Scalar};
 use super::request::{Query, SortMode};
-use super::text::{Compiler, Kind, Plan, RowSet, TextBody, float_of};
+use super::text::{ColumnKind, Compiler, Plan, RowSet, TextBody, float_of};
 use crate::derived::Segment;
 
 /// The nested objects of a sort key. Without any, a document is its own object.
@@ -12,11 +12,11 @@ pub struct Objects {
     pub level: usize,
     /// From that level up to the rows.
     levels: Vec<usize>,
-    /// Each with the levels from an object up to the ancestor that must pass it.
+    /// Each filter, with the levels from an object up to the ancestor that must pass that filter.
     filters: Vec<(Plan, Vec<usize>)>,
 }
 
-/// The same within one segment.
+/// The nested objects of a sort key within one segment.
 pub struct BoundObjects<'a> {
     body: &'a TextBody,
     levels: &'a [usize],
@@ -25,7 +25,7 @@ pub struct BoundObjects<'a> {
 
 impl Objects {
     pub fn new(nested: &[(usize, Option<Query>)], compiler: Compiler<'_>) -> Result<Self> {
-        let level = nested.last().map_or(0, |it| it.0);
+        let level = nested.last().map_or(0, |(level, _)| *level);
         let mut filters = Vec::new();
         for (outer, filter) in nested {
             let between = compiler.mapping.levels_between(level, *outer)?;
@@ -68,14 +68,14 @@ impl SortMode {
             if self == Self::Median { &values[last / 2..=last.div_ceil(2)] } else { &values };
         let divisor = if self == Self::Sum { 1 } else { values.len() as u32 };
         if matches!(ty, FieldType::Double | FieldType::Float) {
-            let sum: f64 = values.iter().map(|it| float_of(Kind::Float, *it)).sum();
+            let sum: f64 = values.iter().map(|bits| float_of(ColumnKind::Float, *bits)).sum();
             let real = (sum / f64::from(divisor)).clamp(f64::MIN, f64::MAX);
             let single = (real as f32).clamp(f32::MIN, f32::MAX);
             return Scalar::Float(if ty == FieldType::Float { single.into() } else { real }).bits();
         }
 
         // A half rounds up, and a sum wraps around, as in Java.
-        let sum: i128 = values.iter().map(|it| i128::from(Kind::int(*it))).sum();
+        let sum: i128 = values.iter().map(|bits| i128::from(ColumnKind::int(*bits))).sum();
         let divisor = i128::from(divisor);
         Scalar::Int((2 * sum + divisor).div_euclid(2 * divisor) as i64).bits()
     }

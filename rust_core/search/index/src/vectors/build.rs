@@ -33,14 +33,14 @@ fn scattered(turn: usize, count: usize) -> usize {
 }
 
 /// The square of the distance that nine in ten pairs of vectors stay within.
-fn usual_squared(values: &[f32], dimensions: usize) -> f32 {
+fn typical_squared_distance(values: &[f32], dimensions: usize) -> f32 {
     let count = values.len() / dimensions;
-    let vector = |draw: u16| {
-        let node = xxh3_64(&draw.to_le_bytes()) as usize % count;
+    let vector = |sample: u16| {
+        let node = xxh3_64(&sample.to_le_bytes()) as usize % count;
         &values[node * dimensions..][..dimensions]
     };
     let mut all: Vec<_> =
-        (0..SAMPLES).map(|it| l2_squared(vector(it), vector(it + SAMPLES))).collect();
+        (0..SAMPLES).map(|pair| l2_squared(vector(pair), vector(pair + SAMPLES))).collect();
     all.sort_unstable_by(f32::total_cmp);
     all[all.len() * 9 / 10]
 }
@@ -69,7 +69,7 @@ impl Build {
         Self {
             links: (0..shape.word_count()).map(|_| AtomicU32::new(NONE)).collect(),
             locks: (0..LOCKS).map(|_| JobMutex::new(())).collect(),
-            twin_squared_max: (TWIN_SHARE * usual_squared(&values, options.dimensions))
+            twin_squared_max: (TWIN_SHARE * typical_squared_distance(&values, options.dimensions))
                 .max(rounding),
             options,
             shape,
@@ -90,8 +90,8 @@ impl Build {
         let count = STEP_ELEMENTS.div_ceil(self.options.dimensions).min(STEP_VECTORS_MAX);
         let first = self.taken.fetch_add(count, Ordering::Relaxed);
         let nodes = first..self.vector_count().min(first + count);
-        let own = nodes.clone().map(|turn| scattered(turn, self.vector_count()) as u32);
-        for node in own.filter(|it| *it != self.shape.entry) {
+        let batch = nodes.clone().map(|turn| scattered(turn, self.vector_count()) as u32);
+        for node in batch.filter(|node| *node != self.shape.entry) {
             self.insert(node);
         }
         self.inserted.fetch_add(nodes.len(), Ordering::Release);
@@ -165,7 +165,8 @@ impl Build {
     /// If most candidates are twins of a node, adds the links by which they lead away.
     fn add_exits(&self, node: u32, layer: usize, candidates: &mut Vec<Near>) {
         let graph = self.graph();
-        let twins: Vec<_> = candidates.iter().filter(|it| self.is_twin(node, **it)).collect();
+        let twins: Vec<_> =
+            candidates.iter().filter(|candidate| self.is_twin(node, **candidate)).collect();
         if 2 * twins.len() <= candidates.len() {
             return;
         }
@@ -173,9 +174,9 @@ impl Build {
             twins.into_iter().flat_map(|twin| graph.neighbours(twin.node(), layer)).collect();
         reached.sort_unstable();
         reached.dedup();
-        let reached = reached.into_iter().filter(|it| *it != node);
-        let reached = reached.map(|it| graph.near(graph.vector(node), it));
-        candidates.extend(reached.filter(|it| !self.is_twin(node, *it)));
+        let reached = reached.into_iter().filter(|neighbour| *neighbour != node);
+        let reached = reached.map(|neighbour| graph.near(graph.vector(node), neighbour));
+        candidates.extend(reached.filter(|candidate| !self.is_twin(node, *candidate)));
     }
 
     /// Writes a node's list. A candidate is left out if it is nearer to a chosen one than to the node, so the links
@@ -201,7 +202,7 @@ impl Build {
         let mut kept = kinds.concat();
         kept.sort_unstable();
         for (at, word) in list.iter().enumerate() {
-            word.store(kept.get(at).map_or(NONE, |it| it.node()), Ordering::Relaxed);
+            word.store(kept.get(at).map_or(NONE, |near| near.node()), Ordering::Relaxed);
         }
         kept
     }
@@ -214,7 +215,9 @@ impl Build {
             return free.store(to.node(), Ordering::Relaxed);
         }
         let graph = self.graph();
-        let old = graph.neighbours(from, layer).map(|it| graph.near(graph.vector(from), it));
+        let old = graph
+            .neighbours(from, layer)
+            .map(|neighbour| graph.near(graph.vector(from), neighbour));
         self.choose(from, layer, old.chain([to]).collect());
     }
 }

@@ -26,7 +26,7 @@ fn checksum(vector: &[u8]) -> u32 {
     }
 
     let lanes = sums.into_iter().zip(weighted).map(|(a, b)| a.wrapping_add(b.rotate_left(29)));
-    let rest = rest.as_chunks().0.iter().map(|it| u64::from(u32::from_le_bytes(*it)));
+    let rest = rest.as_chunks().0.iter().map(|bytes| u64::from(u32::from_le_bytes(*bytes)));
     let mix = |hash: u64, word: u64| (hash ^ word).wrapping_mul(SPREAD).rotate_left(32);
     lanes.chain(rest).fold(0, mix) as u32
 }
@@ -98,7 +98,7 @@ mod tests {
         let build = Build::new(options, (0..NODES as u16).map(f32::from).collect());
         while build.step() {}
         let shape = &Shape::new(NODES, options.links);
-        let values = build.values.iter().map(|it| it.to_le_bytes());
+        let values = build.values.iter().map(|value| value.to_le_bytes());
         let whole: Vec<_> = values.chain(build.words().map(u32::to_le_bytes)).collect();
 
         // Returns the result, and whether the search has found damage.
@@ -106,7 +106,7 @@ mod tests {
             let file = Bytes::new(words.concat());
             let checksums = Checksums::of_file(PathBuf::new(), file.clone(), Arc::default());
             let mut checks = GraphChecks::new(file.slice(0..4 * NODES), 4, Arc::new(checksums));
-            checks.sums = whole[..NODES].iter().map(|it| checksum(it)).collect();
+            checks.sums = whole[..NODES].iter().map(|vector| checksum(vector)).collect();
             let (values, links) = file.as_chunks::<4>().0.split_at(NODES);
             let graph =
                 Graph { metric, dimensions: 1, shape, values, links, checks: Some(&checks) };

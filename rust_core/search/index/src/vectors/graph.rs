@@ -175,9 +175,9 @@ impl<E: Element, W: Word> Graph<'_, E, W> {
     #[inline]
     pub fn neighbours(&self, node: u32, layer: usize) -> impl Iterator<Item = u32> {
         let list = &self.links[self.shape.list(node, layer)];
-        let is_whole = self.checks.is_none_or(|it| W::verify(list, &it.checksums));
+        let is_whole = self.checks.is_none_or(|checks| W::verify(list, &checks.checksums));
         let list = if is_whole { list } else { &[] };
-        list.iter().map(W::get).take_while(|it| *it != NONE)
+        list.iter().map(W::get).take_while(|link| *link != NONE)
     }
 
     /// Walks greedily from the entry down to a layer, and returns the node to begin at there.
@@ -185,7 +185,9 @@ impl<E: Element, W: Word> Graph<'_, E, W> {
         let mut best = self.near(query, self.shape.entry);
         for layer in (to_layer + 1..=self.shape.level(self.shape.entry)).rev() {
             let nearest = |from: Near| {
-                self.neighbours(from.node(), layer).map(|it| self.near(query, it)).min()
+                self.neighbours(from.node(), layer)
+                    .map(|neighbour| self.near(query, neighbour))
+                    .min()
             };
             while let Some(next) = nearest(best).filter(|next| *next < best) {
                 best = next;
@@ -226,7 +228,7 @@ impl<E: Element, W: Word> Graph<'_, E, W> {
                 length += usize::from(mark(node));
             }
             // The nearest pending node is usually the next, so its list is loaded along with the vectors.
-            let following = pending.peek().map_or(next, |it| it.0).node();
+            let following = pending.peek().map_or(next, |Reverse(nearest)| *nearest).node();
             std::hint::black_box(self.links[self.shape.list(following, layer).start].get());
             load_ahead(fresh[..length].iter().map(|node| self.vector(*node)));
             for node in &fresh[..length] {
@@ -243,7 +245,8 @@ impl<E: Element, W: Word> Graph<'_, E, W> {
                 } else if let Some(mut farthest) = best.peek_mut() {
                     *farthest = near;
                 }
-                bound = best.peek().filter(|_| best.len() == count).map_or(bound, |it| *it);
+                bound =
+                    best.peek().filter(|_| best.len() == count).map_or(bound, |farthest| *farthest);
             }
         }
         best.into_vec()

@@ -27,7 +27,7 @@ pub use self::build::Build;
 use self::checks::GraphChecks;
 use self::graph::Shape;
 pub use self::search::Query;
-use crate::derived::{Bytes, Checksums, Format, Part, fitting};
+use crate::derived::{Bytes, Checksums, Format, LiveSegment, parts_that_fit};
 
 /// Fewer vectors than this are searched exactly.
 pub const GRAPH_VECTORS_MIN: usize = 2_048;
@@ -139,17 +139,17 @@ impl Vectors {
 }
 
 /// The parts with flat vectors, if they have enough for a graph.
-pub(crate) fn due<F: Format>(
-    parts: &[Part<F::Body>],
+pub(crate) fn parts_due_for_graph<F: Format>(
+    parts: &[LiveSegment<F::Body>],
     vectors_of: impl Fn(&F::Body) -> Option<&VectorBody>,
-) -> Option<Vec<Part<F::Body>>> {
-    let flat_count = |part: &Part<F::Body>| {
-        let flat = vectors_of(part.segment.body()).filter(|it| !it.is_graph());
-        flat.map(|it| it.count.min(part.live_count()))
+) -> Option<Vec<LiveSegment<F::Body>>> {
+    let flat_count = |part: &LiveSegment<F::Body>| {
+        let flat = vectors_of(part.segment.body()).filter(|vectors| !vectors.is_graph());
+        flat.map(|vectors| vectors.count.min(part.live_count()))
     };
     let mut flat: Vec<_> = parts.iter().filter(|part| flat_count(part).is_some()).collect();
     flat.sort_by_key(|part| std::cmp::Reverse(flat_count(part)));
-    let chosen = fitting::<F>(flat.into_iter());
+    let chosen = parts_that_fit::<F>(flat.into_iter());
     (chosen.iter().filter_map(flat_count).sum::<usize>() >= GRAPH_VECTORS_MIN).then_some(chosen)
 }
 
@@ -181,7 +181,7 @@ impl Format for Vectors {
         let value = row.column(column)?;
         let mut vector = vector_elements(value.as_ref().unwrap_or(&self.layout.defaults()[column]));
         if let Some(to) = self.options.conversion {
-            vector = vector.map(|all| all.iter().map(|it| converted(*it, to)).collect());
+            vector = vector.map(|all| all.iter().map(|element| converted(*element, to)).collect());
         }
         self.push(builder, vector.as_deref())
     }
@@ -195,8 +195,8 @@ impl Format for Vectors {
         Ok(!build.step() && build.is_done()?)
     }
 
-    fn overdue(&self, parts: &[Part<VectorBody>]) -> Option<Vec<Part<VectorBody>>> {
-        due::<Self>(parts, |body| Some(body))
+    fn overdue(&self, parts: &[LiveSegment<VectorBody>]) -> Option<Vec<LiveSegment<VectorBody>>> {
+        parts_due_for_graph::<Self>(parts, |body| Some(body))
     }
 
     fn finish(&self, builder: Builder) -> Result<Vec<u8>> {
@@ -210,7 +210,7 @@ impl Format for Vectors {
         let Options { metric, dimensions, links, .. } = self.options;
         let links = if graph.is_some() { links } else { 0 };
         let header = [links, metric as usize, dimensions, rows.len(), padding];
-        let mut body = header.map(|it| (it as u32).to_le_bytes()).concat();
+        let mut body = header.map(|number| (number as u32).to_le_bytes()).concat();
         body.resize(HEADER_BYTES + padding, 0);
         let words = graph.as_ref().map(|build| build.words());
         body.reserve_exact(
@@ -231,10 +231,10 @@ impl Format for Vectors {
             || Error::new(sqlstate::INDEX_CORRUPTED, "a segment does not match its vector index");
         let header = bytes.as_chunks().0.first_chunk().ok_or_else(unfit)?;
         let [links, metric, dimensions, count, padding] =
-            header.map(|it| u32::from_le_bytes(it) as usize);
-        let own = &self.options;
-        if (metric, dimensions) != (own.metric as usize, own.dimensions)
-            || ![0, own.links].contains(&links)
+            header.map(|word| u32::from_le_bytes(word) as usize);
+        let options = &self.options;
+        if (metric, dimensions) != (options.metric as usize, options.dimensions)
+            || ![0, options.links].contains(&links)
         {
             return Err(unfit());
         }
@@ -246,7 +246,7 @@ impl Format for Vectors {
             return Err(unfit());
         }
         let [values, links, rows] = [values_at..links_at, links_at..rows_at, rows_at..bytes.len()]
-            .map(|it| bytes.slice(it));
+            .map(|range| bytes.slice(range));
         let rows = checksums.detach(rows).ok_or_else(unfit)?;
         let graph_checks = (shape.is_some() && checksums.file().is_some())
             .then(|| GraphChecks::new(values.clone(), dimensions * 4, Arc::clone(checksums)));

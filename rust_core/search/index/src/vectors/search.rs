@@ -5,7 +5,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::graph::{Graph, Near, Word, load_ahead, measure};
 use super::{Options, VectorBody};
-use crate::derived::{Generation, Part};
+use crate::derived::{Generation, LiveSegment};
 
 /// Scattered vectors are loaded this many at a time.
 const AHEAD_VECTORS: usize = 8;
@@ -91,8 +91,8 @@ impl Query {
         hits.into_iter().map(keyed).collect()
     }
 
-    /// At least the `count` nearest of the wanted rows of a body, with their measures and in no order. `share` is
-    /// the number of those rows, and of all.
+    /// At least the `count` nearest of the wanted rows of a body, with their measures and in no order.
+    /// `wanted` is the number of those rows, and `all` the number of all rows.
     pub(crate) fn nearest_wanted(
         &self,
         body: &VectorBody,
@@ -106,7 +106,7 @@ impl Query {
         found.into_iter().map(|near| (near.measure(), body.row(near.node())))
     }
 
-    fn search(&self, part: &Part<VectorBody>, count: usize) -> Vec<Near> {
+    fn search(&self, part: &LiveSegment<VectorBody>, count: usize) -> Vec<Near> {
         let body = part.segment.body();
         let is_whole = part.live_count() == part.segment.row_count();
         let is_live = |node: u32| is_whole || part.is_live(body.row(node));
@@ -134,7 +134,7 @@ impl Query {
         body.verified(wanted.map(near).collect())
     }
 
-    fn rank(&self, part: &Part<VectorBody>, keys: &[Vec<u8>]) -> Vec<Near> {
+    fn rank(&self, part: &LiveSegment<VectorBody>, keys: &[Vec<u8>]) -> Vec<Near> {
         let (segment, body, dimensions) = (&part.segment, part.segment.body(), self.vector.len());
         let (mut from, mut nodes) = (0, Vec::new());
         for key in keys {
@@ -151,7 +151,7 @@ impl Query {
             ranked.extend(
                 nodes
                     .iter()
-                    .map(|it| Near::new(measure(self.metric, &self.vector, vector(it)), *it)),
+                    .map(|node| Near::new(measure(self.metric, &self.vector, vector(node)), *node)),
             );
         }
         body.verified(ranked)

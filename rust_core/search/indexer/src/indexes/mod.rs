@@ -31,7 +31,7 @@ use phantom_runtime::{Mailbox, Pool, Runtime};
 use phantom_vfs::Vfs;
 
 pub use self::predicate::formula_context;
-use self::searches::{Searches, Waiting};
+use self::searches::{Searches, WaitingSearch};
 pub use self::vectors::VectorIndexes;
 pub use self::watcher::Watcher;
 
@@ -45,12 +45,12 @@ const REFRESH_EVERY_NS: Nanos = 1_000_000_000;
 const RETRY_NS: Nanos = 30_000_000_000;
 
 /// The result of a job. A job identifies its index by an `Arc`, so closing the index ends the job.
-enum Done {
+enum JobResult {
     Refresh(Arc<RelationId>, Reader, Result<Generation<TextBody>>),
     Maintenance(Arc<RelationId>, Result<Replacement<TextBody>>),
     Search(u64, Result<Vec<u8>>),
     /// A search has met a damaged segment, and waits for the next generation.
-    SearchAgain(u64, Box<Waiting>),
+    SearchAgain(u64, Box<WaitingSearch>),
 }
 
 /// Group, table, is ready, documents, deleted documents, segments, bytes and bad documents.
@@ -60,10 +60,10 @@ pub type IndexStatus = (u64, u32, bool, usize, usize, usize, usize, u64);
 pub type AuditState = Option<Result<Findings>>;
 
 /// A table, and the format of its indexes.
-type Indexed = (Arc<Table>, Arc<Documents>);
+type IndexedTable = (Arc<Table>, Arc<Documents>);
 
 /// The index of one shard.
-struct Open {
+struct OpenIndex {
     relation: Arc<RelationId>,
     table: Arc<Table>,
     format: Arc<Documents>,
@@ -126,11 +126,11 @@ impl IndexResources {
 pub struct Indexes {
     node: IndexResources,
     dir: PathBuf,
-    open: Map<RelationId, Open>,
+    open: Map<RelationId, OpenIndex>,
     /// The tables with a valid mapping by OID, as of a version of the catalog.
-    tables: (u64, Map<u32, Indexed>),
+    tables: (u64, Map<u32, IndexedTable>),
     searches: Searches,
-    done: Mailbox<Done>,
+    done: Mailbox<JobResult>,
     next_look: Nanos,
     /// Whether files of indexes that no longer exist may be left.
     needs_sweep: bool,
@@ -189,9 +189,11 @@ impl Indexes {
         if self.tables.0 != catalog.version() {
             let before = std::mem::take(&mut self.tables.1);
             let tables = catalog.tables_with(Term::NotLocal).filter_map(|table| {
-                let known = before.get(&table.oid).filter(|(it, _)| it.version == table.version);
-                let format =
-                    known.map(|it| it.1.clone()).or_else(|| format_of(table)?.ok().map(Arc::new));
+                let unchanged =
+                    before.get(&table.oid).filter(|(former, _)| former.version == table.version);
+                let format = unchanged
+                    .map(|indexed| indexed.1.clone())
+                    .or_else(|| format_of(table)?.ok().map(Arc::new));
                 Some((table.oid, (Arc::clone(table), format?)))
             });
             self.tables = (catalog.version(), tables.collect());
@@ -223,7 +225,7 @@ impl Indexes {
                     let files = self.node.files(&self.dir, relation);
                     let (table, format, index) =
                         (table.clone(), format.clone(), Index::new(files, notes));
-                    Open {
+                    OpenIndex {
                         relation: Arc::new(relation),
                         table,
                         format,
@@ -251,8 +253,8 @@ impl Indexes {
     fn look_at(&mut self, relation: RelationId, replication: &Replication, now: Nanos) {
         let reader = self.reader(relation, replication);
         let Some(open) = self.open.get(&relation) else { return };
-        if !open.index.wants_refresh(reader.sight()) {
-            if open.index.current(reader.sight()).is_some() {
+        if !open.index.wants_refresh(reader.visibility()) {
+            if open.index.current(reader.visibility()).is_some() {
                 self.maintain(relation, &reader, replication, now);
             }
         } else if now >= open.next_refresh || open.failures == 0 && open.index.is_refresh_urgent() {
@@ -270,7 +272,8 @@ impl Indexes {
         open.next_refresh = now + REFRESH_EVERY_NS;
         let aborted = self.node.horizon.aborted(group_of_set(relation.set));
         let mut job = open.index.refresh(Arc::clone(&open.format), reader, &aborted);
-        // A comparison of all rows may take long; merges must not hold any other refresh up.
+        // A comparison of all rows may take long, so it runs on the index pool. Other refreshes use the SQL
+        // pool, so that merges do not hold them up.
         let pool = if job.is_scan() { Pool::Index } else { Pool::Sql };
         let (index, done) = (Arc::downgrade(&open.relation), self.done.clone());
         self.node.runtime.submit_turns_to(
@@ -280,7 +283,7 @@ impl Indexes {
                 let Some(result) = contain("index build", || job.step()).transpose() else {
                     return true;
                 };
-                done.post(Done::Refresh(index, job.reader().clone(), result));
+                done.post(JobResult::Refresh(index, job.reader().clone(), result));
                 false
             }),
         );
@@ -310,14 +313,14 @@ impl Indexes {
                 let Some(result) = contain("index build", || job.step()).transpose() else {
                     return true;
                 };
-                done.post(Done::Maintenance(index, result));
+                done.post(JobResult::Maintenance(index, result));
                 false
             }),
         );
     }
 
     /// The index that a job has worked for, unless it was closed meanwhile.
-    fn index_of(&mut self, job: &Arc<RelationId>) -> Option<&mut Open> {
+    fn index_of(&mut self, job: &Arc<RelationId>) -> Option<&mut OpenIndex> {
         let open = self.open.get_mut(job).filter(|open| Arc::ptr_eq(&open.relation, job));
         self.needs_sweep |= open.is_none();
         open.filter(|_| self.node.watcher.is_watched(**job))
@@ -335,17 +338,20 @@ impl Indexes {
 
     /// The checksums of all segments.
     pub fn checksums(&self) -> impl Iterator<Item = &Arc<Checksums>> {
-        self.open.values().filter_map(|open| open.index.generation()).flat_map(|it| it.checksums())
+        self.open
+            .values()
+            .filter_map(|open| open.index.generation())
+            .flat_map(|generation| generation.checksums())
     }
 
-    fn on_done(&mut self, done: Done, replication: &Replication, now: Nanos) {
-        if let Done::Refresh(.., Err(error)) | Done::Maintenance(_, Err(error)) = &done {
+    fn on_done(&mut self, done: JobResult, replication: &Replication, now: Nanos) {
+        if let JobResult::Refresh(.., Err(error)) | JobResult::Maintenance(_, Err(error)) = &done {
             self.node.incidents.report_failure("build of a search index", error);
         }
         match done {
-            Done::SearchAgain(token, waiting) => self.searches.wait(token, *waiting),
-            Done::Search(token, result) => self.searches.end(token, result),
-            Done::Refresh(relation, reader, result) => {
+            JobResult::SearchAgain(token, waiting) => self.searches.wait(token, *waiting),
+            JobResult::Search(token, result) => self.searches.end(token, result),
+            JobResult::Refresh(relation, reader, result) => {
                 let Some(open) = self.index_of(&relation) else { return };
                 let error = result.as_ref().err().cloned();
                 open.index.finish_refresh(result.ok(), now);
@@ -359,7 +365,7 @@ impl Indexes {
                 self.start_searches(*relation, &reader, now);
                 self.maintain(*relation, &reader, replication, now);
             }
-            Done::Maintenance(relation, result) => {
+            JobResult::Maintenance(relation, result) => {
                 let Some(open) = self.index_of(&relation) else { return };
                 open.next_maintenance = if result.is_ok() { now } else { now + RETRY_NS };
                 open.index.finish_maintenance(result.ok());
@@ -374,11 +380,12 @@ impl Indexes {
         let rows = self.open.iter().map(|(relation, open)| {
             let generation = open.index.generation();
             let parts = generation.map_or(&[][..], |generation| &generation.parts);
-            let live: usize = parts.iter().map(phantom_index::derived::Part::live_count).sum();
+            let live: usize =
+                parts.iter().map(phantom_index::derived::LiveSegment::live_count).sum();
             let segments = parts.iter().map(|part| &part.segment);
-            let deleted = segments.clone().map(|it| it.row_count()).sum::<usize>() - live;
-            let bytes: usize = segments.clone().map(|it| it.size_bytes()).sum();
-            let bad: u64 = segments.map(|it| it.body().bad_documents()).sum();
+            let deleted = segments.clone().map(|segment| segment.row_count()).sum::<usize>() - live;
+            let bytes: usize = segments.clone().map(|segment| segment.size_bytes()).sum();
+            let bad: u64 = segments.map(|segment| segment.body().bad_documents()).sum();
             let group = group_of_set(relation.set).0;
             (group, open.table.oid, generation.is_some(), live, deleted, parts.len(), bytes, bad)
         });

@@ -29,7 +29,9 @@ impl StoredPredicate {
 
     fn bind(&self) -> Result<(Expr, EvalContext)> {
         let mut formulas = index_formulas(&self.catalog, &self.table)?.into_iter();
-        let condition = formulas.find(|it| it.index == self.index).and_then(|it| it.condition);
+        let condition = formulas
+            .find(|formula| formula.index == self.index)
+            .and_then(|formula| formula.condition);
         let condition =
             condition.ok_or_else(|| Error::internal("a partial index lacks its predicate"))?;
         Ok((condition, formula_context(Arc::clone(&self.catalog), Meter::binding())))
@@ -58,6 +60,6 @@ pub fn formula_context(catalog: Arc<CatalogSnapshot>, meter: Meter) -> EvalConte
         database: "".into(),
         server_version: version_text(),
         meter,
-        draws: VolatileState::default(),
+        volatile_state: VolatileState::default(),
     }
 }

@@ -15,7 +15,7 @@ use phantom_index::search::{PinAction, Request, Search, TextBody};
 use phantom_mvcc::Reader;
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
 
-use super::{Done, Indexes, format_of};
+use super::{Indexes, JobResult, format_of};
 
 const MS: Nanos = 1_000_000;
 /// The limit on the points in time that a node keeps, counted by shard.
@@ -29,7 +29,7 @@ enum Stage {
     Generation(Timestamp),
 }
 
-pub(crate) struct Waiting {
+pub(crate) struct WaitingSearch {
     relation: RelationId,
     /// The table's OID and the version that the request was compiled for.
     table: (u32, u32),
@@ -41,7 +41,7 @@ pub(crate) struct Waiting {
 }
 
 /// A point in time: a generation, and a reader of its rows.
-struct Pinned {
+struct PointInTime {
     generation: Arc<Generation<TextBody>>,
     reader: Reader,
     expires: Nanos,
@@ -50,13 +50,13 @@ struct Pinned {
 /// Searches that have not started, by token, and the points in time.
 #[derive(Default)]
 pub struct Searches {
-    waiting: Map<u64, Waiting>,
-    pins: Map<(String, RelationId), Pinned>,
+    waiting: Map<u64, WaitingSearch>,
+    pins: Map<(String, RelationId), PointInTime>,
     ended: Vec<(u64, Result<Vec<u8>>)>,
 }
 
 impl Searches {
-    pub(crate) fn wait(&mut self, token: u64, waiting: Waiting) {
+    pub(crate) fn wait(&mut self, token: u64, waiting: WaitingSearch) {
         self.waiting.insert(token, waiting);
     }
 
@@ -79,8 +79,12 @@ impl Searches {
         self.pins.retain(|_, pinned| now < pinned.expires);
     }
 
-    fn tokens(&self, is_wanted: impl Fn(&Waiting) -> bool) -> Vec<u64> {
-        self.waiting.iter().filter(|(_, it)| is_wanted(it)).map(|(token, _)| *token).collect()
+    fn tokens(&self, is_wanted: impl Fn(&WaitingSearch) -> bool) -> Vec<u64> {
+        self.waiting
+            .iter()
+            .filter(|(_, waiting)| is_wanted(waiting))
+            .map(|(token, _)| *token)
+            .collect()
     }
 }
 
@@ -102,7 +106,7 @@ impl Indexes {
             let relation = self.relation_of(group, table.0, replication)?;
             let stage =
                 if request.stale { Stage::Generation(Timestamp::MIN) } else { Stage::Barrier };
-            Ok(Waiting {
+            Ok(WaitingSearch {
                 relation,
                 table,
                 deadline: after(now, request.timeout_ms),
@@ -151,14 +155,16 @@ impl Indexes {
         replication: &Replication,
     ) -> Result<RelationId> {
         let (catalog, set) = (self.node.catalog.snapshot(), set_of_group(group));
-        let table =
-            catalog.table_by_oid(oid).filter(|it| it.sets().contains(&set)).ok_or_else(changed)?;
+        let table = catalog
+            .table_by_oid(oid)
+            .filter(|table| table.sets().contains(&set))
+            .ok_or_else(index_changed_error)?;
         let relation = RelationId { set, number: table.storage_id };
         if self.tables.0 != catalog.version() || !self.node.watcher.is_watched(relation) {
             self.follow_catalog(replication);
         }
         if !self.tables.1.contains_key(&oid) {
-            return Err(format_of(table).and_then(Result::err).unwrap_or_else(changed));
+            return Err(format_of(table).and_then(Result::err).unwrap_or_else(index_changed_error));
         }
         let is_served = self.open.contains_key(&relation) && replication.is_served(group);
         is_served.then_some(relation).ok_or_else(|| no_replica(group))
@@ -206,22 +212,22 @@ impl Indexes {
         {
             let (oid, version) = waiting.table;
             if self.node.catalog.committed_schema_version(relation.set, oid) != Some(version) {
-                return Err(changed());
+                return Err(index_changed_error());
             }
             waiting.stage =
                 Stage::Generation(self.node.horizon.newest_applied(group).unwrap_or_default());
         }
         let Stage::Generation(needed) = waiting.stage else { return Ok(()) };
         if open.table.version != waiting.table.1 {
-            return Err(changed());
+            return Err(index_changed_error());
         }
         let reader = self.reader(relation, replication);
-        if reader.sight().at < needed.0 {
+        if reader.visibility().at < needed.0 {
             return Ok(());
         }
-        if open.index.current(reader.sight()).is_some() {
+        if open.index.current(reader.visibility()).is_some() {
             self.start_searches(relation, &reader, now);
-        } else if open.index.wants_refresh(reader.sight()) {
+        } else if open.index.wants_refresh(reader.visibility()) {
             self.refresh(relation, reader, now);
         }
         Ok(())
@@ -230,13 +236,13 @@ impl Indexes {
     /// Starts the searches that the newest generation of an index satisfies. `reader` sees its rows.
     pub(crate) fn start_searches(&mut self, relation: RelationId, reader: &Reader, now: Nanos) {
         let Some(generation) =
-            self.open.get(&relation).and_then(|it| it.index.generation()).cloned()
+            self.open.get(&relation).and_then(|open| open.index.generation()).cloned()
         else {
             return;
         };
-        let is_satisfied = |it: &Waiting| {
-            it.relation == relation
-                && matches!(it.stage, Stage::Generation(at) if at.0 <= reader.sight().at)
+        let is_satisfied = |waiting: &WaitingSearch| {
+            waiting.relation == relation
+                && matches!(waiting.stage, Stage::Generation(at) if at.0 <= reader.visibility().at)
         };
         for token in self.searches.tokens(is_satisfied) {
             let waiting = self.searches.waiting.remove(&token).expect("the search is waiting");
@@ -248,7 +254,7 @@ impl Indexes {
                     continue;
                 }
                 let (generation, reader) = (Arc::clone(&generation), reader.clone());
-                let pinned = Pinned { generation, reader, expires: after(now, pin.keep_ms) };
+                let pinned = PointInTime { generation, reader, expires: after(now, pin.keep_ms) };
                 self.searches.pins.insert((pin.id.clone(), relation), pinned);
             }
             self.run(token, waiting, Arc::clone(&generation), reader.clone());
@@ -259,11 +265,11 @@ impl Indexes {
     fn run(
         &self,
         token: u64,
-        waiting: Waiting,
+        waiting: WaitingSearch,
         generation: Arc<Generation<TextBody>>,
         reader: Reader,
     ) {
-        let Waiting { relation, table, request, mut json, deadline, .. } = waiting;
+        let WaitingSearch { relation, table, request, mut json, deadline, .. } = waiting;
         let searched = Arc::clone(&generation);
         let format = Arc::clone(&self.open.get(&relation).expect("the index is open").format);
         let (clock, done) = (Arc::clone(&self.node.clock), self.done.clone());
@@ -280,22 +286,23 @@ impl Indexes {
 
             // A point in time cannot move to the generation that replaces a damaged one.
             let again = searched.damage().and_then(|_| Request::parse(&json).ok());
-            let is_new =
-                |it: &Request| it.pin.as_ref().is_none_or(|pin| pin.action == PinAction::Open);
+            let is_new = |request: &Request| {
+                request.pin.as_ref().is_none_or(|pin| pin.action == PinAction::Open)
+            };
             if let Some(request) = again.filter(is_new) {
                 let json = std::mem::take(&mut json);
                 let stage = Stage::Generation(searched.at);
-                let waiting = Waiting { relation, table, request, json, deadline, stage };
-                done.post(Done::SearchAgain(token, Box::new(waiting)));
+                let waiting = WaitingSearch { relation, table, request, json, deadline, stage };
+                done.post(JobResult::SearchAgain(token, Box::new(waiting)));
             } else {
-                done.post(Done::Search(token, result));
+                done.post(JobResult::Search(token, result));
             }
             false
         }));
     }
 }
 
-fn changed() -> Error {
+fn index_changed_error() -> Error {
     Error::new(sqlstate::UNDEFINED_TABLE, "the index has changed, or no longer exists")
 }
 

@@ -11,7 +11,9 @@ use phantom_base::{Map, Nanos, Result};
 use phantom_catalog::{Table, Term, layout_of};
 use phantom_executor::{Neighbours, VectorSearch};
 use phantom_groups::Replication;
-use phantom_index::derived::{Checksums, Format, Generation, Index, Notes, Part, Replacement};
+use phantom_index::derived::{
+    Checksums, Format, Generation, Index, LiveSegment, Notes, Replacement,
+};
 use phantom_index::vectors::{Build, Options, Query, VectorBody, Vectors};
 use phantom_lsm::Visibility;
 use phantom_mvcc::key::{RelationId, group_of_set};
@@ -29,12 +31,12 @@ const CHANGED_MAX: usize = 16_384;
 const HELPED_VECTORS_MIN: usize = 8_192;
 
 /// The relation of a table's shard, and the storage id of an index of it.
-type Id = (RelationId, u32);
+type IndexId = (RelationId, u32);
 
 /// A generation that statements can search.
 pub(crate) struct Published {
     generation: Arc<Generation<VectorBody>>,
-    sight: Visibility,
+    visibility: Visibility,
     options: Options,
 }
 
@@ -46,7 +48,8 @@ impl Published {
         search: VectorSearch<'_>,
     ) -> Option<Neighbours> {
         let query = Query::new(&self.options, search.vector)?;
-        let mut changed = notes.between(&self.sight, view.stored().sight(), CHANGED_MAX)?;
+        let mut changed =
+            notes.between(&self.visibility, view.stored().visibility(), CHANGED_MAX)?;
         let written = view.written(&relation.prefix(), &relation.end());
         changed.extend(written.filter_map(|key| Some(RelationId::parse(key)?.1.to_vec())));
         changed.sort_unstable();
@@ -56,21 +59,21 @@ impl Published {
         let mut ranked = self.generation.verified(contain("search", nearest)).ok()?;
         let has_more = ranked.len() == search.count;
         ranked.retain(|(_, key)| changed.binary_search(key).is_err());
-        let rows = self.generation.parts.iter().map(Part::live_count).sum();
+        let rows = self.generation.parts.iter().map(LiveSegment::live_count).sum();
         Some(Neighbours { ranked, changed, has_more, rows })
     }
 }
 
 /// The result of a job. A job identifies its index by an `Arc`, so closing the index ends the job.
 #[expect(clippy::large_enum_variant, reason = "a job returns one, and none is stored")]
-enum Done {
-    Refresh(Arc<Id>, Reader, Result<Generation<VectorBody>>),
-    Maintenance(Arc<Id>, Result<Replacement<VectorBody>>),
+enum JobResult {
+    Refresh(Arc<IndexId>, Reader, Result<Generation<VectorBody>>),
+    Maintenance(Arc<IndexId>, Result<Replacement<VectorBody>>),
 }
 
 /// The index of one shard.
-struct Open {
-    id: Arc<Id>,
+struct OpenIndex {
+    id: Arc<IndexId>,
     table: Arc<Table>,
     format: Arc<Vectors>,
     index: Index<VectorBody>,
@@ -89,10 +92,10 @@ struct Open {
 pub struct VectorIndexes {
     node: IndexResources,
     dir: PathBuf,
-    open: Map<Id, Open>,
+    open: Map<IndexId, OpenIndex>,
     /// The tables with such indexes, as of a version of the catalog.
     tables: (u64, Vec<Arc<Table>>),
-    done: Mailbox<Done>,
+    done: Mailbox<JobResult>,
     next_look: Nanos,
     /// Whether files of indexes that no longer exist may be left.
     needs_sweep: bool,
@@ -183,19 +186,22 @@ impl VectorIndexes {
             for index in table.indexes.iter().filter(|index| index.method.hnsw().is_some()) {
                 for set in table.sets().filter(|set| replication.is_readable(group_of_set(*set))) {
                     let id = (RelationId { set, number: table.storage_id }, index.storage_id);
-                    let mut known = before.remove(&id).filter(|_| watcher.watches_vectors(id));
-                    if known.as_ref().is_none_or(|open| open.table.version != table.version) {
+                    let mut existing = before.remove(&id).filter(|_| watcher.watches_vectors(id));
+                    if existing.as_ref().is_none_or(|open| open.table.version != table.version) {
                         let Some(format) = format_of(table, index, &self.node).map(Arc::new) else {
                             continue;
                         };
-                        known = Some(
-                            match known.filter(|it| it.format.options() == format.options()) {
-                                Some(open) => Open { table: Arc::clone(table), format, ..open },
+                        existing = Some(
+                            match existing.filter(|open| open.format.options() == format.options())
+                            {
+                                Some(open) => {
+                                    OpenIndex { table: Arc::clone(table), format, ..open }
+                                }
                                 None => self.opened(id, table, format),
                             },
                         );
                     }
-                    self.open.extend(known.map(|open| (id, open)));
+                    self.open.extend(existing.map(|open| (id, open)));
                 }
             }
         }
@@ -205,16 +211,16 @@ impl VectorIndexes {
             watcher.unwatch_vectors(*id);
         }
         if std::mem::take(&mut self.needs_sweep) || !before.is_empty() {
-            let named = |(table, number): &Id| RelationId { set: table.set, number: *number };
+            let named = |(table, number): &IndexId| RelationId { set: table.set, number: *number };
             self.node.sweep(&self.dir, self.open.keys().map(named).collect());
         }
     }
 
-    fn opened(&self, id: Id, table: &Arc<Table>, format: Arc<Vectors>) -> Open {
+    fn opened(&self, id: IndexId, table: &Arc<Table>, format: Arc<Vectors>) -> OpenIndex {
         let applied = self.node.horizon.newest_applied(group_of_set(id.0.set));
         let notes = self.node.watcher.watch_vectors(id, applied.unwrap_or_default());
         let files = self.node.files(&self.dir, id.0).numbered(id.1);
-        Open {
+        OpenIndex {
             id: Arc::new(id),
             table: Arc::clone(table),
             format,
@@ -228,12 +234,14 @@ impl VectorIndexes {
         }
     }
 
-    fn look_at(&mut self, id: Id, replication: &Replication, now: Nanos) {
+    fn look_at(&mut self, id: IndexId, replication: &Replication, now: Nanos) {
         let Some(open) = self.open.get(&id).filter(|open| !open.is_refreshing) else { return };
         let reading = self.node.horizon.read_settled(group_of_set(id.0.set));
         let reader = Reader::new(Arc::clone(replication.engine()), reading);
         // Statements compare their hidden intents with the generation's, so those must not stay behind either.
-        if open.index.wants_refresh(reader.sight()) || open.hidden != reader.sight().hidden {
+        if open.index.wants_refresh(reader.visibility())
+            || open.hidden != reader.visibility().hidden
+        {
             self.refresh(id, reader, now);
         } else {
             self.maintain(id, &reader, replication, now);
@@ -241,7 +249,7 @@ impl VectorIndexes {
     }
 
     /// Starts a refresh, unless the shard's rows may have columns that this node's catalog lacks.
-    fn refresh(&mut self, id: Id, reader: Reader, now: Nanos) {
+    fn refresh(&mut self, id: IndexId, reader: Reader, now: Nanos) {
         let Some(open) = self.open.get_mut(&id).filter(|open| now >= open.next_refresh) else {
             return;
         };
@@ -259,14 +267,14 @@ impl VectorIndexes {
             let Some(result) = contain("index build", || job.step()).transpose() else {
                 return true;
             };
-            done.post(Done::Refresh(index, job.reader().clone(), result));
+            done.post(JobResult::Refresh(index, job.reader().clone(), result));
             false
         };
         self.node.runtime.submit_turns_to(pool, Box::new(step));
     }
 
     /// Starts an audit or a merge if one is due. `reader` sees the rows of the newest generation.
-    fn maintain(&mut self, id: Id, reader: &Reader, replication: &Replication, now: Nanos) {
+    fn maintain(&mut self, id: IndexId, reader: &Reader, replication: &Replication, now: Nanos) {
         let Some(open) = self.open.get_mut(&id) else { return };
         if let Some(mut audit) = open.index.begin_audit(&open.format, reader) {
             self.node.runtime.submit_turns_to(Pool::Index, Box::new(move || audit.step()));
@@ -288,49 +296,56 @@ impl VectorIndexes {
             let Some(result) = contain("index build", || job.step()).transpose() else {
                 return true;
             };
-            done.post(Done::Maintenance(index, result));
+            done.post(JobResult::Maintenance(index, result));
             false
         };
         self.node.runtime.submit_turns_to(Pool::Index, Box::new(step));
     }
 
     /// The index that a job has worked for, unless it was closed meanwhile.
-    fn index_of(&mut self, job: &Arc<Id>) -> Option<&mut Open> {
+    fn index_of(&mut self, job: &Arc<IndexId>) -> Option<&mut OpenIndex> {
         let open = self.open.get_mut(&**job).filter(|open| Arc::ptr_eq(&open.id, job));
         self.needs_sweep |= open.is_none();
         open.filter(|_| self.node.watcher.watches_vectors(**job))
     }
 
     /// The open indexes, each with its name.
-    pub fn names(&self) -> impl Iterator<Item = (Id, &str)> {
+    pub fn names(&self) -> impl Iterator<Item = (IndexId, &str)> {
         self.open.iter().filter_map(|(id, open)| {
-            Some((*id, open.table.indexes.iter().find(|it| it.storage_id == id.1)?.name.as_str()))
+            Some((
+                *id,
+                open.table.indexes.iter().find(|index| index.storage_id == id.1)?.name.as_str(),
+            ))
         })
     }
 
     /// Calls `Index::poll_audit`; `None` if there is no such index here.
-    pub fn poll_audit(&mut self, id: Id, is_new: bool) -> Option<AuditState> {
+    pub fn poll_audit(&mut self, id: IndexId, is_new: bool) -> Option<AuditState> {
         Some(self.open.get_mut(&id)?.index.poll_audit(is_new))
     }
 
     /// The checksums of all segments.
     pub fn checksums(&self) -> impl Iterator<Item = &Arc<Checksums>> {
-        self.open.values().filter_map(|open| open.index.generation()).flat_map(|it| it.checksums())
+        self.open
+            .values()
+            .filter_map(|open| open.index.generation())
+            .flat_map(|generation| generation.checksums())
     }
 
-    fn on_done(&mut self, done: Done, replication: &Replication, now: Nanos) {
-        if let Done::Refresh(.., Err(error)) | Done::Maintenance(_, Err(error)) = &done {
+    fn on_done(&mut self, done: JobResult, replication: &Replication, now: Nanos) {
+        if let JobResult::Refresh(.., Err(error)) | JobResult::Maintenance(_, Err(error)) = &done {
             self.node.incidents.report_failure("build of a vector index", error);
         }
         match done {
-            Done::Refresh(id, reader, result) => {
+            JobResult::Refresh(id, reader, result) => {
                 let Some(open) = self.index_of(&id) else { return };
-                if let Some(published) = open.finish_refresh(reader.sight(), result.ok(), now) {
+                if let Some(published) = open.finish_refresh(reader.visibility(), result.ok(), now)
+                {
                     self.node.watcher.publish(*id, published);
                     self.maintain(*id, &reader, replication, now);
                 }
             }
-            Done::Maintenance(id, result) => {
+            JobResult::Maintenance(id, result) => {
                 let Some(open) = self.index_of(&id) else { return };
                 open.next_maintenance = if result.is_ok() { now } else { now + RETRY_NS };
                 open.merges_left = open.merges_left.map(|left| left.saturating_sub(1));
@@ -341,11 +356,11 @@ impl VectorIndexes {
     }
 }
 
-impl Open {
+impl OpenIndex {
     /// Takes the result of a refresh, and returns the data to publish.
     fn finish_refresh(
         &mut self,
-        sight: &Visibility,
+        visibility: &Visibility,
         result: Option<Generation<VectorBody>>,
         now: Nanos,
     ) -> Option<Published> {
@@ -360,7 +375,11 @@ impl Open {
         // Under steady writes a graph may always be due, so the first build is bounded by its first segments.
         let merges_left = *self.merges_left.get_or_insert(generation.parts.len());
         self.is_built |= merges_left == 0 || self.format.overdue(&generation.parts).is_none();
-        self.hidden = Arc::clone(&sight.hidden);
-        Some(Published { generation, sight: sight.clone(), options: *self.format.options() })
+        self.hidden = Arc::clone(&visibility.hidden);
+        Some(Published {
+            generation,
+            visibility: visibility.clone(),
+            options: *self.format.options(),
+        })
     }
 }

@@ -14,7 +14,7 @@ use phantom_mvcc::key::{DATA, RelationId, group_of_set, set_of_group};
 use super::vectors::Published;
 
 #[derive(Default)]
-struct State {
+struct WatcherState {
     /// The newest timestamp that has passed here, of each group.
     newest: Map<GroupId, Timestamp>,
     notes: Map<RelationId, Arc<Notes>>,
@@ -28,7 +28,7 @@ struct WatchedIndex {
     published: Option<Arc<Published>>,
 }
 
-impl State {
+impl WatcherState {
     /// The newest timestamp whose keys were not noted for an index that is watched from now on.
     fn missed(&self, relation: RelationId, applied: Timestamp) -> Timestamp {
         applied.max(self.newest.get(&group_of_set(relation.set)).copied().unwrap_or_default())
@@ -37,7 +37,7 @@ impl State {
 
 /// The relations that have indexes on this node. Clones share them.
 #[derive(Clone, Default)]
-pub struct Watcher(Arc<Mutex<State>>);
+pub struct Watcher(Arc<Mutex<WatcherState>>);
 
 impl Watcher {
     /// Begins to note a relation's keys. Its replica has applied the versions up to `applied`, and perhaps more.

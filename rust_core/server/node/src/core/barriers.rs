@@ -14,7 +14,7 @@ use phantom_raft::{BarrierAnswer, BarrierOutcome};
 use phantom_session::CatalogWait;
 
 /// Tokens of these barriers begin here; requests have theirs below.
-const FIRST: u64 = 1 << 61;
+const FIRST_TOKEN: u64 = 1 << 61;
 /// The retry interval of a barrier while its group has no leader.
 pub const ASK_AGAIN_NS: Nanos = 20_000_000;
 
@@ -22,7 +22,7 @@ pub const ASK_AGAIN_NS: Nanos = 20_000_000;
 const PATIENCE_NS: Nanos = 250_000_000;
 
 /// The reason for a barrier.
-pub enum Purpose {
+pub enum BarrierPurpose {
     /// The control plane, which knows it by this token.
     Control(u64),
     /// Sessions that need the newest catalog.
@@ -41,7 +41,7 @@ struct Barrier {
     group: GroupId,
     give_up: Nanos,
     /// `None` once its reader has stopped waiting.
-    purpose: Option<Purpose>,
+    purpose: Option<BarrierPurpose>,
 }
 
 /// The node's own barriers.
@@ -52,16 +52,17 @@ pub struct OwnBarriers {
     again: Vec<u64>,
     /// The barriers of `ask_briefly` with their deadlines, oldest first.
     brief: VecDeque<(Nanos, u64)>,
-    /// For each group, the last of them that was late. Its replica lags while that is open.
+    /// For each group, the last of those barriers that missed its deadline. The group's replica counts as
+    /// lagging while that barrier is open.
     late: Map<GroupId, u64>,
-    ended: VecDeque<(Purpose, Result<(), Error>)>,
+    ended: VecDeque<(BarrierPurpose, Result<(), Error>)>,
 }
 
 impl OwnBarriers {
     pub fn new() -> Self {
         Self {
             open: Map::new(),
-            next: FIRST,
+            next: FIRST_TOKEN,
             again: Vec::new(),
             brief: VecDeque::new(),
             late: Map::new(),
@@ -71,7 +72,7 @@ impl OwnBarriers {
 
     /// Whether a barrier with that token was asked for here.
     pub fn owns(token: u64) -> bool {
-        (FIRST..FIRST << 1).contains(&token)
+        (FIRST_TOKEN..FIRST_TOKEN << 1).contains(&token)
     }
 
     /// Asks for a barrier in a group.
@@ -80,7 +81,7 @@ impl OwnBarriers {
         replication: &mut Replication,
         group: GroupId,
         now: Nanos,
-        purpose: Purpose,
+        purpose: BarrierPurpose,
     ) {
         let token = self.next;
         self.next += 1;
@@ -88,7 +89,7 @@ impl OwnBarriers {
             token,
             Barrier { group, give_up: now + LEADER_WAIT_NS, purpose: Some(purpose) },
         );
-        self.put(replication, token);
+        self.request(replication, token);
     }
 
     /// Like `ask`, but fails soon if the local replica lags, and at once if that is known.
@@ -97,7 +98,7 @@ impl OwnBarriers {
         replication: &mut Replication,
         group: GroupId,
         now: Nanos,
-        purpose: Purpose,
+        purpose: BarrierPurpose,
     ) {
         if self.late.get(&group).is_some_and(|token| self.open.contains_key(token)) {
             return self.ended.push_back((purpose, Err(lagging())));
@@ -113,13 +114,13 @@ impl OwnBarriers {
                     return;
                 }
                 self.late.insert(barrier.group, token);
-                self.ended.extend(barrier.purpose.take().map(|it| (it, Err(lagging()))));
+                self.ended.extend(barrier.purpose.take().map(|purpose| (purpose, Err(lagging()))));
             }
             self.brief.pop_front();
         }
     }
 
-    fn put(&mut self, replication: &mut Replication, token: u64) {
+    fn request(&mut self, replication: &mut Replication, token: u64) {
         let Some(barrier) = self.open.get(&token) else { return };
         match replication.barrier(barrier.group, token) {
             Ok(None) => {}
@@ -146,7 +147,7 @@ impl OwnBarriers {
                 let error = phantom_gateway::no_leader(barrier.group, false, replication);
                 self.end(token, Err(error));
             } else {
-                self.put(replication, token);
+                self.request(replication, token);
             }
         }
     }
@@ -166,11 +167,11 @@ impl OwnBarriers {
 
     fn end(&mut self, token: u64, result: Result<(), Error>) {
         let Some(barrier) = self.open.remove(&token) else { return };
-        self.ended.extend(barrier.purpose.map(|it| (it, result)));
+        self.ended.extend(barrier.purpose.map(|purpose| (purpose, result)));
     }
 
     /// Takes the purpose and outcome of the next finished barrier.
-    pub fn next_ended(&mut self) -> Option<(Purpose, Result<(), Error>)> {
+    pub fn next_ended(&mut self) -> Option<(BarrierPurpose, Result<(), Error>)> {
         self.ended.pop_front()
     }
 }

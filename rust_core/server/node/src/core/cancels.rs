@@ -24,8 +24,8 @@ impl NodeCore {
     }
 
     /// Forwards a session's signal to another node.
-    pub(super) fn send_signal(&mut self, pid_node: u32, pid: u32, ends: bool) {
-        self.send_to_owner(pid_node, encode_signal(pid, ends));
+    pub(super) fn send_signal(&mut self, pid_node: u32, pid: u32, terminates: bool) {
+        self.send_to_owner(pid_node, encode_signal(pid, terminates));
     }
 
     /// Sends a message to the node whose pids begin with `pid_node`, if there is one.

@@ -9,7 +9,7 @@ use phantom_runtime::Runtime;
 
 /// Runs `sync`, and then stops the workers. Only the sync must end in time: a worker may be in the middle of a
 /// large row, and nothing depends on its job.
-pub(super) fn within(
+pub(super) fn sync_and_stop(
     patience: Duration,
     runtime: &Arc<Runtime>,
     sync: impl FnOnce() -> Result<()> + Send + 'static,
@@ -48,7 +48,7 @@ mod tests {
             }),
         );
         barrier.wait();
-        assert!(within(Duration::from_secs(2), &runtime, || Ok(())).is_ok());
+        assert!(sync_and_stop(Duration::from_secs(2), &runtime, || Ok(())).is_ok());
         barrier.wait();
     }
 }

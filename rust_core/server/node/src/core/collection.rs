@@ -26,16 +26,16 @@ use phantom_mvcc::{Horizon, Reader, intents};
 use phantom_runtime::Pool;
 
 use super::NodeCore;
-use super::barriers::Purpose;
+use super::barriers::BarrierPurpose;
 use super::unflushed::{AppliedAt, UnflushedCommits};
 
 /// The horizon advances this many times within the retention period of versions.
-const MOVES: u64 = 8;
+const ADVANCES_PER_RETENTION: u64 = 8;
 const MS: Nanos = 1_000_000;
 const VERSIONED: &str = "the row keyspace is versioned";
 
 /// The spans of a set that no descriptor names, and the timestamp up to which their rows go.
-type Dropped = (Vec<KeySpan>, Timestamp);
+type DroppedSpans = (Vec<KeySpan>, Timestamp);
 
 /// Whether this node knows the retention holds.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,11 +54,11 @@ pub struct Collection {
     /// The catalog's version at the last search for dropped rows, and when that version was first seen.
     catalog: (u64, Timestamp),
     /// The result of the last search in each set.
-    dropped: Map<u32, Dropped>,
+    dropped: Map<u32, DroppedSpans>,
     /// Where a worker puts the results of its search. A set that it could not decide is missing.
-    search: Option<Arc<OnceLock<Map<u32, Dropped>>>>,
+    search: Option<Arc<OnceLock<Map<u32, DroppedSpans>>>>,
     /// The results of a finished search, and the positions that must be flushed before they take effect.
-    found: Option<(Map<u32, Dropped>, Vec<AppliedAt>)>,
+    found: Option<(Map<u32, DroppedSpans>, Vec<AppliedAt>)>,
     unflushed: UnflushedCommits,
     /// Aborted intents: the engine's epoch, and their group's applied position, when they became void.
     void: Map<(GroupId, Timestamp), (u64, u64)>,
@@ -87,7 +87,7 @@ impl Collection {
 impl NodeCore {
     /// Advances the garbage collection horizon.
     pub(super) fn collect(&mut self, now: Nanos) {
-        self.collection.next = now + self.collection.keep_ns / MOVES;
+        self.collection.next = now + self.collection.keep_ns / ADVANCES_PER_RETENTION;
         if self.replication.disk().is_short() {
             // Deletes free space only once flushed, and no other writes fill the memtable now.
             self.replication.flush();
@@ -113,7 +113,7 @@ impl NodeCore {
             HoldsState::Current if !is_in_touch => self.collection.holds = HoldsState::Stale,
             HoldsState::Stale if is_in_touch => {
                 self.collection.holds = HoldsState::Requested;
-                self.ask_barrier(group, now, Purpose::Holds);
+                self.ask_barrier(group, now, BarrierPurpose::Holds);
             }
             _ => {}
         }
@@ -122,17 +122,18 @@ impl NodeCore {
     /// The timestamp up to which retention holds, and the record of them in the log, allow collection.
     fn limit_of_holds(&mut self) -> Timestamp {
         let is_short = self.replication.disk().is_short();
-        let held = if is_short {
+        let oldest_hold = if is_short {
             Timestamp::MAX
         } else {
-            let held = self.catalog.holds().oldest(self.replication.hlc());
-            held.min(self.replication.least_frontier())
+            let oldest_hold = self.catalog.holds().oldest(self.replication.hlc());
+            oldest_hold.min(self.replication.least_frontier())
         };
         let may_collect = is_short || self.collection.holds == HoldsState::Current;
-        if may_collect || held < Timestamp::MAX {
-            self.replication.move_ceiling(held.max(self.leaders.horizon().highest()));
+        if may_collect || oldest_hold < Timestamp::MAX {
+            self.replication.move_ceiling(oldest_hold.max(self.leaders.horizon().highest()));
         }
-        let limit = held.min(self.replication.collection_limit(self.collection.keep_ns / MS));
+        let limit =
+            oldest_hold.min(self.replication.collection_limit(self.collection.keep_ns / MS));
         if may_collect { limit } else { Timestamp::MIN }
     }
 
@@ -147,7 +148,7 @@ impl NodeCore {
         for set in self.catalog.sets() {
             let group = group_of_set(set);
             let (mut below, aborted) = (horizon.collectable(group), horizon.aborted(group));
-            // Asked second, so that it covers every commit that `below` rests on.
+            // The limit is read after `below`, so that it covers every commit that `below` rests on.
             let limit = self.collection.unflushed.limit(group, &horizon, &engine);
             if limit < below {
                 below = limit;
@@ -169,7 +170,7 @@ impl NodeCore {
             .into_iter()
             .filter(|set| *set != SYSTEM_SET)
             .map(RelationId::outcomes);
-        let spans = outcomes.map(|it| (it.prefix().to_vec(), it.end().to_vec()));
+        let spans = outcomes.map(|relation| (relation.prefix().to_vec(), relation.end().to_vec()));
         engine.set_expired(Keyspace(DATA), below.0, spans).expect(VERSIONED);
     }
 
@@ -207,28 +208,30 @@ impl NodeCore {
         let sets = self.catalog.sets().into_iter().filter(|set| *set != SYSTEM_SET);
         let due = sets.filter_map(|set| {
             let at = horizon.collectable(group_of_set(set));
-            let searched = self.collection.dropped.get(&set).map_or(Timestamp::MIN, |it| it.1);
+            let searched =
+                self.collection.dropped.get(&set).map_or(Timestamp::MIN, |dropped| dropped.1);
             (at.min(*changed) > searched).then(|| (set, at, horizon.oldest(group_of_set(set))))
         });
         let due: Vec<_> = due.collect();
         // Without the whole catalog, every row would seem to be dropped.
         let has_catalog =
-            [GroupId::SYSTEM, GroupId::ROWS].map(|it| self.replication.is_readable(it));
+            [GroupId::SYSTEM, GroupId::ROWS].map(|group| self.replication.is_readable(group));
         if due.is_empty() || has_catalog.contains(&false) {
             return;
         }
         let catalog_group = self.catalog.group();
-        let catalog_sight = horizon.oldest(catalog_group);
+        let catalog_visibility = horizon.oldest(catalog_group);
         let engine = Arc::clone(self.replication.engine());
         let results = Arc::clone(self.collection.search.insert(Arc::default()));
         let search = move || {
-            let reader = |sight| Reader::newest(Arc::clone(&engine), sight);
-            let (catalog, newest) = (reader(catalog_sight), reader(Visibility::up_to(u64::MAX)));
-            let found = due.into_iter().filter_map(|(set, at, sight)| {
+            let reader = |visibility| Reader::newest(Arc::clone(&engine), visibility);
+            let (catalog, newest) =
+                (reader(catalog_visibility), reader(Visibility::up_to(u64::MAX)));
+            let found = due.into_iter().filter_map(|(set, at, visibility)| {
                 let spans = if group_of_set(set) == catalog_group {
-                    Catalog::unnamed(set, &catalog, &newest).map(Some)
+                    Catalog::unreferenced_spans(set, &catalog, &newest).map(Some)
                 } else {
-                    Catalog::unnamed_in_shard(set, &reader(sight), &catalog)
+                    Catalog::unreferenced_spans_in_shard(set, &reader(visibility), &catalog)
                 };
                 Some((set, (engine.incidents().ok("search for dropped rows", spans)??, at)))
             });
@@ -251,11 +254,11 @@ impl NodeCore {
         true
     }
 
-    /// Passes those ranges to the engine; false until the commits that the search has read are flushed.
+    /// Passes the dropped ranges to the engine; false until the commits that the search has read are flushed.
     fn adopt_found(&mut self) -> bool {
         let Collection { found, dropped, .. } = &mut self.collection;
         let Some((sets, positions)) = found else { return true };
-        if !positions.iter().all(|it| it.is_flushed(self.replication.engine())) {
+        if !positions.iter().all(|position| position.is_flushed(self.replication.engine())) {
             self.replication.flush();
             return false;
         }
@@ -281,7 +284,7 @@ impl NodeCore {
             .collection
             .dropped
             .values()
-            .flat_map(|(spans, at)| spans.iter().map(|it| (it.clone(), at.0)));
+            .flat_map(|(spans, at)| spans.iter().map(|span| (span.clone(), at.0)));
         self.replication.engine().set_unwanted(Keyspace(DATA), spans.collect()).expect(VERSIONED);
     }
 }

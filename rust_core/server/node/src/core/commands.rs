@@ -16,7 +16,7 @@ use phantom_memory::Account;
 use phantom_session::SessionId;
 
 use super::NodeCore;
-use super::barriers::Purpose;
+use super::barriers::BarrierPurpose;
 use crate::control;
 use crate::front::Inbound;
 
@@ -177,7 +177,7 @@ impl NodeCore {
     /// Requests a read barrier in a group; the result arrives in `Effects::rows`.
     pub fn barrier(&mut self, group: GroupId, token: u64) {
         let now = self.clock.monotonic_ns();
-        self.ask_barrier(group, now, Purpose::Control(token));
+        self.ask_barrier(group, now, BarrierPurpose::Control(token));
     }
 
     /// Runs a statement as the first role, in an internal session; the result arrives in
@@ -185,7 +185,7 @@ impl NodeCore {
     pub fn run(&mut self, token: u64, text: &str) {
         let (now, mut front) = (self.clock.monotonic_ns(), self.front());
         let (sessions, mut services) = front.split(now);
-        sessions.run_own(&mut services, token, text);
+        sessions.run_internal(&mut services, token, text);
     }
 
     /// The temporary schemas as CBOR: each one's name, its owner, and whether the owner is alive.
@@ -210,7 +210,11 @@ impl NodeCore {
     /// Searches the local replica of a shard of a table, by OID and version; the result arrives in `Effects::rows`.
     pub fn search(&mut self, token: u64, group: GroupId, table: (u32, u32), request: &[u8]) {
         if self.indexes.search(token, (group, table), request, &self.replication) {
-            self.ask_barrier(group, self.clock.monotonic_ns(), Purpose::Search(token, group));
+            self.ask_barrier(
+                group,
+                self.clock.monotonic_ns(),
+                BarrierPurpose::Search(token, group),
+            );
         }
     }
 

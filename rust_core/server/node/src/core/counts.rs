@@ -75,10 +75,11 @@ impl Metrics {
     /// Histograms and error counts as CBOR: [statement latency, log sync latency, {SQLSTATE:
     /// errors}]. A latency is [[[bound in ns or null, count at or below it]..], sum in ns].
     pub fn distributions(&self) -> Vec<u8> {
-        let shown = |it: &Histogram| (it.buckets().collect::<Vec<_>>(), it.sum_ns());
+        let encodable =
+            |histogram: &Histogram| (histogram.buckets().collect::<Vec<_>>(), histogram.sum_ns());
         let errors: Map<_, _> =
-            self.errors.iter().map(|(it, count)| (it.as_str(), count)).collect();
-        cbor::encode((shown(&self.statements), shown(&self.syncs), errors))
+            self.errors.iter().map(|(code, count)| (code.as_str(), count)).collect();
+        cbor::encode((encodable(&self.statements), encodable(&self.syncs), errors))
     }
 }
 
@@ -141,7 +142,8 @@ impl NodeCore {
             ("descriptors_visited", phantom_catalog::descriptors_visited()),
             ("catalog_version", self.catalog.snapshot().version()),
         ];
-        let of_tests = phantom_runtime::counting::allocations().map(|it| ("allocations", it));
+        let test_counters =
+            phantom_runtime::counting::allocations().map(|count| ("allocations", count));
         let storage = engine_numbers(&engine, self.leaders.writes());
         Metrics {
             numbers: [
@@ -149,7 +151,7 @@ impl NodeCore {
                 &numbers,
                 &fronts.numbers,
                 &self.resource_stats(),
-                of_tests.as_slice(),
+                test_counters.as_slice(),
             ]
             .concat(),
             statements: fronts.tally.statements,

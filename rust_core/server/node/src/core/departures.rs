@@ -58,6 +58,6 @@ impl NodeCore {
             self.leaders.step(&mut self.replication, group, Input::TurnAway(0));
             self.pending.rows.push((token, encode_ok(has_begun)));
         }
-        self.departures.iter().map(|it| it.gives_up_at).min()
+        self.departures.iter().map(|departure| departure.gives_up_at).min()
     }
 }

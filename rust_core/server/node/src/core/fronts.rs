@@ -15,11 +15,12 @@ use phantom_runtime::Runtime;
 use phantom_session::{Directory, Logins, Sessions};
 
 use super::threads::SessionThreads;
-use super::{NodeCore, Purpose};
+use super::{BarrierPurpose, NodeCore};
 use crate::control::NodeSettings;
 use crate::front::{Counts, Front, FrontState, Host, Inbound, Mailboxes, Outbound, ThreadFront};
 
-/// A gate is renewed once less than this remains of it, in milliseconds.
+/// A leader's read gate, which lets session threads read under its lease, is renewed once less than this
+/// remains of it, in milliseconds.
 const RENEW_WITHIN_MS: u64 = 100;
 
 /// The fronts of a node that is being opened.
@@ -132,7 +133,7 @@ impl NodeCore {
             Outbound::Gateway(effect) => self.perform_gateway_effect(now, front, effect),
             Outbound::Fragment(peer, section, message) => {
                 if self.replication.is_connected(peer) && self.threads.may_send(front, peer) {
-                    self.parts.push(peer, section, self.envelope_stamp(), message);
+                    self.parts.push(peer, section, self.envelope_timestamp(), message);
                 }
             }
             Outbound::ClockRound(round) => {
@@ -140,12 +141,14 @@ impl NodeCore {
                     self.parts.push(peer, Section::Requests, None, envelope::encode_round(round));
                 }
             }
-            Outbound::AwaitCatalog(wait) => self.ask_catalog_barrier(now, Purpose::Catalog(wait)),
+            Outbound::AwaitCatalog(wait) => {
+                self.ask_catalog_barrier(now, BarrierPurpose::Catalog(wait));
+            }
             Outbound::AwaitBuilds(wait) => self.build_waits.push(wait),
             Outbound::Cancel(node, session) => self.send_cancel(node, session),
             Outbound::Signal(node, pid, ends) => self.send_signal(node, pid, ends),
             Outbound::Termination(message) => super::terminations::send(self, message),
-            Outbound::Census(message) => super::censuses::send(self, now, message),
+            Outbound::SessionPoll(message) => super::session_polls::send(self, now, message),
             Outbound::Notified(notified) => self.queue_notifications(now, &notified),
             Outbound::BadMessage(peer) => {
                 mark!("a_message_of_a_fragment_did_not_decode");
@@ -161,7 +164,7 @@ impl NodeCore {
     #[inline]
     pub(super) fn perform_gateway_effect(&mut self, now: Nanos, front: usize, effect: Effect) {
         match effect {
-            Effect::Here(group, message) => {
+            Effect::SendLocally(group, message) => {
                 let input = Input::of(self.replication.node(), message);
                 self.leaders.step(&mut self.replication, group, input);
             }
@@ -171,7 +174,7 @@ impl NodeCore {
                 mark!("a_request_for_a_closed_link_is_dropped");
             }
             Effect::Send(peer, section, message) => {
-                self.parts.push(peer, section, self.envelope_stamp(), message);
+                self.parts.push(peer, section, self.envelope_timestamp(), message);
             }
             Effect::SendLazily(peer, message) => {
                 self.parts.push(peer, Section::Requests, None, message);
@@ -183,17 +186,17 @@ impl NodeCore {
         }
     }
 
-    /// Lets the session threads read a group whose lease has just covered `stamp`.
+    /// Lets the session threads read a group whose lease has just covered `timestamp`.
     #[inline]
-    pub(super) fn renew_gate(&mut self, group: GroupId, stamp: Timestamp, term: Term) {
+    pub(super) fn renew_gate(&mut self, group: GroupId, timestamp: Timestamp, term: Term) {
         if self.threads.len() == 0 {
             return;
         }
-        let Some(gate) = self.leaders.get(group).and_then(|it| it.0.read_gate(term)) else {
+        let Some(gate) = self.leaders.get(group).and_then(|entry| entry.0.read_gate(term)) else {
             return;
         };
         let before = gate.until();
-        if before.ms() < stamp.ms() + RENEW_WITHIN_MS {
+        if before.ms() < timestamp.ms() + RENEW_WITHIN_MS {
             gate.open(self.replication.shared_lease(group));
             if before == Timestamp::MIN {
                 self.threads.queue_for_all(|| Inbound::Gate(group, Arc::clone(gate)));

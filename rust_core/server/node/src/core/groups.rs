@@ -12,7 +12,7 @@ use phantom_leader::catalog::Placement;
 use phantom_raft::{Position, Step};
 use serde::Deserialize;
 
-use super::{NodeCore, answer, integrity};
+use super::{NodeCore, integrity, to_client_error};
 use crate::control::MemberList;
 
 /// A request for a snapshot: the replica, its term, its commit index, and the term of that entry.
@@ -76,7 +76,7 @@ impl NodeCore {
         let outcome = match command.and_then(|command| self.execute(token, command)) {
             Ok(Ok(outcome)) => outcome.map_err(|refused| refusal(&refused)),
             // After a fatal error the next poll fails too, and ends the node.
-            Ok(Err(error)) => Err(answer(&error)),
+            Ok(Err(error)) => Err(to_client_error(&error)),
             Err(error) => Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, error.to_string())),
         };
         self.follow_replicas();
@@ -155,8 +155,10 @@ impl NodeCore {
         replies: Vec<(u64, phantom_groups::Result<SnapshotReply>)>,
     ) {
         for (token, reply) in replies {
-            let failed = |error| encode_failed(&answer(&error));
-            self.pending.rows.push((token, reply.map_or_else(failed, |it| encode_reply(&it))));
+            let failed = |error| encode_failed(&to_client_error(&error));
+            self.pending
+                .rows
+                .push((token, reply.map_or_else(failed, |reply| encode_reply(&reply))));
         }
     }
 
@@ -179,7 +181,8 @@ impl NodeCore {
 
 /// The sets of the readable replicas.
 pub(super) fn placement(replication: &phantom_groups::Replication) -> Placement {
-    let founders: Vec<_> = replication.formation().members.iter().map(|it| it.node).collect();
+    let founders: Vec<_> =
+        replication.formation().members.iter().map(|member| member.node).collect();
     Placement::of(replication.groups().filter(|group| replication.is_readable(*group)), &founders)
 }
 

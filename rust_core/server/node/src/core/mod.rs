@@ -13,7 +13,7 @@
 //! - `barriers`: the core's own read barriers
 //! - `cancels`: query cancellations between nodes
 //! - `terminations`: waits for the end of another node's session
-//! - `censuses`: the sessions of other nodes
+//! - `polls`: polls of the sessions of other nodes
 //! - `collection`: garbage collection of old versions
 //! - `departures`: planned transfers of leadership
 //! - `pacing`: bulk writes yield to the log
@@ -24,7 +24,6 @@
 
 mod barriers;
 mod cancels;
-mod censuses;
 mod close;
 mod collection;
 mod commands;
@@ -37,6 +36,7 @@ mod integrity;
 mod pacing;
 mod replicas;
 mod role_status;
+mod session_polls;
 mod spill;
 mod status;
 mod terminations;
@@ -64,11 +64,11 @@ use phantom_runtime::{Mailbox, Pool, Runtime};
 use phantom_session::{BuildWait, Directory};
 use phantom_vfs::{Pending, Vfs, WatchedFs};
 
-use self::barriers::{ASK_AGAIN_NS, OwnBarriers, Purpose};
+use self::barriers::{ASK_AGAIN_NS, BarrierPurpose, OwnBarriers};
 use self::collection::Collection;
 pub use self::counts::Metrics;
 use self::fronts::Fronts;
-use self::replicas::Current;
+use self::replicas::BarrierTimes;
 pub use self::status::StatusBoard;
 use crate::control::{CoreEvent, NodeSettings};
 pub use crate::effects::Effects;
@@ -106,14 +106,14 @@ pub struct NodeCore {
     index_files: integrity::IndexFiles,
     announcements: effects::Announcements,
     relay: effects::Relay,
-    censuses: censuses::PeerCensuses,
+    polls: session_polls::PeerPolls,
     parts: Parts,
     catalog: Catalog,
     runtime: Arc<Runtime>,
     clock: Arc<dyn Clock>,
     barriers: OwnBarriers,
     departures: Vec<departures::Departure>,
-    current: Current,
+    current: BarrierTimes,
     collection: Collection,
     status: status::StatusWriter,
     /// Results of the control plane's commands that ran on a worker: token and CBOR.
@@ -170,12 +170,12 @@ impl AppliedState {
     fn new() -> (Self, Box<dyn Observer>) {
         let (catalog, horizon, commits, watcher) = Default::default();
         let parts = Records::new(Arc::clone(&horizon));
-        let it = Self { catalog, horizon, commits, parts, watcher };
-        let records = RecordWatcher(Arc::clone(&it.horizon), Arc::clone(&it.commits));
+        let state = Self { catalog, horizon, commits, parts, watcher };
+        let records = RecordWatcher(Arc::clone(&state.horizon), Arc::clone(&state.commits));
         // Indexes note keys before readers see them. A part stays prepared until all others have seen its rows.
-        let first = Both(Box::new(it.watcher.clone()), it.catalog.watcher());
-        let last = Both(Box::new(records), Box::new(it.parts.clone()));
-        (it, Box::new(Both(Box::new(first), Box::new(last))))
+        let first = Both(Box::new(state.watcher.clone()), state.catalog.watcher());
+        let last = Both(Box::new(records), Box::new(state.parts.clone()));
+        (state, Box::new(Both(Box::new(first), Box::new(last))))
     }
 }
 
@@ -214,11 +214,12 @@ impl NodeCore {
         let (AppliedState { catalog, horizon, commits, parts, watcher: written }, observer) =
             AppliedState::new();
         let elections = Box::new(SeededRandom::new(random.next_u64()));
-        let opened = replication_settings(settings, observer);
+        let group_settings = replication_settings(settings, observer);
         let (workers, time) = (Arc::clone(&runtime), Arc::clone(&clock));
+        let files = Arc::clone(&disk.watched);
         let mut replication =
-            Replication::open(Arc::clone(&disk.watched), dir, opened, workers, time, elections)
-                .map_err(|error| answer(&error))?;
+            Replication::open(files, dir, group_settings, workers, time, elections)
+                .map_err(|error| to_client_error(&error))?;
         let node = replication.node();
         let engine = Arc::clone(replication.engine());
         catalog.place(groups::placement(&replication));
@@ -227,12 +228,12 @@ impl NodeCore {
         let collection = Collection::new(settings.keep_versions_ns, &replication, &horizon);
         let spills = Box::new(disk.spills.clone());
         let memory = Account::with_spill_files(settings.sql_memory_bytes, Some(spills));
-        let of_query = QueryMemory::new(QUERY_VALUES_BYTES, Arc::clone(&memory));
+        let query_memory = QueryMemory::new(QUERY_VALUES_BYTES, Arc::clone(&memory));
 
-        let mut shared = Shared::new(node, engine, catalog.clone(), horizon, of_query.clone());
+        let mut shared = Shared::new(node, engine, catalog.clone(), horizon, query_memory.clone());
         shared.commits = commits;
         shared.records = parts;
-        shared.random = SecureRandom::drawn(&mut *random);
+        shared.random = SecureRandom::seeded_from(&mut *random);
         shared.intents_from_bytes = settings.intents_from_bytes;
         shared.pieces_from_bytes = settings.pieces_from_bytes;
         shared.resolve_after_ns = RESOLVE_AFTER_DELAYS * settings.lazy_ns;
@@ -240,14 +241,14 @@ impl NodeCore {
         shared.clock = Some(Arc::clone(&clock));
         shared.indexes = written;
         shared.heavy = Some(HeavyQueue::new(&runtime, Arc::clone(&memory), Arc::clone(&clock)));
-        let around = shared.index_resources(Arc::clone(&disk.unwatched), &runtime, &clock);
+        let index_resources = shared.index_resources(Arc::clone(&disk.unwatched), &runtime, &clock);
         let (vectors, indexes) =
-            (VectorIndexes::new(around.clone(), dir), Indexes::new(around, dir));
+            (VectorIndexes::new(index_resources.clone(), dir), Indexes::new(index_resources, dir));
         let Fronts { directory, own, threads, of_threads } =
             Fronts::new(settings, (&mut replication, &catalog), &mut shared, (&runtime, &clock))?;
         Ok(Self {
             leaders: Leaders::new(shared, runtime.mailbox()),
-            parts: Parts::new(of_query.share()),
+            parts: Parts::new(query_memory.share()),
             front: own,
             directory,
             threads,
@@ -260,7 +261,7 @@ impl NodeCore {
             index_files: integrity::IndexFiles::new(),
             announcements: effects::Announcements::new(&runtime),
             relay: effects::Relay::default(),
-            censuses: censuses::PeerCensuses::default(),
+            polls: session_polls::PeerPolls::default(),
             rendered: runtime.mailbox(),
             collection,
             status: status::StatusWriter::default(),
@@ -270,7 +271,7 @@ impl NodeCore {
             clock,
             barriers: OwnBarriers::new(),
             departures: Vec::new(),
-            current: Current::new(),
+            current: BarrierTimes::new(),
             memory,
             disk,
             pending: Effects::default(),
@@ -311,7 +312,8 @@ impl NodeCore {
         let start = self.clock.monotonic_ns();
         let mut moved = false;
         for _ in 0..ROUNDS_MAX {
-            let effects = self.replication.turn(TURN_NS).map_err(|error| answer(&error))?;
+            let effects =
+                self.replication.turn(TURN_NS).map_err(|error| to_client_error(&error))?;
             let mut has_moved = effects.moved;
             self.follow_replicas();
             self.on_snapshot_replies(effects.snapshots);
@@ -347,8 +349,8 @@ impl NodeCore {
                 self.proposal_ended(&done);
                 self.perform_effects(start);
             }
-            has_moved |= self.take_worked();
-            let (now, went_on, wake) = self.upper_half();
+            has_moved |= self.take_worker_results();
+            let (now, went_on, wake) = self.run_leaders_and_front();
             has_moved |= went_on;
             moved |= has_moved;
             let (node, state) =
@@ -375,7 +377,7 @@ impl NodeCore {
 
     /// Runs the leaders and the front on this thread. Returns the time, whether they made
     /// progress, and their next deadline.
-    fn upper_half(&mut self) -> (Nanos, bool, Option<Nanos>) {
+    fn run_leaders_and_front(&mut self) -> (Nanos, bool, Option<Nanos>) {
         // Advance the timers, and perform the effects that are due.
         let now = self.clock.monotonic_ns();
         self.front().send(now, phantom_gateway::Input::Time);
@@ -389,7 +391,7 @@ impl NodeCore {
         moved |= self.front().run_sessions(now);
         self.empty_outbox(now);
         self.send_notifications(now);
-        censuses::report(self, now);
+        session_polls::report(self, now);
         self.barriers.ask_again(&mut self.replication, now);
         self.report_barriers();
 
@@ -427,7 +429,8 @@ impl NodeCore {
     /// Maintains the vector indexes, and answers the sessions that wait for one. Returns whether any was answered.
     fn poll_vectors(&mut self, now: Nanos) -> bool {
         self.vectors.poll(&self.replication, now, !self.build_waits.is_empty());
-        let is_built = |it: &mut BuildWait| it.indexes.iter().all(|it| self.vectors.is_built(*it));
+        let is_built =
+            |wait: &mut BuildWait| wait.indexes.iter().all(|index| self.vectors.is_built(*index));
         let built: Vec<_> = self.build_waits.extract_if(.., is_built).collect();
         let has_any = !built.is_empty();
         for wait in built {
@@ -436,11 +439,11 @@ impl NodeCore {
         has_any
     }
 
-    fn ask_catalog_barrier(&mut self, now: Nanos, purpose: Purpose) {
+    fn ask_catalog_barrier(&mut self, now: Nanos, purpose: BarrierPurpose) {
         self.ask_barrier(self.catalog.group(), now, purpose);
     }
 
-    fn ask_barrier(&mut self, group: GroupId, now: Nanos, purpose: Purpose) {
+    fn ask_barrier(&mut self, group: GroupId, now: Nanos, purpose: BarrierPurpose) {
         self.barriers.ask(&mut self.replication, group, now, purpose);
         self.report_barriers();
     }
@@ -448,19 +451,19 @@ impl NodeCore {
     fn report_barriers(&mut self) {
         while let Some((purpose, result)) = self.barriers.next_ended() {
             match purpose {
-                Purpose::Control(token) => {
+                BarrierPurpose::Control(token) => {
                     let outcome = match result {
                         Ok(()) => answers::encode_ok(true),
                         Err(error) => answers::encode_failed(&error),
                     };
                     self.pending.rows.push((token, outcome));
                 }
-                Purpose::Holds => self.collection.holds_are_current(result.is_ok()),
-                Purpose::Search(token, group) => {
+                BarrierPurpose::Holds => self.collection.holds_are_current(result.is_ok()),
+                BarrierPurpose::Search(token, group) => {
                     self.hurry_prepared_parts(group);
                     self.indexes.barrier_ended(token, result);
                 }
-                Purpose::Catalog(wait) => {
+                BarrierPurpose::Catalog(wait) => {
                     // The statement may show the leaders of shards.
                     self.threads.outdate_view();
                     let (session, outcome) = (wait.session, Box::new((wait, result)));
@@ -470,10 +473,10 @@ impl NodeCore {
                         Inbound::CatalogIsNew(outcome),
                     );
                 }
-                Purpose::Replica(group, request, asked) => {
+                BarrierPurpose::Replica(group, request, asked) => {
                     self.replica_is_current((group, request, asked), result.is_ok());
                 }
-                Purpose::Request(group, request) => {
+                BarrierPurpose::Request(group, request) => {
                     let input = Input::CatalogIsNew(request, result);
                     self.leaders.step(&mut self.replication, group, input);
                 }
@@ -488,15 +491,15 @@ impl NodeCore {
     /// `40003` if the last sync fails, `58030` if it times out. Acknowledged writes are durable
     /// either way.
     pub fn close(mut self, patience: Duration) -> Result<(), Error> {
-        self.replication.stop().map_err(|error| answer(&error))?;
+        self.replication.stop().map_err(|error| to_client_error(&error))?;
         let Self { replication, runtime, .. } = self;
-        close::within(patience, &runtime, move || {
-            replication.close().map_err(|error| answer(&error))
+        close::sync_and_stop(patience, &runtime, move || {
+            replication.close().map_err(|error| to_client_error(&error))
         })
     }
 }
 
 #[track_caller]
-fn answer(error: &phantom_groups::Error) -> Error {
+fn to_client_error(error: &phantom_groups::Error) -> Error {
     Error::new(error.sqlstate(), error.to_string())
 }

@@ -10,10 +10,10 @@ use phantom_leader::{Input, Refusal};
 use phantom_mvcc::RequestId;
 
 use super::NodeCore;
-use super::barriers::Purpose;
+use super::barriers::BarrierPurpose;
 
 /// For each group, when its newest opened barrier was requested.
-pub type Current = Map<GroupId, Nanos>;
+pub type BarrierTimes = Map<GroupId, Nanos>;
 
 impl NodeCore {
     /// Lets a request read the local replica, after a barrier if the replica may be too stale.
@@ -26,21 +26,21 @@ impl NodeCore {
     ) {
         let Staleness { max_ns, seen } = staleness;
         let asked = self.current.get(&group).copied();
-        let is_young = max_ns.is_none_or(|max| {
+        let is_fresh_enough = max_ns.is_none_or(|max| {
             asked.is_some_and(|at| at + max > now || mutant!("read_after_an_earlier_barrier"))
         });
         let newest = self.leaders.horizon().newest_applied(group);
-        let has_it =
+        let has_seen_commit =
             newest.is_some_and(|newest| newest >= seen) || mutant!("session_token_ignored");
-        if is_young && has_it {
+        if is_fresh_enough && has_seen_commit {
             mark!("a_replica_is_read_without_a_question");
             self.open_replica(group, request);
         } else if max_ns == Some(0) && !mutant!("read_waits_for_a_lagging_replica") {
-            let purpose = Purpose::Replica(group, request, now);
+            let purpose = BarrierPurpose::Replica(group, request, now);
             self.barriers.ask_briefly(&mut self.replication, group, now, purpose);
             self.report_barriers();
         } else {
-            self.ask_barrier(group, now, Purpose::Replica(group, request, now));
+            self.ask_barrier(group, now, BarrierPurpose::Replica(group, request, now));
         }
     }
 

@@ -11,7 +11,7 @@ impl NodeCore {
     /// The node's current role status.
     pub fn role_status(&mut self) -> RoleStatus {
         let replication = &mut self.replication;
-        let leased = replication.leased_stamp(GroupId::SYSTEM);
+        let leased = replication.leased_timestamp(GroupId::SYSTEM);
         let (position, newest) = replication.position();
         RoleStatus {
             is_primary: leased.is_some(),

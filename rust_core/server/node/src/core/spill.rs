@@ -59,8 +59,9 @@ impl SpillFiles for SpillDirectory {
         shared.check_space()?;
         let number = shared.files.fetch_add(1, Ordering::Relaxed);
         let path = shared.dir.join(format!("spill-{number}.tmp"));
-        let file = shared.fs.create(&path, FileClass::Temp).map_err(|it| failed("create", &it))?;
-        shared.fs.remove(&path).map_err(|it| failed("unlink", &it))?;
+        let file =
+            shared.fs.create(&path, FileClass::Temp).map_err(|error| failed("create", &error))?;
+        shared.fs.remove(&path).map_err(|error| failed("unlink", &error))?;
         Ok(Box::new(UnlinkedFile { shared, file, len: AtomicU64::new(0) }))
     }
 }

@@ -21,7 +21,7 @@ const TAG: u8 = 76;
 /// Sends a message to the node that it names. A request that no node will answer is answered here.
 pub(super) fn send(core: &mut NodeCore, message: TerminationMessage) {
     match (owner_of_pids(core, node_part(message.addressee())), message) {
-        // Only a complete census, which needs release level 2, makes a `Wait` for a peer.
+        // Only a complete session poll, which needs release level 2, makes a `Wait` for a peer.
         (Some(peer), _) => core.send_control(peer, encode(message)),
         (None, TerminationMessage::Request(call) | TerminationMessage::Wait(call)) => {
             let reply = TerminationMessage::Reply(call, TerminationOutcome::NoSession);

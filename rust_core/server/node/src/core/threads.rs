@@ -27,7 +27,9 @@ struct Thread {
     watch: Watch,
 }
 
-/// The facts whose change renews the view at once. They cost nothing to compare.
+/// The facts whose change renews the view at once; they cost nothing to compare. In order: the common
+/// features, the count of voter changes, the number of readable replicas, and whether the node has shards,
+/// installs the catalog, and is a standby.
 type Summary = (u64, u64, usize, [bool; 3]);
 
 /// The session threads of a node. Their fronts are numbered from 1.
@@ -52,14 +54,14 @@ impl SessionThreads {
         self.threads.len()
     }
 
-    fn of(&mut self, front: usize) -> Option<&mut Thread> {
+    fn thread_of(&mut self, front: usize) -> Option<&mut Thread> {
         self.threads.get_mut(front.checked_sub(1)?)
     }
 
     /// Queues a message, unless there is no such front: a peer may send any number.
     #[inline]
     pub fn queue(&mut self, front: usize, message: Inbound) {
-        if let Some(thread) = self.of(front) {
+        if let Some(thread) = self.thread_of(front) {
             thread.queued.push(message);
         }
     }
@@ -100,19 +102,19 @@ impl SessionThreads {
     }
 
     pub fn confirm_loss(&mut self, front: usize, peer: NodeId) {
-        let unseen = self.of(front).and_then(|thread| thread.unseen_losses.get_mut(&peer));
+        let unseen = self.thread_of(front).and_then(|thread| thread.unseen_losses.get_mut(&peer));
         *unseen.expect("a front confirms only sent updates") -= 1;
     }
 
     /// Whether a front's next message for a peer is meant for the present link.
     #[inline]
     pub fn may_send(&mut self, front: usize, peer: NodeId) -> bool {
-        let unseen = self.of(front).and_then(|thread| thread.unseen_losses.get(&peer));
+        let unseen = self.thread_of(front).and_then(|thread| thread.unseen_losses.get(&peer));
         unseen.is_none_or(|count| *count == 0) || mutant!("request_sent_over_a_later_link")
     }
 
     pub fn set_watch(&mut self, front: usize, watch: Watch) {
-        if let Some(thread) = self.of(front) {
+        if let Some(thread) = self.thread_of(front) {
             thread.watch = watch;
         }
     }
@@ -141,7 +143,9 @@ impl SessionThreads {
             (self.viewed_at, self.summary, self.has_moved) = (Some(now), summary, false);
             let view = ClusterView::of(replication, clock);
             // All views come first: one thread's client may go on to another thread.
-            self.threads.iter().for_each(|it| *it.mailboxes.view.lock() = Some(view.clone()));
+            self.threads
+                .iter()
+                .for_each(|thread| *thread.mailboxes.view.lock() = Some(view.clone()));
         }
         for Thread { mailboxes, queued, watch, .. } in &mut self.threads {
             mailboxes.inbound.post_all(queued);

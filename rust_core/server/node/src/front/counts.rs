@@ -50,7 +50,7 @@ impl Counts {
 
     /// The counter with this name.
     pub fn get_mut(&mut self, name: &str) -> &mut u64 {
-        let found = self.numbers.iter_mut().find(|(of, _)| *of == name);
-        &mut found.expect("`of` lists the counter").1
+        let counter = self.numbers.iter_mut().find(|(counter_name, _)| *counter_name == name);
+        &mut counter.expect("`of` lists the counter").1
     }
 }

@@ -1,4 +1,4 @@
-//! The node as the Redis protocol's shortcut uses it: statements, and lookups that need none.
+//! The node as the Redis protocol's shortcut (its fast path) uses it: statements, and lookups that need none.
 //!
 //! A lookup is the leader's point read without its bookkeeping. It answers only where that read
 //! would not wait: under a lease, with no commit in flight on the key, and from memory. In every
@@ -8,7 +8,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Random, Timestamp};
 use phantom_catalog::{CatalogSnapshot, POSTGRES, Table, Term, layout_of};
-use phantom_leader::{ReadClock, whole_key_of};
+use phantom_leader::{ReadClock, storage_key_of};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::group_of_set;
 use phantom_mvcc::{Reader, Row};
@@ -64,7 +64,7 @@ pub struct KeyStore<'a> {
     front: Front<'a>,
     access: &'a mut KeyAccess,
     /// The groups whose leases were checked in this step, which began after its commands arrived.
-    opened: Vec<(GroupId, Opened)>,
+    opened: Vec<(GroupId, OpenBarrier)>,
     /// On a session thread, the time of this step.
     now: Option<Timestamp>,
     is_resolved: bool,
@@ -72,7 +72,7 @@ pub struct KeyStore<'a> {
 }
 
 /// An open read barrier, and the rows as of its timestamp.
-struct Opened {
+struct OpenBarrier {
     stamp: Timestamp,
     reader: Reader,
 }
@@ -107,7 +107,7 @@ impl<'a> Front<'a> {
     /// Closes the internal session of a connection.
     pub fn close_own_session(&mut self, id: SessionId) {
         let (sessions, mut services) = self.split(self.now());
-        sessions.close_own(&mut services, id);
+        sessions.close_internal(&mut services, id);
     }
 }
 
@@ -123,34 +123,36 @@ impl KeyStore<'_> {
             return;
         }
         let catalog = self.front.state.resources.catalog.snapshot();
-        let is_same = |(version, of): &(u64, Mode)| *version == catalog.version() && of == mode;
+        let is_same = |(version, resolved_mode): &(u64, Mode)| {
+            *version == catalog.version() && resolved_mode == mode
+        };
         if !self.access.resolved.as_ref().is_some_and(is_same) {
             self.access.resolved = Some((catalog.version(), mode.clone()));
             self.access.table =
-                readable_table(&catalog, mode).map(|it| (it.clone(), layout_of(it)));
+                readable_table(&catalog, mode).map(|table| (table.clone(), layout_of(table)));
         }
     }
 
     fn find(&mut self, id: &[u8], found: &mut dyn FnMut(Option<Entry<'_>>)) -> Option<()> {
         let (table, layout) = self.access.table.as_ref()?;
-        let key = whole_key_of(table, &codec::key::lookup(&[Datum::Bytes(id.into())])?);
+        let key = storage_key_of(table, &codec::key::lookup(&[Datum::Bytes(id.into())])?);
         let group = group_of_set(u32::from_be_bytes(*key.first_chunk()?));
 
         // Read the row only if that needs no waiting: under a lease, and from memory.
         let (row, stamp): (Option<Row>, _) = match &mut self.front.host {
             Host::Core(replication, leaders) => {
                 let (leader, shared) = leaders.get(group)?;
-                if self.opened.iter().all(|(of, _)| *of != group) {
-                    let BarrierOutcome::Open { stamp, term, .. } =
+                if self.opened.iter().all(|(opened_group, _)| *opened_group != group) {
+                    let BarrierOutcome::Open { timestamp: stamp, term, .. } =
                         replication.barrier_by_lease(group)?
                     else {
                         return None;
                     };
                     let reader = leader.reader_at_once(shared, table, (stamp, term))?;
-                    self.opened.push((group, Opened { stamp, reader }));
+                    self.opened.push((group, OpenBarrier { stamp, reader }));
                 }
-                let (_, Opened { stamp, reader }) =
-                    self.opened.iter().find(|(of, _)| *of == group)?;
+                let (_, OpenBarrier { stamp, reader }) =
+                    self.opened.iter().find(|(opened_group, _)| *opened_group == group)?;
                 if leader.is_committing(&key, *stamp) {
                     return None;
                 }
@@ -172,7 +174,8 @@ impl KeyStore<'_> {
         };
 
         // Decode the entry. An expired key counts as absent.
-        let row = layout.open(Some(row.bytes()).filter(|it| it.len() <= ROW_BYTES_MAX)?).ok()?;
+        let row =
+            layout.open(Some(row.bytes()).filter(|bytes| bytes.len() <= ROW_BYTES_MAX)?).ok()?;
         let column = |at| row.column(at).ok().flatten();
         let (kind, value) = (column(1)?, column(2)?);
         let ttl_ms = match column(3)? {
@@ -196,13 +199,14 @@ impl Store for KeyStore<'_> {
         self.has_started = true;
         self.opened.clear();
         let (sessions, mut services) = self.front.split(self.front.now());
-        let is_unusable =
-            |(id, of): &mut (SessionId, String)| of != role || sessions.is_closing(*id);
+        let is_unusable = |(id, session_role): &mut (SessionId, String)| {
+            session_role != role || sessions.is_closing(*id)
+        };
         if let Some((id, _)) = self.access.session.take_if(is_unusable) {
-            sessions.close_own(&mut services, id);
+            sessions.close_internal(&mut services, id);
         }
         let open = || {
-            let id = sessions.open_own(role, None);
+            let id = sessions.open_internal(role, None);
             if self.access.is_lane {
                 sessions.limit_lock_waits(id, LANE_LOCK_TIMEOUT);
             }
@@ -254,14 +258,14 @@ fn readable_table<'a>(catalog: &'a Arc<CatalogSnapshot>, mode: &Mode) -> Option<
         name => catalog.role(name)?.oid,
     };
     let need = Need {
-        of: table.oid,
+        object: table.oid,
         rights: Right::Select as u16,
         any: false,
         by: None,
         is_named: true,
         extent: Extent::Whole,
     };
-    let names = catalog_view(catalog.clone()).asked_by(Some(role));
+    let names = catalog_view(catalog.clone()).with_role(Some(role));
     (has_form && needs::check(&[need], &names).is_ok()).then_some(table)
 }
 
@@ -278,6 +282,8 @@ fn binding(catalog: &CatalogSnapshot, table: &Table) -> Option<Binding> {
         key_prefix: table.prefixes.key.clone(),
         follow_prefix: table.prefixes.follow.clone(),
         key_column: table.column(*attnum)?.name.clone(),
-        columns: columns.map(|it| (it.name.clone(), catalog.type_name(it.ty))).collect(),
+        columns: columns
+            .map(|column| (column.name.clone(), catalog.type_name(column.ty)))
+            .collect(),
     })
 }

@@ -7,7 +7,7 @@ use phantom_groups::frame::Section;
 use phantom_leader::work::{FlowId, Reply};
 use phantom_session::health::Profile;
 use phantom_session::pg::{Identity, Notified};
-use phantom_session::{BuildWait, CatalogWait, CensusMessage, SessionId, TerminationMessage};
+use phantom_session::{BuildWait, CatalogWait, PollMessage, SessionId, TerminationMessage};
 
 /// A message for the core.
 pub enum Outbound {
@@ -27,8 +27,8 @@ pub enum Outbound {
     Signal(u32, u32, bool),
     /// A message of a termination with a timeout, for the node that it names.
     Termination(TerminationMessage),
-    /// A census's question for all peers, or its answer for one.
-    Census(CensusMessage),
+    /// A session poll's question for all peers, or its answer for one.
+    SessionPoll(PollMessage),
     /// Notifications for all peers.
     Notified(Arc<Notified>),
     /// A peer's message does not decode, so its link must close.

@@ -73,7 +73,7 @@ impl FrontState {
     ) -> Self {
         sessions.heavy.clone_from(&leaders.heavy);
         sessions.horizon.clone_from(&leaders.horizon);
-        sessions.draw_from(SecureRandom::drawn(&mut leaders.random));
+        sessions.set_random_source(SecureRandom::seeded_from(&mut leaders.random));
         let remote_reads = RemoteReads::new(runtime, leaders.memory.clone());
         Self {
             id,
@@ -153,7 +153,7 @@ impl Front<'_> {
         match &mut self.host {
             Host::Core(replication, _) if now >= state.role_until => {
                 state.role_until = now + ROLE_STALE_NS;
-                state.is_standby = replication.leased_stamp(GroupId::SYSTEM).is_none();
+                state.is_standby = replication.leased_timestamp(GroupId::SYSTEM).is_none();
             }
             Host::Core(..) => {}
             Host::Thread(view, _) => state.is_standby = view.is_standby(),

@@ -96,7 +96,7 @@ impl ThreadFront {
         if has_rung {
             let mut front = self.front();
             let (sessions, mut services) = front.split(now);
-            moved |= sessions.read_letters(&mut services);
+            moved |= sessions.read_messages(&mut services);
         }
         moved
     }
@@ -190,7 +190,7 @@ impl ThreadFront {
                 Step::Moved => {}
                 Step::Core(mut effect) => {
                     let is_answered = match &mut effect {
-                        Effect::Here(_, ToLeader::Run(fragment)) => self.read(now, fragment),
+                        Effect::SendLocally(_, ToLeader::Run(fragment)) => self.read(now, fragment),
                         _ => false,
                     };
                     if !is_answered {
@@ -210,7 +210,7 @@ impl ThreadFront {
         if result.rows_read > 0 {
             self.front().send(now, Input::Reply(node, flow, Reply::RowsRead(result.rows_read)));
         }
-        for rows in result.batches.into_iter().filter(|it| !it.is_empty()) {
+        for rows in result.batches.into_iter().filter(|batch| !batch.is_empty()) {
             self.front().send(now, Input::Reply(node, flow, Reply::Rows(Rows::Local(rows))));
         }
         let end = Reply::Finished { count: result.count, commit: Timestamp::MIN };

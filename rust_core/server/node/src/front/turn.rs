@@ -140,7 +140,7 @@ impl Front<'_> {
         outbox
             .extend(signals.into_iter().map(|(node, pid, ends)| Outbound::Signal(node, pid, ends)));
         outbox.extend(sessions.signals.take_terminations().into_iter().map(Outbound::Termination));
-        outbox.extend(sessions.censuses.take_outgoing().into_iter().map(Outbound::Census));
+        outbox.extend(sessions.polls.take_outgoing().into_iter().map(Outbound::SessionPoll));
         outbox.extend(sessions.take_notifications().into_iter().map(Outbound::Notified));
         outbox.extend(sessions.take_catalog_waits().into_iter().map(Outbound::AwaitCatalog));
         outbox.extend(sessions.take_build_waits().into_iter().map(Outbound::AwaitBuilds));
@@ -150,21 +150,21 @@ impl Front<'_> {
     /// Ends a turn: adds the output for connections and the control plane to `effects`.
     pub(crate) fn report(&mut self, effects: &mut Effects) {
         let (sessions, mut services) = self.split(self.now());
-        let own = sessions.take_own_output(&mut services);
-        effects.asked = own.asked;
+        let internal = sessions.take_internal_output(&mut services);
+        effects.asked = internal.asked;
         effects.asked.extend(serve_disconnected(sessions, &mut services));
         effects.asked.extend(sessions.senders.take_requests());
-        effects.rows.extend(own.ended);
-        effects.results = own.results;
+        effects.rows.extend(internal.ended);
+        effects.results = internal.results;
         effects.sessions = sessions.take_notified();
-        effects.sessions.extend(own.called);
+        effects.sessions.extend(internal.called);
         effects.events.extend(self.state.commits.take_events());
         let sessions = &mut self.state.sessions;
         if sessions.temporary.take_has_orphans() {
             effects.events.push(CoreEvent::TablesLeft.encode());
         }
         effects.events.extend(sessions.metrics.take_slow());
-        if sessions.answer_censuses() || own.has_moved {
+        if sessions.answer_polls() || internal.has_moved {
             (effects.moved, effects.sleep_ns) = (true, 0);
         }
     }

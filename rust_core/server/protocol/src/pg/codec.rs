@@ -513,7 +513,7 @@ mod tests {
         let place = format!("F{}\0L{}\0RparserOpenTable\0\0", error.place.file, error.place.line);
         let what = "SERROR\0VERROR\0C42P01\0Mrelation \"t\" does not exist\0P15\0";
         assert_eq!(told, format!("{what}{place}"));
-        assert!(told.contains("wire/src/pg/codec.rs"), "{told}");
+        assert!(told.contains("protocol/src/pg/codec.rs"), "{told}");
     }
 
     #[test]

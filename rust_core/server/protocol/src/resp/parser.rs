@@ -83,7 +83,8 @@ impl Parser {
         }
         let Some((line, rest)) = line(input, "bulk count string")? else { return Ok(None) };
         let length = integer(&line[1..]).and_then(|length| usize::try_from(length).ok());
-        let length = length.filter(|it| *it <= ARGUMENT_BYTES_MAX).ok_or("invalid bulk length")?;
+        let length =
+            length.filter(|length| *length <= ARGUMENT_BYTES_MAX).ok_or("invalid bulk length")?;
         if !is_authenticated && length > ANONYMOUS_ARGUMENT_BYTES_MAX {
             return Err("unauthenticated bulk length".into());
         }
@@ -113,7 +114,7 @@ fn line<'a>(input: &'a [u8], what: &str) -> Result<Option<Line<'a>>, ParseError>
 /// Parses an array's length. An empty or null array is skipped, as in Redis.
 fn argument_count(digits: &[u8], is_authenticated: bool) -> Result<usize, ParseError> {
     let count = integer(digits).map(|count| usize::try_from(count).unwrap_or(0));
-    let count = count.filter(|it| *it <= ARGUMENTS_MAX).ok_or("invalid multibulk length")?;
+    let count = count.filter(|count| *count <= ARGUMENTS_MAX).ok_or("invalid multibulk length")?;
     if !is_authenticated && count > ANONYMOUS_ARGUMENTS_MAX {
         return Err("unauthenticated multibulk length".into());
     }
@@ -184,7 +185,7 @@ mod tests {
     #[test]
     fn commands_are_the_same_however_the_input_is_split() {
         let input = b"*2\r\n$3\r\nGET\r\n$0\r\n\r\n*0\r\n*-1\r\n\r\n set 'a\\'b' k\"\\x41\\n\"\n";
-        let words = |words: &[&str]| words.iter().map(|it| it.as_bytes().to_vec()).collect();
+        let words = |words: &[&str]| words.iter().map(|word| word.as_bytes().to_vec()).collect();
         let expected: Vec<Command> = vec![words(&["GET", ""]), words(&["set", "a'b", "kA\n"])];
         for step in 1..=input.len() {
             assert_eq!(commands(input, step).as_ref(), Ok(&expected));

@@ -8,7 +8,7 @@ use phantom_session::{Protocol, SessionId};
 
 use super::ending::Ending;
 use super::socket::Socket;
-use super::{Disposition, Part, StepContext, WRITE_BYTES_A_TURN};
+use super::{ConnRole, Disposition, StepContext, WRITE_BYTES_A_TURN};
 use crate::traffic::Event;
 
 /// The most bytes taken from a session at once.
@@ -21,9 +21,9 @@ enum Phase {
     Starting,
     Serving,
     /// The client has half-closed; the session answers the input that it has.
-    SaidAll,
+    HalfClosed,
     /// The client's input ended the session, whose final output is still to be sent.
-    Misspoken,
+    BadInput,
     /// The final output is sent; input is drained until the client closes or falls silent, at most up to this time.
     Lingering(Nanos),
 }
@@ -34,7 +34,7 @@ enum Phase {
 /// the connection then fails, so that the caller closes an opened session.
 pub fn greet(
     protocol: Protocol,
-    part: &mut Part,
+    part: &mut ConnRole,
     socket: &mut Socket,
     context: &mut StepContext<'_>,
 ) -> io::Result<Disposition> {
@@ -56,15 +56,15 @@ pub fn greet(
         Ok(session) => {
             context.opened = Some(session);
             let mut client = Client::new(session);
-            let fate = client.feed(count, socket, context);
-            *part = Part::Client(client);
-            fate
+            let disposition = client.feed(count, socket, context);
+            *part = ConnRole::Client(client);
+            disposition
         }
         Err(error) => {
             let mut refused = Refused::new(Refusal::new(error));
-            let fate = refused.hear(count, socket, context);
-            *part = Part::Refused(refused);
-            fate
+            let disposition = refused.handle_input(count, socket, context);
+            *part = ConnRole::Refused(refused);
+            disposition
         }
     }
 }
@@ -81,20 +81,20 @@ fn starting_up() -> Error {
 pub struct Client {
     pub session: SessionId,
     /// Bytes that the session has not taken.
-    held: Vec<u8>,
+    pending_input: Vec<u8>,
     phase: Phase,
 }
 
 impl Client {
     pub fn new(session: SessionId) -> Self {
-        Self { session, held: Vec::new(), phase: Phase::Starting }
+        Self { session, pending_input: Vec::new(), phase: Phase::Starting }
     }
 
     /// Whether the connection can accept more input now.
     pub fn wants_bytes(&self) -> bool {
         match self.phase {
-            Phase::Starting | Phase::Serving => self.held.is_empty(),
-            Phase::SaidAll | Phase::Misspoken => false,
+            Phase::Starting | Phase::Serving => self.pending_input.is_empty(),
+            Phase::HalfClosed | Phase::BadInput => false,
             Phase::Lingering(_) => true,
         }
     }
@@ -134,7 +134,7 @@ impl Client {
         };
         let bytes = context.buffer.get(..count).unwrap_or_default();
         if bytes.is_empty() {
-            self.phase = Phase::SaidAll;
+            self.phase = Phase::HalfClosed;
             front.feed_session(self.session, b"");
         } else {
             if self.phase == Phase::Starting {
@@ -143,17 +143,17 @@ impl Client {
                     encryption: socket
                         .filter()
                         .encryption()
-                        .and_then(|it| Some(it.negotiated()?.into())),
+                        .and_then(|encryption| Some(encryption.negotiated()?.into())),
                 };
                 front.admit_to_session(self.session, context.security.admission(socket), transport);
             }
             let taken = front.feed_session(self.session, bytes);
-            self.held.extend_from_slice(bytes.get(taken..).unwrap_or_default());
+            self.pending_input.extend_from_slice(bytes.get(taken..).unwrap_or_default());
             if front.session_is_closing(self.session) {
-                self.phase = Phase::Misspoken;
+                self.phase = Phase::BadInput;
             }
         }
-        context.stirred = true;
+        context.has_core_work = true;
         self.serve(socket, context)
     }
 
@@ -173,20 +173,20 @@ impl Client {
         // Feed the session and send its output, until the socket or the session has to wait.
         let mut budget = WRITE_BYTES_A_TURN;
         loop {
-            if !self.held.is_empty() {
-                let taken = front.feed_session(self.session, &self.held);
-                self.held.drain(..taken);
-                if self.held.is_empty() {
-                    self.held = Vec::new();
+            if !self.pending_input.is_empty() {
+                let taken = front.feed_session(self.session, &self.pending_input);
+                self.pending_input.drain(..taken);
+                if self.pending_input.is_empty() {
+                    self.pending_input = Vec::new();
                 }
                 if taken > 0 && front.session_is_closing(self.session) {
-                    self.phase = Phase::Misspoken;
+                    self.phase = Phase::BadInput;
                 }
-                context.stirred |= taken > 0;
+                context.has_core_work |= taken > 0;
             }
             while let Some(event) = front.next_session_event(self.session) {
-                let asked = Event::Session(self.session, event.id, event.kind, event.body);
-                context.events.push_back(asked);
+                let session_event = Event::Session(self.session, event.id, event.kind, event.body);
+                context.events.push_back(session_event);
             }
             socket.hand_over(context.net);
             socket.flush(context.net, &mut budget)?;
@@ -194,7 +194,7 @@ impl Client {
                 break;
             }
             let Some(out) = front.take_session_out(self.session, TAKE_BYTES) else { break };
-            context.stirred |= out.goes_on | context.backend.post_releases();
+            context.has_core_work |= out.goes_on | context.backend.post_releases();
             socket.push(out.bytes);
             front = context.backend.front().expect("the backend has not changed");
         }
@@ -211,10 +211,10 @@ impl Client {
             && !front.session_awaits_releases(self.session);
         if is_over && !matches!(self.phase, Phase::Lingering(_)) {
             // A bad message may have waited behind a statement, and so ended the session after it was fed.
-            let has_misspoken = self.phase == Phase::Misspoken
-                || self.phase != Phase::SaidAll && front.session_has_refused_input(self.session);
-            if !has_misspoken || socket.has_ended() {
-                let has_left = self.phase == Phase::SaidAll;
+            let has_bad_input = self.phase == Phase::BadInput
+                || self.phase != Phase::HalfClosed && front.session_has_refused_input(self.session);
+            if !has_bad_input || socket.has_ended() {
+                let has_left = self.phase == Phase::HalfClosed;
                 let ending = if has_left { Ending::ClientLeft } else { Ending::SessionEnded };
                 return Ok(Disposition::Closes(ending));
             }
@@ -247,10 +247,10 @@ impl Refused {
         let Some(count) = socket.recv(context.net, context.buffer)? else {
             return Ok(Disposition::Stays);
         };
-        self.hear(count, socket, context)
+        self.handle_input(count, socket, context)
     }
 
-    fn hear(
+    fn handle_input(
         &mut self,
         count: usize,
         socket: &mut Socket,

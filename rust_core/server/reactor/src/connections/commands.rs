@@ -8,7 +8,7 @@ use phantom_leader::answers;
 use super::ending::Ending;
 use super::greeting::framed;
 use super::link::Stream;
-use super::{Conn, Connections, Part};
+use super::{Conn, ConnRole, Connections};
 use crate::net::{ConnId, Net};
 use crate::traffic::{Command, Event, LinkName, Peer};
 
@@ -16,14 +16,14 @@ impl Connections {
     /// Executes a command from the control plane.
     pub(super) fn execute(&mut self, net: &mut dyn Net, command: Command, now: Nanos) {
         let Some(command) = self.threads.forward(command) else { return };
-        self.stirred = true;
+        self.has_core_work = true;
         match command {
             Command::Dial { token, to, message } => self.dial(net, token, &to, &message, now),
             Command::DialThrough(token, id, message) => self.dial_through(token, id, &message, now),
             Command::Splice(id, to, message) => self.splice(net, id, &to, &message, now),
             Command::Say(id, message) => {
                 if let Some((socket, greeting)) = self.greeting(id) {
-                    greeting.part();
+                    greeting.close_after_send();
                     socket.push(framed(&message));
                     self.write_one(net, id, now);
                 }
@@ -37,7 +37,7 @@ impl Connections {
                 }
             }
             Command::Respond(id, response) => {
-                if let Some(Conn { socket, part: Part::Operator(operator), .. }) =
+                if let Some(Conn { socket, part: ConnRole::Operator(operator), .. }) =
                     self.conns.get_mut(id)
                 {
                     operator.resume(socket, &response);
@@ -83,8 +83,8 @@ impl Connections {
         let Some(core) = self.backend.core() else { return };
         let refused =
             |token: u64, error: &Error| Event::Ended(token, answers::encode_failed(error));
-        let answered = |token: u64, it: bool| Event::Ended(token, answers::encode_ok(it));
-        let bytes = |token: u64, it: &[u8]| Event::Ended(token, answers::encode_bytes(it));
+        let answered = |token: u64, is_ok: bool| Event::Ended(token, answers::encode_ok(is_ok));
+        let bytes = |token: u64, answer: &[u8]| Event::Ended(token, answers::encode_bytes(answer));
         match command {
             Command::Resume(session, event, outcome) => {
                 core.resume_session(session, event, outcome);
@@ -176,7 +176,7 @@ impl Connections {
             return self.close(net, id, &Ending::OtherStream, now);
         };
         if let Some(conn) = self.conns.get_mut(id) {
-            conn.part = Part::Stream(Stream::new(peer, link, number));
+            conn.part = ConnRole::Stream(Stream::new(peer, link, number));
             if let Some(message) = message {
                 conn.socket.push(framed(&message));
             }
@@ -195,10 +195,11 @@ impl Connections {
         }
 
         // Announce the link, and clear the handshake deadlines of its streams.
-        self.links.rise(peer, link, streams);
+        self.links.activate(peer, link, streams);
         self.events.push_back(Event::LinkUp(peer, link));
         for stream in streams {
-            if let Some(Conn { socket, part: Part::Stream(part), .. }) = self.conns.get_mut(stream)
+            if let Some(Conn { socket, part: ConnRole::Stream(part), .. }) =
+                self.conns.get_mut(stream)
             {
                 part.is_up = true;
                 socket.deadline = None;

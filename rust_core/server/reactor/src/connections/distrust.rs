@@ -9,24 +9,25 @@ use phantom_base::{Map, Nanos};
 use crate::traffic::Event;
 
 /// The minimum interval between identical reports.
-const AGAIN_NS: Nanos = 60_000_000_000;
+const REPORT_INTERVAL_NS: Nanos = 60_000_000_000;
 /// The most reports in that interval.
 const REPORTED_MAX: usize = 64;
 
 /// The recently reported failures, with their times.
 #[derive(Debug, Default)]
 pub struct RecentFailures {
+    /// The key is the host or address, whether this node dialled, and the reason.
     reported: Map<(String, bool, String), Nanos>,
 }
 
 impl RecentFailures {
     /// Returns the event for a failed handshake, unless it is rate-limited.
     pub fn report(&mut self, address: &str, dialled: bool, why: &str, now: Nanos) -> Option<Event> {
-        self.reported.retain(|_, at| now < *at + AGAIN_NS);
+        self.reported.retain(|_, at| now < *at + REPORT_INTERVAL_NS);
         // An incoming connection has a different port each time.
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        let place = if dialled { address } else { host };
-        let key = (place.to_owned(), dialled, why.to_owned());
+        let remote = if dialled { address } else { host };
+        let key = (remote.to_owned(), dialled, why.to_owned());
         if self.reported.len() >= REPORTED_MAX || self.reported.contains_key(&key) {
             return None;
         }

@@ -10,7 +10,7 @@ use super::operators::Operator;
 use super::socket::Socket;
 use super::splice::Splice;
 use super::threads::Accepted;
-use super::{Conn, Connections, Ending, Limits, Part, broken_listener};
+use super::{Conn, ConnRole, Connections, Ending, Limits, broken_listener};
 use crate::filter::Filter;
 use crate::net::{AcceptError, ConnId, ListenerId, Net};
 use crate::traffic::Event;
@@ -20,11 +20,11 @@ const ACCEPTS_A_TURN: usize = 64;
 /// How long a listener pauses after running out of descriptors.
 const SHORTAGE_NS: Nanos = 100_000_000;
 /// The minimum interval between reports that a listener is full.
-const SAY_NS: Nanos = 60_000_000_000;
+const FULL_REPORT_INTERVAL_NS: Nanos = 60_000_000_000;
 
 /// The protocol that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ListenerKind {
     /// Clients of the PostgreSQL protocol.
     Clients,
     /// PostgreSQL clients whose sessions start read-only.
@@ -41,13 +41,13 @@ pub enum Kind {
 
 #[derive(Debug)]
 struct ListenerState {
-    kind: Kind,
+    kind: ListenerKind,
     /// The backlog may hold pending connections.
-    is_wanted: bool,
+    has_backlog: bool,
     is_open: bool,
     /// The earliest time to retry after running out of descriptors.
     not_before: Nanos,
-    said_at: Option<Nanos>,
+    full_reported_at: Option<Nanos>,
 }
 
 /// The connection limit and count for one kind of listener.
@@ -80,46 +80,52 @@ impl Entrance {
         Self { states: Vec::new(), clients, peers, operators, oldest_operators: VecDeque::new() }
     }
 
-    fn quota(&mut self, kind: Kind) -> &mut Quota {
+    fn quota(&mut self, kind: ListenerKind) -> &mut Quota {
         match kind {
-            Kind::Operators => &mut self.operators,
-            Kind::Clients | Kind::Readers | Kind::Resp | Kind::Search => &mut self.clients,
-            Kind::Peers => &mut self.peers,
+            ListenerKind::Operators => &mut self.operators,
+            ListenerKind::Clients
+            | ListenerKind::Readers
+            | ListenerKind::Resp
+            | ListenerKind::Search => &mut self.clients,
+            ListenerKind::Peers => &mut self.peers,
         }
     }
 
-    fn is_full(&self, kind: Kind) -> bool {
+    fn is_full(&self, kind: ListenerKind) -> bool {
         let quota = match kind {
-            Kind::Operators => self.operators,
-            Kind::Clients | Kind::Readers | Kind::Resp | Kind::Search => self.clients,
-            Kind::Peers => self.peers,
+            ListenerKind::Operators => self.operators,
+            ListenerKind::Clients
+            | ListenerKind::Readers
+            | ListenerKind::Resp
+            | ListenerKind::Search => self.clients,
+            ListenerKind::Peers => self.peers,
         };
         quota.taken >= quota.slots
     }
 
     fn waits(&self, state: &ListenerState) -> bool {
-        state.is_open && state.is_wanted && !self.is_full(state.kind)
+        state.is_open && state.has_backlog && !self.is_full(state.kind)
     }
 
     /// Records that a listener has pending connections.
-    pub fn is_wanted(&mut self, listener: ListenerId) {
+    pub fn mark_backlog(&mut self, listener: ListenerId) {
         if let Some(state) = self.states.get_mut(listener.0 as usize) {
-            state.is_wanted = true;
+            state.has_backlog = true;
         }
     }
 
     /// Frees the slot of a closed connection that this listener accepted. `id` is `None` if a session
     /// thread had it.
-    pub fn left(&mut self, listener: ListenerId, id: Option<ConnId>) {
+    pub fn release_slot(&mut self, listener: ListenerId, id: Option<ConnId>) {
         let kind = self.state(listener).kind;
         self.quota(kind).taken -= 1;
-        if kind == Kind::Operators {
-            self.oldest_operators.retain(|it| Some(*it) != id);
+        if kind == ListenerKind::Operators {
+            self.oldest_operators.retain(|operator| Some(*operator) != id);
         }
     }
 
     /// Whether a pending connection can be accepted now.
-    pub fn may_let_in(&self, now: Nanos) -> bool {
+    pub fn can_accept(&self, now: Nanos) -> bool {
         self.states.iter().any(|state| self.waits(state) && now >= state.not_before)
     }
 
@@ -129,7 +135,7 @@ impl Entrance {
         waiting.map(|state| state.not_before).min().unwrap_or(Nanos::MAX)
     }
 
-    fn lets_in(&self, listener: ListenerId, now: Nanos) -> Option<Kind> {
+    fn acceptable_kind(&self, listener: ListenerId, now: Nanos) -> Option<ListenerKind> {
         let state = self.states.get(listener.0 as usize)?;
         (self.waits(state) && now >= state.not_before).then_some(state.kind)
     }
@@ -137,10 +143,10 @@ impl Entrance {
     /// Whether to report that a listener is full; if so, records the time.
     fn take_full_report(&mut self, listener: ListenerId, now: Nanos) -> bool {
         let Some(state) = self.states.get(listener.0 as usize) else { return false };
-        let is_full = state.is_open && state.is_wanted && self.is_full(state.kind);
-        let is_due = state.said_at.is_none_or(|at| now >= at + SAY_NS);
+        let is_full = state.is_open && state.has_backlog && self.is_full(state.kind);
+        let is_due = state.full_reported_at.is_none_or(|at| now >= at + FULL_REPORT_INTERVAL_NS);
         if is_full && is_due {
-            self.state(listener).said_at = Some(now);
+            self.state(listener).full_reported_at = Some(now);
         }
         is_full && is_due
     }
@@ -151,7 +157,7 @@ impl Entrance {
 
     /// Marks all client listeners as closed, and returns them.
     pub fn close_clients(&mut self) -> Vec<ListenerId> {
-        self.of_clients()
+        self.client_listeners()
             .map(|(listener, state)| {
                 state.is_open = false;
                 listener
@@ -159,10 +165,16 @@ impl Entrance {
             .collect()
     }
 
-    fn of_clients(&mut self) -> impl Iterator<Item = (ListenerId, &mut ListenerState)> {
+    fn client_listeners(&mut self) -> impl Iterator<Item = (ListenerId, &mut ListenerState)> {
         let all = self.states.iter_mut().enumerate();
         all.filter(|(_, state)| {
-            matches!(state.kind, Kind::Clients | Kind::Readers | Kind::Resp | Kind::Search)
+            matches!(
+                state.kind,
+                ListenerKind::Clients
+                    | ListenerKind::Readers
+                    | ListenerKind::Resp
+                    | ListenerKind::Search
+            )
         })
         .map(|(at, state)| {
             (ListenerId(u32::try_from(at).expect("the listener count is small")), state)
@@ -172,7 +184,7 @@ impl Entrance {
 
 impl Connections {
     /// Serves a listening socket. Clients are refused with `57P03` until the control plane admits them.
-    pub fn add_listener(&mut self, listener: ListenerId, kind: Kind) {
+    pub fn add_listener(&mut self, listener: ListenerId, kind: ListenerKind) {
         let states = &mut self.entrance.states;
         assert_eq!(
             listener.0 as usize,
@@ -181,20 +193,20 @@ impl Connections {
         );
         states.push(ListenerState {
             kind,
-            is_wanted: true,
+            has_backlog: true,
             is_open: true,
             not_before: 0,
-            said_at: None,
+            full_reported_at: None,
         });
     }
 
     /// Accepts pending connections; returns whether it made progress.
-    pub(super) fn let_in(&mut self, net: &mut dyn Net, now: Nanos) -> Result<bool, Error> {
+    pub(super) fn accept_pending(&mut self, net: &mut dyn Net, now: Nanos) -> Result<bool, Error> {
         let mut moved = false;
         for at in 0..self.entrance.states.len() {
             let listener = ListenerId(u32::try_from(at).expect("the listener count is small"));
             for _ in 0..ACCEPTS_A_TURN {
-                let Some(kind) = self.entrance.lets_in(listener, now) else {
+                let Some(kind) = self.entrance.acceptable_kind(listener, now) else {
                     if self.entrance.take_full_report(listener, now) {
                         self.events.push_back(Event::ListenerFull(listener));
                     }
@@ -212,13 +224,13 @@ impl Connections {
                         } else {
                             self.admit(id, accepted, now);
                         }
-                        if kind == Kind::Operators {
+                        if kind == ListenerKind::Operators {
                             self.keep_a_slot(net, now);
                             self.entrance.oldest_operators.push_back(id);
                         }
                     }
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                        self.entrance.state(listener).is_wanted = false;
+                        self.entrance.state(listener).has_backlog = false;
                     }
                     Err(error) => {
                         moved = true;
@@ -243,12 +255,12 @@ impl Connections {
     /// connect there, and a load balancer whose health checks were locked out would end all
     /// sessions on all nodes.
     fn keep_a_slot(&mut self, net: &mut dyn Net, now: Nanos) {
-        if !self.entrance.is_full(Kind::Operators) {
+        if !self.entrance.is_full(ListenerKind::Operators) {
             return;
         }
         let is_owed_nothing = |id: &ConnId| {
             let part = self.conns.get(*id).map(|conn| &conn.part);
-            matches!(part, Some(Part::Operator(operator)) if !operator.is_owed_an_answer())
+            matches!(part, Some(ConnRole::Operator(operator)) if !operator.is_owed_an_answer())
         };
         if let Some(id) = self.entrance.oldest_operators.iter().copied().find(is_owed_nothing) {
             self.close(net, id, &Ending::TookTooLong, now);
@@ -261,15 +273,19 @@ impl Connections {
         let mut socket = Socket::new(id, Some(listener), from, self.security.filter(kind));
         // Writability is not assumed: it arrives as one edge-triggered event.
         let Limits { handshake_ns, startup_ns, .. } = self.limits;
-        let (part, patience) = match kind {
-            Kind::Peers => (Part::Greeting(Greeting::new(None)), handshake_ns),
-            Kind::Operators => (Part::Operator(Box::default()), handshake_ns),
-            Kind::Clients => (Part::Arrived(phantom_session::Protocol::Pg), startup_ns),
-            Kind::Search => (Part::Operator(Box::new(Operator::for_search())), startup_ns),
-            Kind::Resp => (Part::Resp(Box::default()), startup_ns),
-            Kind::Readers => (Part::Arrived(phantom_session::Protocol::PgRead), startup_ns),
+        let (part, timeout_ns) = match kind {
+            ListenerKind::Peers => (ConnRole::Greeting(Greeting::new(None)), handshake_ns),
+            ListenerKind::Operators => (ConnRole::Operator(Box::default()), handshake_ns),
+            ListenerKind::Clients => (ConnRole::Arrived(phantom_session::Protocol::Pg), startup_ns),
+            ListenerKind::Search => {
+                (ConnRole::Operator(Box::new(Operator::for_search())), startup_ns)
+            }
+            ListenerKind::Resp => (ConnRole::Resp(Box::default()), startup_ns),
+            ListenerKind::Readers => {
+                (ConnRole::Arrived(phantom_session::Protocol::PgRead), startup_ns)
+            }
         };
-        socket.deadline = Some(now + patience);
+        socket.deadline = Some(now + timeout_ns);
         self.conns.put(id, Conn { socket, part, is_queued: false });
         self.queue(id);
     }
@@ -288,7 +304,7 @@ impl Connections {
                 let mut socket = Socket::new(id, None, to.to_owned(), self.security.dial_filter());
                 socket.deadline = Some(now + self.limits.handshake_ns);
                 socket.push(framed(message));
-                let part = Part::Greeting(Greeting::new(Some(token)));
+                let part = ConnRole::Greeting(Greeting::new(Some(token)));
                 self.conns.put(id, Conn { socket, part, is_queued: false });
                 self.queue(id);
             }
@@ -322,7 +338,7 @@ impl Connections {
         message: &[u8],
         now: Nanos,
     ) {
-        let conn = self.conns.get_mut(id).filter(|it| matches!(it.part, Part::Greeting(_)));
+        let conn = self.conns.get_mut(id).filter(|conn| matches!(conn.part, ConnRole::Greeting(_)));
         let Some(conn) = conn else { return };
         let other = match net.dial(to) {
             Ok(other) => other,
@@ -330,10 +346,10 @@ impl Connections {
         };
         conn.socket.push(framed(message));
         conn.socket.replace_filter(Filter::Plain);
-        conn.part = Part::Splice(Splice::new(other));
+        conn.part = ConnRole::Splice(Splice::new(other));
         let mut socket = Socket::new(other, None, to.to_owned(), Filter::Plain);
         socket.deadline = Some(now + self.limits.handshake_ns);
-        let part = Part::Splice(Splice::new(id));
+        let part = ConnRole::Splice(Splice::new(id));
         self.conns.put(other, Conn { socket, part, is_queued: false });
         self.write_one(net, id, now);
     }
@@ -341,7 +357,7 @@ impl Connections {
     /// Looks up a peer connection that is still in its handshake.
     pub(super) fn greeting(&mut self, id: ConnId) -> Option<(&mut Socket, &mut Greeting)> {
         match self.conns.get_mut(id)? {
-            Conn { socket, part: Part::Greeting(greeting), .. } => Some((socket, greeting)),
+            Conn { socket, part: ConnRole::Greeting(greeting), .. } => Some((socket, greeting)),
             _ => None,
         }
     }

@@ -94,8 +94,8 @@ impl Greeting {
         let message = self.received.split_off(LENGTH_BYTES);
         self.received = Vec::new();
         let conn = socket.id;
-        let other = socket.filter().encryption().and_then(Tls::other);
-        let certified = other.map(|it| it.name.clone());
+        let other = socket.filter().encryption().and_then(Tls::peer_identity);
+        let certified = other.map(|identity| identity.name.clone());
         context.events.push_back(match self.dial {
             Some(token) => Event::Answer { token, conn, certified, message },
             None => Event::First { conn, from: socket.address.clone(), certified, message },
@@ -103,7 +103,7 @@ impl Greeting {
     }
 
     /// Closes the connection once its queued output is sent.
-    pub fn part(&mut self) {
+    pub fn close_after_send(&mut self) {
         self.is_closing = true;
     }
 

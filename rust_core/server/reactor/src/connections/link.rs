@@ -90,18 +90,18 @@ impl Links {
             .arriving
             .entry((peer, name))
             .or_insert_with(|| PartialLink { incarnation, streams: Streams::default() });
-        let place = link.streams.get_mut(usize::from(stream.0)).expect("the stream is in range");
-        if place.is_some() || link.incarnation != incarnation {
+        let slot = link.streams.get_mut(usize::from(stream.0)).expect("the stream is in range");
+        if slot.is_some() || link.incarnation != incarnation {
             return Err(());
         }
-        *place = Some(stream.1);
+        *slot = Some(stream.1);
         let [Some(control), Some(bulk)] = link.streams else { return Ok(None) };
         self.arriving.remove(&(peer, name));
         Ok(Some([control, bulk]))
     }
 
     /// Makes a complete link the peer's current one.
-    pub fn rise(&mut self, peer: NodeId, name: LinkName, streams: [ConnId; STREAMS]) {
+    pub fn activate(&mut self, peer: NodeId, name: LinkName, streams: [ConnId; STREAMS]) {
         let older = self.up.insert(peer, ActiveLink { name, streams, ended: 0 });
         assert!(older.is_none(), "{peer} already has a link");
     }
@@ -120,9 +120,9 @@ pub struct Stream {
     pub number: u8,
     pub is_up: bool,
     /// Bytes that the core has not taken.
-    held: Vec<u8>,
+    pending_input: Vec<u8>,
     /// The peer has sent EOF on this stream.
-    pub has_said_all: bool,
+    pub has_received_eof: bool,
     /// This node has shut down its write side.
     has_finished: bool,
 }
@@ -134,19 +134,19 @@ impl Stream {
             link,
             number,
             is_up: false,
-            held: Vec::new(),
-            has_said_all: false,
+            pending_input: Vec::new(),
+            has_received_eof: false,
             has_finished: false,
         }
     }
 
     pub fn wants_bytes(&self) -> bool {
-        self.is_up && self.held.is_empty() && !self.has_said_all
+        self.is_up && self.pending_input.is_empty() && !self.has_received_eof
     }
 
     /// Whether input is held that the core has not accepted yet.
-    pub fn holds(&self) -> bool {
-        !self.held.is_empty()
+    pub fn has_pending_input(&self) -> bool {
+        !self.pending_input.is_empty()
     }
 
     /// Reads the socket once and feeds the core.
@@ -162,17 +162,17 @@ impl Stream {
             return Ok(Disposition::Stays);
         };
         if count == 0 {
-            self.has_said_all = true;
+            self.has_received_eof = true;
             return Ok(Disposition::Ended);
         }
         let bytes = context.buffer.get(..count).unwrap_or_default();
         let Some(core) = context.backend.core() else {
             return Ok(Disposition::Closes(Ending::NoCore));
         };
-        context.stirred = true;
+        context.has_core_work = true;
         match core.feed(self.peer, self.number, bytes) {
             Ok(taken) => {
-                self.held.extend_from_slice(bytes.get(taken..).unwrap_or_default());
+                self.pending_input.extend_from_slice(bytes.get(taken..).unwrap_or_default());
                 Ok(Disposition::Stays)
             }
             Err(bad) => Ok(Disposition::Closes(self.bad_frame_ending(&bad))),
@@ -186,10 +186,10 @@ impl Stream {
     /// Retries feeding the held input to the core.
     pub fn feed_held(&mut self, context: &mut StepContext<'_>) -> Disposition {
         let Some(core) = context.backend.core() else { return Disposition::Stays };
-        match core.feed(self.peer, self.number, &self.held) {
+        match core.feed(self.peer, self.number, &self.pending_input) {
             Ok(taken) => {
-                self.held.drain(..taken);
-                context.stirred |= taken > 0;
+                self.pending_input.drain(..taken);
+                context.has_core_work |= taken > 0;
                 Disposition::Stays
             }
             Err(bad) => Disposition::Closes(self.bad_frame_ending(&bad)),

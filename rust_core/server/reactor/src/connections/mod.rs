@@ -43,6 +43,7 @@ mod distrust;
 mod ending;
 mod entrance;
 mod greeting;
+mod limits;
 mod link;
 mod operators;
 mod reading;
@@ -62,10 +63,11 @@ use client::{Client, Refused};
 use distrust::RecentFailures;
 pub use ending::{Ending, Endings};
 use entrance::Entrance;
-pub use entrance::Kind;
+pub use entrance::ListenerKind;
 use greeting::Greeting;
+pub use limits::Limits;
 use link::{Links, Stream};
-use operators::{Board, Operator};
+use operators::{HttpState, Operator};
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Error, Map, Nanos, NodeId, Set, sqlstate};
 use phantom_node::core::{Effects, NodeCore};
@@ -85,48 +87,11 @@ const READ_BYTES: usize = 64 << 10;
 /// How much is written to a socket in a turn, in bytes.
 const WRITE_BYTES_A_TURN: usize = 256 << 10;
 /// The delay before retrying peer input that the core could not accept.
-const FULL_NS: Nanos = 5_000_000;
+const FEED_RETRY_NS: Nanos = 5_000_000;
 
-/// Connection limits and timeouts.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// The most client connections; further ones wait in the backlog.
-    pub clients_max: usize,
-    /// The most incoming peer connections.
-    pub peers_max: usize,
-    /// The most connections to the admin listener.
-    pub operators_max: usize,
-    /// How long a client may take to begin its session.
-    pub startup_ns: Nanos,
-    /// The timeout for a peer connection to join a link, and for an admin connection's first
-    /// request.
-    pub handshake_ns: Nanos,
-    /// How long input is drained after a final response, so that the client can read it.
-    pub linger_ns: Nanos,
-    /// The same for a SQL client that keeps sending, such as the rest of a message that is too large.
-    pub linger_max_ns: Nanos,
-    /// How long a link's second stream may stay open after EOF on the first.
-    pub other_stream_ns: Nanos,
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        const S: Nanos = 1_000_000_000;
-        Self {
-            clients_max: 20_000,
-            peers_max: 1_024,
-            operators_max: 1_024,
-            startup_ns: 60 * S,
-            handshake_ns: 5 * S,
-            linger_ns: 2 * S,
-            linger_max_ns: 30 * S,
-            other_stream_ns: S,
-        }
-    }
-}
-
+/// What a connection is used for, with the state of its protocol.
 #[derive(Debug)]
-enum Part {
+enum ConnRole {
     /// A client that has sent nothing yet, with its listener's protocol.
     Arrived(Protocol),
     Client(Client),
@@ -138,7 +103,7 @@ enum Part {
     Operator(Box<Operator>),
 }
 
-impl Part {
+impl ConnRole {
     fn is_client(&self) -> bool {
         matches!(self, Self::Arrived(_) | Self::Client(_) | Self::Resp(_) | Self::Refused(_))
             || matches!(self, Self::Operator(operator) if operator.is_search)
@@ -148,7 +113,7 @@ impl Part {
 #[derive(Debug)]
 struct Conn {
     socket: Socket,
-    part: Part,
+    part: ConnRole,
     /// The connection is queued for reading.
     is_queued: bool,
 }
@@ -173,14 +138,14 @@ struct StepContext<'a> {
     buffer: &'a mut [u8],
     limits: Limits,
     security: &'a Security,
-    board: &'a mut Board,
+    board: &'a mut HttpState,
     resp: &'a mut resp::Listener,
     now: Nanos,
     is_starting: bool,
     is_draining: bool,
     is_grace_over: bool,
     /// Whether the step has given the core work.
-    stirred: bool,
+    has_core_work: bool,
     /// The session that the step has opened.
     opened: Option<SessionId>,
     /// The session that the step has closed.
@@ -192,7 +157,7 @@ struct StepContext<'a> {
 /// The connections of one thread: the reactor's, or a session thread.
 pub struct Connections {
     limits: Limits,
-    board: Board,
+    board: HttpState,
     resp: resp::Listener,
     serving: serving::Routes,
     security: Security,
@@ -211,7 +176,7 @@ pub struct Connections {
     /// Writable connections that may have output.
     to_write: Set<ConnId>,
     /// Streams with bytes that the core would not take.
-    holding: Set<ConnId>,
+    streams_with_pending_input: Set<ConnId>,
     buffer: Vec<u8>,
     events: VecDeque<Event>,
     /// The node does not serve clients yet.
@@ -220,7 +185,7 @@ pub struct Connections {
     drain_until: Option<Nanos>,
     has_reported_drained: bool,
     /// Whether the core was given work since it was last polled.
-    stirred: bool,
+    has_core_work: bool,
     endings: Endings,
     distrust: RecentFailures,
     /// The clock that times turns, if timing is enabled.
@@ -233,7 +198,7 @@ impl Connections {
         Self {
             limits,
             security: Security::default(),
-            board: Board::default(),
+            board: HttpState::default(),
             resp: resp::Listener::default(),
             serving: serving::Routes::default(),
             entrance: Entrance::new(&limits),
@@ -247,13 +212,13 @@ impl Connections {
             peers_to_read: VecDeque::new(),
             clients_to_read: VecDeque::new(),
             to_write: Set::new(),
-            holding: Set::new(),
+            streams_with_pending_input: Set::new(),
             buffer: vec![0; READ_BYTES],
             events: VecDeque::new(),
             is_starting: true,
             drain_until: None,
             has_reported_drained: false,
-            stirred: false,
+            has_core_work: false,
             endings: Endings::default(),
             distrust: RecentFailures::default(),
             clock: None,
@@ -273,13 +238,13 @@ impl Connections {
         assert!(matches!(self.backend, Backend::None), "the node already has a core");
         let fronts = core.take_thread_fronts().into_iter();
         let threads = fronts.map(|front| self.add_thread(front, core.runtime())).collect();
-        (self.backend, self.stirred) = (Backend::Core(Box::new(core)), true);
+        (self.backend, self.has_core_work) = (Backend::Core(Box::new(core)), true);
         threads
     }
 
     /// The core, if attached. The caller may give it work, so the next turn will not sleep.
     pub fn core(&mut self) -> Option<&mut NodeCore> {
-        self.stirred = true;
+        self.has_core_work = true;
         self.backend.core()
     }
 
@@ -294,7 +259,7 @@ impl Connections {
         Some(*core)
     }
 
-    /// Takes the pending events for the control plane, and sends the serving process its own.
+    /// Takes the pending events for the control plane, and sends the serving processes their events.
     pub fn take_events(&mut self) -> Vec<Event> {
         let events = std::mem::take(&mut self.events);
         self.divert(events.into())
@@ -342,15 +307,15 @@ impl Connections {
             moved |= front.catch_up();
         }
         moved |= self.take_messages(net, now);
-        for word in ready {
-            self.hear(net, *word, now);
+        for readiness in ready {
+            self.handle_readiness(net, *readiness, now);
         }
         for command in commands {
             self.execute(net, command, now);
         }
-        moved |= self.ring_timers(net, now);
+        moved |= self.fire_timers(net, now);
         laps.end(self.clock.as_deref());
-        moved |= self.let_in(net, now)?;
+        moved |= self.accept_pending(net, now)?;
         moved |= self.read(net, now);
         moved |= self.feed_held(net, now);
         laps.end(self.clock.as_deref());
@@ -370,16 +335,17 @@ impl Connections {
     }
 
     fn sleep_ns(&self, now: Nanos, core_ns: Nanos) -> Nanos {
-        let has_more = self.stirred
+        let has_more = self.has_core_work
             || !self.peers_to_read.is_empty()
             || !self.clients_to_read.is_empty()
             || !self.to_write.is_empty()
-            || self.entrance.may_let_in(now);
+            || self.entrance.can_accept(now);
         if has_more {
             return 0;
         }
         let timer = self.timers.first().map_or(Nanos::MAX, |(at, _)| at.saturating_sub(now));
-        let full = if self.holding.is_empty() { Nanos::MAX } else { FULL_NS };
+        let full =
+            if self.streams_with_pending_input.is_empty() { Nanos::MAX } else { FEED_RETRY_NS };
         let drained = self.drain_until.filter(|at| !self.has_reported_drained && now < *at);
         let ends = [self.entrance.wakes_at(), drained.unwrap_or(Nanos::MAX)];
         let due = ends.map(|at| at.saturating_sub(now)).into_iter().fold(Nanos::MAX, Nanos::min);
@@ -404,7 +370,7 @@ impl Connections {
             is_starting: self.is_starting,
             is_draining: self.drain_until.is_some(),
             is_grace_over: self.drain_until.is_some_and(|at| now >= at),
-            stirred: false,
+            has_core_work: false,
             opened: None,
             closed: None,
             serves_again: false,
@@ -422,12 +388,12 @@ impl Connections {
     ) {
         let (conns, mut context) = self.split(net, now);
         let Some(conn) = conns.get_mut(id) else { return };
-        let fate = step(conn, &mut context)
+        let disposition = step(conn, &mut context)
             .unwrap_or_else(|error| Disposition::Closes(Ending::of(&error, conn.socket.filter())));
 
         // Apply the effects that the step has left in its context.
-        let StepContext { stirred, opened, closed, serves_again, .. } = context;
-        self.stirred |= stirred;
+        let StepContext { has_core_work: stirred, opened, closed, serves_again, .. } = context;
+        self.has_core_work |= stirred;
         if serves_again {
             self.to_write.insert(id);
         }
@@ -438,7 +404,7 @@ impl Connections {
             self.sessions.insert(session, id);
         }
 
-        match fate {
+        match disposition {
             Disposition::Closes(why) => self.close(net, id, &why, now),
             Disposition::Ended => self.stream_ended(net, id, now),
             Disposition::Stays => self.queue(id),
@@ -455,15 +421,15 @@ impl Connections {
     fn queue(&mut self, id: ConnId) {
         let Some(Conn { socket, part, is_queued }) = self.conns.get_mut(id) else { return };
         let wants_bytes = match part {
-            Part::Client(client) => client.wants_bytes(),
-            Part::Resp(client) => client.wants_bytes(),
-            Part::Arrived(_) | Part::Refused(_) => true,
-            Part::Operator(operator) => operator.wants_bytes(),
-            Part::Greeting(greeting) => greeting.wants_bytes(),
-            Part::Splice(splice) => splice.wants_bytes(),
-            Part::Stream(stream) => {
-                if stream.holds() {
-                    self.holding.insert(id);
+            ConnRole::Client(client) => client.wants_bytes(),
+            ConnRole::Resp(client) => client.wants_bytes(),
+            ConnRole::Arrived(_) | ConnRole::Refused(_) => true,
+            ConnRole::Operator(operator) => operator.wants_bytes(),
+            ConnRole::Greeting(greeting) => greeting.wants_bytes(),
+            ConnRole::Splice(splice) => splice.wants_bytes(),
+            ConnRole::Stream(stream) => {
+                if stream.has_pending_input() {
+                    self.streams_with_pending_input.insert(id);
                 }
                 stream.wants_bytes()
             }
@@ -472,7 +438,8 @@ impl Connections {
         // Peers have their own read queue, so that they do not wait behind clients.
         if socket.has_to_read() && wants_bytes && !*is_queued {
             *is_queued = true;
-            let is_clients = !matches!(part, Part::Greeting(_) | Part::Stream(_) | Part::Splice(_));
+            let is_clients =
+                !matches!(part, ConnRole::Greeting(_) | ConnRole::Stream(_) | ConnRole::Splice(_));
             let queue =
                 if is_clients { &mut self.clients_to_read } else { &mut self.peers_to_read };
             queue.push_back(id);
@@ -493,9 +460,9 @@ impl Connections {
         }
     }
 
-    fn hear(&mut self, net: &mut dyn Net, word: Ready, now: Nanos) {
-        let (id, writable) = match word {
-            Ready::Accept(listener) => return self.entrance.is_wanted(listener),
+    fn handle_readiness(&mut self, net: &mut dyn Net, readiness: Ready, now: Nanos) {
+        let (id, writable) = match readiness {
+            Ready::Accept(listener) => return self.entrance.mark_backlog(listener),
             Ready::Conn { conn, readable, writable, ended } => {
                 let Some(Conn { socket, .. }) = self.conns.get_mut(conn) else { return };
                 socket.may_read |= readable | ended;
@@ -517,7 +484,7 @@ impl Connections {
 
     /// Polls the core and dispatches its effects; returns how long it can sleep.
     fn drive(&mut self, net: &mut dyn Net, now: Nanos, moved: &mut bool) -> Result<Nanos, Error> {
-        self.stirred = false;
+        self.has_core_work = false;
         let effects: Effects = match &mut self.backend {
             Backend::None => return Ok(Nanos::MAX),
             Backend::Core(core) => core.poll()?,
@@ -531,12 +498,19 @@ impl Connections {
             events.push_back(Event::ElectionDue(effects.elections));
         }
         events.extend(effects.events.into_iter().map(Event::Core));
-        events.extend(effects.control.into_iter().map(|(peer, it)| Event::Control(peer, it)));
+        events.extend(
+            effects.control.into_iter().map(|(peer, message)| Event::Control(peer, message)),
+        );
         let asked = effects.asked.into_iter();
-        events.extend(asked.map(|(id, it)| Event::Session(id, it.id, it.kind, it.body)));
+        events.extend(
+            asked.map(|(id, request)| Event::Session(id, request.id, request.kind, request.body)),
+        );
         events.extend(effects.rows.into_iter().map(|(token, end)| Event::Ended(token, end)));
-        events.extend(effects.pages.into_iter().map(|it| Event::Page(it.0, it.1, it.2)));
-        events.extend(effects.results.into_iter().map(|(token, it)| Event::Results(token, it)));
+        let pages = effects.pages.into_iter();
+        events.extend(pages.map(|(token, outcome, page)| Event::Page(token, outcome, page)));
+        events.extend(
+            effects.results.into_iter().map(|(token, results)| Event::Results(token, results)),
+        );
 
         // Schedule writes to peers, and drop the links of silent ones.
         for (peer, stream) in effects.out {
@@ -562,10 +536,10 @@ impl Connections {
     /// Forwards a session's events and output.
     fn serve(&mut self, net: &mut dyn Net, id: ConnId, now: Nanos) {
         self.step(net, now, id, |Conn { socket, part, .. }, context| match part {
-            Part::Client(client) => client.serve(socket, context),
-            Part::Resp(client) => client.serve(socket, context),
-            Part::Operator(operator) => operator.serve(socket, context),
-            Part::Arrived(_) if context.is_draining => Ok(Disposition::Closes(Ending::Drained)),
+            ConnRole::Client(client) => client.serve(socket, context),
+            ConnRole::Resp(client) => client.serve(socket, context),
+            ConnRole::Operator(operator) => operator.serve(socket, context),
+            ConnRole::Arrived(_) if context.is_draining => Ok(Disposition::Closes(Ending::Drained)),
             _ => Ok(Disposition::Stays),
         });
     }
@@ -584,18 +558,18 @@ impl Connections {
         let is_finishing = self.links.is_finishing;
         let mut has_more = false;
         self.step(net, now, id, |Conn { socket, part, .. }, context| match part {
-            Part::Client(client) => client.serve(socket, context),
-            Part::Resp(client) => client.serve(socket, context),
-            Part::Arrived(_) => {
+            ConnRole::Client(client) => client.serve(socket, context),
+            ConnRole::Resp(client) => client.serve(socket, context),
+            ConnRole::Arrived(_) => {
                 // Only the filter can have output yet, such as a TLS handshake.
                 socket.flush(context.net, &mut WRITE_BYTES_A_TURN.clone())?;
                 Ok(Disposition::Stays)
             }
-            Part::Operator(operator) => operator.serve(socket, context),
-            Part::Refused(refused) => refused.write(socket, context),
-            Part::Greeting(greeting) => greeting.write(socket, context),
-            Part::Splice(splice) => splice.write(socket, context.net),
-            Part::Stream(stream) => {
+            ConnRole::Operator(operator) => operator.serve(socket, context),
+            ConnRole::Refused(refused) => refused.write(socket, context),
+            ConnRole::Greeting(greeting) => greeting.write(socket, context),
+            ConnRole::Splice(splice) => splice.write(socket, context.net),
+            ConnRole::Stream(stream) => {
                 has_more = stream.write(socket, context, is_finishing)?;
                 Ok(Disposition::Stays)
             }
@@ -608,18 +582,18 @@ impl Connections {
     /// Retries feeding the core the peer bytes that it could not accept earlier.
     fn feed_held(&mut self, net: &mut dyn Net, now: Nanos) -> bool {
         let mut moved = false;
-        for id in std::mem::take(&mut self.holding) {
+        for id in std::mem::take(&mut self.streams_with_pending_input) {
             self.step(net, now, id, |Conn { part, .. }, context| {
-                let Part::Stream(stream) = part else { return Ok(Disposition::Stays) };
-                let fate = stream.feed_held(context);
-                moved |= context.stirred || fate != Disposition::Stays;
-                Ok(fate)
+                let ConnRole::Stream(stream) = part else { return Ok(Disposition::Stays) };
+                let disposition = stream.feed_held(context);
+                moved |= context.has_core_work || disposition != Disposition::Stays;
+                Ok(disposition)
             });
         }
         moved
     }
 
-    fn ring_timers(&mut self, net: &mut dyn Net, now: Nanos) -> bool {
+    fn fire_timers(&mut self, net: &mut dyn Net, now: Nanos) -> bool {
         let mut moved = false;
         if self.drain_until.is_some_and(|at| now >= at) {
             for id in self.clients() {
@@ -658,15 +632,15 @@ impl Connections {
             self.timers.remove(&(at, id));
         }
         self.to_write.remove(&id);
-        self.holding.remove(&id);
+        self.streams_with_pending_input.remove(&id);
         match (socket.listener, &self.upstream) {
             (Some(listener), Some(upstream)) => upstream.report_closed(listener, why),
-            (Some(listener), None) => self.entrance.left(listener, Some(id)),
+            (Some(listener), None) => self.entrance.release_slot(listener, Some(id)),
             (None, _) => {}
         }
 
         // Report a failed TLS handshake.
-        if let Part::Greeting(Greeting { dial, .. }) = &part
+        if let ConnRole::Greeting(Greeting { dial, .. }) = &part
             && let Ending::BadTls(why) = why
         {
             let event = self.distrust.report(&socket.address, dial.is_some(), why, now);
@@ -675,22 +649,22 @@ impl Connections {
 
         // End the session, link or request that used the connection.
         match part {
-            Part::Client(client) => {
+            ConnRole::Client(client) => {
                 self.sessions.remove(&client.session);
                 if let Some(mut front) = self.backend.front() {
                     front.close_session(client.session);
-                    self.stirred = true;
+                    self.has_core_work = true;
                 }
             }
-            Part::Resp(client) => self.resp_closed(id, &client),
-            Part::Splice(splice) => self.close(net, splice.other, why, now),
-            Part::Greeting(Greeting { dial: Some(token), .. }) => {
+            ConnRole::Resp(client) => self.resp_closed(id, &client),
+            ConnRole::Splice(splice) => self.close(net, splice.other, why, now),
+            ConnRole::Greeting(Greeting { dial: Some(token), .. }) => {
                 let is_refused = matches!(why, Ending::BadTls(_));
                 let why = why.to_string();
                 self.events.push_back(Event::DialFailed { token, why, is_refused });
             }
-            Part::Stream(stream) if stream.is_up => self.link_down(net, stream.peer, why, now),
-            Part::Stream(Stream { peer, link, .. }) => {
+            ConnRole::Stream(stream) if stream.is_up => self.link_down(net, stream.peer, why, now),
+            ConnRole::Stream(Stream { peer, link, .. }) => {
                 // The stream belonged to an incomplete link.
                 if let Some(streams) = self.links.give_up(peer, link) {
                     for other in streams.into_iter().flatten() {
@@ -699,11 +673,11 @@ impl Connections {
                     self.events.push_back(Event::LinkDown(peer, link, why.to_string()));
                 }
             }
-            Part::Operator(mut operator) => {
+            ConnRole::Operator(mut operator) => {
                 self.board.search_bytes -= operator.charged_bytes;
                 operator.report_left(id, &mut self.board);
             }
-            Part::Arrived(_) | Part::Refused(_) | Part::Greeting(_) => {}
+            ConnRole::Arrived(_) | ConnRole::Refused(_) | ConnRole::Greeting(_) => {}
         }
     }
 
@@ -711,21 +685,21 @@ impl Connections {
     fn link_down(&mut self, net: &mut dyn Net, peer: NodeId, why: &Ending, now: Nanos) {
         let Some(link) = self.links.take(peer) else { return };
         for id in link.streams {
-            if let Some(Conn { part: Part::Stream(stream), .. }) = self.conns.get_mut(id) {
+            if let Some(Conn { part: ConnRole::Stream(stream), .. }) = self.conns.get_mut(id) {
                 stream.is_up = false;
             }
             self.close(net, id, why, now);
         }
         if let Some(core) = self.backend.core() {
             core.disconnected(peer);
-            self.stirred = true;
+            self.has_core_work = true;
         }
         self.events.push_back(Event::LinkDown(peer, link.name, why.to_string()));
     }
 
     /// Handles EOF on one stream. The peer's last messages may still arrive on the other.
     fn stream_ended(&mut self, net: &mut dyn Net, id: ConnId, now: Nanos) {
-        let Some(Conn { part: Part::Stream(stream), .. }) = self.conns.get(id) else { return };
+        let Some(Conn { part: ConnRole::Stream(stream), .. }) = self.conns.get(id) else { return };
         let peer = stream.peer;
         let Some(link) = self.links.up(peer) else { return };
         link.ended += 1;
@@ -733,8 +707,9 @@ impl Connections {
             return self.link_down(net, peer, &Ending::HungUp, now);
         }
         for other in link.streams {
-            if let Some(Conn { socket, part: Part::Stream(stream), .. }) = self.conns.get_mut(other)
-                && !stream.has_said_all
+            if let Some(Conn { socket, part: ConnRole::Stream(stream), .. }) =
+                self.conns.get_mut(other)
+                && !stream.has_received_eof
             {
                 socket.deadline = Some(now + self.limits.other_stream_ns);
                 self.queue(other);

@@ -24,7 +24,7 @@ use crate::traffic::Event;
 
 /// The most bytes to read in a turn: enough for a hundred pipelined checks.
 const READ_BYTES: usize = 4 << 10;
-/// How long a later request may take, or an answer: a scraper comes back within a minute.
+/// The timeout for a later request or for an answer. A metrics scraper comes back within a minute.
 const IDLE_NS: Nanos = 75_000_000_000;
 
 /// How long a search client may take over a request or a response, or stay idle.
@@ -36,7 +36,7 @@ const SMALL_BYTES: usize = 64 << 10;
 
 /// The state that HTTP connections share, mostly for health checks.
 #[derive(Debug, Default)]
-pub struct Board {
+pub struct HttpState {
     /// The control plane's latest description of the node.
     pub profile: Arc<Profile>,
     /// When `profile` was received.
@@ -46,7 +46,7 @@ pub struct Board {
     /// The sum of `Operator::charged_bytes`.
     pub search_bytes: usize,
     /// The search clients that have left with a request pending, and are not yet reported.
-    pub left: Vec<ConnId>,
+    pub departed_clients: Vec<ConnId>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -96,9 +96,9 @@ impl Operator {
     }
 
     /// Reports, once for each pending search request, that its client has left.
-    pub fn report_left(&mut self, id: ConnId, board: &mut Board) {
+    pub fn report_left(&mut self, id: ConnId, board: &mut HttpState) {
         if std::mem::take(&mut self.is_awaited) {
-            board.left.push(id);
+            board.departed_clients.push(id);
         }
     }
 
@@ -130,7 +130,7 @@ impl Operator {
         self.serve(socket, context)
     }
 
-    fn charge(&mut self, board: &mut Board) {
+    fn charge(&mut self, board: &mut HttpState) {
         board.search_bytes -= self.charged_bytes;
         self.charged_bytes = self.session.buffered_bytes();
         board.search_bytes += self.charged_bytes;

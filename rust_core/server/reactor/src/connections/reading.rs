@@ -9,12 +9,12 @@ use std::collections::VecDeque;
 
 use phantom_base::{Clock, Nanos};
 
-use super::{Conn, Connections, Part, client};
+use super::{Conn, ConnRole, Connections, client};
 use crate::net::{ConnId, Net};
 
 /// The most clients that are read in a turn, so that links and the core are not delayed.
 const CLIENTS_A_TURN: usize = 256;
-/// How many handshakes go a step further in a turn.
+/// The most TLS handshake steps in a turn.
 const HANDSHAKES_A_TURN: usize = 16;
 /// The time budget for handshakes in one turn, if turns are timed.
 const HANDSHAKES_NS: Nanos = 4_000_000;
@@ -74,14 +74,14 @@ impl Connections {
         self.step(net, now, id, |Conn { socket, part, is_queued }, context| {
             *is_queued = false;
             match part {
-                Part::Operator(operator) => operator.read(socket, context),
-                Part::Arrived(listener) => client::greet(*listener, part, socket, context),
-                Part::Client(client) => client.read(socket, context),
-                Part::Resp(client) => client.read(socket, context),
-                Part::Refused(refused) => refused.read(socket, context),
-                Part::Greeting(greeting) => greeting.read(socket, context),
-                Part::Stream(stream) => stream.read(socket, context),
-                Part::Splice(splice) => splice.read(socket, context),
+                ConnRole::Operator(operator) => operator.read(socket, context),
+                ConnRole::Arrived(listener) => client::greet(*listener, part, socket, context),
+                ConnRole::Client(client) => client.read(socket, context),
+                ConnRole::Resp(client) => client.read(socket, context),
+                ConnRole::Refused(refused) => refused.read(socket, context),
+                ConnRole::Greeting(greeting) => greeting.read(socket, context),
+                ConnRole::Stream(stream) => stream.read(socket, context),
+                ConnRole::Splice(splice) => splice.read(socket, context),
             }
         });
     }

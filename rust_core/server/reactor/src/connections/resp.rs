@@ -12,7 +12,7 @@ use phantom_session::resp::{Binding, RespSession, Shared, SlotId, Usage};
 use super::ending::Ending;
 use super::socket::Socket;
 use super::threads::Order;
-use super::{Conn, Connections, Disposition, Part, StepContext, WRITE_BYTES_A_TURN};
+use super::{Conn, ConnRole, Connections, Disposition, StepContext, WRITE_BYTES_A_TURN};
 use crate::net::{ConnId, Net};
 use crate::traffic::{Event, RespCommand, RespEvent};
 
@@ -53,10 +53,10 @@ impl Listener {
             .iter()
             .filter(|(_, text)| *bindings == self.shared.bindings && !text.contains('\0'));
         self.shared.bound_gets =
-            usable.map(|(it, text)| (it.clone(), text.as_str().into())).collect();
+            usable.map(|(key, text)| (key.clone(), text.as_str().into())).collect();
     }
 
-    /// Reads the bindings if the catalog has changed. Returns an event if they have too.
+    /// Reads the bindings if the catalog has changed. Returns an event if the bindings have changed too.
     pub fn refresh(&mut self, front: &Front<'_>) -> Option<RespEvent> {
         let bindings = front.key_bindings(&mut self.catalog_version)?;
         if bindings == self.shared.bindings {
@@ -207,7 +207,7 @@ impl RespClient {
             id.number(),
             context.now / 1_000_000,
         );
-        context.stirred |= store.has_started() || context.resp.shared.can_start_round();
+        context.has_core_work |= store.has_started() || context.resp.shared.can_start_round();
         if self.access.session() != before {
             (context.closed, context.opened) = (before, self.access.session());
         }
@@ -245,7 +245,8 @@ impl Connections {
         }
     }
 
-    /// Gives connections the outcomes of those statements. Call after the core was polled.
+    /// Gives connections the outcomes of the statements that `start_rounds` started. Call after the core was
+    /// polled.
     pub(super) fn finish_rounds(&mut self) {
         for slot in self.resp.shared.busy_slots() {
             let (Some(front), Some(access)) =
@@ -259,7 +260,7 @@ impl Connections {
                 self.change_resp(ConnId::of(id), |_, session| session.end_round(outcome.clone()));
             }
         }
-        self.stirred |= self.resp.shared.can_start_round();
+        self.has_core_work |= self.resp.shared.can_start_round();
     }
 
     pub(super) fn execute_resp(&mut self, net: &mut dyn Net, command: RespCommand, now: Nanos) {
@@ -271,7 +272,9 @@ impl Connections {
                 session.send(&bytes, false);
                 session.resume(mode);
             }),
-            RespCommand::Send(id, bytes) => self.change_resp(id, |_, it| it.send(&bytes, false)),
+            RespCommand::Send(id, bytes) => {
+                self.change_resp(id, |_, client| client.send(&bytes, false));
+            }
             RespCommand::Push(ids, bytes) => {
                 for id in ids {
                     self.change_resp(id, |_, session| session.send(&bytes, true));
@@ -301,7 +304,7 @@ impl Connections {
 
     /// Changes a connection, if it still exists, and has it served in this turn.
     fn change_resp(&mut self, id: ConnId, change: impl FnOnce(&mut Socket, &mut RespSession)) {
-        if let Some(Conn { socket, part: Part::Resp(client), .. }) = self.conns.get_mut(id) {
+        if let Some(Conn { socket, part: ConnRole::Resp(client), .. }) = self.conns.get_mut(id) {
             change(socket, &mut client.session);
             self.to_write.insert(id);
         }
@@ -315,7 +318,7 @@ impl Connections {
         if let (Some(session), Some(mut front)) = (client.sql_session(), self.backend.front()) {
             self.sessions.remove(&session);
             front.close_own_session(session);
-            self.stirred = true;
+            self.has_core_work = true;
         }
     }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use phantom_base::{Error, Severity, sqlstate};
 use phantom_session::pg::Admission;
 
-use super::entrance::Kind;
+use super::entrance::ListenerKind;
 use super::socket::Socket;
 use crate::filter::{Certificates, Filter};
 use crate::net::children::CHILD;
@@ -31,21 +31,24 @@ pub struct Security {
 
 impl Security {
     /// The filter for an incoming connection.
-    pub(super) fn filter(&self, kind: Kind) -> Filter {
+    pub(super) fn filter(&self, kind: ListenerKind) -> Filter {
         match (&self.certificates, kind) {
             (None, _) => Filter::Plain,
-            (Some(certificates), Kind::Clients | Kind::Readers) => Filter::detector(certificates),
-            (Some(certificates), Kind::Operators | Kind::Resp | Kind::Search) => {
-                Filter::http(certificates)
+            (Some(certificates), ListenerKind::Clients | ListenerKind::Readers) => {
+                Filter::detector(certificates)
             }
-            (Some(certificates), Kind::Peers) => Filter::tls(certificates.peer_side()),
+            (
+                Some(certificates),
+                ListenerKind::Operators | ListenerKind::Resp | ListenerKind::Search,
+            ) => Filter::http(certificates),
+            (Some(certificates), ListenerKind::Peers) => Filter::tls(certificates.peer_side()),
         }
     }
 
     /// The filter for an outgoing connection to a peer.
     pub(super) fn dial_filter(&self) -> Filter {
         let certificates = self.certificates.as_ref();
-        certificates.map_or(Filter::Plain, |it| Filter::tls(it.dial_side()))
+        certificates.map_or(Filter::Plain, |certificates| Filter::tls(certificates.dial_side()))
     }
 
     /// Whether the clients at an address need no login.
@@ -60,26 +63,37 @@ impl Security {
     /// Decides how a client must authenticate, from its address and TLS state.
     pub(super) fn admission(&self, socket: &Socket) -> Admission {
         let encryption = socket.filter().encryption();
-        let shown = encryption.and_then(|tls| tls.other());
-        let own = self.certificates.as_ref().map(|it| it.own());
-        match shown {
+        let client_identity = encryption.and_then(|tls| tls.peer_identity());
+        let node_identity = self.certificates.as_ref().map(|certificates| certificates.own());
+        match client_identity {
             _ if socket.address == CHILD => Admission::Anyone,
-            Some(it) if it.is_node => refused(
-                format!("the certificate of node \"{}\" is not a client certificate", it.name),
-                CLIENT,
+            Some(identity) if identity.is_node => refused(
+                format!(
+                    "the certificate of node \"{}\" is not a client certificate",
+                    identity.name
+                ),
+                CLIENT_CERTIFICATE_HINT,
             ),
-            Some(it) if own.is_some_and(|own| own.cluster != it.cluster) => {
-                let (name, cluster) = (&it.name, &it.cluster);
-                refused(format!("the certificate of \"{name}\" is for \"{cluster}\""), CLIENT)
+            Some(identity)
+                if node_identity
+                    .is_some_and(|node_identity| node_identity.cluster != identity.cluster) =>
+            {
+                let (name, cluster) = (&identity.name, &identity.cluster);
+                refused(
+                    format!("the certificate of \"{name}\" is for \"{cluster}\""),
+                    CLIENT_CERTIFICATE_HINT,
+                )
             }
-            Some(it) => Admission::Role(it.name.clone()),
+            Some(identity) => Admission::Role(identity.name.clone()),
             None if self.is_insecure => Admission::Anyone,
             None if self.trusts(&socket.address) => Admission::Anyone,
             None => match encryption {
                 Some(tls) => Admission::Password(tls.end_point().map(<[u8]>::to_vec)),
                 // A Unix socket cannot be eavesdropped on.
                 None if is_path(&socket.address) => Admission::Password(None),
-                None if own.is_none() && is_loopback(&socket.address) => Admission::Password(None),
+                None if node_identity.is_none() && is_loopback(&socket.address) => {
+                    Admission::Password(None)
+                }
                 None => refused(
                     "connections must be encrypted".to_owned(),
                     "Connect with sslmode=verify-full, and a password or a client certificate.",
@@ -89,7 +103,7 @@ impl Security {
     }
 }
 
-const CLIENT: &str = "`phantomdb cert client` makes one for a role.";
+const CLIENT_CERTIFICATE_HINT: &str = "`phantomdb cert client` makes one for a role.";
 
 fn refused(why: String, hint: &str) -> Admission {
     let code = sqlstate::INVALID_AUTHORIZATION_SPECIFICATION;
@@ -98,12 +112,12 @@ fn refused(why: String, hint: &str) -> Admission {
 
 /// Whether a connection comes from this machine.
 fn is_loopback(address: &str) -> bool {
-    address.parse().map_or(true, |it: SocketAddr| it.ip().to_canonical().is_loopback())
+    address.parse().map_or(true, |parsed: SocketAddr| parsed.ip().to_canonical().is_loopback())
 }
 
 /// Whether a connection comes from 127.0.0.1 or `::1`. Service meshes dial from other loopback addresses.
 fn is_localhost(address: &str) -> bool {
-    let ip = address.parse().map(|it: SocketAddr| it.ip().to_canonical());
+    let ip = address.parse().map(|parsed: SocketAddr| parsed.ip().to_canonical());
     matches!(ip, Ok(IpAddr::V4(Ipv4Addr::LOCALHOST) | IpAddr::V6(Ipv6Addr::LOCALHOST)))
 }
 

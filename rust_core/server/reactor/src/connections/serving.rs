@@ -5,9 +5,10 @@
 //! so neither can delay the other. It also gets the completions of its own commands, and the peer
 //! messages that it has subscribed to.
 //!
-//! Each serving process has its own `Channel`. The *main* one has the state of all clients, and
-//! *secondary* ones take a share of the requests that need none. Replacing the main channel ends all that the former
-//! processes knew of: Redis connections close, and pending searches fail with an unknown outcome.
+//! Each serving process has its own `Channel`. The *main* process has the state of all clients, and
+//! *secondary* processes take some of the requests that need no state. Replacing the main channel ends
+//! everything that the former processes knew of: Redis connections close, and pending searches fail with an
+//! unknown outcome.
 
 use std::sync::Arc;
 
@@ -15,11 +16,11 @@ use phantom_base::Nanos;
 use phantom_protocol::http::Response;
 
 use super::ending::Ending;
-use super::{Conn, Connections, Part};
+use super::{Conn, ConnRole, Connections};
 use crate::net::Net;
 use crate::traffic::{Channel, Event, Message, RespEvent, Sharing};
 
-/// The control plane's tokens are below this. Each serving process has a later range of this size.
+/// The control plane's tokens are below this number. Each serving process has a higher range of this size.
 const TOKENS: u64 = 1 << 40;
 const RESTARTED: &str = "the search service has restarted; the outcome of a write is unknown";
 
@@ -56,12 +57,13 @@ impl Routes {
                 self.sharing.spread(&event).unwrap_or(0) % count
             }
             // The result for a former process is dropped.
-            Event::Ended(token, _) | Event::Results(token, _) if *token >= TOKENS => {
-                self.all.iter().position(|it| it.channel.first_token / TOKENS == token / TOKENS)?
-            }
+            Event::Ended(token, _) | Event::Results(token, _) if *token >= TOKENS => self
+                .all
+                .iter()
+                .position(|route| route.channel.first_token / TOKENS == token / TOKENS)?,
             // The main process has the widest subscriptions, so it is asked last.
             Event::Control(_, message) => {
-                match self.all.iter().rposition(|it| it.channel.is_subscribed(message)) {
+                match self.all.iter().rposition(|route| route.channel.is_subscribed(message)) {
                     Some(at) => at,
                     None => return Some(event),
                 }
@@ -84,7 +86,7 @@ impl Routes {
     }
 
     fn send(&mut self, version: u64) {
-        for route in self.all.iter_mut().filter(|it| !it.unsent.is_empty()) {
+        for route in self.all.iter_mut().filter(|route| !route.unsent.is_empty()) {
             if route.catalog_version.replace(version) != Some(version) {
                 route.unsent.insert(0, Message::CatalogVersion(version));
             }
@@ -96,17 +98,17 @@ impl Routes {
 impl Connections {
     /// Sends the serving processes their events, and returns the others.
     pub(super) fn divert(&mut self, events: Vec<Event>) -> Vec<Event> {
-        let left = std::mem::take(&mut self.board.left);
+        let left = std::mem::take(&mut self.board.departed_clients);
         let routes = &mut self.serving;
         if routes.all.is_empty() {
             return events;
         }
-        let others = events.into_iter().filter_map(|it| routes.queue(it)).collect();
+        let others = events.into_iter().filter_map(|event| routes.queue(event)).collect();
         for conn in left {
             routes.queue_for_all(|| Message::SearchLeft(conn));
         }
 
-        let has_unsent = routes.all.iter().any(|it| !it.unsent.is_empty());
+        let has_unsent = routes.all.iter().any(|route| !route.unsent.is_empty());
         if let Some(front) = self.backend.front().filter(|_| has_unsent) {
             if let Some(bindings) = self.resp.refresh(&front) {
                 routes.queue(Event::Resp(bindings));
@@ -134,10 +136,10 @@ impl Connections {
     pub(super) fn forget_serving_process(&mut self, net: &mut dyn Net, now: Nanos) {
         for id in self.clients() {
             match self.conns.get_mut(id) {
-                Some(Conn { part: Part::Resp(client), .. }) if client.is_reported() => {
+                Some(Conn { part: ConnRole::Resp(client), .. }) if client.is_reported() => {
                     self.close(net, id, &Ending::Unwanted, now);
                 }
-                Some(Conn { socket, part: Part::Operator(operator), .. }) => {
+                Some(Conn { socket, part: ConnRole::Operator(operator), .. }) => {
                     operator.resume(socket, &Response::refusal(500, RESTARTED));
                     self.to_write.insert(id);
                 }
@@ -145,6 +147,6 @@ impl Connections {
             }
         }
         self.events.retain(|event| !matches!(event, Event::Resp(_) | Event::Search { .. }));
-        self.board.left.clear();
+        self.board.departed_clients.clear();
     }
 }

@@ -51,7 +51,7 @@ struct Unsent {
     /// How much of it was sent.
     sent: usize,
     /// Earlier bytes are with the sender thread, which has not reported back yet.
-    is_away: bool,
+    is_with_sender_thread: bool,
     /// The write side shuts down once all bytes are sent.
     is_finishing: bool,
 }
@@ -127,13 +127,13 @@ impl Socket {
 
     fn receive(&mut self, net: &mut dyn Net, wire: &[u8]) -> io::Result<()> {
         self.forget_sent();
-        let heard = self.filter.receive(wire, &mut self.unread.plain, &mut self.unsent.bytes);
-        if heard.is_err() {
+        let result = self.filter.receive(wire, &mut self.unread.plain, &mut self.unsent.bytes);
+        if result.is_err() {
             // The connection closes. Send the TLS alert if the socket accepts it now.
             let mut budget = usize::MAX;
             let _ = self.flush(net, &mut budget);
         }
-        heard
+        result
     }
 
     fn recv_wire(&mut self, net: &mut dyn Net, into: &mut [u8]) -> io::Result<Option<usize>> {
@@ -177,18 +177,22 @@ impl Socket {
         if self.unsent.bytes.is_empty() && !self.filter.is_encrypted() {
             self.unsent.bytes = bytes;
         } else {
-            self.filter.say(&bytes, &mut self.unsent.bytes);
+            self.filter.write_plaintext(&bytes, &mut self.unsent.bytes);
         }
     }
 
     /// Whether nothing waits to be sent.
     pub fn has_sent_all(&self) -> bool {
-        !self.unsent.is_away && self.unsent.sent == self.unsent.bytes.len() && !self.filter.holds()
+        !self.unsent.is_with_sender_thread
+            && self.unsent.sent == self.unsent.bytes.len()
+            && !self.filter.holds()
     }
 
     /// Whether wire bytes are queued and can be written now.
     pub fn can_send(&self) -> bool {
-        self.may_write && !self.unsent.is_away && self.unsent.sent < self.unsent.bytes.len()
+        self.may_write
+            && !self.unsent.is_with_sender_thread
+            && self.unsent.sent < self.unsent.bytes.len()
     }
 
     /// Shuts down the write side once all queued bytes are sent.
@@ -222,7 +226,7 @@ impl Socket {
     pub fn hand_over(&mut self, net: &mut dyn Net) {
         if self.can_send() && self.unsent.sent == 0 {
             match net.hand_over(self.id, std::mem::take(&mut self.unsent.bytes)) {
-                Ok(()) => self.unsent.is_away = true,
+                Ok(()) => self.unsent.is_with_sender_thread = true,
                 Err(bytes) => self.unsent.bytes = bytes,
             }
         }
@@ -230,8 +234,8 @@ impl Socket {
 
     /// Completes a hand-over. Any unsent bytes go back to the front of the send buffer.
     pub fn take_back(&mut self, net: &mut dyn Net) {
-        assert!(self.unsent.is_away, "{} has no send in flight", self.id);
-        self.unsent.is_away = false;
+        assert!(self.unsent.is_with_sender_thread, "{} has no send in flight", self.id);
+        self.unsent.is_with_sender_thread = false;
         let mut rest = net.take_back(self.id);
         if !rest.is_empty() {
             assert_eq!(

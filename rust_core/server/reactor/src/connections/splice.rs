@@ -8,7 +8,7 @@ use std::io;
 
 use super::ending::Ending;
 use super::socket::Socket;
-use super::{Conn, Disposition, Part, StepContext, WRITE_BYTES_A_TURN};
+use super::{Conn, ConnRole, Disposition, StepContext, WRITE_BYTES_A_TURN};
 use crate::net::{ConnId, Net};
 use crate::slots::Slots;
 
@@ -28,17 +28,17 @@ pub struct Splice {
     /// The other connection.
     pub other: ConnId,
     /// Input for which the other connection has no room yet.
-    held: Vec<u8>,
+    pending_input: Vec<u8>,
     input: Input,
 }
 
 impl Splice {
     pub fn new(other: ConnId) -> Self {
-        Self { other, held: Vec::new(), input: Input::Open }
+        Self { other, pending_input: Vec::new(), input: Input::Open }
     }
 
     pub fn wants_bytes(&self) -> bool {
-        self.held.is_empty() && self.input == Input::Open
+        self.pending_input.is_empty() && self.input == Input::Open
     }
 
     /// Reads the socket once.
@@ -59,7 +59,8 @@ impl Splice {
             }
             Some(count) => {
                 socket.deadline = None;
-                self.held.extend_from_slice(context.buffer.get(..count).unwrap_or_default());
+                self.pending_input
+                    .extend_from_slice(context.buffer.get(..count).unwrap_or_default());
             }
         }
         Ok(Disposition::Forwards(self.other))
@@ -92,8 +93,8 @@ fn forward(
     if has_room && source.input == Input::Ended {
         source.input = Input::Forwarded;
         side(conns, to).0.finish(net)?;
-    } else if has_room && !source.held.is_empty() {
-        let bytes = std::mem::take(&mut source.held);
+    } else if has_room && !source.pending_input.is_empty() {
+        let bytes = std::mem::take(&mut source.pending_input);
         side(conns, to).0.push(bytes);
     }
     Ok(side(conns, from).1.input)
@@ -101,7 +102,7 @@ fn forward(
 
 fn side(conns: &mut Slots<Conn>, id: ConnId) -> (&mut Socket, &mut Splice) {
     match conns.get_mut(id) {
-        Some(Conn { socket, part: Part::Splice(splice), .. }) => (socket, splice),
+        Some(Conn { socket, part: ConnRole::Splice(splice), .. }) => (socket, splice),
         _ => unreachable!("both connections of a splice close together"),
     }
 }

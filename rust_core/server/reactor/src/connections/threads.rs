@@ -12,7 +12,7 @@ use phantom_runtime::{Mailbox, Runtime};
 use phantom_session::resp::Binding;
 
 use super::backend::Backend;
-use super::{Connections, Ending, Kind, Security};
+use super::{Connections, Ending, ListenerKind, Security};
 use crate::net::{ConnId, ListenerId, Net, Released};
 use crate::slots::Slots;
 use crate::traffic::{Command, Event, RespCommand, RespEvent};
@@ -20,7 +20,7 @@ use crate::traffic::{Command, Event, RespCommand, RespEvent};
 /// A connection that a listener has accepted.
 pub struct Accepted {
     pub listener: ListenerId,
-    pub kind: Kind,
+    pub kind: ListenerKind,
     /// The remote address.
     pub from: String,
 }
@@ -56,7 +56,7 @@ struct Thread {
 #[derive(Default)]
 pub struct Threads {
     all: Vec<Thread>,
-    /// The thread that got the last client. Threads with equally many take turns.
+    /// The thread that got the last client. Threads with equally many clients take turns.
     last: usize,
     reroutes: u64,
 }
@@ -71,8 +71,9 @@ pub struct Upstream {
 
 impl Threads {
     /// Whether a listener's connections go to session threads.
-    pub fn takes(&self, kind: Kind) -> bool {
-        !self.all.is_empty() && matches!(kind, Kind::Clients | Kind::Readers | Kind::Resp)
+    pub fn takes(&self, kind: ListenerKind) -> bool {
+        !self.all.is_empty()
+            && matches!(kind, ListenerKind::Clients | ListenerKind::Readers | ListenerKind::Resp)
     }
 
     /// The open connections of all session threads.
@@ -152,7 +153,7 @@ impl Connections {
             security: self.security.clone(),
             is_starting: self.is_starting,
             clock: self.clock.clone(),
-            stirred: true,
+            has_core_work: true,
             ..Self::new(self.limits)
         }
     }
@@ -170,7 +171,7 @@ impl Connections {
 
     /// Whether this is a session thread that was asked to end.
     pub fn is_stopped(&self) -> bool {
-        self.upstream.as_ref().is_some_and(|it| it.is_stopped)
+        self.upstream.as_ref().is_some_and(|upstream| upstream.is_stopped)
     }
 
     /// On a session thread, sends the pending events and `more` to the reactor's thread.
@@ -186,9 +187,9 @@ impl Connections {
     /// Handles the messages of the other threads. Returns whether there were any.
     pub(super) fn take_messages(&mut self, net: &mut dyn Net, now: Nanos) -> bool {
         let mut moved = false;
-        for order in self.upstream.as_ref().map_or_default(|it| it.orders.take()) {
-            (moved, self.stirred) = (true, true);
-            self.obey(net, order, now);
+        for order in self.upstream.as_ref().map_or_default(|upstream| upstream.orders.take()) {
+            (moved, self.has_core_work) = (true, true);
+            self.execute_order(net, order, now);
         }
         for at in 0..self.threads.all.len() {
             for report in self.threads.all[at].reports.take() {
@@ -199,7 +200,7 @@ impl Connections {
         moved
     }
 
-    fn obey(&mut self, net: &mut dyn Net, order: Order, now: Nanos) {
+    fn execute_order(&mut self, net: &mut dyn Net, order: Order, now: Nanos) {
         let upstream = self.upstream.as_mut().expect("only a session thread gets orders");
         match order {
             Order::Serve(socket, accepted) => match net.adopt(socket) {
@@ -223,7 +224,7 @@ impl Connections {
         match report {
             Report::Closed(listener, why) => {
                 self.threads.all[thread].clients -= 1;
-                self.entrance.left(listener, None);
+                self.entrance.release_slot(listener, None);
                 self.endings.count(&why);
             }
             Report::Events(reroutes, events) => {

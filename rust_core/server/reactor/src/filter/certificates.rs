@@ -70,19 +70,21 @@ impl Certificates {
         let roots = Arc::new(roots(&pem.authority)?);
         let chain = chain(&pem.certificate)?;
         let key = PrivateKeyDer::from_pem_slice(&pem.key)
-            .map_err(|error| wrong(&format!("node.key holds no key: {error}")))?;
+            .map_err(|error| config_error(&format!("node.key holds no key: {error}")))?;
         let first = chain.first().expect("`chain` is never empty");
-        let own = Identity::of(first).map_err(|error| wrong(&format!("node.crt: {error}")))?;
-        let end_point = end_point(first).map_err(|error| wrong(&format!("node.crt: {error}")))?;
-        let nodes = Nodes::new(&provider, roots, own.clone())?;
-        nodes
-            .check(first, chain.get(1..).unwrap_or_default(), time.now())
-            .map_err(|error| wrong(&format!("node.crt would be refused: {}", why(&error))))?;
+        let own =
+            Identity::of(first).map_err(|error| config_error(&format!("node.crt: {error}")))?;
+        let end_point =
+            end_point(first).map_err(|error| config_error(&format!("node.crt: {error}")))?;
+        let nodes = NodeVerifier::new(&provider, roots, own.clone())?;
+        nodes.check(first, chain.get(1..).unwrap_or_default(), time.now()).map_err(|error| {
+            config_error(&format!("node.crt would be refused: {}", why(&error)))
+        })?;
         CertifiedKey::from_der(chain.clone(), key.clone_key(), &provider).map_err(|error| {
-            let is_anothers = matches!(error, rustls::Error::InconsistentKeys(_));
+            let is_mismatch = matches!(error, rustls::Error::InconsistentKeys(_));
             let why =
-                if is_anothers { "it does not match node.crt".to_owned() } else { why(&error) };
-            wrong(&format!("node.key: {why}"))
+                if is_mismatch { "it does not match node.crt".to_owned() } else { why(&error) };
+            config_error(&format!("node.key: {why}"))
         })?;
 
         let both: &[&SupportedProtocolVersion] = &[&version::TLS13, &version::TLS12];
@@ -90,28 +92,30 @@ impl Certificates {
             let time: Arc<dyn TimeProvider> = Arc::<Time>::clone(&time);
             let mut config = ServerConfig::builder_with_details(Arc::clone(&provider), time)
                 .with_protocol_versions(versions)
-                .and_then(|it| {
-                    it.with_client_cert_verifier(verifier)
+                .and_then(|builder| {
+                    builder
+                        .with_client_cert_verifier(verifier)
                         .with_single_cert(chain.clone(), key.clone_key())
                 })
-                .map_err(|error| wrong(&error.to_string()))?;
+                .map_err(|error| config_error(&error.to_string()))?;
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
             Ok::<_, Error>(config)
         };
-        let mut clients = server(both, nodes.of_clients()?)?;
+        let mut clients = server(both, nodes.client_verifier()?)?;
         let operators = Arc::new(clients.clone());
         clients.alpn_protocols = vec![POSTGRESQL.to_vec()];
         let peers = server(&[&version::TLS13], Arc::new(nodes.clone()))?;
         let mut dials =
             ClientConfig::builder_with_details(Arc::clone(&provider), Arc::<Time>::clone(&time))
                 .with_protocol_versions(&[&version::TLS13])
-                .and_then(|it| {
-                    it.dangerous()
+                .and_then(|builder| {
+                    builder
+                        .dangerous()
                         .with_custom_certificate_verifier(Arc::new(nodes))
                         .with_client_auth_cert(chain.clone(), key.clone_key())
                 })
-                .map_err(|error| wrong(&error.to_string()))?;
+                .map_err(|error| config_error(&error.to_string()))?;
         dials.resumption = Resumption::disabled();
         dials.enable_sni = false;
         let (clients, peers, dials) = (Arc::new(clients), Arc::new(peers), Arc::new(dials));
@@ -124,14 +128,14 @@ impl Certificates {
     }
 
     /// The time until the node's own certificate expires.
-    pub fn left(&self) -> Duration {
-        self.own.ends.saturating_sub(Duration::from_secs(self.time.now().as_secs()))
+    pub fn time_to_expiry(&self) -> Duration {
+        self.own.expires_at.saturating_sub(Duration::from_secs(self.time.now().as_secs()))
     }
 
     /// The node's side of a client's connection.
     pub fn client_side(&self) -> Tls {
         let connection = ServerConnection::new(Arc::clone(&self.clients)).expect(CONFIGURED);
-        Tls::showing(connection, self.end_point.clone())
+        Tls::with_channel_binding(connection, self.end_point.clone())
     }
 
     /// Creates the server side of TLS for an admin connection.
@@ -154,15 +158,15 @@ impl Certificates {
 
 const CONFIGURED: &str = "the configuration was checked when it was made";
 
-fn wrong(why: &str) -> Error {
+fn config_error(why: &str) -> Error {
     Error::new(sqlstate::CONFIG_FILE_ERROR, why)
 }
 
 fn chain(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>> {
     let chain: std::result::Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let chain = chain.map_err(|error| wrong(&format!("node.crt is damaged: {error}")))?;
+    let chain = chain.map_err(|error| config_error(&format!("node.crt is damaged: {error}")))?;
     if chain.is_empty() {
-        return Err(wrong("node.crt holds no certificate"));
+        return Err(config_error("node.crt holds no certificate"));
     }
     Ok(chain)
 }
@@ -171,11 +175,11 @@ fn roots(pem: &[u8]) -> Result<RootCertStore> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(pem) {
         let certificate =
-            certificate.map_err(|error| wrong(&format!("ca.crt is damaged: {error}")))?;
-        roots.add(certificate).map_err(|error| wrong(&format!("ca.crt: {error}")))?;
+            certificate.map_err(|error| config_error(&format!("ca.crt is damaged: {error}")))?;
+        roots.add(certificate).map_err(|error| config_error(&format!("ca.crt: {error}")))?;
     }
     if roots.is_empty() {
-        return Err(wrong("ca.crt holds no certificate"));
+        return Err(config_error("ca.crt holds no certificate"));
     }
     Ok(roots)
 }
@@ -204,7 +208,7 @@ impl TimeProvider for Time {
 
 /// Verifies that the other side is a node of this cluster, in either direction.
 #[derive(Clone, Debug)]
-struct Nodes {
+struct NodeVerifier {
     provider: Arc<CryptoProvider>,
     roots: Arc<RootCertStore>,
     /// Verifies that the CA signed a certificate for client authentication.
@@ -212,7 +216,7 @@ struct Nodes {
     own: Identity,
 }
 
-impl Nodes {
+impl NodeVerifier {
     fn new(
         provider: &Arc<CryptoProvider>,
         roots: Arc<RootCertStore>,
@@ -222,47 +226,53 @@ impl Nodes {
         let dialler =
             WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider))
                 .build()
-                .map_err(|error| wrong(&format!("ca.crt: {error}")))?;
+                .map_err(|error| config_error(&format!("ca.crt: {error}")))?;
         Ok(Self { provider, roots, dialler, own })
     }
 
     /// How a client's certificate is checked, if it shows one.
-    fn of_clients(&self) -> Result<Arc<dyn ClientCertVerifier>> {
+    fn client_verifier(&self) -> Result<Arc<dyn ClientCertVerifier>> {
         let (roots, provider) = (Arc::clone(&self.roots), Arc::clone(&self.provider));
         WebPkiClientVerifier::builder_with_provider(roots, provider)
             .allow_unauthenticated()
             .build()
-            .map_err(|error| wrong(&format!("ca.crt: {error}")))
+            .map_err(|error| config_error(&format!("ca.crt: {error}")))
     }
 
     /// Checks that a certificate is a node's of this cluster, for both sides of a connection.
     fn check(
         &self,
         certificate: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> std::result::Result<(), rustls::Error> {
-        self.dialler.verify_client_cert(certificate, between, now)?;
+        self.dialler.verify_client_cert(certificate, intermediates, now)?;
         let parsed = ParsedCertificate::try_from(certificate)?;
         let algorithms = self.provider.signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, between, now, algorithms)?;
-        let found = Identity::of(certificate).map_err(strange)?;
-        if !found.is_node {
+        verify_server_cert_signed_by_trust_anchor(
+            &parsed,
+            &self.roots,
+            intermediates,
+            now,
+            algorithms,
+        )?;
+        let identity = Identity::of(certificate).map_err(certificate_error)?;
+        if !identity.is_node {
             return Err(CertificateError::InvalidPurpose.into());
         }
-        if found.cluster != self.own.cluster {
-            let why = format!("{} belongs to cluster {:?}", found.name, found.cluster);
-            return Err(strange(io::Error::other(why)));
+        if identity.cluster != self.own.cluster {
+            let why = format!("{} belongs to cluster {:?}", identity.name, identity.cluster);
+            return Err(certificate_error(io::Error::other(why)));
         }
         Ok(())
     }
 }
 
-fn strange(error: io::Error) -> rustls::Error {
+fn certificate_error(error: io::Error) -> rustls::Error {
     CertificateError::Other(OtherError(Arc::new(error))).into()
 }
 
-impl ClientCertVerifier for Nodes {
+impl ClientCertVerifier for NodeVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         self.dialler.root_hint_subjects()
     }
@@ -300,7 +310,7 @@ impl ClientCertVerifier for Nodes {
     }
 }
 
-impl ServerCertVerifier for Nodes {
+impl ServerCertVerifier for NodeVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

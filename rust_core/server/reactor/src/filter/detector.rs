@@ -21,7 +21,7 @@ pub enum Detected {
     /// More bytes are needed.
     Nothing,
     /// A request for an unsupported encryption; another request may follow.
-    Question([u8; 8]),
+    UnsupportedRequest([u8; 8]),
     /// The client uses plaintext; holds the bytes received so far.
     Plain(Vec<u8>),
     /// The client sent an SSLRequest.
@@ -33,14 +33,14 @@ pub enum Detected {
 /// Protocol detection for a client that has not yet shown whether it uses TLS.
 #[derive(Debug)]
 pub struct ProtocolDetector {
-    heard: Vec<u8>,
+    received: Vec<u8>,
     is_http: bool,
     certificates: Arc<Certificates>,
 }
 
 impl ProtocolDetector {
     pub fn new(certificates: &Arc<Certificates>) -> Self {
-        Self { heard: Vec::new(), is_http: false, certificates: Arc::clone(certificates) }
+        Self { received: Vec::new(), is_http: false, certificates: Arc::clone(certificates) }
     }
 
     pub fn http(certificates: &Arc<Certificates>) -> Self {
@@ -48,7 +48,7 @@ impl ProtocolDetector {
     }
 
     /// Examines the client's next bytes.
-    pub fn hear(&mut self, bytes: &[u8]) -> Detected {
+    pub fn detect(&mut self, bytes: &[u8]) -> Detected {
         if self.is_http {
             return match bytes.first() {
                 None => Detected::Nothing,
@@ -58,25 +58,27 @@ impl ProtocolDetector {
                 Some(_) => Detected::Plain(bytes.to_vec()),
             };
         }
-        self.heard.extend_from_slice(bytes);
-        if self.heard.first() == Some(&TLS) {
+        self.received.extend_from_slice(bytes);
+        if self.received.first() == Some(&TLS) {
             let mut tls = self.tls();
             tls.must_name_protocol();
-            return Detected::Tls(tls, std::mem::take(&mut self.heard));
+            return Detected::Tls(tls, std::mem::take(&mut self.received));
         }
         // If bytes follow the request, the client did not wait for the reply. They pass through
         // together, and the session refuses them.
-        if self.heard == SSL {
+        if self.received == SSL {
             return Detected::Encrypt(self.tls());
         }
-        if self.heard == GSS {
-            self.heard.clear();
-            return Detected::Question(GSS);
+        if self.received == GSS {
+            self.received.clear();
+            return Detected::UnsupportedRequest(GSS);
         }
-        if self.heard.len() < SSL.len() && [SSL, GSS].iter().any(|it| it.starts_with(&self.heard)) {
+        if self.received.len() < SSL.len()
+            && [SSL, GSS].iter().any(|request| request.starts_with(&self.received))
+        {
             return Detected::Nothing;
         }
-        Detected::Plain(std::mem::take(&mut self.heard))
+        Detected::Plain(std::mem::take(&mut self.received))
     }
 
     fn tls(&self) -> Box<Tls> {

@@ -36,7 +36,7 @@ pub struct Identity {
     /// The identity is a node's, so it may act as a server.
     pub is_node: bool,
     /// The certificate's expiry time, since the Unix epoch.
-    pub ends: Duration,
+    pub expires_at: Duration,
 }
 
 /// The certificate's hash for SCRAM channel binding. `None` if its signature algorithm has no hash
@@ -45,9 +45,9 @@ pub struct Identity {
 /// # Errors
 /// `InvalidData` if the certificate is malformed.
 pub(super) fn end_point(certificate: &CertificateDer<'_>) -> io::Result<Option<Vec<u8>>> {
-    let found: CertificateInner = CertificateInner::from_der(certificate)
+    let parsed: CertificateInner = CertificateInner::from_der(certificate)
         .map_err(|error| bad(format!("invalid certificate: {error}")))?;
-    let hash = match found.signature_algorithm().oid {
+    let hash = match parsed.signature_algorithm().oid {
         MD5_WITH_RSA
         | SHA_1_WITH_RSA_ENCRYPTION
         | SHA_256_WITH_RSA_ENCRYPTION
@@ -61,13 +61,15 @@ pub(super) fn end_point(certificate: &CertificateDer<'_>) -> io::Result<Option<V
 
 /// The fields of a certificate that `pg_stat_ssl` shows.
 pub(super) fn described(certificate: &CertificateDer<'_>) -> Option<ClientCertificate> {
-    let found: CertificateInner = CertificateInner::from_der(certificate).ok()?;
-    let found = found.tbs_certificate();
-    let path = |name: &Name| name.iter().flat_map(|it| ["/".to_owned(), it.to_string()]).collect();
+    let parsed: CertificateInner = CertificateInner::from_der(certificate).ok()?;
+    let parsed = parsed.tbs_certificate();
+    let path = |name: &Name| {
+        name.iter().flat_map(|attribute| ["/".to_owned(), attribute.to_string()]).collect()
+    };
     Some(ClientCertificate {
-        subject: path(found.subject()),
-        issuer: path(found.issuer()),
-        serial: found.serial_number().as_bytes().to_vec(),
+        subject: path(parsed.subject()),
+        issuer: path(parsed.issuer()),
+        serial: parsed.serial_number().as_bytes().to_vec(),
     })
 }
 
@@ -77,17 +79,17 @@ impl Identity {
     /// # Errors
     /// `InvalidData` if the certificate is malformed or has no valid name.
     pub fn of(certificate: &CertificateDer<'_>) -> io::Result<Self> {
-        let found: CertificateInner = CertificateInner::from_der(certificate)
+        let parsed: CertificateInner = CertificateInner::from_der(certificate)
             .map_err(|error| bad(format!("invalid certificate: {error}")))?;
-        let found = found.tbs_certificate();
-        let usage = found
+        let parsed = parsed.tbs_certificate();
+        let usage = parsed
             .get_extension::<ExtendedKeyUsage>()
             .map_err(|error| bad(format!("a certificate with an invalid key usage: {error}")))?;
         Ok(Self {
-            name: text(found.subject(), COMMON_NAME)?
+            name: text(parsed.subject(), COMMON_NAME)?
                 .ok_or_else(|| bad("a certificate without a common name"))?,
-            cluster: text(found.subject(), ORGANIZATION_NAME)?.unwrap_or_default(),
-            ends: found.validity().not_after.to_unix_duration(),
+            cluster: text(parsed.subject(), ORGANIZATION_NAME)?.unwrap_or_default(),
+            expires_at: parsed.validity().not_after.to_unix_duration(),
             is_node: usage.is_some_and(|(_, usage)| usage.0.contains(&ID_KP_SERVER_AUTH)),
         })
     }
@@ -96,7 +98,7 @@ impl Identity {
 /// The single value of a name's attribute. Duplicates are refused, since parsers could pick
 /// different ones.
 fn text(name: &Name, attribute: ObjectIdentifier) -> io::Result<Option<String>> {
-    let mut values = name.iter().filter(|it| it.oid == attribute);
+    let mut values = name.iter().filter(|entry| entry.oid == attribute);
     let Some(value) = values.next() else { return Ok(None) };
     if values.next().is_some() {
         return Err(bad("a certificate with two names"));

@@ -121,9 +121,9 @@ impl Filter {
         match self {
             Self::Plain => plain.extend_from_slice(wire),
             Self::Tls(tls) => tls.receive(wire, plain, wire_out)?,
-            Self::ProtocolDetector(detector) => match detector.hear(wire) {
+            Self::ProtocolDetector(detector) => match detector.detect(wire) {
                 Detected::Nothing => {}
-                Detected::Question(question) => plain.extend_from_slice(&question),
+                Detected::UnsupportedRequest(question) => plain.extend_from_slice(&question),
                 Detected::Plain(bytes) => {
                     *self = Self::Plain;
                     plain.extend_from_slice(&bytes);
@@ -133,9 +133,9 @@ impl Filter {
                     *self = Self::Tls(tls);
                 }
                 Detected::Tls(mut tls, bytes) => {
-                    let heard = tls.receive(&bytes, plain, wire_out);
+                    let result = tls.receive(&bytes, plain, wire_out);
                     *self = Self::Tls(tls);
-                    heard?;
+                    result?;
                 }
             },
         }
@@ -157,10 +157,10 @@ impl Filter {
     }
 
     /// Converts outgoing plaintext to wire bytes.
-    pub fn say(&mut self, plain: &[u8], wire_out: &mut Vec<u8>) {
+    pub fn write_plaintext(&mut self, plain: &[u8], wire_out: &mut Vec<u8>) {
         match self {
             Self::Plain | Self::ProtocolDetector(_) => wire_out.extend_from_slice(plain),
-            Self::Tls(tls) => tls.say(plain, wire_out),
+            Self::Tls(tls) => tls.write_plaintext(plain, wire_out),
         }
     }
 

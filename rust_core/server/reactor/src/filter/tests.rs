@@ -54,7 +54,7 @@ impl Side {
     }
 
     fn say(&mut self, plain: &[u8]) {
-        self.filter.say(plain, &mut self.wire_out);
+        self.filter.write_plaintext(plain, &mut self.wire_out);
     }
 
     fn is_open(&self) -> bool {
@@ -62,7 +62,7 @@ impl Side {
     }
 
     fn other(&self) -> Option<&str> {
-        self.filter.encryption()?.other().map(|it| it.name.as_str())
+        self.filter.encryption()?.peer_identity().map(|identity| identity.name.as_str())
     }
 }
 
@@ -218,7 +218,7 @@ fn invalid_certificate_files_are_reported() {
     let good = authority.sign(&Wanted::node("n1"));
     assert_eq!(read(&good).unwrap().own().name, "n1");
     let ends = authority.sign(&Wanted { years: (2000, 2031), ..Wanted::node("n1") });
-    assert_eq!(read(&ends).unwrap().left().as_secs(), 365 * 86_400);
+    assert_eq!(read(&ends).unwrap().time_to_expiry().as_secs(), 365 * 86_400);
 
     let other = authority.sign(&Wanted::node("n1"));
     let mixed = Pem { key: other.key, ..good.clone() };

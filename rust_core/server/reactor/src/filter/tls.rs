@@ -18,9 +18,9 @@ pub const POSTGRESQL: &[u8] = b"postgresql";
 pub struct Tls {
     connection: Connection,
     /// Plaintext written before the handshake completed.
-    held: Vec<u8>,
+    pending_plaintext: Vec<u8>,
     /// The other side's identity, once the handshake is done and if it has a certificate.
-    other: Option<Identity>,
+    peer_identity: Option<Identity>,
     /// The hash of this side's certificate, if it supports channel binding.
     end_point: Option<Vec<u8>>,
     phase: Phase,
@@ -44,8 +44,8 @@ impl Tls {
         connection.set_buffer_limit(None);
         Self {
             connection,
-            held: Vec::new(),
-            other: None,
+            pending_plaintext: Vec::new(),
+            peer_identity: None,
             end_point: None,
             phase: Phase::Handshaking,
             must_name_protocol: false,
@@ -54,7 +54,10 @@ impl Tls {
     }
 
     /// Wraps a new server connection, with its certificate's hash for channel binding.
-    pub(super) fn showing(connection: impl Into<Connection>, end_point: Option<Vec<u8>>) -> Self {
+    pub(super) fn with_channel_binding(
+        connection: impl Into<Connection>,
+        end_point: Option<Vec<u8>>,
+    ) -> Self {
         Self { end_point, ..Self::new(connection) }
     }
 
@@ -84,8 +87,8 @@ impl Tls {
     }
 
     /// The other side's identity; `None` during the handshake or without a certificate.
-    pub fn other(&self) -> Option<&Identity> {
-        self.other.as_ref()
+    pub fn peer_identity(&self) -> Option<&Identity> {
+        self.peer_identity.as_ref()
     }
 
     /// The result of the handshake, in OpenSSL's terms.
@@ -104,7 +107,7 @@ impl Tls {
         let client = self
             .connection
             .peer_certificates()
-            .and_then(|it| super::identity::described(it.first()?));
+            .and_then(|chain| super::identity::described(chain.first()?));
         Some(Encryption {
             version: version.to_owned(),
             cipher,
@@ -120,7 +123,7 @@ impl Tls {
 
     /// Whether plaintext is buffered until the handshake completes.
     pub fn holds(&self) -> bool {
-        !self.held.is_empty()
+        !self.pending_plaintext.is_empty()
     }
 
     /// Appends the dialling side's TLS hello.
@@ -139,11 +142,11 @@ impl Tls {
         wire_out: &mut Vec<u8>,
     ) -> io::Result<()> {
         let before = plain.len();
-        let heard = match &mut self.connection {
-            Connection::Client(connection) => hear(connection, wire, plain),
-            Connection::Server(connection) => hear(connection, wire, plain),
+        let result = match &mut self.connection {
+            Connection::Client(connection) => process_wire_bytes(connection, wire, plain),
+            Connection::Server(connection) => process_wire_bytes(connection, wire, plain),
         };
-        let opened = match heard {
+        let opened = match result {
             Ok(ended) => {
                 self.has_ended |= ended;
                 self.open()
@@ -156,9 +159,9 @@ impl Tls {
             plain.truncate(before);
         }
         opened?;
-        if self.is_open() && !self.held.is_empty() {
-            let held = std::mem::take(&mut self.held);
-            self.say(&held, wire_out);
+        if self.is_open() && !self.pending_plaintext.is_empty() {
+            let held = std::mem::take(&mut self.pending_plaintext);
+            self.write_plaintext(&held, wire_out);
         }
         Ok(())
     }
@@ -172,16 +175,16 @@ impl Tls {
             return Err(bad("the client began direct TLS without naming the protocol (ALPN)"));
         }
         let certificate = self.connection.peer_certificates().and_then(<[_]>::first);
-        self.other = certificate.map(Identity::of).transpose()?;
+        self.peer_identity = certificate.map(Identity::of).transpose()?;
         self.phase = Phase::Open;
         Ok(())
     }
 
     /// Encrypts outgoing plaintext, or buffers it during the handshake.
-    pub fn say(&mut self, plain: &[u8], wire_out: &mut Vec<u8>) {
+    pub fn write_plaintext(&mut self, plain: &[u8], wire_out: &mut Vec<u8>) {
         use std::io::Write;
         match self.phase {
-            Phase::Handshaking => self.held.extend_from_slice(plain),
+            Phase::Handshaking => self.pending_plaintext.extend_from_slice(plain),
             Phase::Finished => {}
             Phase::Open => {
                 self.connection.writer().write_all(plain).expect("the TLS buffer is unbounded");
@@ -194,7 +197,7 @@ impl Tls {
     pub fn finish(&mut self, wire_out: &mut Vec<u8>) {
         if self.phase != Phase::Finished {
             self.phase = Phase::Finished;
-            self.held = Vec::new();
+            self.pending_plaintext = Vec::new();
             self.connection.send_close_notify();
             drain(&mut self.connection, wire_out);
         }
@@ -202,7 +205,7 @@ impl Tls {
 }
 
 /// Processes all of `wire`; returns whether the other side has sent `close_notify`.
-fn hear<S: SideData>(
+fn process_wire_bytes<S: SideData>(
     connection: &mut ConnectionCommon<S>,
     mut wire: &[u8],
     plain: &mut Vec<u8>,

@@ -236,7 +236,7 @@ impl RealNet {
         found.ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
-    fn keep(&mut self, mut socket: Socket) -> io::Result<ConnId> {
+    fn register(&mut self, mut socket: Socket) -> io::Result<ConnId> {
         let token = Token(self.sockets.next().slot());
         let both = Interest::READABLE | Interest::WRITABLE;
         self.poll.registry().register(socket.source(), token, both)?;
@@ -283,7 +283,7 @@ impl Net for RealNet {
                 (Socket::Unix(stream), from.to_owned())
             }
         };
-        Ok((self.keep(socket)?, from))
+        Ok((self.register(socket)?, from))
     }
 
     fn release(&mut self, conn: ConnId) -> Released {
@@ -298,7 +298,7 @@ impl Net for RealNet {
         let DetachedSocket::Real(socket) = released.0 else {
             unreachable!("a node has one kind of network")
         };
-        self.keep(socket)
+        self.register(socket)
     }
 
     fn dial(&mut self, to: &str) -> io::Result<ConnId> {
@@ -308,7 +308,7 @@ impl Net for RealNet {
         })?;
         let stream = TcpStream::connect(to)?;
         prepare(&stream)?;
-        self.keep(Socket::Tcp(stream))
+        self.register(Socket::Tcp(stream))
     }
 
     fn recv(&mut self, conn: ConnId, into: &mut [u8]) -> io::Result<usize> {

@@ -16,14 +16,14 @@ use super::real::Socket;
 
 /// The responses per turn that activate the sender thread. The reactor sends fewer than this faster
 /// than the thread wakes up.
-const MANY: usize = 16;
+const ACTIVATION_RESPONSES: usize = 16;
 /// Answers that are handed over together.
-const LOAD: usize = 12;
+const BATCH_RESPONSES: usize = 12;
 /// Longer answers are sent by the reactor, which does not copy them into the queue of a slow reader.
 const BYTES_MAX: usize = 16 << 10;
 
 /// Bytes of one connection.
-struct Parcel {
+struct PendingSend {
     conn: ConnId,
     socket: Arc<Socket>,
     bytes: Vec<u8>,
@@ -34,12 +34,12 @@ type Sent = Arc<Mutex<Vec<(ConnId, Vec<u8>)>>>;
 
 /// The reactor's handle to the sender thread, which exits when this is dropped.
 pub struct SenderThread {
-    loads: Sender<Vec<Parcel>>,
-    load: Vec<Parcel>,
+    batches: Sender<Vec<PendingSend>>,
+    batch: Vec<PendingSend>,
     /// The number of responses in this turn, sent by either thread.
     answers: usize,
-    /// Whether the last turn had at least `MANY` responses.
-    is_wanted: bool,
+    /// Whether the last turn had at least `ACTIVATION_RESPONSES` responses.
+    is_active: bool,
     sent: Sent,
     waker: Waker,
 }
@@ -53,8 +53,8 @@ impl SenderThread {
         let (loads, taken) = channel();
         let (sent, waker) = (Sent::default(), Waker::with_eventfd()?);
         let (results, rung) = (Arc::clone(&sent), waker.clone());
-        spawner.spawn("sender_thread", 0, Box::new(move || send_loads(&taken, &results, &rung)));
-        Ok(Self { loads, load: Vec::new(), answers: 0, is_wanted: false, sent, waker })
+        spawner.spawn("sender_thread", 0, Box::new(move || send_batches(&taken, &results, &rung)));
+        Ok(Self { batches: loads, batch: Vec::new(), answers: 0, is_active: false, sent, waker })
     }
 
     /// The waker that fires when a batch has been sent.
@@ -70,28 +70,28 @@ impl SenderThread {
         bytes: Vec<u8>,
     ) -> Result<(), Vec<u8>> {
         self.answers += 1;
-        if !self.is_wanted || bytes.len() > BYTES_MAX {
+        if !self.is_active || bytes.len() > BYTES_MAX {
             return Err(bytes);
         }
-        self.load.push(Parcel { conn, socket: Arc::clone(socket), bytes });
-        if self.load.len() == LOAD {
-            self.leave();
+        self.batch.push(PendingSend { conn, socket: Arc::clone(socket), bytes });
+        if self.batch.len() == BATCH_RESPONSES {
+            self.submit_batch();
         }
         Ok(())
     }
 
     /// Submits the partial batch, and returns the number of responses offered in this turn.
     pub fn end_turn(&mut self) -> usize {
-        self.is_wanted = self.answers >= MANY;
-        if !self.load.is_empty() {
-            self.leave();
+        self.is_active = self.answers >= ACTIVATION_RESPONSES;
+        if !self.batch.is_empty() {
+            self.submit_batch();
         }
         std::mem::take(&mut self.answers)
     }
 
-    fn leave(&mut self) {
-        let load = std::mem::replace(&mut self.load, Vec::with_capacity(LOAD));
-        self.loads.send(load).expect("the sender thread is still running");
+    fn submit_batch(&mut self) {
+        let load = std::mem::replace(&mut self.batch, Vec::with_capacity(BATCH_RESPONSES));
+        self.batches.send(load).expect("the sender thread is still running");
     }
 
     /// Takes the sends finished since the last call, each with its unsent bytes.
@@ -100,15 +100,15 @@ impl SenderThread {
     }
 }
 
-fn send_loads(loads: &Receiver<Vec<Parcel>>, sent: &Sent, waker: &Waker) {
+fn send_batches(loads: &Receiver<Vec<PendingSend>>, sent: &Sent, waker: &Waker) {
     while let Ok(load) = loads.recv() {
-        let results: Vec<_> = load.into_iter().map(Parcel::send).collect();
+        let results: Vec<_> = load.into_iter().map(PendingSend::send).collect();
         sent.lock().extend(results);
         waker.ring();
     }
 }
 
-impl Parcel {
+impl PendingSend {
     /// Sends as much as the socket accepts. Errors are ignored: the reactor will hit them too.
     fn send(mut self) -> (ConnId, Vec<u8>) {
         let count = self.socket.send(&self.bytes).unwrap_or(0);
@@ -137,7 +137,7 @@ mod tests {
             (slots.take(()), Arc::new(Socket::of(ours)), theirs)
         });
         let conns: Vec<_> = conns.collect();
-        for _ in 0..MANY {
+        for _ in 0..ACTIVATION_RESPONSES {
             let (conn, socket, _) = &conns[0];
             assert!(
                 sender_thread.take(*conn, socket, vec![1]).is_err(),
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn all_answers_of_a_busy_turn_arrive_though_their_connections_have_been_closed() {
-        let count = 2 * LOAD + 1;
+        let count = 2 * BATCH_RESPONSES + 1;
         let (mut sender_thread, conns) = busy(count);
         let mut theirs = Vec::new();
         for (n, (conn, socket, their)) in conns.into_iter().enumerate() {

@@ -18,7 +18,7 @@ use phantom_base::{Map, Nanos, Random, SeededRandom, Set};
 use super::{ConnId, DetachedSocket, ListenerId, Net, Ready, Released};
 use crate::slots::Slots;
 
-/// Bytes that one way holds between its sender and its reader.
+/// The most bytes that one direction holds between its sender and its reader.
 const WAY_BYTES: usize = 256 << 10;
 
 /// Fault rates, each as one in n; 0 means never.
@@ -75,20 +75,20 @@ struct HalfConnection {
 
 /// One connection.
 #[derive(Debug)]
-struct Line {
+struct SimConnection {
     hosts: [usize; 2],
     ends: [Option<ConnId>; 2],
-    /// By sender.
+    /// The two directions, indexed by the sending side. Side 0 has dialled.
     ways: [HalfConnection; 2],
     /// Whether the dialling side knows that the connection is established.
     is_open: bool,
-    entry: Entry,
+    entry: AcceptStage,
     was_reset: bool,
 }
 
 /// A connection's progress at the listener that it dialled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Entry {
+enum AcceptStage {
     /// The connection attempt is in flight.
     Coming,
     /// The connection and its bytes are waiting to be accepted.
@@ -115,7 +115,7 @@ struct Host {
     listeners: Vec<Option<Listener>>,
     ends: Slots<End>,
     /// Pending readiness events: readable, writable, ended.
-    words: Map<ConnId, [bool; 3]>,
+    readiness: Map<ConnId, [bool; 3]>,
     accepts: Set<ListenerId>,
     /// Bytes handed to the simulated sender thread, and those that it returned.
     carried: Map<ConnId, Vec<u8>>,
@@ -128,7 +128,7 @@ struct Fabric {
     random: SeededRandom,
     now: Nanos,
     hosts: Vec<Host>,
-    lines: Map<usize, Line>,
+    lines: Map<usize, SimConnection>,
     next_line: usize,
     cut: Set<(usize, usize)>,
     trouble: SimTrouble,
@@ -161,11 +161,12 @@ impl Fabric {
         one_in > 0 && self.random.one_in(one_in)
     }
 
-    fn notify(&mut self, end: (usize, Option<ConnId>), word: [bool; 3]) {
+    /// Adds a readiness event for a host's connection: `[readable, writable, ended]`.
+    fn notify(&mut self, end: (usize, Option<ConnId>), readiness: [bool; 3]) {
         let (host, Some(conn)) = end else { return };
         let Some(host) = self.hosts.get_mut(host) else { return };
-        let flags = host.words.entry(conn).or_default();
-        for (flags, new) in flags.iter_mut().zip(word) {
+        let flags = host.readiness.entry(conn).or_default();
+        for (flags, new) in flags.iter_mut().zip(readiness) {
             *flags |= new;
         }
     }
@@ -179,13 +180,14 @@ impl Fabric {
     fn send(&mut self, line: usize, side: usize, mut packet: Packet) {
         let trouble = self.trouble;
         let hosts = self.lines.get(&line).expect("the connection exists").hosts;
-        let is_far = hosts.iter().all(|host| *host < trouble.nodes);
-        let mut delay = if is_far { self.random.below(trouble.delay_max.max(1)) } else { 0 };
-        if is_far && self.sometimes(trouble.slow) {
+        let is_between_nodes = hosts.iter().all(|host| *host < trouble.nodes);
+        let mut delay =
+            if is_between_nodes { self.random.below(trouble.delay_max.max(1)) } else { 0 };
+        if is_between_nodes && self.sometimes(trouble.slow) {
             delay *= 20;
         }
         if let Packet::Bytes(bytes) = &mut packet
-            && is_far
+            && is_between_nodes
             && self.sometimes(trouble.flip)
         {
             let at = self.random.below(bytes.len() as u64) as usize;
@@ -208,20 +210,22 @@ impl Fabric {
             }
         }
         self.lines.retain(|_, line| {
-            line.entry == Entry::Waiting
+            line.entry == AcceptStage::Waiting
                 || line.ends.iter().any(Option::is_some)
                 || line.ways.iter().any(|way| !way.packets.is_empty())
         });
     }
 
     fn next_packet(&mut self, line: usize, side: usize) -> Option<Packet> {
-        let (now, found) = (self.now, self.lines.get_mut(&line)?);
-        let (from, to) = (found.hosts[side], found.hosts[1 - side]);
-        let is_away = self.cut.contains(&(from, to))
-            || found.ways[side].is_kept
+        let (now, connection) = (self.now, self.lines.get_mut(&line)?);
+        let (from, to) = (connection.hosts[side], connection.hosts[1 - side]);
+        let is_held_back = self.cut.contains(&(from, to))
+            || connection.ways[side].is_kept
             || !self.hosts.get(to)?.is_up;
-        let is_due = found.ways[side].packets.front().is_some_and(|(at, _)| *at <= now);
-        (is_due && !is_away).then(|| found.ways[side].packets.pop_front())?.map(|(_, it)| it)
+        let is_due = connection.ways[side].packets.front().is_some_and(|(at, _)| *at <= now);
+        (is_due && !is_held_back)
+            .then(|| connection.ways[side].packets.pop_front())?
+            .map(|(_, packet)| packet)
     }
 
     fn arrive(&mut self, line: usize, side: usize, packet: Packet) {
@@ -230,8 +234,8 @@ impl Fabric {
             return self.handle_open(line, reader.0, port);
         }
         let entry = self.lines.get(&line).expect("the connection exists").entry;
-        let is_outside = side == 0 && entry == Entry::Waiting;
-        if reader.1.is_none() && !is_outside {
+        let is_in_backlog = side == 0 && entry == AcceptStage::Waiting;
+        if reader.1.is_none() && !is_in_backlog {
             // The receiver has closed. Reply with a reset, unless the packet itself ends the
             // connection.
             if !matches!(packet, Packet::Reset | Packet::End) && self.end_of(line, side).1.is_some()
@@ -240,18 +244,18 @@ impl Fabric {
             }
             return;
         }
-        let found = self.lines.get_mut(&line).expect("the connection exists");
+        let connection = self.lines.get_mut(&line).expect("the connection exists");
         match packet {
             Packet::Bytes(bytes) => {
-                found.ways[side].arrived.extend(bytes);
+                connection.ways[side].arrived.extend(bytes);
                 self.notify(reader, [true, false, false]);
             }
             Packet::Opened => {
-                found.is_open = true;
+                connection.is_open = true;
                 self.notify(reader, [false, true, false]);
             }
             Packet::End => {
-                found.ways[side].has_ended = true;
+                connection.ways[side].has_ended = true;
                 self.notify(reader, [true, false, true]);
             }
             Packet::Reset => self.reset_line(line),
@@ -262,28 +266,29 @@ impl Fabric {
     /// Handles a connection request for a host's port.
     fn handle_open(&mut self, line: usize, host: usize, port: u16) {
         let listeners = &mut self.hosts[host].listeners;
-        let open =
-            listeners.iter_mut().position(|it| it.as_ref().is_some_and(|it| it.port == port));
+        let open = listeners
+            .iter_mut()
+            .position(|slot| slot.as_ref().is_some_and(|listener| listener.port == port));
         let Some(at) = open else { return self.send(line, 1, Packet::Reset) };
         let id = ListenerId(at as u32);
         listeners[at].as_mut().expect("the listener is open").waiting.push_back(line);
-        self.lines.get_mut(&line).expect("the connection exists").entry = Entry::Waiting;
+        self.lines.get_mut(&line).expect("the connection exists").entry = AcceptStage::Waiting;
         self.hosts[host].accepts.insert(id);
         self.send(line, 1, Packet::Opened);
     }
 
     /// Refuses a connection in a listener's backlog.
     fn refuse(&mut self, line: usize) {
-        self.lines.get_mut(&line).expect("the connection exists").entry = Entry::Over;
+        self.lines.get_mut(&line).expect("the connection exists").entry = AcceptStage::Over;
         self.send(line, 1, Packet::Reset);
     }
 
     /// Resets a connection. Both ends see the reset after reading the bytes that had already
     /// arrived.
     fn reset_line(&mut self, line: usize) {
-        let found = self.lines.get_mut(&line).expect("the connection exists");
-        found.was_reset = true;
-        for way in &mut found.ways {
+        let connection = self.lines.get_mut(&line).expect("the connection exists");
+        connection.was_reset = true;
+        for way in &mut connection.ways {
             let arrived = std::mem::take(&mut way.arrived);
             let held = arrived.len();
             *way = HalfConnection { has_ended: true, arrived, held, ..HalfConnection::default() };
@@ -350,7 +355,7 @@ impl SimNet {
     /// Resets every connection between two hosts, at both ends.
     pub fn reset(&self, a: usize, b: usize) {
         let mut fabric = self.0.borrow_mut();
-        let between = |line: &Line| line.hosts == [a, b] || line.hosts == [b, a];
+        let between = |line: &SimConnection| line.hosts == [a, b] || line.hosts == [b, a];
         let lines: Vec<usize> =
             fabric.lines.iter().filter(|(_, line)| between(line)).map(|(id, _)| *id).collect();
         for line in lines {
@@ -376,7 +381,8 @@ impl SimNet {
             if has_power {
                 fabric.refuse(line);
             } else {
-                fabric.lines.get_mut(&line).expect("the connection exists").entry = Entry::Over;
+                fabric.lines.get_mut(&line).expect("the connection exists").entry =
+                    AcceptStage::Over;
             }
         }
     }
@@ -420,7 +426,8 @@ impl SimSockets {
         let host = &mut fabric.hosts[self.host];
         let accepts = if self.thread == 0 { std::mem::take(&mut host.accepts) } else { Set::new() };
         let accepts = accepts.into_iter().map(Ready::Accept);
-        let (carried, words) = (self.take_own(&mut host.carried), self.take_own(&mut host.words));
+        let (carried, words) =
+            (self.take_own(&mut host.carried), self.take_own(&mut host.readiness));
         let conns = words.into_iter().map(|(conn, [readable, writable, ended])| Ready::Conn {
             conn,
             readable,
@@ -458,14 +465,14 @@ impl SimSockets {
         let fabric = self.fabric.borrow();
         let host = &fabric.hosts[self.host];
         self.thread == 0 && !host.accepts.is_empty()
-            || host.words.keys().chain(host.carried.keys()).any(|id| id.thread() == self.thread)
+            || host.readiness.keys().chain(host.carried.keys()).any(|id| id.thread() == self.thread)
     }
 }
 
 impl Host {
     /// Drops a connection's pending events, and returns any bytes handed over for sending.
     fn forget(&mut self, conn: ConnId) -> Option<Vec<u8>> {
-        self.words.remove(&conn);
+        self.readiness.remove(&conn);
         self.returned.remove(&conn);
         self.carried.remove(&conn)
     }
@@ -476,11 +483,12 @@ impl Fabric {
         self.hosts[host].ends.get(conn).copied().ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
-    /// Randomly injects a spurious `WouldBlock`, and repeats the readiness event.
-    fn asks_again(&mut self, host: usize, conn: ConnId, word: [bool; 3]) -> bool {
+    /// Randomly injects a spurious `WouldBlock`, and repeats the readiness event: `[readable, writable,
+    /// ended]`.
+    fn asks_again(&mut self, host: usize, conn: ConnId, readiness: [bool; 3]) -> bool {
         let again = self.sometimes(self.trouble.again);
         if again {
-            self.notify((host, Some(conn)), word);
+            self.notify((host, Some(conn)), readiness);
         }
         again
     }
@@ -492,14 +500,14 @@ impl Fabric {
         if self.asks_again(host, conn, [false, true, false]) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        let found = self.lines.get_mut(&line).expect("the connection exists");
-        if found.was_reset {
+        let connection = self.lines.get_mut(&line).expect("the connection exists");
+        if connection.was_reset {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
-        let free_space = WAY_BYTES - found.ways[side].held;
-        let is_open = found.is_open || side == 1;
+        let free_space = WAY_BYTES - connection.ways[side].held;
+        let is_open = connection.is_open || side == 1;
         if free_space == 0 || !is_open {
-            found.ways[side].is_blocked = true;
+            connection.ways[side].is_blocked = true;
             return Err(io::ErrorKind::WouldBlock.into());
         }
         let taken = self.some_of(free_space.min(from.len()));
@@ -522,15 +530,16 @@ impl Net for SimSockets {
     fn accept(&mut self, listener: ListenerId) -> io::Result<(ConnId, String)> {
         let mut fabric = self.fabric.borrow_mut();
         let open = fabric.hosts[self.host].listeners.get_mut(listener.0 as usize);
-        let line = open.and_then(Option::as_mut).and_then(|it| it.waiting.pop_front());
+        let line = open.and_then(Option::as_mut).and_then(|listener| listener.waiting.pop_front());
         let line = line.ok_or(io::ErrorKind::WouldBlock)?;
         let conn = fabric.hosts[self.host].ends.take(End { line, side: 1 });
-        let found = fabric.lines.get_mut(&line).expect("the connection exists");
-        found.entry = Entry::Over;
-        found.ends[1] = Some(conn);
-        let from = found.hosts[0];
-        let word = [!found.ways[0].arrived.is_empty(), true, found.ways[0].has_ended];
-        fabric.notify((self.host, Some(conn)), word);
+        let connection = fabric.lines.get_mut(&line).expect("the connection exists");
+        connection.entry = AcceptStage::Over;
+        connection.ends[1] = Some(conn);
+        let from = connection.hosts[0];
+        let readiness =
+            [!connection.ways[0].arrived.is_empty(), true, connection.ways[0].has_ended];
+        fabric.notify((self.host, Some(conn)), readiness);
         Ok((conn, from.to_string()))
     }
 
@@ -545,11 +554,11 @@ impl Net for SimSockets {
         let (mut fabric, conn) = (self.fabric.borrow_mut(), before.on_thread(self.thread));
         let End { line, side } = fabric.end(self.host, before)?;
         fabric.hosts[self.host].forget(before);
-        let found = fabric.lines.get_mut(&line).expect("the connection exists");
-        found.ends[side] = Some(conn);
-        let (way, was_reset) = (&found.ways[1 - side], found.was_reset);
-        let word = [!way.arrived.is_empty() || was_reset, true, way.has_ended || was_reset];
-        fabric.notify((self.host, Some(conn)), word);
+        let connection = fabric.lines.get_mut(&line).expect("the connection exists");
+        connection.ends[side] = Some(conn);
+        let (way, was_reset) = (&connection.ways[1 - side], connection.was_reset);
+        let readiness = [!way.arrived.is_empty() || was_reset, true, way.has_ended || was_reset];
+        fabric.notify((self.host, Some(conn)), readiness);
         Ok(conn)
     }
 
@@ -562,8 +571,8 @@ impl Net for SimSockets {
         let ends = [Some(conn), None];
         let ways = Default::default();
         let hosts = [self.host, to];
-        let (is_open, was_reset, entry) = (false, false, Entry::Coming);
-        fabric.lines.insert(line, Line { hosts, ends, ways, is_open, entry, was_reset });
+        let (is_open, was_reset, entry) = (false, false, AcceptStage::Coming);
+        fabric.lines.insert(line, SimConnection { hosts, ends, ways, is_open, entry, was_reset });
         fabric.send(line, 0, Packet::Open(port));
         Ok(conn)
     }
@@ -574,23 +583,23 @@ impl Net for SimSockets {
         if fabric.asks_again(self.host, conn, [true, false, false]) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        let found = fabric.lines.get(&line).expect("the connection exists");
-        let way = &found.ways[1 - side];
-        let there = way.arrived.len();
-        if there == 0 && found.was_reset {
+        let connection = fabric.lines.get(&line).expect("the connection exists");
+        let way = &connection.ways[1 - side];
+        let arrived_bytes = way.arrived.len();
+        if arrived_bytes == 0 && connection.was_reset {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
-        if there == 0 {
+        if arrived_bytes == 0 {
             return if way.has_ended { Ok(0) } else { Err(io::ErrorKind::WouldBlock.into()) };
         }
-        let taken = fabric.some_of(there.min(into.len()));
+        let taken = fabric.some_of(arrived_bytes.min(into.len()));
         let way = &mut fabric.lines.get_mut(&line).expect("the connection exists").ways[1 - side];
         for (to, byte) in into.iter_mut().zip(way.arrived.drain(..taken)) {
             *to = byte;
         }
         way.held -= taken;
         let was_blocked = std::mem::take(&mut way.is_blocked);
-        if taken < there && taken < into.len() {
+        if taken < arrived_bytes && taken < into.len() {
             // As if the rest had come a moment later.
             fabric.notify((self.host, Some(conn)), [true, false, false]);
         }
@@ -635,13 +644,13 @@ impl Net for SimSockets {
         let Some(End { line, side }) = fabric.hosts[self.host].ends.free(conn) else { return };
         // The sender thread's bytes go out before the connection ends.
         if let Some(bytes) = fabric.hosts[self.host].forget(conn) {
-            let found = fabric.lines.get_mut(&line).expect("the connection exists");
-            found.ways[side].held += bytes.len();
+            let connection = fabric.lines.get_mut(&line).expect("the connection exists");
+            connection.ways[side].held += bytes.len();
             fabric.send(line, side, Packet::Bytes(bytes));
         }
-        let found = fabric.lines.get_mut(&line).expect("the connection exists");
-        found.ends[side] = None;
-        let is_unread = !found.ways[1 - side].arrived.is_empty();
+        let connection = fabric.lines.get_mut(&line).expect("the connection exists");
+        connection.ends[side] = None;
+        let is_unread = !connection.ways[1 - side].arrived.is_empty();
         fabric.send(line, side, if is_unread { Packet::Reset } else { Packet::End });
     }
 

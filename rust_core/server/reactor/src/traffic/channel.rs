@@ -117,13 +117,13 @@ impl Channel {
             return self.close();
         }
         if outbox.size_bytes > CONGESTED_BYTES {
-            batch.retain(|it| !matches!(it, Message::Event(Event::Control(..))));
+            batch.retain(|message| !matches!(message, Message::Event(Event::Control(..))));
         }
         let size_bytes = OVERHEAD_BYTES + batch.iter().map(size_of).sum::<usize>();
         let unsent = if outbox.size_bytes == 0 && size_bytes <= DIRECT_BYTES_MAX {
             let mut frame = Self::frame(&batch, size_bytes);
             let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
-            // The thread meets any error again, and handles it.
+            // If this send fails, the writing thread meets the same error again, and handles it.
             let sent = rustix::net::send(&self.socket, &frame, flags).unwrap_or(0);
             if sent == frame.len() {
                 return;
@@ -187,21 +187,23 @@ impl Channel {
 
 /// Estimates the memory of a message.
 fn size_of(message: &Message) -> usize {
-    let of_commands = |commands: &[Command]| -> usize {
-        commands.iter().flatten().map(|it| it.len() + size_of_val(it)).sum()
+    let commands_bytes = |commands: &[Command]| -> usize {
+        commands.iter().flatten().map(|word| word.len() + size_of_val(word)).sum()
     };
     let event = match message {
         Message::Event(event) => event,
-        Message::SharedCommands(_, commands, _) => return OVERHEAD_BYTES + of_commands(commands),
+        Message::SharedCommands(_, commands, _) => {
+            return OVERHEAD_BYTES + commands_bytes(commands);
+        }
         Message::SearchLeft(_) | Message::CatalogVersion(_) => return OVERHEAD_BYTES,
     };
     let payload_bytes = match event {
-        Event::Ended(_, it) | Event::Results(_, it) | Event::Control(_, it) => it.len(),
+        Event::Ended(_, bytes) | Event::Results(_, bytes) | Event::Control(_, bytes) => bytes.len(),
         Event::Search { request, .. } => {
             let headers = request.headers.iter().map(|(name, value)| name.len() + value.len());
             request.path.len() + request.query.len() + request.body.len() + headers.sum::<usize>()
         }
-        Event::Resp(RespEvent::Commands(_, commands, _)) => of_commands(commands),
+        Event::Resp(RespEvent::Commands(_, commands, _)) => commands_bytes(commands),
         _ => 0,
     };
     OVERHEAD_BYTES + payload_bytes

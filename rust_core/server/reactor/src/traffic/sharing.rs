@@ -19,7 +19,7 @@ pub struct Sharing {
     pub commands: Set<Vec<u8>>,
     /// A search request is shared if its path has one of these segments.
     pub segments: Set<String>,
-    /// It is not if its path or its query contains one of these texts.
+    /// A search request is not shared if its path or its query contains one of these texts.
     pub reserved_texts: Vec<String>,
 }
 
@@ -37,7 +37,7 @@ impl Sharing {
 
     fn takes_search(&self, request: &Request) -> bool {
         let is_in_url = |text: &String| request.path.contains(text) || request.query.contains(text);
-        request.path.split('/').any(|it| self.segments.contains(it))
+        request.path.split('/').any(|segment| self.segments.contains(segment))
             && !self.reserved_texts.iter().any(is_in_url)
     }
 

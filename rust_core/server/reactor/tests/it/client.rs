@@ -71,7 +71,7 @@ impl Client {
 
     pub fn say(&mut self, bytes: &[u8]) {
         match &mut self.tls {
-            Some(tls) => tls.say(bytes, &mut self.to_say),
+            Some(tls) => tls.write_plaintext(bytes, &mut self.to_say),
             None => self.to_say.extend_from_slice(bytes),
         }
         self.pump();

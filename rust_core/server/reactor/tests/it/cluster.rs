@@ -20,7 +20,7 @@ use phantom_groups::link::SMALL_PART_BYTES_MAX;
 use phantom_groups::{Formation, FormedMember, form};
 use phantom_node::control::NodeSettings;
 use phantom_node::core::NodeCore;
-use phantom_reactor::connections::{Connections, Kind, Limits};
+use phantom_reactor::connections::{Connections, Limits, ListenerKind};
 use phantom_reactor::net::sim::{SimNet, SimSockets, SimTrouble};
 use phantom_reactor::traffic::{Command, Event};
 use phantom_runtime::Runtime;
@@ -263,8 +263,9 @@ impl Cluster {
             Event::LinkUp(peer, _) => {
                 // Hold a stream only once both ends have the link, so that greetings arrive.
                 let pair = [n, peer.0 as usize - 1];
-                let is_of_pair =
-                    |it: &(usize, usize, u8)| pair == [it.0, it.1] || pair == [it.1, it.0];
+                let is_of_pair = |link: &(usize, usize, u8)| {
+                    pair == [link.0, link.1] || pair == [link.1, link.0]
+                };
                 let kept: Vec<_> = self.kept.iter().copied().filter(is_of_pair).collect();
                 for stream in kept {
                     if self.are_linked(stream.0, stream.1) {
@@ -433,9 +434,9 @@ impl Simulation for Cluster {
             Limits { clients_max: self.plan.slots, operators_max: self.plan.slots, ..self.limits };
         let sockets = &mut self.hosts[n].sockets;
         let mut connections = Connections::new(limits);
-        connections.add_listener(sockets.listen(PG), Kind::Clients);
-        connections.add_listener(sockets.listen(PEER), Kind::Peers);
-        connections.add_listener(sockets.listen(ADMIN), Kind::Operators);
+        connections.add_listener(sockets.listen(PG), ListenerKind::Clients);
+        connections.add_listener(sockets.listen(PEER), ListenerKind::Peers);
+        connections.add_listener(sockets.listen(ADMIN), ListenerKind::Operators);
         let threads = Threads::new(connections.attach(core), sockets, random.fork(4));
         let mut control =
             Control::new(n, self.plan.nodes, incarnation, self.shards, random.fork(3));

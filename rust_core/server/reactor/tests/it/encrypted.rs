@@ -349,7 +349,7 @@ fn both_ends_of_a_handshake_that_failed_say_why() {
             first.extend(distrusted(cluster, 0));
             second.extend(distrusted(cluster, 1));
             let both = |told: &[(bool, String)]| {
-                [true, false].map(|way| told.iter().any(|it| it.0 == way))
+                [true, false].map(|way| told.iter().any(|report| report.0 == way))
             };
             both(&first) == [true, true] && both(&second) == [true, true]
         });
@@ -396,7 +396,12 @@ fn an_untrusted_client_logs_in_as_the_role_of_its_certificate() {
     ];
     for (wanted, wants) in &shown {
         let client = dial(&mut cluster, side(&authority, wanted.as_ref(), &[]));
-        assert_eq!(&heard(&mut cluster, client), *wants, "{:?}", wanted.as_ref().map(|it| it.name));
+        assert_eq!(
+            &heard(&mut cluster, client),
+            *wants,
+            "{:?}",
+            wanted.as_ref().map(|certificate| certificate.name)
+        );
     }
     // A client without a numeric address comes through a Unix socket, which cannot be eavesdropped
     // on.

@@ -36,7 +36,7 @@ fn a_broken_link_is_reported_and_reconnected() {
     cluster.net.reset(0, 1);
     cluster.steps(20);
     let down = |told: &[Event], peer: u32| {
-        told.iter().filter(|it| matches!(it, Event::LinkDown(of, ..) if of.0 == peer)).count()
+        told.iter().filter(|event| matches!(event, Event::LinkDown(of, ..) if of.0 == peer)).count()
     };
     assert_eq!(down(&cluster.take_events(0), 2), 1);
     assert_eq!(down(&cluster.take_events(1), 1), 1);
@@ -138,7 +138,7 @@ fn links_that_finish_lose_nothing() {
         let told = cluster.take_events(1);
         heard |= told.contains(&Event::Control(NodeId(1), b"last words".to_vec()));
         let downs = cluster.hosts[0].events.iter();
-        downs.filter(|it| matches!(it, Event::LinkDown(..))).count() >= 2
+        downs.filter(|event| matches!(event, Event::LinkDown(..))).count() >= 2
     });
     assert!(heard);
 }

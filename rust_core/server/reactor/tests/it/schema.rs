@@ -96,7 +96,7 @@ impl Changes {
         {
             objects.push(Namespace { version: old.version + 1, home, ..old }.into());
         }
-        all_decided(objects.iter().map(|it| (it.oid(), Some(it.encode()))).collect())
+        all_decided(objects.iter().map(|object| (object.oid(), Some(object.encode()))).collect())
     }
 
     fn add_index(&mut self, index: Value<'_>, table: &mut Table) {
@@ -176,7 +176,7 @@ impl<'a> Value<'a> {
 }
 
 fn place(table: &Table, column: &str) -> usize {
-    let is_it = |it: &Column| it.name == column && !it.is_dropped;
+    let is_it = |candidate: &Column| candidate.name == column && !candidate.is_dropped;
     table.columns.iter().position(is_it).expect("a column of the table")
 }
 
@@ -208,7 +208,7 @@ fn alter(change: Value<'_>, table: &mut Table) {
 
 /// Gives the children the sets that follow all former ones of the tables.
 fn split_shard(request: Value<'_>, existing: &[Value<'_>]) -> Vec<u8> {
-    let mut tables: Vec<Table> = existing.iter().map(|it| it.table().unwrap()).collect();
+    let mut tables: Vec<Table> = existing.iter().map(|object| object.table().unwrap()).collect();
     for table in &mut tables {
         let Distribution::Hash(sharding) = &mut table.distribution else {
             panic!("{} has no shards", table.name)

@@ -17,7 +17,7 @@ const WRITE: &str = "UPDATE t SET v = v + 1 WHERE id = 1";
 /// A cluster with one row, and the node that leads it.
 fn started(nodes: usize) -> (Cluster, usize) {
     let mut cluster = Cluster::serving(Plan { session_threads: 2, ..Plan::of(nodes) });
-    cluster.create(0, &control::table(0, "t", &["id", "v"].map(|it| (it, TypeId::INT8, -1))));
+    cluster.create(0, &control::table(0, "t", &["id", "v"].map(|name| (name, TypeId::INT8, -1))));
     assert_eq!(cluster.ask(0, "INSERT INTO t VALUES (1, 10)").error, None);
     cluster.steps(2_000);
     let leader = cluster.leader(0, GroupId::ROWS) as usize - 1;
@@ -55,7 +55,7 @@ fn a_read_by_key_needs_no_turn_of_the_core_until_its_gate_expires() {
     clients[0].query(READ);
     assert_eq!(small_steps(&mut cluster, &mut clients[0], 100), None);
     cluster.hosts[leader].core_waits_until = 0;
-    let answer = cluster.calm_until("an answer", |it| answered(it, &mut clients[0]));
+    let answer = cluster.calm_until("an answer", |cluster| answered(cluster, &mut clients[0]));
     assert_eq!(value(&answer), "11");
 }
 
@@ -77,7 +77,9 @@ fn a_transfer_of_leadership_closes_the_gate_before_the_target_learns_of_it() {
     let token = cluster.token();
     cluster.hosts[leader].threads_wait_until = u64::MAX;
     cluster.post(leader, Command::Leave(token, GroupId::ROWS, NodeId(target as u32 + 1)));
-    cluster.until("the target leads", |it| it.leader(target, GroupId::ROWS) as usize == target + 1);
+    cluster.until("the target leads", |cluster| {
+        cluster.leader(target, GroupId::ROWS) as usize == target + 1
+    });
     cluster.hosts[leader].threads_wait_until = 0;
     let before = marks::count("a_front_reads_under_a_lease");
     assert_eq!(value(&run(&mut cluster, &mut client, READ)), "10");
@@ -107,7 +109,7 @@ fn a_request_for_a_link_that_has_closed_meanwhile_leaves_no_lock() {
     assert!(cluster.are_linked(gateway, leader));
     let mut other = connected(&mut cluster, leader);
     other.query(WRITE);
-    assert_eq!(small_steps(&mut cluster, &mut other, 500).map(|it| it.error), Some(None));
+    assert_eq!(small_steps(&mut cluster, &mut other, 500).map(|answer| answer.error), Some(None));
 }
 
 #[test]
@@ -124,12 +126,15 @@ fn a_request_does_not_overtake_a_rollback_that_another_thread_has_answered() {
 
         cluster.hosts[leader].core_waits_until = u64::MAX;
         holder.query(rollback);
-        assert_eq!(small_steps(&mut cluster, &mut holder, 20).map(|it| it.error), Some(None));
+        assert_eq!(
+            small_steps(&mut cluster, &mut holder, 20).map(|answer| answer.error),
+            Some(None)
+        );
         other.query(&lock);
         assert_eq!(small_steps(&mut cluster, &mut other, 20), None);
         cluster.hosts[leader].core_waits_until = 0;
 
-        let answer = cluster.calm_until("an answer", |it| answered(it, &mut other));
+        let answer = cluster.calm_until("an answer", |cluster| answered(cluster, &mut other));
         assert_eq!(value(&answer), "10");
         run(&mut cluster, &mut holder, "ROLLBACK");
     }
@@ -144,7 +149,7 @@ fn a_thread_answers_a_rollback_once_another_node_has_released_its_locks() {
     holder.query("ROLLBACK");
     assert_eq!(small_steps(&mut cluster, &mut holder, 50), None);
     cluster.hosts[leader].core_waits_until = 0;
-    assert_eq!(small_steps(&mut cluster, &mut holder, 50).map(|it| it.error), Some(None));
+    assert_eq!(small_steps(&mut cluster, &mut holder, 50).map(|answer| answer.error), Some(None));
 }
 
 #[test]

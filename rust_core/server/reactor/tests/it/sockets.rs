@@ -13,7 +13,7 @@ use phantom_base::{Clock, NodeId, SeededRandom, Spawner};
 use phantom_groups::{Formation, FormedMember, Peers, form};
 use phantom_node::control::NodeSettings;
 use phantom_node::core::NodeCore;
-use phantom_reactor::connections::{Kind, Limits, Security};
+use phantom_reactor::connections::{Limits, ListenerKind, Security};
 use phantom_reactor::thread::{Listening, Reactor, World};
 use phantom_reactor::traffic::{Command, Event};
 use phantom_runtime::Runtime;
@@ -111,9 +111,9 @@ fn serve(name: &str) -> Served {
     let addresses = (pg.local_addr().unwrap(), peer.local_addr().unwrap());
     let listening = |socket: OwnedFd, kind| Listening { socket, kind };
     let connections = vec![
-        listening(pg.into(), Kind::Clients),
-        listening(local.into(), Kind::Clients),
-        listening(peer.into(), Kind::Peers),
+        listening(pg.into(), ListenerKind::Clients),
+        listening(local.into(), ListenerKind::Clients),
+        listening(peer.into(), ListenerKind::Peers),
     ];
     let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
     let world = world(&clock);

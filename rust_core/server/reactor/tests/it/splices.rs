@@ -34,14 +34,15 @@ impl Relayed {
     }
 
     fn until_released(&mut self) {
-        self.cluster.until("nothing is held", |it| it.up(0).connections.counts() == (0, 0, 0));
+        self.cluster
+            .until("nothing is held", |cluster| cluster.up(0).connections.counts() == (0, 0, 0));
     }
 }
 
 #[test]
 fn a_relay_buffers_little_and_forwards_all_bytes_and_their_end() {
-    let mut it = Relayed::new();
-    let Relayed { cluster, sender, sockets, target } = &mut it;
+    let mut relayed = Relayed::new();
+    let Relayed { cluster, sender, sockets, target } = &mut relayed;
     sockets.send(*target, b"first").unwrap();
     cluster.net.set_trouble(SimTrouble { short: 3, again: 5, ..SimTrouble::default() });
     let sent: Vec<u8> = (0..1_u32 << 20).flat_map(u32::to_le_bytes).collect();
@@ -68,18 +69,18 @@ fn a_relay_buffers_little_and_forwards_all_bytes_and_their_end() {
     sockets.close(*target);
     cluster.until_ended(sender);
     assert_eq!(sender.heard, b"first, last");
-    it.until_released();
+    relayed.until_released();
 }
 
 #[test]
 fn a_splice_ends_with_its_target_or_if_that_never_answers() {
     for is_reset in [true, false] {
-        let mut it = Relayed::new();
-        it.sender.say(b"hello");
+        let mut relayed = Relayed::new();
+        relayed.sender.say(b"hello");
         if is_reset {
-            it.sockets.abort(it.target);
+            relayed.sockets.abort(relayed.target);
         }
-        it.cluster.until_ended(&mut it.sender);
-        it.until_released();
+        relayed.cluster.until_ended(&mut relayed.sender);
+        relayed.until_released();
     }
 }

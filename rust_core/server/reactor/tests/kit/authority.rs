@@ -99,7 +99,7 @@ pub fn client(
             )
             .unwrap(),
     };
-    config.alpn_protocols = protocols.iter().map(|it| it.to_vec()).collect();
+    config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
     let name = ServerName::try_from("node.example").unwrap();
     Tls::new(ClientConnection::new(Arc::new(config), name).unwrap())
 }

@@ -35,21 +35,22 @@ impl Sessions {
         may_be_current: bool,
     ) -> bool {
         let session = &mut self.live[id];
-        let Some(again) = session.rebinding.take_if(|again| again.statement.nested.is_some())
+        let Some(pending) = session.rebinding.take_if(|pending| pending.statement.nested.is_some())
         else {
             return false;
         };
-        let has_view = session.running.as_ref().is_some_and(|it| it.view_snapshot().is_some());
+        let has_view =
+            session.running.as_ref().is_some_and(|running| running.view_snapshot().is_some());
         if let Some(transaction) =
-            session.transaction.as_mut().filter(|_| has_view && !again.has_effects)
+            session.transaction.as_mut().filter(|_| has_view && !pending.has_effects)
         {
             transaction.views.cancel_read();
         }
         if may_be_current
-            && !again.has_effects
-            && is_current(&again.statement, &self.catalogs.of(session))
+            && !pending.has_effects
+            && is_current(&pending.statement, &self.catalogs.of(session))
         {
-            self.begin(services, id, again);
+            self.begin(services, id, pending);
         } else {
             self.fail_running(services, id, stale());
         }

@@ -33,7 +33,8 @@ impl Sessions {
             }
         }
         // A repeated cancel request does not extend the wait.
-        let is_asked = session.running.as_ref().is_some_and(|running| running.cancelled.is_some());
+        let was_cancelled_before =
+            session.running.as_ref().is_some_and(|running| running.cancelled.is_some());
         if error.severity != Severity::Fatal
             && let Some(running) = session.running.as_mut()
             && let owner = Owner::Session(id, running.number)
@@ -45,7 +46,7 @@ impl Sessions {
             session.pg.interrupt_routines(&error);
             // It may be too late to cancel, so the leader's reply decides the result.
             running.cancelled.get_or_insert(error);
-            if !is_asked {
+            if !was_cancelled_before {
                 let until = services.now + CANCEL_OUTCOME_WAIT_NS;
                 if let Some(deadline) = running.deadline.replace(until) {
                     self.deadlines.remove(&(deadline, id));
@@ -61,7 +62,10 @@ impl Sessions {
         }
         // A schema change that has committed is reported as committed.
         if error.severity != Severity::Fatal && self.report_commit(services, id) {
-            self.live.get_mut(id).into_iter().for_each(|it| it.pg.interrupt_routines(&error));
+            self.live
+                .get_mut(id)
+                .into_iter()
+                .for_each(|session| session.pg.interrupt_routines(&error));
             return;
         }
         let Some(session) = self.live.get_mut(id) else { return };
@@ -182,8 +186,8 @@ impl Sessions {
             if self
                 .live
                 .get(id)
-                .and_then(|it| it.transaction_deadline)
-                .is_some_and(|it| it.at == deadline)
+                .and_then(|session| session.transaction_deadline)
+                .is_some_and(|timeout| timeout.at == deadline)
             {
                 let message = "terminating connection due to transaction timeout";
                 let error = Error::new(sqlstate::TRANSACTION_TIMEOUT, message);
@@ -218,20 +222,22 @@ pub(super) fn cancel_for_user(
 }
 
 impl Running {
-    /// Whether it has sent a request that commits, and has not been told the outcome. That may have arrived already.
+    /// Whether the statement has sent a request that commits, and has not been told the outcome. The outcome
+    /// may already have reached the gateway.
     pub(super) fn awaits_commit(&self, services: &TxnServices<'_>, owner: Owner) -> bool {
         // A COMMIT runs without a statement.
         let ends_transaction =
-            self.statement.as_ref().is_none_or(|it| !self.is_part && it.is_write());
+            self.statement.as_ref().is_none_or(|statement| !self.is_part && statement.is_write());
         let TxnServices { gateway, commits, .. } = services;
         let is_pending = || gateway.is_write_at_leader(owner) || gateway.has_unreported_end(owner);
         self.stage.has_request() && (ends_transaction && is_pending() || commits.has_client(owner))
     }
 
-    /// Whether it has committed by itself, and only its rows and its outcome are still to be sent.
+    /// Whether the statement has committed in autocommit mode, and only its rows and its outcome are still to
+    /// be sent.
     pub(super) fn has_committed(&self) -> bool {
         !self.is_part
-            && self.statement.as_ref().is_some_and(|it| it.is_write())
+            && self.statement.as_ref().is_some_and(|statement| statement.is_write())
             && matches!(self.stage, Stage::Ended(Outcome::Done { .. }))
     }
 

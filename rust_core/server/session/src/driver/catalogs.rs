@@ -11,7 +11,7 @@ use phantom_statement::schema::SchemaChange;
 use super::state::Session;
 
 /// The first version number of catalogs that are private to a transaction.
-const OWN_CATALOGS: u64 = 1 << 63;
+const FIRST_PRIVATE_VERSION: u64 = 1 << 63;
 
 /// A transaction's view of the catalog, and the state from which it was built.
 pub(super) struct PrivateCatalog {
@@ -32,7 +32,7 @@ pub(super) struct SessionCatalogs {
 
 impl SessionCatalogs {
     pub fn new(applied: Catalog, front: FrontId) -> Self {
-        Self { applied, front, next_version: OWN_CATALOGS + front.number(1) }
+        Self { applied, front, next_version: FIRST_PRIVATE_VERSION + front.number(1) }
     }
 
     /// The version of the catalog as a session sees it.
@@ -60,28 +60,28 @@ impl SessionCatalogs {
             return applied;
         };
         let writes = rows.catalog_log().map_or_default(|log| log.keys.clone());
-        if let Some(own) = &transaction.catalog
-            && own.applied_version == applied.version()
-            && own.database == database
-            && own.writes.is_same(&writes)
+        if let Some(private) = &transaction.catalog
+            && private.applied_version == applied.version()
+            && private.database == database
+            && private.writes.is_same(&writes)
         {
-            return Arc::clone(&own.catalog);
+            return Arc::clone(&private.catalog);
         }
 
-        let own = self
+        let private = self
             .applied
             .seen_by(rows, database)
             .expect("descriptors are checked before they are written");
         // Cached plans are valid for one version, so this catalog needs one that no other has.
         let catalog =
-            Arc::new(own.with(self.front.take(&mut self.next_version), OwnObjects::new()));
+            Arc::new(private.with(self.front.take(&mut self.next_version), OwnObjects::new()));
         transaction.catalog = Some(PrivateCatalog {
             applied_version: applied.version(),
             database,
             writes,
             catalog: Arc::clone(&catalog),
         });
-        pg.see(catalog_view(Arc::clone(&catalog)));
+        pg.set_catalog_view(catalog_view(Arc::clone(&catalog)));
         catalog
     }
 
@@ -101,7 +101,8 @@ impl SessionCatalogs {
 
     /// The catalog of all databases, as a session's transaction sees it.
     pub fn of_cluster(&self, session: &Session) -> Arc<CatalogSnapshot> {
-        let own = session.transaction.as_ref().and_then(|transaction| transaction.catalog_rows());
-        self.applied.with_written(own)
+        let written_rows =
+            session.transaction.as_ref().and_then(|transaction| transaction.catalog_rows());
+        self.applied.with_written(written_rows)
     }
 }

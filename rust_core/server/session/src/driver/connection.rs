@@ -41,9 +41,9 @@ impl Sessions {
         }
         let id = self.front.take(&mut self.next);
         let pid = pid_of(self.node, id);
-        self.directory.listed.lock().insert(pid, DirectoryEntry { id, role: None, claim: None });
+        self.directory.by_pid.lock().insert(pid, DirectoryEntry { id, role: None, claim: None });
         let mut session = Session::new(id, protocol, from, Identity { pid, secret });
-        session.pg.see(view_of(Arc::new(self.catalog.clone())));
+        session.pg.set_catalog_view(view_of(Arc::new(self.catalog.clone())));
         session.pg.keep_temporary_in(self.temporary.schema_of(id).into());
         session.pg.show_sessions_max(self.limit);
         self.live.insert(session);
@@ -103,9 +103,9 @@ impl Sessions {
     /// Takes the sessions that have advanced since the last call and need their connection's
     /// attention.
     pub fn take_notified(&mut self) -> Vec<SessionId> {
-        let mut moved = std::mem::take(&mut self.notify);
-        moved.retain(|id| self.live.get(*id).is_some_and(Session::needs_attention));
-        moved.into_iter().collect()
+        let mut advanced = std::mem::take(&mut self.notify);
+        advanced.retain(|id| self.live.get(*id).is_some_and(Session::needs_attention));
+        advanced.into_iter().collect()
     }
 
     /// Closes a client's session: stops its statement, rolls back its transaction and releases its locks.
@@ -127,12 +127,14 @@ impl Sessions {
         end_session(self, services, id);
         if let Some(mut session) = self.live.remove(id) {
             let pending_login = session.pending_login.as_ref().and_then(PendingLogin::waits_until);
-            let of_transaction = session.transaction_deadline.map(|it| it.at);
-            for end in session.idle_until.into_iter().chain(pending_login).chain(of_transaction) {
+            let transaction_deadline = session.transaction_deadline.map(|deadline| deadline.at);
+            for end in
+                session.idle_until.into_iter().chain(pending_login).chain(transaction_deadline)
+            {
                 self.deadlines.remove(&(end, id));
             }
 
-            // Keep its counters.
+            // Add the session's counters to the front's totals, which outlive it.
             session.pg.give_up();
             self.metrics.tally.follow(&mut session.pg, &mut session.counted);
             if let Some(database) = self.snapshot().database_named(session.pg.database())
@@ -164,6 +166,6 @@ pub(super) fn end_session(sessions: &mut Sessions, services: &mut TxnServices<'_
     session.leave_locks(services);
     sessions.temporary.on_session_closed(session);
     sessions.senders.on_session_closed(id, &mut sessions.next_event);
-    sessions.directory.listed.lock().remove(&session.pg.identity().pid);
+    sessions.directory.by_pid.lock().remove(&session.pg.identity().pid);
     super::terminations::on_session_closed(sessions, services.gateway, id);
 }

@@ -18,7 +18,10 @@ fn committing_owner(session: &Session, services: &TxnServices<'_>) -> Option<Own
     let running = session.running.as_ref()?;
     let owner = Owner::Session(session.id, running.number);
     let is_committing = running.procedure.is_two_phase()
-        || running.procedure.change().is_some_and(|it| it.may_have_committed(running.is_part))
+        || running
+            .procedure
+            .change()
+            .is_some_and(|change| change.may_have_committed(running.is_part))
         || running.awaits_commit(services, owner)
         || running.has_committed();
     is_committing.then_some(owner)
@@ -61,8 +64,8 @@ pub(super) fn keep_disconnected(
     defer(sessions, services, id) && sessions.disconnected.insert(id)
 }
 
-/// Does the work of those sessions' connections: removes the ended ones, and returns the others' events for the
-/// control plane.
+/// Stands in for the closed connections of committing sessions: removes the sessions that have ended, and
+/// returns the others' events for the control plane.
 pub fn serve_disconnected(
     sessions: &mut Sessions,
     services: &mut TxnServices<'_>,

@@ -1,7 +1,7 @@
-//! The state that the sessions of all fronts of a node share, and the letters between fronts.
+//! The state that the sessions of all fronts of a node share, and the messages between fronts.
 //!
-//! A statement by key locks nothing here but its own front's statistics. Facts that change with
-//! every statement are not shared at all: `census` asks for them.
+//! A statement by key locks nothing here but its own front's statistics. Facts that change with every
+//! statement are not shared at all: a session poll asks for them.
 
 use std::sync::OnceLock;
 
@@ -10,7 +10,7 @@ use phantom_base::Map;
 use phantom_base::sync::{Arc, AtomicU64, AtomicUsize, Mutex, Ordering};
 use phantom_runtime::{Mailbox, Runtime};
 
-use super::census::{Census, CensusId};
+use super::session_poll::{PollId, SessionPoll};
 use super::statistics::Statistics;
 use super::terminations::{self, TerminationMessage};
 use super::transaction::Exports;
@@ -21,7 +21,8 @@ use crate::pg::{Identity, Notified};
 pub(super) enum FrontMessage {
     /// A client's request to cancel a statement.
     Cancel(Identity),
-    /// A signal for the session with this pid, and whether it terminates the session.
+    /// A signal for the session with this pid. The flag is true to terminate the session, and false to cancel
+    /// its statement.
     Signal(u32, bool),
     /// A request to terminate a session and report its end, or that report.
     Termination(TerminationMessage),
@@ -29,15 +30,15 @@ pub(super) enum FrontMessage {
     Notified(Arc<Notified>, Option<SessionId>),
     /// Notifications of another node were lost.
     Missed,
-    /// A request for a census, and its answer.
-    Count(CensusId),
-    Counted(CensusId, Census),
+    /// A request for a session poll, and its answer.
+    PollRequest(PollId),
+    PollAnswer(PollId, SessionPoll),
 }
 
 /// An open session.
 pub(super) struct DirectoryEntry {
     pub id: SessionId,
-    /// The OID of its role, once the client has proved it.
+    /// The OID of its role, once the client has authenticated.
     pub role: Option<u32>,
     /// The order of its claim, while its login waits for the count of its role's sessions.
     pub claim: Option<u64>,
@@ -45,8 +46,8 @@ pub(super) struct DirectoryEntry {
 
 /// A login's claim to one of the connections that its role may have.
 ///
-/// A claim counts against those that follow it, by order and then by pid. The order is a Lamport clock,
-/// so a node that has answered a claim orders all its later ones behind it.
+/// A claim counts against the claims that follow it, by order and then by pid. The order is a Lamport clock:
+/// once a node has answered a poll about a claim, all claims that this node makes later follow that claim.
 #[derive(Clone, Copy, Debug, Decode, Encode)]
 pub struct LoginClaim {
     #[n(0)]
@@ -60,9 +61,9 @@ pub struct LoginClaim {
 /// All sessions of a node.
 pub struct Directory {
     /// The sessions by pid.
-    pub(super) listed: Mutex<Map<u32, DirectoryEntry>>,
+    pub(super) by_pid: Mutex<Map<u32, DirectoryEntry>>,
     clients: AtomicUsize,
-    /// The highest order of any claim that this node has seen. It changes under the lock of `listed`.
+    /// The highest order of any claim that this node has seen. It changes under the lock of `by_pid`.
     last_claim: AtomicU64,
     pub(super) exports: Exports,
     /// The node's start time, in microseconds since 2000-01-01 UTC.
@@ -70,7 +71,7 @@ pub struct Directory {
     /// Each front's share of `pg_stat_statements`.
     pub(super) statistics: Vec<Mutex<Statistics>>,
     inboxes: Vec<Mailbox<FrontMessage>>,
-    /// Held while a letter goes to all fronts, so that they receive such letters in one order.
+    /// Held while a message goes to all fronts, so that they receive such messages in one order.
     broadcast: Mutex<()>,
 }
 
@@ -79,13 +80,13 @@ impl Directory {
     pub fn new(runtimes: &[Arc<Runtime>], tracked_statements: usize) -> Arc<Self> {
         let statistics = runtimes.iter().map(|_| Mutex::new(Statistics::new(tracked_statements)));
         Arc::new(Self {
-            listed: Mutex::default(),
+            by_pid: Mutex::default(),
             clients: AtomicUsize::new(0),
             last_claim: AtomicU64::new(0),
             exports: Exports::default(),
             started: OnceLock::new(),
             statistics: statistics.collect(),
-            inboxes: runtimes.iter().map(|it| it.mailbox()).collect(),
+            inboxes: runtimes.iter().map(|runtime| runtime.mailbox()).collect(),
             broadcast: Mutex::default(),
         })
     }
@@ -98,12 +99,12 @@ impl Directory {
     /// The counters of `pg_stat_statements` as CBOR. With `resets`, they are discarded first.
     pub fn statement_statistics(&self, resets: bool) -> Vec<u8> {
         let mut all = Statistics::default();
-        for of_front in &self.statistics {
-            let mut of_front = of_front.lock();
+        for front_statistics in &self.statistics {
+            let mut front_statistics = front_statistics.lock();
             if resets {
-                of_front.reset();
+                front_statistics.reset();
             }
-            all.merge(&of_front);
+            all.merge(&front_statistics);
         }
         all.encode()
     }
@@ -120,7 +121,7 @@ impl Directory {
 
     /// Lists a session under a role that has a connection limit, before it is admitted.
     pub(super) fn claim(&self, pid: u32, role: u32) -> LoginClaim {
-        let mut listed = self.listed.lock();
+        let mut listed = self.by_pid.lock();
         let order = self.last_claim.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
         if let Some(entry) = listed.get_mut(&pid) {
             (entry.role, entry.claim) = (Some(role), Some(order));
@@ -130,7 +131,7 @@ impl Directory {
 
     /// The number of this node's sessions that count against a claim.
     pub(super) fn rivals_of(&self, claim: LoginClaim) -> usize {
-        let listed = self.listed.lock();
+        let listed = self.by_pid.lock();
         self.last_claim.fetch_max(claim.order, Ordering::Relaxed);
         let is_rival = |(pid, entry): &(&u32, &DirectoryEntry)| {
             entry.role == Some(claim.role)
@@ -139,35 +140,35 @@ impl Directory {
         listed.iter().filter(is_rival).count()
     }
 
-    /// Passes an answer to the front that collects a census.
-    pub fn post_census(&self, id: CensusId, answer: Census) {
-        self.post(id.front, FrontMessage::Counted(id, answer));
+    /// Passes an answer to the front that collects a session poll.
+    pub fn post_poll_answer(&self, id: PollId, answer: SessionPoll) {
+        self.post(id.front, FrontMessage::PollAnswer(id, answer));
     }
 
     pub(super) fn fronts(&self) -> usize {
         self.inboxes.len()
     }
 
-    /// Posts a letter, unless there is no such front: a client may name any pid.
-    pub(super) fn post(&self, front: usize, letter: FrontMessage) {
+    /// Posts a message, unless there is no such front: a client may name any pid.
+    pub(super) fn post(&self, front: usize, message: FrontMessage) {
         if let Some(inbox) = self.inboxes.get(front) {
-            inbox.post(letter);
+            inbox.post(message);
         }
     }
 
-    pub(super) fn post_to_all(&self, letter: impl Fn() -> FrontMessage) {
+    pub(super) fn post_to_all(&self, make_message: impl Fn() -> FrontMessage) {
         let _in_order = self.broadcast.lock();
-        self.inboxes.iter().for_each(|inbox| inbox.post(letter()));
+        self.inboxes.iter().for_each(|inbox| inbox.post(make_message()));
     }
 }
 
 impl Sessions {
-    /// Handles the letters for this front. Returns whether there were any.
-    pub fn read_letters(&mut self, services: &mut TxnServices<'_>) -> bool {
-        let letters = self.directory.inboxes[self.front.index()].take();
-        let has_any = !letters.is_empty();
-        for letter in letters {
-            match letter {
+    /// Handles the messages for this front. Returns whether there were any.
+    pub fn read_messages(&mut self, services: &mut TxnServices<'_>) -> bool {
+        let messages = self.directory.inboxes[self.front.index()].take();
+        let has_any = !messages.is_empty();
+        for front_message in messages {
+            match front_message {
                 FrontMessage::Cancel(session) => self.cancel_by_key(services, session),
                 FrontMessage::Signal(pid, ends) => self.signal(services, pid, ends),
                 FrontMessage::Termination(message) => {
@@ -175,9 +176,9 @@ impl Sessions {
                 }
                 FrontMessage::Notified(notified, from) => self.deliver_here(&notified, from),
                 FrontMessage::Missed => self.warn_listeners(),
-                FrontMessage::Count(questioner) => self.censuses.note_request(questioner),
-                FrontMessage::Counted(questioner, census) => {
-                    self.on_census(services, questioner, census);
+                FrontMessage::PollRequest(poll_id) => self.polls.note_request(poll_id),
+                FrontMessage::PollAnswer(poll_id, answer) => {
+                    self.on_poll_answer(services, poll_id, answer);
                 }
             }
         }

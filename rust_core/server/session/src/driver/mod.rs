@@ -15,6 +15,7 @@
 //! connection            input, output, open and close
 //! withheld              output that waits for the release of locks
 //! texts                 parsing and binding on the parse pool
+//! shape                 the reuse of plans for texts that differ in literals
 //! run                   execution of statements
 //! decisions             requests to the control plane
 //! calls                 the requests of routines
@@ -31,7 +32,7 @@
 //! roles                 logins and privileges
 //! temporary             the schemas of temporary tables
 //! directory             the state that all fronts share
-//! census                the sessions of all fronts and nodes, for `pg_stat_activity`
+//! session_poll          polls of the sessions of all fronts and nodes, for `pg_stat_activity`
 //! own                   internal sessions
 //! internal_requests     requests sent before a statement runs
 //! ```
@@ -39,7 +40,6 @@
 mod calls;
 mod cancel;
 mod catalogs;
-mod census;
 mod connection;
 mod decisions;
 mod deferred_termination;
@@ -53,6 +53,8 @@ mod roles;
 mod run;
 mod senders;
 mod sequences;
+mod session_poll;
+mod shape;
 mod signals;
 mod slow;
 mod state;
@@ -102,7 +104,7 @@ pub const PID_NODES: u32 = 1 << (31 - SLOT_BITS);
 /// The number of distinct pids on one node.
 const SLOTS: usize = 1 << SLOT_BITS;
 /// The limit on one session's steps in one turn, for fairness.
-const STEPS_A_TURN: u32 = 256;
+const STEPS_PER_TURN_MAX: u32 = 256;
 
 /// A session's number on this node.
 pub type SessionId = u64;
@@ -116,14 +118,14 @@ pub enum Protocol {
     PgRead,
 }
 
-pub use census::{Census, CensusId, CensusMessage, CensusQuestion, CountedSession};
 pub use decisions::SessionEvent;
 pub use decisions::builds::BuildWait;
 pub use deferred_termination::serve_disconnected;
 pub use directory::Directory;
-pub use own::{OwnOutput, Recipient};
+pub use own::{InternalOutput, Recipient};
 pub use plans::CatalogWait;
 pub use roles::logins::Logins;
+pub use session_poll::{CountedSession, PollId, PollMessage, PollQuestion, SessionPoll};
 pub use signals::node_part;
 pub use state::SessionOut;
 pub use terminations::{TerminationCall, TerminationMessage, TerminationOutcome};
@@ -151,9 +153,9 @@ impl TxnServices<'_> {
         let context = phantom_gateway::Context { leaders: self.leaders, now: self.now };
         // The statement may be a job that spans groups instead of a flow.
         match input {
-            phantom_gateway::Input::Taken(owner, bytes) => self.spans.add_credit(owner, bytes),
+            phantom_gateway::Input::Consumed(owner, bytes) => self.spans.add_credit(owner, bytes),
             phantom_gateway::Input::Cancel(owner) => {
-                self.spans.cancel(owner, self.gateway, context)
+                self.spans.cancel(owner, self.gateway, context);
             }
             _ => {}
         }
@@ -167,12 +169,12 @@ pub struct Sessions {
     front: FrontId,
     directory: Arc<Directory>,
     /// The polls of all sessions that are under way.
-    pub censuses: census::Censuses,
+    pub polls: session_poll::SessionPolls,
     limit: usize,
     catalog: Catalog,
     catalogs: SessionCatalogs,
     runtime: Arc<Runtime>,
-    prepared: Mailbox<plans::Prepared>,
+    prepared: Mailbox<plans::PrepareResult>,
     local: Mailbox<run::LocalRun>,
     /// The sessions whose conversions have ended.
     converted: Mailbox<SessionId>,
@@ -182,7 +184,7 @@ pub struct Sessions {
     pub horizon: Arc<Horizon>,
     cache: PlanCache,
     routes: Routes,
-    draws: run::SharedDraws,
+    sequence_values: run::SharedSequenceValues,
     live: SessionTable,
     next: SessionId,
     next_event: u64,
@@ -216,7 +218,7 @@ pub struct Sessions {
     random: SecureRandom,
     logins: Logins,
     /// The internal sessions.
-    own: own::OwnSessions,
+    own: own::InternalSessions,
     /// The agreed wall time in Unix milliseconds, for statements that read no table.
     pub clock_ms: u64,
     /// The schemas of the sessions' temporary tables.
@@ -248,7 +250,7 @@ impl Sessions {
             signals: Signals::new(node, front, Arc::clone(&directory)),
             metrics: StatementMetrics::new(front, Arc::clone(&directory), catalog.clone()),
             temporary: TemporarySchemas::new(node, Arc::clone(&directory), catalog.clone()),
-            censuses: census::Censuses::new(front.index(), Arc::clone(&directory)),
+            polls: session_poll::SessionPolls::new(front.index(), Arc::clone(&directory)),
             directory,
             limit: limit.min(SLOTS - 1),
             sizes: Arc::new(catalog.clone()),
@@ -260,7 +262,7 @@ impl Sessions {
             local,
             cache: PlanCache::default(),
             routes: Routes::default(),
-            draws: run::SharedDraws::default(),
+            sequence_values: run::SharedSequenceValues::default(),
             live: SessionTable::default(),
             next: front.number(1),
             next_event: 1,
@@ -276,9 +278,9 @@ impl Sessions {
             horizon: Arc::default(),
             catalog_waits: Vec::new(),
             build_waits: Vec::new(),
-            random: SecureRandom::drawn(&mut SeededRandom::new(node.into())),
+            random: SecureRandom::seeded_from(&mut SeededRandom::new(node.into())),
             logins: Logins::new(Vec::new(), [0; 32]),
-            own: own::OwnSessions::default(),
+            own: own::InternalSessions::default(),
             clock_ms: 0,
             is_standby: false,
             profile: Arc::default(),
@@ -305,7 +307,7 @@ impl Sessions {
     }
 
     /// Sets the source of randomness for volatile functions.
-    pub fn draw_from(&mut self, random: SecureRandom) {
+    pub fn set_random_source(&mut self, random: SecureRandom) {
         self.random = random;
     }
 
@@ -314,43 +316,43 @@ impl Sessions {
         self.clock = Some(clock);
     }
 
-    /// Runs one turn: handles letters, workers' results and timers, then advances every ready session.
-    /// Returns whether any progress was made.
+    /// Runs one turn: handles messages from other fronts, workers' results and timers, then advances every
+    /// ready session. Returns whether any progress was made.
     pub fn turn(&mut self, services: &mut TxnServices<'_>) -> bool {
         self.started
             .get_or_insert_with(|| *self.directory.started.get_or_init(|| services.wall_us));
-        let mut moved = self.read_letters(services);
+        let mut has_progressed = self.read_messages(services);
         for prepared in self.prepared.take() {
-            moved = true;
+            has_progressed = true;
             self.on_prepared(services, prepared);
         }
         for local in self.local.take() {
-            moved = true;
+            has_progressed = true;
             self.on_local_run(services, local);
         }
         self.ready.extend(self.converted.take());
         self.pass_deadlines(services);
         // One round: a session that is ready again has its next turn after the others.
         for id in std::mem::take(&mut self.ready) {
-            moved = true;
+            has_progressed = true;
             self.advance(services, id);
         }
-        moved
+        has_progressed
     }
 
     /// Whether the next turn has work to do.
     pub fn has_ready(&self) -> bool {
         !(self.ready.is_empty() && self.catalog_waits.is_empty() && self.build_waits.is_empty())
             || self.listeners.has_outgoing()
-            || self.censuses.has_outgoing()
+            || self.polls.has_outgoing()
     }
 
     /// Steps a session until it must wait, or has used up its turn.
     fn advance(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        for _ in 0..STEPS_A_TURN {
+        for _ in 0..STEPS_PER_TURN_MAX {
             let Some(session) = self.live.get_mut(id) else { return };
             let catalog_version = self.catalogs.version_of(session);
-            session.pg.catalog_is(catalog_version);
+            session.pg.set_catalog_version(catalog_version);
             session.pg.set_replica(self.is_standby);
             let progress = session.pg.step(services.wall_us);
             self.metrics.tally.follow(&mut session.pg, &mut session.counted);
@@ -369,11 +371,11 @@ impl Sessions {
             {
                 continue;
             }
-            let mut asked = false;
+            let mut has_requested = false;
             while let Some(request) =
                 self.live.get_mut(id).and_then(|session| session.pg.next_request())
             {
-                asked = true;
+                has_requested = true;
                 self.request(services, id, request);
             }
             let Some(session) = self.live.get_mut(id) else { return };
@@ -382,7 +384,7 @@ impl Sessions {
                 Progress::More => {}
                 Progress::Meanwhile => break,
                 // An answer may have come at once.
-                Progress::Waiting if asked || self.ready.remove(&id) => {}
+                Progress::Waiting if has_requested || self.ready.remove(&id) => {}
                 Progress::Waiting | Progress::Idle | Progress::Flooded => {
                     let pid = session.pg.identity().pid;
                     if services.gateway.releases().oldest_unconfirmed(pid).is_none() {
@@ -403,7 +405,7 @@ impl Sessions {
     }
 
     fn request(&mut self, services: &mut TxnServices<'_>, id: SessionId, request: Request) {
-        if request.has_names() && !self.keeps_tables(id) {
+        if request.has_names() && !self.check_tables_exist(id) {
             return; // Its temporary tables are gone, so a name could resolve to a permanent table.
         }
         let session = &mut self.live[id];
@@ -464,7 +466,7 @@ impl Sessions {
             Request::Login { role, database, by_password } => {
                 self.log_in(services, id, role, database, by_password);
             }
-            Request::Admit { role, limit } => self.censuses.count_for_login(session, role, limit),
+            Request::Admit { role, limit } => self.polls.count_for_login(session, role, limit),
             Request::WrongPassword(role) => {
                 self.logins.record_wrong_password(&session.from, role, services.now);
             }

@@ -31,7 +31,7 @@ struct PlanKey {
     is_shape: bool,
     parameter_types: Vec<u32>,
     settings: String,
-    /// Its name, which can change while its OID stays.
+    /// The database's name, which can change while its OID stays.
     database: Arc<str>,
 }
 
@@ -93,11 +93,11 @@ impl PlanCache {
         session: &mut Session,
         catalogs: &mut SessionCatalogs,
     ) -> Option<Arc<Prepared>> {
-        let found = self.plans.get(key)?.clone();
+        let statement = self.plans.get(key)?.clone();
         let catalog = catalogs.of(session);
         let settings = session.pg.settings();
-        if is_valid(&found, &catalog, settings) && !refuses_role(settings, &found) {
-            return Some(found);
+        if is_valid(&statement, &catalog, settings) && !refuses_role(settings, &statement) {
+            return Some(statement);
         }
         self.plans.remove(key);
         None

@@ -25,7 +25,7 @@ use super::{SessionId, Sessions};
 use crate::pg::{Outcome, Piece, named_statements};
 
 /// A result from the parse pool.
-pub(super) struct Prepared {
+pub(super) struct PrepareResult {
     session: SessionId,
     /// The session's request number, which identifies stale results.
     preparing: u64,
@@ -47,6 +47,7 @@ pub(super) enum PreparePurpose {
     Step(Arc<str>, Arc<Exemptions>),
     /// A statement whose tables are no longer those that it was bound to.
     Renewed(Arc<phantom_statement::Prepared>),
+    /// The running statement, which is bound again after a schema change.
     Again,
     /// A part of a routine.
     Nested(Arc<Binding>),
@@ -90,22 +91,22 @@ impl Sessions {
     pub(super) fn split(&mut self, id: SessionId, text: Arc<str>) {
         let session = &mut self.live[id];
         let shape = Shape::of(&text);
-        let known = shape.as_ref().and_then(|shape| {
+        let shared_plan = shape.as_ref().and_then(|shape| {
             let prepared = self.cache.get_shape(session, &mut self.catalogs, shape)?;
             let values = || Ok(shape.values(&prepared.parameters, &session.pg.eval()));
             // After a failure, the whole text is bound, which reports the error.
             Some((contain("input of values", values).ok().flatten(), prepared))
         });
         // A shape that cannot be shared caches one text's statement, which takes no values.
-        let shape = shape.filter(|_| known.is_none());
-        let found = match known {
+        let shape = shape.filter(|_| shared_plan.is_none());
+        let cached = match shared_plan {
             Some((Some(values), prepared)) => Some((prepared, values)),
             _ => self
                 .cache
                 .get(session, &mut self.catalogs, &text, &[])
                 .map(|prepared| (prepared, Vec::new())),
         };
-        let Some((prepared, values)) = found else {
+        let Some((prepared, values)) = cached else {
             self.submit(id, PreparePurpose::Split(text, shape.map(Arc::new)), false);
             return;
         };
@@ -161,7 +162,7 @@ impl Sessions {
         // Copy the session's state, since binding runs on a worker.
         let mut eval = session.pg.eval();
         let names = &mut Arc::make_mut(&mut eval.format).names;
-        *names = std::mem::replace(names, built_in_view()).measured(Arc::clone(&self.sizes));
+        *names = std::mem::replace(names, built_in_view()).with_sizes(Arc::clone(&self.sizes));
         let task = Task {
             catalog,
             objects: SessionObjects {
@@ -196,7 +197,7 @@ impl Sessions {
                 Err(error) => Err(error),
             };
             let catalog_version = task.catalog.version();
-            prepared.post(Prepared {
+            prepared.post(PrepareResult {
                 session: id,
                 preparing,
                 wanted,
@@ -212,7 +213,7 @@ impl Sessions {
     pub(super) fn on_prepared(
         &mut self,
         services: &mut super::TxnServices<'_>,
-        prepared: Prepared,
+        prepared: PrepareResult,
     ) {
         let id = prepared.session;
         let Some(session) = self.live.get_mut(id) else { return };
@@ -221,13 +222,13 @@ impl Sessions {
         }
 
         // An error or a missing privilege may be due to a stale catalog, so catch up and retry once.
-        let unknown = match &prepared.result {
-            Ok(bound) => {
-                bound.statement().is_some_and(|it| refuses_role(session.pg.settings(), it))
-            }
-            Err(error) => may_be_new(error),
+        let may_be_stale = match &prepared.result {
+            Ok(bound) => bound
+                .statement()
+                .is_some_and(|statement| refuses_role(session.pg.settings(), statement)),
+            Err(error) => may_be_due_to_stale_catalog(error),
         };
-        if unknown && !prepared.is_second_try {
+        if may_be_stale && !prepared.is_second_try {
             self.wait_for_catalog(id, Awaited::Text(prepared.wanted));
             return;
         }
@@ -287,7 +288,7 @@ impl Sessions {
             return; // The session has abandoned this request.
         }
         let id = wait.session;
-        if !self.keeps_tables(id) {
+        if !self.check_tables_exist(id) {
             return;
         }
         match (wait.awaited, result) {
@@ -320,9 +321,10 @@ impl Sessions {
     }
 }
 
-/// Whether an error may only mean that this node's catalog is behind. A new column, type or index can mend nearly any,
-/// except the parser's, an exceeded limit, a cancellation and an internal one.
-fn may_be_new(error: &Error) -> bool {
+/// Whether an error may only mean that this node's catalog is behind. A new column, type or index can mend
+/// nearly any error, except the parser's, an exceeded limit (classes 53 and 54), a cancellation (57) and an
+/// internal error (XX).
+fn may_be_due_to_stale_catalog(error: &Error) -> bool {
     let class = &error.sqlstate.as_str()[..2];
     error.place.routine != PARSER_ROUTINE && !["53", "54", "57", "XX"].contains(&class)
 }

@@ -10,7 +10,7 @@ use phantom_pg_catalog::progress::{Command, Operation, Phase, Progress};
 use phantom_statement::Planned;
 use phantom_statement::schema::SchemaChange;
 
-use super::census::CountedSession;
+use super::session_poll::CountedSession;
 
 /// The progress of a CREATE INDEX that has not locked its table yet.
 pub fn of_change(change: &SchemaChange, catalog: &CatalogSnapshot) -> Option<Progress> {
@@ -32,7 +32,7 @@ pub fn of_enforcement(
         return None;
     };
     let built: Vec<_> = table.indexes.iter().filter(|index| rules.contains(&index.oid)).collect();
-    let (command, phase) = match before.map(|it| it.command) {
+    let (command, phase) = match before.map(|progress| progress.command) {
         _ if built.is_empty() => (Command::Validate, Phase::Scanning),
         Some(command @ Command::CreateIndexConcurrently) => (command, Phase::ScanningForIndex),
         _ => (Command::CreateIndex, Phase::ScanningForIndex),
@@ -50,7 +50,7 @@ pub fn of_fill(
     before: Option<&Progress>,
     catalog: &Catalog,
 ) -> Progress {
-    let command = match before.map(|it| it.command) {
+    let command = match before.map(|progress| progress.command) {
         _ if fill.moves_rows() => Command::Redistribute,
         Some(command @ Command::CreateIndexConcurrently) => command,
         _ => Command::CreateIndex,
@@ -72,7 +72,7 @@ pub fn of_fill(
 }
 
 fn has_many_entries(built: &[&Index]) -> bool {
-    built.len() > 1 || built.iter().any(|it| !it.method.is_ordered())
+    built.len() > 1 || built.iter().any(|index| !index.method.is_ordered())
 }
 
 /// The progress of the step of a schema change that copies a table's rows.
@@ -95,8 +95,9 @@ pub fn of_analysis(planned: &Planned) -> Option<Progress> {
 
 /// The progress of the wait for the vector index with this storage id.
 pub fn of_vector_build(index: u32, catalog: &CatalogSnapshot) -> Option<Progress> {
-    let table =
-        catalog.tables().find(|table| table.indexes.iter().any(|it| it.storage_id == index))?;
+    let table = catalog
+        .tables()
+        .find(|table| table.indexes.iter().any(|candidate| candidate.storage_id == index))?;
     Some(Progress::new(Command::CreateIndex, (table.oid, &table.name), Phase::BuildingIndex))
 }
 

@@ -46,9 +46,10 @@ impl Senders {
         self.sessions.entry(id).or_default().slot_change = Some(event);
     }
 
-    /// Whether the control plane runs such a command for a session. Only it knows whether that can still be cancelled.
+    /// Whether the control plane runs a command that creates or drops a slot for a session. Only the control
+    /// plane knows whether the command can still be cancelled.
     pub(super) fn changes_slot(&self, session: &Session) -> bool {
-        let change = self.sessions.get(&session.id).and_then(|it| it.slot_change);
+        let change = self.sessions.get(&session.id).and_then(|sender| sender.slot_change);
         change.is_some() && change == session.asked && session.event.is_none()
     }
 
@@ -80,7 +81,7 @@ impl Senders {
 
     /// Reports a cancellation, if the session may run a command or a stream. That uses up an event id.
     pub(super) fn interrupt(&mut self, session: &mut Session, next_event: &mut u64) {
-        if self.sessions.get(&session.id).is_none_or(|it| it.release.is_some()) {
+        if self.sessions.get(&session.id).is_none_or(|sender| sender.release.is_some()) {
             return;
         }
         let updates = take_status_updates(&mut session.pg);
@@ -101,7 +102,7 @@ impl Senders {
 
     /// Forgets a session if `event` is its `release` request, which the control plane has answered.
     pub(super) fn on_answer(&mut self, id: SessionId, event: u64) {
-        if self.sessions.get(&id).is_some_and(|it| it.release == Some(event)) {
+        if self.sessions.get(&id).is_some_and(|sender| sender.release == Some(event)) {
             self.sessions.remove(&id);
         }
     }

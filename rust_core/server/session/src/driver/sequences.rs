@@ -23,7 +23,7 @@ use crate::pg::Outcome;
 const ATTEMPTS_MAX: u32 = 8;
 
 /// The writes of a statement that has ended.
-pub struct Setting {
+pub struct SetvalWrites {
     /// The statement's outcome.
     end: Outcome,
     /// The last value and `is_called` that each sequence was given, by OID.
@@ -41,10 +41,10 @@ pub(super) fn begin(sessions: &mut Sessions, services: &mut TxnServices<'_>, id:
     };
     let mut sets = Map::new();
     for (oid, value, is_called) in std::mem::take(&mut running.sets) {
-        sessions.draws.forget(oid);
+        sessions.sequence_values.forget(oid);
         sets.insert(oid, (value, is_called));
     }
-    send(sessions, services, id, Setting { end, sets, is_locked: false, attempts: 1 });
+    send(sessions, services, id, SetvalWrites { end, sets, is_locked: false, attempts: 1 });
 }
 
 /// Takes the answer to the request for the locks, or to the write.
@@ -60,7 +60,7 @@ pub(super) fn on_answer(
     };
     match event {
         FlowEvent::Spanned(_) => {
-            send(sessions, services, id, Setting { is_locked: true, ..*setting });
+            send(sessions, services, id, SetvalWrites { is_locked: true, ..*setting });
         }
         FlowEvent::Failed(error) if is_stale_schema(&error) && setting.attempts < ATTEMPTS_MAX => {
             setting.attempts += 1;
@@ -78,14 +78,21 @@ pub(super) fn on_answer(
 
 /// Tries again with the newest catalog, unless the statement was cancelled meanwhile.
 pub(super) fn on_catalog(sessions: &mut Sessions, services: &mut TxnServices<'_>, id: SessionId) {
-    let running =
-        sessions.live.running_mut(id).filter(|it| matches!(it.stage, Stage::FindingSequences(_)));
-    if let Some(Stage::FindingSequences(setting)) = running.map(|it| it.stage.take()) {
+    let running = sessions
+        .live
+        .running_mut(id)
+        .filter(|running| matches!(running.stage, Stage::FindingSequences(_)));
+    if let Some(Stage::FindingSequences(setting)) = running.map(|running| running.stage.take()) {
         send(sessions, services, id, *setting);
     }
 }
 
-fn send(sessions: &mut Sessions, services: &mut TxnServices<'_>, id: SessionId, setting: Setting) {
+fn send(
+    sessions: &mut Sessions,
+    services: &mut TxnServices<'_>,
+    id: SessionId,
+    setting: SetvalWrites,
+) {
     let session = &mut sessions.live[id];
     let needs_locks = !setting.is_locked && !mutant!("setval_passes_a_move");
     let transaction = needs_locks.then(|| {
@@ -127,7 +134,7 @@ struct Puts {
     positions: Vec<RowPut>,
 }
 
-fn puts(catalog: &CatalogSnapshot, setting: &Setting) -> Result<Map<GroupId, Puts>> {
+fn puts(catalog: &CatalogSnapshot, setting: &SetvalWrites) -> Result<Map<GroupId, Puts>> {
     let mut groups: Map<GroupId, Puts> = Map::new();
     for (&oid, &(value, is_called)) in &setting.sets {
         let Some(table) = catalog.table_by_oid(oid).filter(|table| table.sequence.is_some()) else {

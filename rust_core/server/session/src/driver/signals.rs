@@ -29,8 +29,8 @@ pub(super) fn warn_of_no_session(sender: &mut Session, pid: u32) {
 }
 
 /// The error with which a signal ends a session, or else only its statement.
-pub(super) fn interruption(ends: bool) -> Error {
-    let error = if ends {
+pub(super) fn interruption(terminates: bool) -> Error {
+    let error = if terminates {
         let message = "terminating connection due to administrator command";
         Error::new(sqlstate::ADMIN_SHUTDOWN, message).with_severity(Severity::Fatal)
     } else {
@@ -95,22 +95,22 @@ impl Signals {
     /// # Errors
     /// `57014` if the statement has cancelled itself.
     pub(super) fn send(&mut self, sender: &mut Session, signals: &[(u32, bool)]) -> Result<()> {
-        let targets = sender.running.as_ref().and_then(|it| it.signal_targets.clone());
-        for (pid, ends) in signals {
+        let targets = sender.running.as_ref().and_then(|running| running.signal_targets.clone());
+        for (pid, terminates) in signals {
             let node = node_part(*pid);
             if *pid == sender.pg.identity().pid {
-                if *ends {
+                if *terminates {
                     sender.cancel(interruption(true));
                     self.post_signal(*pid, true);
                 }
                 return Err(interruption(false));
-            } else if !targets.as_ref().is_some_and(|it| it.has(*pid)) {
+            } else if !targets.as_ref().is_some_and(|targets| targets.has(*pid)) {
                 // A session may have got the pid since, and the sender's right to signal it is unchecked.
                 warn_of_no_session(sender, *pid);
-            } else if node == self.pid_node && self.directory.listed.lock().contains_key(pid) {
-                self.post_signal(*pid, *ends);
+            } else if node == self.pid_node && self.directory.by_pid.lock().contains_key(pid) {
+                self.post_signal(*pid, *terminates);
             } else if node != self.pid_node && node > 0 {
-                self.forwarded.push((node, *pid, *ends));
+                self.forwarded.push((node, *pid, *terminates));
             } else {
                 warn_of_no_session(sender, *pid);
             }
@@ -119,8 +119,8 @@ impl Signals {
     }
 
     /// Passes a signal to the front of a session on this node.
-    pub fn post_signal(&self, pid: u32, ends: bool) {
-        self.post_to_pid(pid, FrontMessage::Signal(pid, ends));
+    pub fn post_signal(&self, pid: u32, terminates: bool) {
+        self.post_to_pid(pid, FrontMessage::Signal(pid, terminates));
     }
 
     /// Takes the signals to forward to other nodes: node, pid, and whether to terminate.
@@ -147,8 +147,8 @@ impl Signals {
         std::mem::take(&mut self.terminations)
     }
 
-    /// Posts a letter to the front of a pid of this node.
-    fn post_to_pid(&self, pid: u32, letter: FrontMessage) {
-        self.directory.post(self.front.owner_of(pid.into()), letter);
+    /// Posts a message to the front of a pid of this node.
+    fn post_to_pid(&self, pid: u32, message: FrontMessage) {
+        self.directory.post(self.front.owner_of(pid.into()), message);
     }
 }

@@ -89,7 +89,7 @@ impl Timing {
             planned.point.is_some() && !planned.tables.is_empty() && !is_insert
         });
         let (text, parameter_count) = (Arc::clone(&statement.text), statement.parameters.len());
-        let rows_read = self.execution.as_ref().map_or(0, |it| it.rows_read);
+        let rows_read = self.execution.as_ref().map_or(0, |execution| execution.rows_read);
         self.execution = Some(Execution { text, parameter_count, reads_by_key, rows_read });
     }
 
@@ -112,14 +112,14 @@ impl Timing {
         }
     }
 
-    /// Ends the current wait and starts the wait `what`, if any.
-    pub fn wait(&mut self, now: Nanos, what: Option<Wait>) {
+    /// Ends the current wait and starts the wait `reason`, if any.
+    pub fn wait(&mut self, now: Nanos, reason: Option<Wait>) {
         if self.since.is_none() {
             return;
         }
-        let until_now = std::mem::replace(&mut self.waits, what.map(|what| (what, now)));
-        if let Some((what, since)) = until_now
-            && let Some(waited) = self.waited.get_mut(what as usize)
+        let until_now = std::mem::replace(&mut self.waits, reason.map(|reason| (reason, now)));
+        if let Some((reason, since)) = until_now
+            && let Some(waited) = self.waited.get_mut(reason as usize)
         {
             *waited += now.saturating_sub(since);
         }
@@ -127,8 +127,8 @@ impl Timing {
 
     /// Starts or ends a wait for admission at the nodes that run the statement.
     pub fn note_queued(&mut self, now: Nanos, is_queued: bool) {
-        let what = Some(if is_queued { Wait::Admission } else { Wait::Leader });
-        if self.waits_for_client() { self.before = what } else { self.wait(now, what) }
+        let reason = Some(if is_queued { Wait::Admission } else { Wait::Leader });
+        if self.waits_for_client() { self.before = reason } else { self.wait(now, reason) }
     }
 
     fn wait_for_client(&mut self, now: Nanos, how: Wait) {
@@ -338,13 +338,13 @@ impl StatementMetrics {
 
 /// The prefix of a text that may be logged. So that no secret follows, it ends at the word "password", or at
 /// "connection" after "subscription".
-pub fn cut(text: &str) -> &str {
+pub fn loggable_prefix(text: &str) -> &str {
     let mut end = text.len().min(TEXT_BYTES);
     // A text may be very long, so search only the prefix.
     let reported = text.as_bytes().get(..end).unwrap_or_default();
     let end_of = |word: &[u8], from: usize| {
         let mut words = reported.get(from..)?.windows(word.len());
-        Some(from + words.position(|it| it.eq_ignore_ascii_case(word))? + word.len())
+        Some(from + words.position(|window| window.eq_ignore_ascii_case(word))? + word.len())
     };
     let connection = end_of(b"subscription", 0).and_then(|from| end_of(b"connection", from));
     end = end_of(b"password", 0).unwrap_or(end).min(connection.unwrap_or(end));
@@ -389,7 +389,7 @@ fn encode(took_ns: Nanos, timing: &Timing, pg: &PgSession, from: &str) -> Vec<u8
         database: pg.database(),
         application_name: &application,
         client: from,
-        statement: cut(&text),
+        statement: loggable_prefix(&text),
         rows: timing.rows,
         sqlstate: timing.failed.as_ref().map_or("", SqlState::as_str),
         waited_ms: Pairs(&waited),
@@ -402,9 +402,9 @@ mod tests {
 
     #[test]
     fn no_password_is_reported() {
-        assert_eq!(cut("ALTER ROLE ada PassWord 'pencil'"), "ALTER ROLE ada PassWord");
-        assert_eq!(cut("SELECT 1"), "SELECT 1");
+        assert_eq!(loggable_prefix("ALTER ROLE ada PassWord 'pencil'"), "ALTER ROLE ada PassWord");
+        assert_eq!(loggable_prefix("SELECT 1"), "SELECT 1");
         let long = "\u{e9}".repeat(TEXT_BYTES);
-        assert_eq!(cut(&long).len(), TEXT_BYTES);
+        assert_eq!(loggable_prefix(&long).len(), TEXT_BYTES);
     }
 }

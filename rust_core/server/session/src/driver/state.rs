@@ -15,7 +15,6 @@ use phantom_settings::Freshness;
 use phantom_statement::{Planned, Prepared};
 use phantom_types::{Datum, EncodedRows};
 
-use super::census::Census;
 use super::decisions::change::Change;
 use super::decisions::replication::SlotPositions;
 use super::directory::Directory;
@@ -25,8 +24,9 @@ use super::internal_requests::tables::PendingLocks;
 use super::roles::logins::PendingLogin;
 use super::roles::rights::SuperuserCache;
 use super::run::pauses::PausedQueries;
-use super::sequences::Setting;
-use super::slow::{Timing, Wait, cut};
+use super::sequences::SetvalWrites;
+use super::session_poll::SessionPoll;
+use super::slow::{Timing, Wait, loggable_prefix};
 use super::transaction::two_phase::TwoPhase;
 use super::transaction::{Snapshot, Transaction, ViewRead};
 use super::withheld::Withheld;
@@ -48,7 +48,8 @@ pub struct Session {
     pub transaction: Option<Box<Transaction>>,
     /// Part of the open transaction, even of one that has no other state.
     pub unlocked: super::transaction::UnlockedUses,
-    /// While it commits a transaction that holds tables in other groups too: its id and its participants.
+    /// Set while the session commits a transaction that holds tables in other groups too: the transaction's
+    /// id and participants.
     pub committing: Option<Box<(phantom_groups::entry::TxnId, Vec<GroupId>)>>,
     /// The rows that the next step of its bulk load writes.
     pub parsed_round: Option<Box<Round>>,
@@ -138,13 +139,13 @@ pub struct Running {
     pub cancelled: Option<Error>,
     /// How often the statement was bound again after a schema change.
     pub rebound: u32,
-    /// The `setval` calls to write once the statement has run.
+    /// The `setval` calls to write once the statement has run: the sequence's OID, its value and `is_called`.
     pub sets: Vec<(u32, i64, bool)>,
     /// The query's distributed plan, if it runs by one.
     pub plan: Option<Arc<phantom_distsql::Plan>>,
     /// Whether the query reads so many rows that this node's replica should serve it, after a read barrier.
     pub prefers_replica: bool,
-    /// The values of sequences that were drawn before the query was sent.
+    /// The values of sequences that were allocated before the query was sent.
     pub values: Vec<phantom_types::SequenceValues>,
     /// Whether the query must run at this node over all its shards, because a narrower attempt has failed.
     pub spans: bool,
@@ -155,7 +156,7 @@ pub struct Running {
     /// Set if the statement is a long operation, such as an index build.
     pub progress: Option<Box<Progress>>,
     /// The sessions of the other fronts and nodes, once they have answered.
-    pub census: Option<Box<Census>>,
+    pub session_poll: Option<Box<SessionPoll>>,
     /// The sessions against which its signals were checked.
     pub signal_targets: Option<Arc<phantom_types::SignalTargets>>,
     /// Set if the query reads at the view of an enclosing statement.
@@ -189,9 +190,9 @@ pub enum Stage {
     /// The query needs calls, which the session receives after the remaining rows. Holds its state, unless a job does.
     Paused(CallRequest, Option<Box<super::run::LocalQuery>>),
     /// The statement's `setval` calls are at a leader. Holds its outcome until they are written.
-    SettingSequences(Box<Setting>),
+    SettingSequences(Box<SetvalWrites>),
     /// That write has met a changed sequence, and waits for the newest catalog.
-    FindingSequences(Box<Setting>),
+    FindingSequences(Box<SetvalWrites>),
     /// The outcome is known. The session receives it after the remaining rows.
     Ended(Outcome),
 }
@@ -287,9 +288,9 @@ impl Running {
     /// Whether its rows must wait for its effects. A client that closes the portal after one row would lose those.
     pub fn holds_rows_back(&self) -> bool {
         match self.stage {
-            Stage::Submitted => {
-                self.query().is_some_and(|it| it.reports_effects || !it.sequences.is_empty())
-            }
+            Stage::Submitted => self
+                .query()
+                .is_some_and(|planned| planned.reports_effects || !planned.sequences.is_empty()),
             Stage::SettingSequences(_) | Stage::FindingSequences(_) => true,
             _ => false,
         }
@@ -317,7 +318,7 @@ impl Running {
             call_result: None,
             original: None,
             progress: None,
-            census: None,
+            session_poll: None,
             signal_targets: None,
             view: None,
             has_effects: false,
@@ -370,7 +371,7 @@ impl Session {
         let running = self.running.as_ref().expect("a statement is running");
         Start {
             pid: self.pg.identity().pid,
-            held: self.held().filter(|it| it.group == group),
+            session_locks: self.held().filter(|locks| locks.group == group),
             lock_timeout_ms: self.pg.settings().lock_timeout_ms(),
             ..Start::new(Owner::Session(self.id, running.number), group, work)
         }
@@ -430,7 +431,7 @@ impl Session {
     pub fn list_role(&mut self, directory: &Directory) {
         if !self.is_listed && !self.pg.role().is_empty() {
             self.is_listed = true;
-            if let Some(listed) = directory.listed.lock().get_mut(&self.pg.identity().pid) {
+            if let Some(listed) = directory.by_pid.lock().get_mut(&self.pg.identity().pid) {
                 listed.role = Some(self.pg.settings().login_role_oid());
                 listed.claim = None;
             }
@@ -445,7 +446,9 @@ impl Session {
     /// The staleness bound for an autocommit read. Returns `None` if the work must go to the leader.
     pub fn staleness(&self, work: &Work) -> Option<Staleness> {
         let max_ns = match self.pg.settings().freshness() {
-            Freshness::Newest if self.running.as_ref().is_some_and(|it| it.prefers_replica) => {
+            Freshness::Newest
+                if self.running.as_ref().is_some_and(|running| running.prefers_replica) =>
+            {
                 Some(0)
             }
             Freshness::Newest => return None,
@@ -506,14 +509,15 @@ impl Session {
     ) {
         let timeout_ms = self.pg.settings().transaction_timeout_ms();
         let timed = crate::pg::timed_transaction(&self.pg).filter(|_| timeout_ms > 0);
-        if timed == self.transaction_deadline.map(|it| it.transaction) {
+        if timed == self.transaction_deadline.map(|deadline| deadline.transaction) {
             return;
         }
         if let Some(former) = self.transaction_deadline.take() {
             deadlines.remove(&(former.at, id));
         }
         if let Some(transaction) = timed {
-            // The nanosecond keeps it apart from, and ahead of, another timeout of the same length.
+            // One nanosecond less keeps this deadline apart from, and ahead of, another timeout of the same
+            // length.
             let at = now + timeout_ms * 1_000_000 - 1;
             deadlines.insert((at, id));
             self.transaction_deadline = Some(TransactionDeadline { transaction, at });
@@ -532,7 +536,7 @@ impl Session {
     pub fn time_text(&mut self, now: Nanos, text: &Arc<str>) {
         self.timing.begin(now, text);
         if !crate::pg::runs_steps(&self.pg) {
-            let shown = cut(text);
+            let shown = loggable_prefix(text);
             self.text = if shown.len() < text.len() { shown.into() } else { Arc::clone(text) };
         }
         self.timing.wait(now, Some(Wait::Text));

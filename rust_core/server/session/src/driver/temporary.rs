@@ -116,8 +116,9 @@ impl TemporarySchemas {
             return;
         }
         let catalog = self.catalog.snapshot();
-        for locks in
-            self.lingering.extract_if(.., |it| it.until <= now || !catalog.has_schema(&it.schema))
+        for locks in self
+            .lingering
+            .extract_if(.., |locks| locks.until <= now || !catalog.has_schema(&locks.schema))
         {
             services.send(Input::End(locks.owner));
         }
@@ -127,7 +128,7 @@ impl TemporarySchemas {
     /// Whether the schema of an ended session, or the locks that wait for its drop, still exist.
     pub(super) fn has_remains_of(&self, session: SessionId) -> bool {
         let schema = self.schema_of(session);
-        self.lingering.iter().any(|it| it.schema == schema)
+        self.lingering.iter().any(|locks| locks.schema == schema)
             || self.catalog.snapshot().has_schema(&schema)
     }
 
@@ -155,7 +156,7 @@ impl TemporarySchemas {
             let Owner { node, incarnation, session } = Owner::of(name)?;
             let is_own = (node, incarnation) == (self.node, self.incarnation);
             let listed =
-                self.directory.listed.lock().get(&pid_of(self.node, session)).map(|entry| entry.id);
+                self.directory.by_pid.lock().get(&pid_of(self.node, session)).map(|entry| entry.id);
             Some((name, node, incarnation, is_own && listed == Some(session)))
         });
         cbor::encode(schemas.collect::<Vec<_>>())
@@ -165,7 +166,7 @@ impl TemporarySchemas {
 impl Sessions {
     /// Checks that a session's database, and its temporary schema if it had one, still exist. Otherwise
     /// terminates the session and returns false.
-    pub(super) fn keeps_tables(&mut self, id: SessionId) -> bool {
+    pub(super) fn check_tables_exist(&mut self, id: SessionId) -> bool {
         let Some(session) = self.live.get_mut(id) else { return true };
         if let Some(database) = session.pg.settings().other_database()
             && self.catalog.snapshot().database_by_oid(database).is_none()

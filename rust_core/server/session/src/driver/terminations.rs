@@ -66,8 +66,8 @@ impl TerminationMessage {
 struct Watch {
     id: SessionId,
     call: TerminationCall,
-    /// Whether the last check found it ended. The reply waits for the next one, so that it follows this
-    /// front's messages that release the locks.
+    /// Whether the last check found the session ended. The reply waits for the next check, so that it follows
+    /// this front's messages that release the locks.
     has_ended: bool,
     /// Whether the drop of its temporary schema was requested again.
     has_requested_drop: bool,
@@ -76,7 +76,8 @@ struct Watch {
 /// The sessions of a front that are ending, and the calls that wait for them.
 #[derive(Default)]
 pub(super) struct Terminations {
-    /// The sessions that are no longer listed, but that had remains then, by pid.
+    /// By pid, the sessions that are no longer listed, but still had locks, temporary tables or slots when
+    /// they closed.
     ending: Map<u32, SessionId>,
     /// The size of `ending` at which those that have ended since are removed.
     pruned_at: usize,
@@ -124,8 +125,8 @@ pub(super) fn begin(
     timeout_ms: i64,
 ) -> Option<Datum> {
     let scope = sessions.live[id].activity_scope();
-    let census = sessions.census(id, scope, Sessions::go_on_internal_requests)?;
-    let targets = Arc::new(signal_targets(sessions, id, &census));
+    let poll = sessions.poll_sessions(id, scope, Sessions::go_on_internal_requests)?;
+    let targets = Arc::new(signal_targets(sessions, id, &poll));
     sessions.live.running_mut(id)?.signal_targets = Some(Arc::clone(&targets));
 
     let result = signal(sessions, services, id, &targets, target, timeout_ms);

@@ -27,7 +27,9 @@ impl Bound {
     pub fn statement(&self) -> Option<&phantom_statement::Prepared> {
         match self {
             Self::Pieces(pieces) => pieces.first()?.prepared.as_deref(),
-            Self::Statement(it) | Self::Nested(routine::Bound::Statement(it)) => Some(it),
+            Self::Statement(statement) | Self::Nested(routine::Bound::Statement(statement)) => {
+                Some(statement)
+            }
             Self::Nested(_) => None,
         }
     }
@@ -86,14 +88,14 @@ impl Task {
         mut prepared: phantom_statement::Prepared,
     ) -> Arc<phantom_statement::Prepared> {
         if let Some(password) = prepared.password_mut()
-            && let Password::Plaintext(said) = password
+            && let Password::Plaintext(plaintext) = password
         {
             let mut source = self.source.clone();
-            *password = Password::Kept(match Verifier::read(said) {
+            *password = Password::Hashed(match Verifier::read(plaintext) {
                 // Like `PASSWORD ''`, the verifier of an empty password clears the password.
                 Some(verifier) if verifier.is_of("") => String::new(),
                 Some(verifier) => verifier.to_string(),
-                None => Verifier::of(said, source.draw()).to_string(),
+                None => Verifier::of(plaintext, source.draw()).to_string(),
             });
         }
         Arc::new(prepared)
@@ -122,9 +124,9 @@ impl Task {
             )),
             TextWork::Nested(binding) => {
                 Stepped::Done(Bound::Nested(match bind::bind_nested(&binding, self.context())? {
-                    routine::Bound::Statement(it) => {
-                        routine::Bound::Statement(self.with_verifier(Arc::unwrap_or_clone(it)))
-                    }
+                    routine::Bound::Statement(statement) => routine::Bound::Statement(
+                        self.with_verifier(Arc::unwrap_or_clone(statement)),
+                    ),
                     bound => bound,
                 }))
             }
@@ -145,7 +147,8 @@ impl Task {
     /// literals.
     fn share(&self, piece: &mut Piece, shape: &Shape) {
         let whole = piece.prepared.as_ref();
-        let shared = whole.and_then(|whole| bind::prepare_shape(shape, whole, self.context()));
+        let shared =
+            whole.and_then(|whole| super::shape::prepare_shape(shape, whole, self.context()));
         if let Some((shared, values)) = shared {
             (piece.prepared, piece.values) = (Some(Arc::new(shared)), values);
         }
@@ -157,7 +160,7 @@ impl Task {
         for piece in pieces {
             let prepared = if is_one {
                 let bound = self.prepare(&piece.text, &[]);
-                Some(bound.map_err(|error| moved(error, piece.offset))?)
+                Some(bound.map_err(|error| with_text_position(error, piece.offset))?)
             } else {
                 None
             };
@@ -174,7 +177,7 @@ impl Task {
 }
 
 /// Converts an error's position within a piece to a position in the whole text.
-fn moved(error: Error, offset: u32) -> Error {
+fn with_text_position(error: Error, offset: u32) -> Error {
     let position = error.position;
     if position == 0 { error } else { error.with_position(position + offset) }
 }
@@ -190,12 +193,13 @@ pub fn bound_anew(old: &Arc<phantom_statement::Prepared>) -> (Arc<str>, TextWork
 
 /// The type OIDs of a statement's parameters, which must stay the same when it is bound again.
 pub fn declared_types(statement: &phantom_statement::Prepared) -> Vec<u32> {
-    let domain = |at| statement.parameter_domains.get(&at).filter(|it| it.is_declared);
+    let domain =
+        |at| statement.parameter_domains.get(&at).filter(|declaration| declaration.is_declared);
     statement
         .parameters
         .iter()
         .enumerate()
-        .map(|(at, ty)| domain(at).map_or(ty.0, |it| it.oid))
+        .map(|(at, ty)| domain(at).map_or(ty.0, |declaration| declaration.oid))
         .collect()
 }
 
@@ -235,6 +239,6 @@ pub fn is_current(prepared: &phantom_statement::Prepared, catalog: &CatalogSnaps
     planned
         .choice
         .as_ref()
-        .map_or_else(has_tables, |it| it.check_tables(catalog.version(), has_tables))
+        .map_or_else(has_tables, |choice| choice.check_tables(catalog.version(), has_tables))
         && sequences.all(|(oid, _)| catalog.table_by_oid(*oid).is_some())
 }

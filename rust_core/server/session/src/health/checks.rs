@@ -33,7 +33,7 @@ pub struct Health<'a> {
 
 /// The answer to a check.
 #[derive(Debug)]
-pub struct Checked {
+pub struct CheckResponse {
     /// The HTTP response.
     pub response: Response,
     /// Whether the response makes a load balancer send clients to this node.
@@ -42,7 +42,7 @@ pub struct Checked {
 
 impl Health<'_> {
     /// Answers a request, if it is a check.
-    pub fn check(&self, request: &Request) -> Option<Checked> {
+    pub fn check(&self, request: &Request) -> Option<CheckResponse> {
         if !matches!(request.method.as_str(), "GET" | "HEAD" | "OPTIONS") {
             return None;
         }
@@ -57,13 +57,13 @@ impl Health<'_> {
         let takes_reads =
             is_fit && !is_primary && has_tags && !self.has_tag("noloadbalance", "true");
         let replica = takes_reads
-            && self.is_near(request)
+            && self.is_within_requested_lag(request)
             && self.profile.lag.is_some_and(|(_, ms)| ms <= LAG_MS_MAX);
         let is_voter = !self.profile.is_learner;
 
         // Evaluate the route's condition.
         let path = request.path.strip_suffix('/').unwrap_or(&request.path);
-        let (holds, routes) = match path {
+        let (passes, routes_clients) = match path {
             "" | "/primary" | "/read-write" | "/master" | "/leader" => (primary, true),
             "/replica" => (replica, true),
             // Commits wait for a majority of the voters, and never for a learner.
@@ -73,7 +73,9 @@ impl Health<'_> {
             "/read-only-sync" | "/read-only-synchronous" | "/read-only-quorum" => {
                 (primary && has_tags || replica && is_voter, true)
             }
-            "/read-only" => (primary && has_tags || takes_reads && self.is_near(request), true),
+            "/read-only" => {
+                (primary && has_tags || takes_reads && self.is_within_requested_lag(request), true)
+            }
             "/writable" => (is_fit && has_leaders, true),
             "/health" => (serves, false),
             "/readiness" => {
@@ -86,16 +88,19 @@ impl Health<'_> {
         let body = match path {
             _ if request.method == "OPTIONS" => String::new(),
             "/liveness" => r#"{"state": "running"}"#.to_owned(),
-            "/readiness" => self.readiness(holds),
+            "/readiness" => self.readiness(passes),
             _ => self.description(),
         };
-        let mut response = Response::json(if holds { 200 } else { 503 }, body);
+        let mut response = Response::json(if passes { 200 } else { 503 }, body);
         response.headers.push(("phantomdb-moment".to_owned(), format!("{} {}", term.0, hlc.0)));
-        Some(Checked { response, invites: holds && routes })
+        Some(CheckResponse { response, invites: passes && routes_clients })
     }
 
     fn has_tag(&self, name: &str, value: &str) -> bool {
-        self.profile.tags.iter().any(|(it, its)| it == name && its.eq_ignore_ascii_case(value))
+        self.profile
+            .tags
+            .iter()
+            .any(|(tag, tag_value)| tag == name && tag_value.eq_ignore_ascii_case(value))
     }
 
     /// Whether the node has each tag requested by `tag_NAME=VALUE`.
@@ -109,16 +114,16 @@ impl Health<'_> {
     /// Whether the lag is within `lag=`, or else within the cluster's limit.
     fn is_current(&self, request: &Request) -> bool {
         if request.parameters().any(|(name, _)| name == "lag") {
-            return self.is_near(request);
+            return self.is_within_requested_lag(request);
         }
         self.profile.lag.is_some_and(|(bytes, _)| bytes <= self.profile.lag_bytes_max)
     }
 
     /// Whether the lag is within `lag=`, in bytes or in time. An invalid amount fails the check.
-    fn is_near(&self, request: &Request) -> bool {
+    fn is_within_requested_lag(&self, request: &Request) -> bool {
         let allows = |amount: &str| {
             let (bytes, ms) = self.profile.lag?;
-            let unit = amount.trim_start_matches(|it: char| it.is_ascii_digit());
+            let unit = amount.trim_start_matches(|character: char| character.is_ascii_digit());
             let number: u64 = amount.strip_suffix(unit)?.parse().ok()?;
             let (lag, factor) = match unit {
                 "" | "B" => (bytes, 1),
@@ -137,23 +142,23 @@ impl Health<'_> {
 
     fn readiness(&self, is_ready: bool) -> String {
         let RoleStatus { has_leaders, disk_waits_ns, is_short, .. } = self.role_status;
-        let said = |why: &str| format!("\"{why}\"");
+        let json_string = |why: &str| format!("\"{why}\"");
         let (state, why) = match self.profile.phase {
             Phase::Stopping => ("stopping", String::new()),
             Phase::Starting => ("starting", self.profile.why.clone()),
             Phase::Serving if disk_waits_ns > STALL_NS => {
                 let seconds = std::time::Duration::from_nanos(disk_waits_ns).as_secs_f64();
-                ("stalled", said(&format!("its disk has not answered for {seconds:.1} s")))
+                ("stalled", json_string(&format!("its disk has not answered for {seconds:.1} s")))
             }
             Phase::Serving if self.age_ns >= SILENCE_NS => {
-                ("stalled", said("its control plane does not answer"))
+                ("stalled", json_string("its control plane does not answer"))
             }
             Phase::Serving if !self.profile.why.is_empty() => {
                 ("degraded", self.profile.why.clone())
             }
-            Phase::Serving if !has_leaders => ("degraded", said("a group has no leader")),
-            Phase::Serving if !is_ready => ("serving", said("it lags")),
-            Phase::Serving if is_short => ("degraded", said("its disk is full")),
+            Phase::Serving if !has_leaders => ("degraded", json_string("a group has no leader")),
+            Phase::Serving if !is_ready => ("serving", json_string("it lags")),
+            Phase::Serving if is_short => ("degraded", json_string("its disk is full")),
             Phase::Serving => ("serving", String::new()),
         };
         let why = if why.is_empty() { why } else { format!(r#", "why": {why}"#) };
@@ -172,7 +177,7 @@ impl Health<'_> {
         } else {
             let places =
                 format!(r#""received_location": {position}, "replayed_location": {position}"#);
-            let time = time_of(newest).map_or_else(|| "null".to_owned(), shown);
+            let time = time_of(newest).map_or_else(|| "null".to_owned(), json_timestamp);
             ("replica", format!(r#"{places}, "replayed_timestamp": {time}, "paused": false"#))
         };
         let moment = format!(r#""timeline": {}, "hlc": {}"#, term.0, hlc.0);
@@ -182,7 +187,7 @@ impl Health<'_> {
 }
 
 /// Microseconds since 2000-01-01 UTC as a string of JSON.
-fn shown(time: i64) -> String {
+fn json_timestamp(time: i64) -> String {
     let mut text = String::new();
     let format = default_format();
     format::write_text(&Datum::TimestampTz(time), &format, &mut text);
@@ -232,8 +237,14 @@ mod tests {
     fn readiness_applies_the_lag_limit_unless_the_check_names_one() {
         let asked = "/readiness /readiness/ /readiness?lag=2kB /readiness?lag=1kB";
         assert_eq!(passed_of(asked, |_, _, _| ()), "/readiness /readiness/ /readiness?lag=2kB");
-        assert_eq!(passed_of(asked, |_, it, _| it.lag_bytes_max = 1_024), "/readiness?lag=2kB");
-        assert_eq!(passed_of(asked, |own, it, _| (own.is_primary, it.lag) = (true, None)), asked);
+        assert_eq!(
+            passed_of(asked, |_, profile, _| profile.lag_bytes_max = 1_024),
+            "/readiness?lag=2kB"
+        );
+        assert_eq!(
+            passed_of(asked, |own, profile, _| (own.is_primary, profile.lag) = (true, None)),
+            asked
+        );
     }
 
     #[test]
@@ -242,28 +253,31 @@ mod tests {
         let tag = |name: &str, value: &str| vec![(name.to_owned(), value.to_owned())];
         let reads = |passed: &str| format!("{passed}/read-only {FIT}");
         assert_eq!(passed(|_, _, _| ()), reads("/replica "));
-        assert_eq!(passed(|it, _, _| it.is_primary = true), reads("/primary "));
+        assert_eq!(passed(|status, _, _| status.is_primary = true), reads("/primary "));
         assert_eq!(
-            passed(|_, it, _| it.lag = Some((1_024, 1_000))),
+            passed(|_, profile, _| profile.lag = Some((1_024, 1_000))),
             reads("/replica /replica?lag=1kB /replica?lag=1s ")
         );
-        assert_eq!(passed(|_, it, _| it.lag = Some((0, LAG_MS_MAX + 1))), reads(""));
-        assert_eq!(passed(|_, it, _| it.is_learner = true), reads("/replica /async "));
-        assert_eq!(passed(|_, it, _| it.lag = None), "/read-only /writable /health /liveness");
+        assert_eq!(passed(|_, profile, _| profile.lag = Some((0, LAG_MS_MAX + 1))), reads(""));
+        assert_eq!(passed(|_, profile, _| profile.is_learner = true), reads("/replica /async "));
         assert_eq!(
-            passed(|_, it, _| it.tags = tag("zone", "a")),
+            passed(|_, profile, _| profile.lag = None),
+            "/read-only /writable /health /liveness"
+        );
+        assert_eq!(
+            passed(|_, profile, _| profile.tags = tag("zone", "a")),
             reads("/replica /replica?tag_zone=a ")
         );
-        assert_eq!(passed(|_, it, _| it.tags = tag("noloadbalance", "true")), FIT);
+        assert_eq!(passed(|_, profile, _| profile.tags = tag("noloadbalance", "true")), FIT);
         assert_eq!(
-            passed(|it, _, _| it.has_leaders = false),
+            passed(|status, _, _| status.has_leaders = false),
             "/replica /read-only /health /liveness"
         );
-        assert_eq!(passed(|it, _, _| it.disk_waits_ns = STALL_NS + 1), "/health /liveness");
+        assert_eq!(passed(|status, _, _| status.disk_waits_ns = STALL_NS + 1), "/health /liveness");
         assert_eq!(passed(|_, _, age| *age = SILENCE_NS), "/health /liveness");
         for phase in [Phase::Starting, Phase::Stopping] {
             assert_eq!(
-                passed(|own, it, _| (own.is_primary, it.phase) = (true, phase)),
+                passed(|own, profile, _| (own.is_primary, profile.phase) = (true, phase)),
                 "/liveness"
             );
         }

@@ -16,15 +16,15 @@ use phantom_base::{Error, Map, Nanos, Term, Timestamp, sqlstate};
 use phantom_pg_catalog::ShownReplica;
 use phantom_pg_catalog::shards::ShownNode;
 
-pub use checks::{Checked, Health};
+pub use checks::{CheckResponse, Health};
 pub use tally::Tally;
 
 /// Microseconds between the epochs of Unix and of PostgreSQL (2000-01-01).
 pub const EPOCH_US: i64 = 946_684_800_000_000;
 
 /// A timestamp in microseconds since 2000-01-01 UTC; `None` for `Timestamp::MIN`.
-pub(crate) fn time_of(stamp: Timestamp) -> Option<i64> {
-    (stamp > Timestamp::MIN).then(|| stamp.ms().cast_signed() * 1_000 - EPOCH_US)
+pub(crate) fn time_of(timestamp: Timestamp) -> Option<i64> {
+    (timestamp > Timestamp::MIN).then(|| timestamp.ms().cast_signed() * 1_000 - EPOCH_US)
 }
 
 /// The node's role status at one moment.
@@ -115,8 +115,9 @@ pub struct Profile {
 impl Profile {
     /// The value that the cluster's configuration gives a setting.
     pub fn setting(&self, name: &str) -> Option<&str> {
-        let found = self.settings.iter().rfind(|(known, _)| known.eq_ignore_ascii_case(name));
-        found.map(|(_, value)| value.as_str())
+        let setting =
+            self.settings.iter().rfind(|(setting_name, _)| setting_name.eq_ignore_ascii_case(name));
+        setting.map(|(_, value)| value.as_str())
     }
 
     /// Decodes a CBOR array of the fields in order.

@@ -35,13 +35,15 @@ impl InputBuffer {
             self.bytes.drain(..self.consumed);
             self.consumed = 0;
         }
-        let held = self.bytes.len() - self.consumed;
+        let unread_bytes = self.bytes.len() - self.consumed;
         // One whole message must fit, whatever its size; its length was checked or will be.
         let wanted = self.next_message_bytes(phase).max(INPUT_SLACK_BYTES);
-        let taken = input.len().min(wanted.saturating_sub(held).max(usize::from(held == 0)));
-        if held > wanted / 16 && wanted > INPUT_SLACK_BYTES {
+        let taken = input
+            .len()
+            .min(wanted.saturating_sub(unread_bytes).max(usize::from(unread_bytes == 0)));
+        if unread_bytes > wanted / 16 && wanted > INPUT_SLACK_BYTES {
             // Further doubling would copy most of a large message in one turn.
-            self.bytes.reserve(wanted.saturating_sub(held));
+            self.bytes.reserve(wanted.saturating_sub(unread_bytes));
         }
         self.bytes.extend_from_slice(input.get(..taken).unwrap_or_default());
         taken
@@ -80,7 +82,8 @@ impl InputBuffer {
 
     /// Takes the next message without a copy, if it is large and whole.
     pub fn take_large_message(&mut self) -> Option<Self> {
-        let length = Some(self.next_message_bytes(Phase::Ready)).filter(|it| *it >= LARGE_BYTES)?;
+        let length =
+            Some(self.next_message_bytes(Phase::Ready)).filter(|length| *length >= LARGE_BYTES)?;
         let bytes = self.unread().get(length..)?.to_vec();
         let rest = Self { bytes, consumed: 0, has_ended: self.has_ended, lent_bytes: length };
         Some(std::mem::replace(self, rest))

@@ -1,6 +1,7 @@
 //! Runs staged statements: those that call routines or fire triggers.
 //!
-//! To the rest of the session, a machine looks like the driver: it takes a `Run`, and answers it and each `More`. To the
+//! A *machine* is an interpreter (`phantom_plpgsql::Machine`) that runs one staged statement. To the rest of
+//! the session, a machine looks like the driver: it takes a `Run`, and answers it and each `More`. To the
 //! driver, the machine's nested statements look like any others of the session's transaction.
 //!
 //! A nested schema change may have steps that are staged themselves, so machines form a stack.
@@ -62,9 +63,9 @@ pub(super) struct ViewNumbers {
 
 impl ViewNumbers {
     /// The number of the view for a new machine.
-    pub fn view_for(&mut self, course: StatementShare) -> u64 {
+    pub fn view_for(&mut self, share: StatementShare) -> u64 {
         self.last_view += 1;
-        match course {
+        match share {
             StatementShare::Whole => self.last_view,
             StatementShare::Batch { is_first } | StatementShare::End { is_first } => {
                 if is_first {
@@ -131,8 +132,8 @@ impl Calls {
 
     /// The innermost call, if it waits for the query of a cursor that ends with its transaction.
     fn declaring(&mut self) -> Option<&mut Call> {
-        self.running.last_mut().filter(|it| {
-            it.cursor.as_ref().is_some_and(|(_, portal)| portal.life == Lifetime::Transaction)
+        self.running.last_mut().filter(|call| {
+            call.cursor.as_ref().is_some_and(|(_, portal)| portal.lifetime == Lifetime::Transaction)
         })
     }
 
@@ -216,12 +217,12 @@ impl PgSession {
 
         let is_alone =
             is_outermost && self.transaction.block == Block::None && self.steps.is_none();
-        let course = self.calls.copy.take().filter(|_| matches!(caller, Activity::CopyingIn));
+        let share = self.calls.copy.take().filter(|_| matches!(caller, Activity::CopyingIn));
         let mut texts = TextSettings::default();
         if let Some(incoming) = self
             .incoming
             .as_mut()
-            .filter(|_| matches!(course, Some((StatementShare::Batch { .. }, _))))
+            .filter(|_| matches!(share, Some((StatementShare::Batch { .. }, _))))
         {
             texts.of_input.clone_from(&incoming.fixed_settings);
             // The INSERT may have been bound again, with triggers that are new.
@@ -230,12 +231,12 @@ impl PgSession {
 
         // Push an interpreter, which starts at the session's next step.
         let types = statement.row_types();
-        let (course, events) = course.unwrap_or((StatementShare::Whole, Vec::new()));
-        let view = self.calls.views.view_for(course);
-        let mut machine = Machine::new(statement, parameters, (course, events), is_alone, view);
+        let (share, events) = share.unwrap_or((StatementShare::Whole, Vec::new()));
+        let view = self.calls.views.view_for(share);
+        let mut machine = Machine::new(statement, parameters, (share, events), is_alone, view);
         if is_outermost {
-            let names = types.iter().flat_map(|it| output_settings(*it));
-            texts.of_result = names.map(|it| (*it).to_owned()).collect();
+            let names = types.iter().flat_map(|ty| output_settings(*ty));
+            texts.of_result = names.map(|name| (*name).to_owned()).collect();
         }
         machine.guard_settings(texts);
         if let Some((rest, wanted)) = self.portals.fetched_by(&caller) {
@@ -247,7 +248,7 @@ impl PgSession {
         self.calls.running.push(Call {
             machine,
             types,
-            is_batch: matches!(course, StatementShare::Batch { .. }),
+            is_batch: matches!(share, StatementShare::Batch { .. }),
             untouched: self.settings.constraints().untouched().to_vec(),
             caller,
             steps,
@@ -273,7 +274,7 @@ impl PgSession {
         self.answer_later(outcome, activity);
     }
 
-    /// Handles the outcome of a machine's request. `is_run` if that was a nested statement.
+    /// Handles the outcome of a machine's request. `is_run` says whether the request ran a nested statement.
     pub(super) fn call_outcome(&mut self, outcome: Outcome, is_run: bool) {
         let call = self.calls.running.last_mut().expect("a routine is running");
         let input = match outcome {
@@ -339,7 +340,7 @@ impl PgSession {
             views: &mut self.calls.views,
             cursor_names: &mut self.calls.cursor_names,
             random: &mut self.calls.random,
-            drawn: &mut self.drawn,
+            last_values: &mut self.last_values,
             times: self.times,
             catalog_version: self.catalog_version,
         };
@@ -428,7 +429,7 @@ impl PgSession {
                 Origin { command: Some(Arc::clone(&statement.text)), time: self.times.statement };
             call.cursor = Some((
                 declare.name.clone(),
-                Portal::of_cursor(declare, origin, &self.settings, &self.drawn),
+                Portal::of_cursor(declare, origin, &self.settings, &self.last_values),
             ));
             return self.run_nested(Arc::clone(&declare.query), parameters, usize::MAX);
         }
@@ -442,8 +443,8 @@ impl PgSession {
         }
 
         // Only a query without side effects may stop at the row limit.
-        let is_pure = statement.query().is_some_and(|it| {
-            !it.takes_locks() && !it.query.may_be_volatile() && it.point.is_none()
+        let is_pure = statement.query().is_some_and(|planned| {
+            !planned.takes_locks() && !planned.query.may_be_volatile() && planned.point.is_none()
         });
         let call = self.calls.running.last_mut().expect("a routine is running");
         call.rows_max = if is_pure { rows_max } else { usize::MAX };
@@ -470,7 +471,7 @@ impl PgSession {
                 );
                 let call = self.calls.running.last_mut().expect("a routine is running");
                 for row in &rows {
-                    call.rows.push(row.iter().map(|it| Datum::text(it)).collect());
+                    call.rows.push(row.iter().map(|text| Datum::text(text)).collect());
                 }
                 if steps.is_empty() {
                     self.answer_later(done(rows.len() as u64), Activity::Calling);

@@ -82,9 +82,10 @@ pub(super) fn convert<T: Send + 'static>(
 
 /// Continues a session after its conversion. Returns false if that is still running.
 pub(super) fn finish(session: &mut PgSession) -> bool {
-    let ended = session.conversion.as_ref().and_then(|it| it.continuation.lock().take());
+    let ended =
+        session.conversion.as_ref().and_then(|conversion| conversion.continuation.lock().take());
     let Some(continuation) = ended else { return false };
-    let cancelled = session.conversion.take().and_then(|it| it.cancelled);
+    let cancelled = session.conversion.take().and_then(|conversion| conversion.cancelled);
     continuation(session, cancelled.map_or(Ok(()), Err));
     if session.conversion.is_none() {
         session.input.lent_bytes = 0;

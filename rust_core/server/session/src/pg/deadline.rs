@@ -5,7 +5,7 @@ use phantom_base::{Error, sqlstate};
 
 use super::session::PgSession;
 
-/// Whether such a statement has begun, so that the next request is a part of it.
+/// Whether a statement of several requests has begun, so that the next request is a part of it.
 fn has_parts(session: &PgSession) -> bool {
     session.calls.is_running() || session.steps.is_some() || session.is_copying_in()
 }

@@ -78,7 +78,7 @@ fn add_portal(session: &mut PgSession, bind: Bind, bound: Result<Portal>) {
     session.is_execute = session
         .statements
         .prepared(&bind.statement)
-        .is_ok_and(|it| matches!(it.body, Body::Utility(Utility::Execute { .. })));
+        .is_ok_and(|statement| matches!(statement.body, Body::Utility(Utility::Execute { .. })));
     if bound.is_ok()
         && let Some(name) =
             session.statements.outdated(&session.settings, session.catalog_version, &bind.statement)

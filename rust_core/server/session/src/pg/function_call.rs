@@ -30,8 +30,11 @@ pub(super) fn begin(session: &mut PgSession, oid: u32, message: Box<Bind>) {
         Ok(function) => function,
         Err(error) => return session.fail_simple(&error, 0),
     };
-    let running =
-        session.portals.iter().find(|(_, it)| it.is_running()).map(|(name, _)| name.to_owned());
+    let running = session
+        .portals
+        .iter()
+        .find(|(_, portal)| portal.is_running())
+        .map(|(name, _)| name.to_owned());
     if let Some(portal) = running {
         return session
             .keep_rest(portal, SuspendedWork::Message(Frontend::FunctionCall(oid, message)));
@@ -51,10 +54,11 @@ pub(super) fn begin(session: &mut PgSession, oid: u32, message: Box<Bind>) {
 
 /// The function that a message calls, if its arguments fit.
 fn function_for(oid: u32, message: &Bind) -> Result<&'static Signature> {
-    let function = large_objects::signatures().find(|it| it.oid == oid).ok_or_else(|| {
-        Error::unsupported("calling a function by its OID")
-            .with_hint("Only the functions of large objects can be called so.")
-    })?;
+    let function =
+        large_objects::signatures().find(|signature| signature.oid == oid).ok_or_else(|| {
+            Error::unsupported("calling a function by its OID")
+                .with_hint("Only the functions of large objects can be called so.")
+        })?;
     let given = message.values.len();
     let fault = match (function.args.len(), message.formats.len()) {
         (wanted, _) if wanted != given => {
@@ -126,6 +130,7 @@ fn response(call: &FunctionCall, style: &phantom_types::SessionFormat) -> Vec<u8
             value = text.into_bytes();
         }
     }
+    // The protocol writes NULL as the length -1.
     let length = if call.result.is_null() { u32::MAX } else { value.len() as u32 };
     let mut message = Vec::new();
     codec::write_message(&mut message, b'V', |out| {

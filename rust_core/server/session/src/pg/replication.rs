@@ -52,7 +52,10 @@ pub(super) fn mode_of(parameter: Option<&str>, is_allowed: bool) -> Result<Repli
 
 /// Runs a simple query of a replication connection.
 pub(super) fn query(session: &mut PgSession, text: Arc<str>) {
-    let word = text.trim_start().split(|it: char| !it.is_ascii_uppercase() && it != '_').next();
+    let word = text
+        .trim_start()
+        .split(|character: char| !character.is_ascii_uppercase() && character != '_')
+        .next();
     if !COMMANDS.contains(&word.unwrap_or_default()) {
         return session.simple_query(text);
     }
@@ -84,7 +87,7 @@ pub fn take_status_updates(session: &mut PgSession) -> Vec<Vec<u8>> {
 /// Requests the next piece of the stream.
 pub(super) fn continue_stream(session: &mut PgSession) -> Result<()> {
     let mut messages: Vec<_> =
-        take_status_updates(session).into_iter().map(|it| (b'd', it)).collect();
+        take_status_updates(session).into_iter().map(|update| (b'd', update)).collect();
     let end = match codec::read_message(session.input.unread(), session.settings.client_encoding())
     {
         Ok(None) => session.input.has_ended.then_some(b'X'),

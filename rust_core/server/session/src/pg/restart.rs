@@ -36,9 +36,9 @@ pub(super) fn note_statement(
     }
     let is_long = matches!(
         &statement.body,
-        Body::Schema(it) if it.is_index_build() || matches!(it, SchemaChange::Distribution(_))
+        Body::Schema(change) if change.is_index_build() || matches!(change, SchemaChange::Distribution(_))
     );
-    let is_alone = is_last && !session.transaction.is_known && !session.is_in_block();
+    let is_alone = is_last && !session.transaction.is_known_to_driver && !session.is_in_block();
     session.transaction.lone_change = (is_long && is_alone).then(|| LoneChange {
         statement: Arc::clone(statement),
         parameters: parameters.to_vec(),
@@ -52,10 +52,10 @@ pub(super) fn unless_restarted(
     activity: Activity,
     outcome: &Outcome,
 ) -> Option<Activity> {
-    let is_lost = matches!(outcome, Outcome::Failed(it) if it.sqlstate == sqlstate::SERIALIZATION_FAILURE)
+    let is_lost = matches!(outcome, Outcome::Failed(error) if error.sqlstate == sqlstate::SERIALIZATION_FAILURE)
         && !session.calls.is_running();
     let change =
-        session.transaction.lone_change.take_if(|it| is_lost && it.restarts < RESTARTS_MAX);
+        session.transaction.lone_change.take_if(|change| is_lost && change.restarts < RESTARTS_MAX);
     let Some(change) = change else { return Some(activity) };
 
     mark!("a_lone_schema_change_starts_again");
@@ -67,7 +67,7 @@ pub(super) fn unless_restarted(
         }
         running => running,
     };
-    if std::mem::take(&mut session.transaction.is_known) {
+    if std::mem::take(&mut session.transaction.is_known_to_driver) {
         session.requests.send(Request::Rollback);
     }
     let request =

@@ -23,7 +23,7 @@ pub(super) fn check(statement: &Prepared, settings: &Settings) -> Result<()> {
         Body::Utility(Utility::Close(_)) => "execute CLOSE",
         Body::Utility(Utility::Discard(_))
         | Body::Schema(SchemaChange::Namespace(NamespaceChange::Clear(_))) => "execute DISCARD",
-        Body::Declare(declare) if declare.outlives => "create a cursor WITH HOLD",
+        Body::Declare(declare) if declare.is_with_hold => "create a cursor WITH HOLD",
         // A temporary table would hide one of the session's tables.
         Body::Schema(change) if change.names().iter().any(|(schema, _)| is_temporary(schema)) => {
             "create temporary table"

@@ -6,7 +6,7 @@ use phantom_plpgsql::{
     CurrentRow, DeferredTriggers, Descriptors, EarlyCursors, Host, LoopRows, OpenedCursor,
     SeededRandom, StatementShare,
 };
-use phantom_settings::{Replaced, Settings};
+use phantom_settings::{SavedSettings, Settings};
 use phantom_statement::routine::Fields;
 use phantom_statement::routine::view::Suspension;
 use phantom_statement::{LastValues, Prepared};
@@ -26,7 +26,7 @@ pub(super) struct RoutineHost<'a> {
     pub views: &'a mut ViewNumbers,
     pub cursor_names: &'a mut u64,
     pub random: &'a mut Option<SeededRandom>,
-    pub drawn: &'a mut LastValues,
+    pub last_values: &'a mut LastValues,
     pub times: Times,
     pub catalog_version: u64,
 }
@@ -37,7 +37,7 @@ impl Host for RoutineHost<'_> {
     }
 
     fn last_values(&self) -> &LastValues {
-        self.drawn
+        self.last_values
     }
 
     fn eval(&self) -> EvalContext {
@@ -77,7 +77,7 @@ impl Host for RoutineHost<'_> {
         self.savepoints.add("")?;
         let added =
             self.savepoints.transaction.savepoints.last_mut().expect("a savepoint was added");
-        added.at_start = Some(Box::new((self.drawn.clone(), self.random.clone())));
+        added.at_start = Some(Box::new((self.last_values.clone(), self.random.clone())));
         self.savepoints.requests.send(Request::RestartPoint);
         Ok(())
     }
@@ -107,7 +107,7 @@ impl Host for RoutineHost<'_> {
 
     fn open_cursor(&mut self, mut cursor: OpenedCursor) -> Result<String> {
         let Savepoints { transaction, settings, portals, requests, .. } = &mut self.savepoints;
-        let name = cursor.name.take().filter(|it| !it.is_empty()).unwrap_or_else(|| {
+        let name = cursor.name.take().filter(|name| !name.is_empty()).unwrap_or_else(|| {
             loop {
                 *self.cursor_names += 1;
                 let name = format!("<unnamed portal {}>", self.cursor_names);
@@ -120,7 +120,7 @@ impl Host for RoutineHost<'_> {
             let message = format!("cursor \"{name}\" already in use");
             return Err(Error::new(sqlstate::DUPLICATE_CURSOR, message));
         }
-        let portal = Portal::opened(cursor, self.times.statement, settings, self.drawn);
+        let portal = Portal::opened(cursor, self.times.statement, settings, self.last_values);
         portals.add(requests, transaction.depth(), &name, portal)?;
         Ok(name)
     }
@@ -164,18 +164,22 @@ impl Host for RoutineHost<'_> {
         if let Some(savepoint) = transaction.savepoints.last_mut() {
             transaction.descriptors.close_moved_since(savepoint.descriptors);
             if let Some(at_start) = savepoint.at_start.take() {
-                (*self.drawn, *self.random) = *at_start;
+                (*self.last_values, *self.random) = *at_start;
             }
         }
     }
 
-    fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced> {
+    fn enter(
+        &mut self,
+        definer: Option<&str>,
+        clauses: &[(String, String)],
+    ) -> Result<SavedSettings> {
         let Savepoints { transaction, settings, .. } = &mut self.savepoints;
         transaction.save_settings(settings);
         settings.enter_routine(definer, clauses)
     }
 
-    fn leave(&mut self, replaced: Replaced) {
+    fn leave(&mut self, replaced: SavedSettings) {
         let Savepoints { transaction, settings, .. } = &mut self.savepoints;
         transaction.save_settings(settings);
         settings.leave_routine(replaced);

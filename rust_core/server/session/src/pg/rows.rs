@@ -54,7 +54,11 @@ impl Output {
         );
 
         // The locale may have changed since the statement was bound.
-        if statement.columns.iter().any(|it| matches!(it.ty, TypeId::MONEY | TypeId::MONEY_ARRAY)) {
+        if statement
+            .columns
+            .iter()
+            .any(|column| matches!(column.ty, TypeId::MONEY | TypeId::MONEY_ARRAY))
+        {
             settings.format().locales.check_money()?;
         }
 

@@ -72,8 +72,10 @@ impl Savepoints<'_> {
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         let depth = self.transaction.depth();
-        self.portals.values_mut().for_each(|it| it.moved_at_depth = it.moved_at_depth.min(depth));
-        self.portals.current_rows().for_each(|it| it.note_savepoint(depth));
+        self.portals
+            .values_mut()
+            .for_each(|portal| portal.moved_at_depth = portal.moved_at_depth.min(depth));
+        self.portals.current_rows().for_each(|row| row.note_savepoint(depth));
         let (name, notified) = (name.to_owned(), self.notifications.mark());
         let deferred = self.transaction.deferred_triggers.mark();
         self.transaction.savepoints.push(Savepoint {
@@ -84,7 +86,7 @@ impl Savepoints<'_> {
             descriptors: self.transaction.descriptors.mark(),
             at_start: None,
         });
-        self.transaction.is_known = true;
+        self.transaction.is_known_to_driver = true;
         self.settings.nest(true);
         self.requests.send(Request::Savepoint);
         Ok(())
@@ -115,7 +117,7 @@ impl Savepoints<'_> {
 
     /// Like `roll_back_to`, but all portals stay.
     pub(super) fn undo_since(&mut self, at: usize) {
-        self.portals.current_rows().for_each(|it| it.note_rollback(at));
+        self.portals.current_rows().for_each(|row| row.note_rollback(at));
         self.transaction.early_cursors.note_rollback(at);
         if let Some(settings) = self.transaction.leave_savepoints(at + 1) {
             self.settings.go_back(*settings);

@@ -32,7 +32,7 @@ const OUT_BYTES_MAX: usize = 256 << 10;
 /// Output of an unfinished statement that may leave early, in bytes.
 const EARLY_BYTES: usize = 64 << 10;
 /// The most messages per step, for fairness between sessions.
-const MESSAGES_A_STEP: u32 = 64;
+const MESSAGES_PER_STEP_MAX: u32 = 64;
 
 /// The key with which a client can cancel a session's statement (BackendKeyData).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ impl Times {
             database: Arc::clone(settings.database()),
             server_version: phantom_settings::version_text(),
             meter: phantom_memory::Meter::default(),
-            draws: phantom_types::VolatileState::default(),
+            volatile_state: phantom_types::VolatileState::default(),
         }
     }
 }
@@ -92,8 +92,10 @@ pub struct PgSession {
     pub(super) on_commit: OnCommitActions,
     pub(super) requests: Requests,
     pub(super) conversion: Option<Conversion>,
+    /// Whether a request waits for its outcome.
     awaiting: bool,
     outcome: Option<Outcome>,
+    /// Whether messages are skipped until Sync, after an error.
     pub(super) skipping: bool,
     /// Whether a bad message has ended the session. The client may still be sending it.
     pub has_refused_input: bool,
@@ -119,7 +121,8 @@ pub struct PgSession {
     pub(super) portals: Portals,
     /// The text of the client's query string, or of the portal that it has started last.
     pub command: Option<Arc<str>>,
-    pub(super) drawn: LastValues,
+    /// The values of `currval` and `lastval`.
+    pub(super) last_values: LastValues,
     /// The COPY FROM STDIN in progress.
     pub(super) incoming: Option<Box<Incoming>>,
     cancelled: Option<Error>,
@@ -168,7 +171,7 @@ impl PgSession {
             is_script: false,
             command: None,
             portals: ByName::new(),
-            drawn: LastValues::default(),
+            last_values: LastValues::default(),
             incoming: None,
             cancelled: None,
             times: Times::default(),
@@ -253,13 +256,13 @@ impl PgSession {
     }
 
     /// Sets the newest catalog version. Older statements are revalidated before they are used.
-    pub fn catalog_is(&mut self, version: u64) {
+    pub fn set_catalog_version(&mut self, version: u64) {
         self.catalog_version = version;
         self.settings.follow_catalog(version);
     }
 
     /// Sets the catalog view that resolves the names of relations.
-    pub fn see(&mut self, names: CatalogView) {
+    pub fn set_catalog_view(&mut self, names: CatalogView) {
         self.settings.see(names);
     }
 
@@ -272,7 +275,7 @@ impl PgSession {
     /// message budget. `now` is the wall clock in microseconds since 2000-01-01 UTC.
     pub fn step(&mut self, now: i64) -> Progress {
         self.times.now = now;
-        for _ in 0..MESSAGES_A_STEP {
+        for _ in 0..MESSAGES_PER_STEP_MAX {
             if self.phase == Phase::Closing {
                 self.out.flush();
                 return Progress::Closing;
@@ -592,7 +595,7 @@ pub fn has_unreported_success(session: &PgSession) -> bool {
 fn has_committed(session: &PgSession) -> bool {
     let is_commit = match session.activity {
         Activity::Running { .. } | Activity::Executing(_) | Activity::CopyingOut(_) => {
-            !session.transaction.is_known
+            !session.transaction.is_known_to_driver
         }
         Activity::Committing { .. } => !session.calls.is_running(),
         _ => false,

@@ -46,7 +46,7 @@ pub(super) enum Block {
 pub(super) struct Transaction {
     pub block: Block,
     /// Whether the driver knows of it.
-    pub is_known: bool,
+    pub is_known_to_driver: bool,
     /// Whether a new transaction with the same modes begins when this one ends (AND CHAIN).
     pub chains: bool,
     /// Whether the transaction was rolled back.
@@ -123,15 +123,16 @@ impl Transaction {
 
     /// Whether the end of a query string or a Sync leaves something to be committed.
     pub(super) fn has_to_commit(&self) -> bool {
-        self.is_known && !self.is_in_block()
+        self.is_known_to_driver && !self.is_in_block()
     }
 
     /// Whether a statement must wait for the next message: it autocommits only if Sync follows, and
     /// for this statement that matters.
     pub(super) fn waits_for_sync(&self, settings: &Settings, statement: &Prepared) -> bool {
         // COPY answers before any Sync, and always runs as a transaction.
-        let is_alone =
-            !self.is_known && !self.is_in_block() && !matches!(statement.body, Body::Copy(_));
+        let is_alone = !self.is_known_to_driver
+            && !self.is_in_block()
+            && !matches!(statement.body, Body::Copy(_));
         let is_query = matches!(statement.body, Body::Query(_));
         let has_snapshot = !settings.isolation().is_read_committed();
         is_alone && (statement.is_write() || statement.takes_locks() || is_query && has_snapshot)
@@ -246,7 +247,7 @@ impl PgSession {
     /// Makes the running statement a part of an implicit transaction, which commits after it: it
     /// has turned out to write in several groups.
     pub fn begin_implicit_transaction(&mut self) {
-        self.transaction.is_known = true;
+        self.transaction.is_known_to_driver = true;
     }
 
     /// Builds the `Run` request for a statement; `is_last` if nothing follows it in its
@@ -260,8 +261,8 @@ impl PgSession {
         restart::note_statement(self, &statement, &parameters, is_last);
 
         // Note the work that must follow the statement.
-        let goes_on = self.note_steps(&statement, &parameters);
-        let is_cleared = self.on_commit.note_statement(&self.settings, &statement);
+        let has_steps = self.note_steps(&statement, &parameters);
+        let has_on_commit_action = self.on_commit.note_statement(&self.settings, &statement);
 
         self.transaction.early_cursors.note_statement(|footprint| {
             footprint.add_environment();
@@ -275,7 +276,7 @@ impl PgSession {
             self.portals
                 .current_rows()
                 .chain(self.transaction.loop_rows.all())
-                .for_each(|it| it.note_writes(planned));
+                .for_each(|row| row.note_writes(planned));
         }
 
         // A write's idempotency key commits together with the write.
@@ -285,15 +286,16 @@ impl PgSession {
             is_write && statement.returns_rows() && self.settings.client_encoding().is_converted();
         // Only a part of a transaction can leave foreign keys unchecked.
         let is_unchecked = self.settings.skip_checks_of(statement.target_tables().next().is_some());
-        let has_sequel = is_unchecked || goes_on || is_cleared || has_key || may_fail_late;
+        let has_sequel =
+            is_unchecked || has_steps || has_on_commit_action || has_key || may_fail_late;
 
         // A statement commits by itself only if nothing else belongs to its transaction.
         let is_alone = is_last
             && !statement.has_parts()
             && !has_sequel
             && !needs_snapshot(&statement, self.settings.isolation());
-        let is_part = self.transaction.is_known || self.is_in_block() || !is_alone;
-        self.transaction.is_known |= is_part;
+        let is_part = self.transaction.is_known_to_driver || self.is_in_block() || !is_alone;
+        self.transaction.is_known_to_driver |= is_part;
         if is_part {
             self.transaction.note_due(&self.settings, &statement);
         }
@@ -354,7 +356,7 @@ impl PgSession {
 
     pub(super) fn commit_outcome(&mut self, tag: &str, after: After, outcome: Outcome) {
         // Whatever the outcome, the transaction is over.
-        self.transaction.is_known = false;
+        self.transaction.is_known_to_driver = false;
         self.transaction.savepoints.clear();
         match outcome {
             Outcome::Done { .. } => {
@@ -453,7 +455,7 @@ impl PgSession {
                 }
                 self.transaction.chains = *chain;
                 if is_commit && self.transaction.block != Block::Failed {
-                    if self.transaction.is_known {
+                    if self.transaction.is_known_to_driver {
                         return Ok(("COMMIT", true));
                     }
                     self.end_transaction();
@@ -493,7 +495,7 @@ impl PgSession {
                         if self
                             .portals
                             .values()
-                            .any(|it| it.is_running() && it.depth <= innermost) => {}
+                            .any(|portal| portal.is_running() && portal.depth <= innermost) => {}
                     Some(innermost) => self.savepoints().roll_back_to(innermost),
                     None => self.roll_back(),
                 }
@@ -506,7 +508,7 @@ impl PgSession {
     pub(super) fn roll_back(&mut self) {
         self.transaction.is_undone = true;
         self.notifications.roll_back_to(0);
-        if std::mem::take(&mut self.transaction.is_known) {
+        if std::mem::take(&mut self.transaction.is_known_to_driver) {
             self.portals.close_with_transaction(&mut self.requests);
             self.requests.send(Request::Rollback);
         }

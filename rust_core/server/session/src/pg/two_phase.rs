@@ -25,7 +25,7 @@ pub(super) fn begin(
 ) -> Result<CommandResult> {
     let block = session.transaction.block;
     if verb != TwoPhaseVerb::Prepare {
-        if block != Block::None || session.transaction.is_known {
+        if block != Block::None || session.transaction.is_known_to_driver {
             let message = format!("{} cannot run inside a transaction block", verb.tag());
             return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
@@ -56,7 +56,7 @@ pub(super) fn request_end(session: &mut PgSession, tag: String, after: After) {
 /// Refuses to prepare a transaction whose state is bound to its session.
 pub(super) fn check(session: &PgSession) -> Result<()> {
     let Some((TwoPhaseVerb::Prepare, name)) = &session.transaction.two_phase else { return Ok(()) };
-    if session.portals.values().any(|it| it.life == Lifetime::SessionOnceCommitted) {
+    if session.portals.values().any(|portal| portal.lifetime == Lifetime::SessionOnceCommitted) {
         return Err(cannot_prepare("created a cursor WITH HOLD"));
     }
     if name.len() > NAME_BYTES_MAX {

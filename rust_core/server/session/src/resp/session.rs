@@ -30,7 +30,7 @@ const OUT_BYTES_MAX: usize = 256 << 20;
 const PUSHED_BYTES_MAX: usize = 32 << 20;
 
 #[derive(Debug)]
-enum State {
+enum ConnectionState {
     Ready,
     /// The control plane owes replies.
     Delegated,
@@ -46,7 +46,7 @@ enum State {
 /// One client of the Redis protocol.
 #[derive(Debug)]
 pub struct RespSession {
-    state: State,
+    state: ConnectionState,
     mode: Mode,
     input: Vec<u8>,
     /// The length of the prefix of `input` that is parsed.
@@ -66,7 +66,7 @@ impl Default for RespSession {
     /// A new connection, which waits for its first mode from the control plane (`resume`).
     fn default() -> Self {
         Self {
-            state: State::Delegated,
+            state: ConnectionState::Delegated,
             mode: Mode::default(),
             input: Vec::new(),
             parsed: 0,
@@ -94,7 +94,7 @@ impl RespSession {
         }
         self.input.extend_from_slice(input);
         if self.unparsed() > INPUT_BYTES_MAX {
-            self.state = State::Overflowed;
+            self.state = ConnectionState::Overflowed;
         }
     }
 
@@ -115,24 +115,28 @@ impl RespSession {
 
     /// Whether a command is unanswered.
     pub fn is_busy(&self) -> bool {
-        matches!(self.state, State::Delegated | State::Running(_) | State::Combined(..))
-            || !self.queue.is_empty()
+        matches!(
+            self.state,
+            ConnectionState::Delegated
+                | ConnectionState::Running(_)
+                | ConnectionState::Combined(..)
+        ) || !self.queue.is_empty()
     }
 
     /// Whether the connection ends once its output is sent.
     pub fn is_closing(&self) -> bool {
-        matches!(self.state, State::Closing | State::Overflowed)
+        matches!(self.state, ConnectionState::Closing | ConnectionState::Overflowed)
     }
 
     /// Whether the client has left so much unread that the connection must end at once.
     pub fn has_overflowed(&self) -> bool {
-        matches!(self.state, State::Overflowed)
+        matches!(self.state, ConnectionState::Overflowed)
     }
 
     /// Ends the session after the output so far.
     pub fn close(&mut self) {
         if !self.has_overflowed() {
-            self.state = State::Closing;
+            self.state = ConnectionState::Closing;
         }
     }
 
@@ -149,7 +153,7 @@ impl RespSession {
             return;
         }
         if self.out.len() + bytes.len() > limit {
-            self.state = State::Overflowed;
+            self.state = ConnectionState::Overflowed;
         } else {
             self.out.extend_from_slice(bytes);
         }
@@ -157,20 +161,20 @@ impl RespSession {
 
     /// The connection's mode, if that is all of its state that commands on keys depend on.
     pub fn plain_mode(&self) -> Option<&Mode> {
-        Some(&self.mode).filter(|it| it.has_shortcut && it.role.is_some())
+        Some(&self.mode).filter(|mode| mode.has_shortcut && mode.role.is_some())
     }
 
     /// Continues in `mode`, after the control plane has answered all commands that it was given.
     pub fn resume(&mut self, mode: Mode) {
-        if matches!(self.state, State::Delegated) {
-            (self.state, self.mode) = (State::Ready, mode);
+        if matches!(self.state, ConnectionState::Delegated) {
+            (self.state, self.mode) = (ConnectionState::Ready, mode);
         }
     }
 
     /// Sets the outcome of the round that the connection's SETs have joined.
     pub fn end_round(&mut self, outcome: Result<(), Error>) {
-        if let State::Combined(_, known) = &mut self.state {
-            *known = Some(outcome);
+        if let ConnectionState::Combined(_, round_outcome) = &mut self.state {
+            *round_outcome = Some(outcome);
         }
     }
 
@@ -182,7 +186,7 @@ impl RespSession {
     /// Whether `step` has stopped although commands could start, once the output is taken.
     pub fn has_more(&self) -> bool {
         let has_commands = !self.queue.is_empty() || !self.is_hungry;
-        matches!(self.state, State::Ready) && has_commands
+        matches!(self.state, ConnectionState::Ready) && has_commands
     }
 
     /// Runs one batch of commands, or until it must wait. Returns commands for the control plane,
@@ -198,7 +202,7 @@ impl RespSession {
         let delegated = self.run(&mut Context { mode: &mode, shared, store, now_ms, connection });
         self.mode = mode;
         if delegated.is_some() {
-            self.state = State::Delegated;
+            self.state = ConnectionState::Delegated;
         }
         delegated
     }
@@ -210,7 +214,7 @@ impl RespSession {
 
         // Run queued commands until one must wait or the output is full.
         self.parse(context.mode.role.is_some());
-        while matches!(self.state, State::Ready) && self.out.len() < FLOODED_BYTES {
+        while matches!(self.state, ConnectionState::Ready) && self.out.len() < FLOODED_BYTES {
             let Some(command) = self.pop() else {
                 self.end_if_over(context.shared);
                 break;
@@ -250,7 +254,7 @@ impl RespSession {
         if !batch.start(context) {
             return Some(batch.into_commands());
         }
-        self.state = State::Running(batch);
+        self.state = ConnectionState::Running(batch);
         None
     }
 
@@ -269,12 +273,12 @@ impl RespSession {
         let role = context.mode.role.clone().expect("the shortcut is for authenticated clients");
         let lane = LaneId { role, database: context.mode.database, shard };
         context.shared.combiner.submit(lane, context.connection, &batch.writes());
-        self.state = State::Combined(batch, None);
+        self.state = ConnectionState::Combined(batch, None);
     }
 
     /// Fills the queue. Before authentication it takes one command, since the limits may change.
     fn parse(&mut self, is_authenticated: bool) {
-        let is_ready = matches!(self.state, State::Ready);
+        let is_ready = matches!(self.state, ConnectionState::Ready);
         let commands_max = if is_authenticated { BATCH_COMMANDS_MAX } else { is_ready.into() };
         let mut rest = &self.input[self.parsed..];
         self.is_hungry = self.broken.is_some();
@@ -311,9 +315,9 @@ impl RespSession {
         if let Some(why) = &self.broken {
             shared.usage.protocol_errors.add(1);
             reply::error(&mut self.out, &format!("ERR Protocol error: {why}"));
-            self.state = State::Closing;
+            self.state = ConnectionState::Closing;
         } else if self.has_input_ended && self.is_hungry {
-            self.state = State::Closing;
+            self.state = ConnectionState::Closing;
         }
     }
 
@@ -346,14 +350,14 @@ impl RespSession {
     /// failed without effect, or if a reply is too large.
     fn finish_statement(&mut self, context: &mut Context<'_>) -> Option<Vec<Command>> {
         let (results, is_combined) = match &mut self.state {
-            State::Running(_) => (context.store.take_result()?.results, false),
-            State::Combined(_, outcome) => {
+            ConnectionState::Running(_) => (context.store.take_result()?.results, false),
+            ConnectionState::Combined(_, outcome) => {
                 (outcome.take()?.map(|()| vec![Rows { count: 1, ..Rows::default() }]), true)
             }
             _ => return None,
         };
-        let (State::Running(mut batch) | State::Combined(mut batch, _)) =
-            std::mem::replace(&mut self.state, State::Ready)
+        let (ConnectionState::Running(mut batch) | ConnectionState::Combined(mut batch, _)) =
+            std::mem::replace(&mut self.state, ConnectionState::Ready)
         else {
             unreachable!("the state was matched above")
         };

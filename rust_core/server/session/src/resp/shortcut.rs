@@ -1,4 +1,5 @@
-//! The commands that the shortcut answers, their statements, and their replies.
+//! The commands that the shortcut (the fast path that bypasses the control plane) answers, their statements,
+//! and their replies.
 //!
 //! A command qualifies only in a plain and valid form, so that the control plane alone holds
 //! Redis's rules for arguments. The statements assume the table of `phantomdb/server/redis`.
@@ -48,7 +49,7 @@ impl Read {
     /// The bytes of an entry's value that the reply holds.
     fn value_bytes(self, entry: Option<&Entry<'_>>) -> usize {
         let value =
-            entry.and_then(|it| it.string).filter(|_| matches!(self, Self::Get | Self::Many));
+            entry.and_then(|entry| entry.string).filter(|_| matches!(self, Self::Get | Self::Many));
         value.map_or(0, <[u8]>::len)
     }
 }
@@ -88,9 +89,10 @@ impl SimpleCommand {
             return None;
         }
         let bindings = shared.bindings.iter().filter(|_| mode.database == 0);
-        let mut prefixes = bindings.flat_map(|it| it.key_prefix.iter().chain(&it.follow_prefix));
+        let mut prefixes =
+            bindings.flat_map(|binding| binding.key_prefix.iter().chain(&binding.follow_prefix));
         let is_used =
-            |prefix: &&String| plain.keys(command).any(|it| it.starts_with(prefix.as_bytes()));
+            |prefix: &&String| plain.keys(command).any(|key| key.starts_with(prefix.as_bytes()));
         match prefixes.find(is_used) {
             None => Some(plain),
             Some(prefix) if plain == Self::Read(Read::Get) => {
@@ -143,7 +145,7 @@ impl SimpleCommand {
                 continue;
             }
             let units = [(b"EX", 1_000), (b"PX", 1)];
-            let (_, unit_ms) = units.iter().find(|(it, _)| option.eq_ignore_ascii_case(*it))?;
+            let (_, unit_ms) = units.iter().find(|(name, _)| option.eq_ignore_ascii_case(*name))?;
             let (amount, rest) = options.split_first().filter(|_| ttl.is_none())?;
             (ttl, options) = (Some(ttl_ms(amount, *unit_ms)?), rest);
         }
@@ -301,7 +303,12 @@ impl Answer {
             (Read::Exists, _) => {}
             (Read::Ttl(unit_ms), entry) => {
                 let rounded = |ms: i64| ms.saturating_add(unit_ms / 2) / unit_ms;
-                reply::number(out, b':', entry.map_or(-2, |it| it.ttl_ms.map_or(-1, rounded)));
+                // As in Redis, -2 means that the key does not exist, and -1 that it does not expire.
+                reply::number(
+                    out,
+                    b':',
+                    entry.map_or(-2, |entry| entry.ttl_ms.map_or(-1, rounded)),
+                );
             }
         }
     }
@@ -501,6 +508,7 @@ impl Batch {
 fn find_entry<'a>(rows: &'a [Row], id: &[u8]) -> Option<Entry<'a>> {
     let row = &rows[rows.binary_search_by_key(&Some(id), |row| row[0].as_deref()).ok()?];
     let is_string = row[1].as_deref() == Some(&[1]);
-    let ttl_ms = row[3].as_deref().and_then(<[u8]>::first_chunk).map(|it| i64::from_be_bytes(*it));
+    let ttl_ms =
+        row[3].as_deref().and_then(<[u8]>::first_chunk).map(|bytes| i64::from_be_bytes(*bytes));
     Some(Entry { string: is_string.then(|| row[2].as_deref().unwrap_or_default()), ttl_ms })
 }

@@ -16,7 +16,7 @@ use super::{BindContext, Binder, Resolver};
 /// The role `pg_checkpoint`.
 const CHECKPOINTER: u32 = 4544;
 
-/// The look-ups of a statement that depend on USAGE on schemas.
+/// The name lookups of a statement that depend on USAGE on schemas.
 #[derive(Default)]
 pub struct Lookups {
     pub(super) schemas: RefCell<SchemaUsage>,
@@ -24,19 +24,21 @@ pub struct Lookups {
     pub(super) identities: Set<u32>,
     /// The types that the expression names, if it will be stored.
     pub(super) named_types: Option<Set<u32>>,
-    /// For each relation, whether the user has named it, rather than only a stored text or a step.
+    /// For each relation, whether the user named it. False if only a stored text or a step of a schema change
+    /// did.
     relations: Map<u32, bool>,
 }
 
 impl Lookups {
-    pub(super) fn note(&mut self, relation: u32, is_named: bool) {
+    pub(super) fn note_relation(&mut self, relation: u32, is_named: bool) {
         *self.relations.entry(relation).or_default() |= is_named;
     }
 
-    /// Waives USAGE on the schemas of the relations that the user has not named.
-    pub(super) fn applied_to(&self, mut needs: Vec<Need>) -> Vec<Need> {
+    /// Marks the privilege checks of relations that the user has not named, so that they skip USAGE on the
+    /// schema.
+    pub(super) fn waive_schema_usage(&self, mut needs: Vec<Need>) -> Vec<Need> {
         for need in &mut needs {
-            need.is_named = self.relations.get(&need.of) != Some(&false);
+            need.is_named = self.relations.get(&need.object) != Some(&false);
         }
         needs
     }
@@ -47,7 +49,7 @@ pub(super) fn note_relation(binder: &mut Binder<'_>, oid: u32) {
     // The names in a view are checked for its owner when it is read.
     let is_named = !binder.source.views.is_empty()
         || !(is_stored(&binder.source) || is_maintenance(binder.resolver()));
-    binder.lookups.note(oid, is_named);
+    binder.lookups.note_relation(oid, is_named);
 }
 
 /// Checks USAGE on the schemas of the tables that a definition names.
@@ -74,12 +76,12 @@ pub(super) fn check_literal(binder: &mut Binder<'_>, text: &str, oid: u32) -> Re
         check_usage(binder.resolver(), &table.schema)?;
     }
     if binder.context.catalog.table_by_oid(oid).is_some_and(|table| table.sequence.is_some()) {
-        binder.lookups.note(oid, false);
+        binder.lookups.note_relation(oid, false);
     }
     Ok(())
 }
 
-/// The OID of the current role, or one that matches none if it has been dropped.
+/// The OID of the current role. If the role has been dropped, an OID that matches no role.
 fn role(context: &BindContext<'_>) -> u32 {
     context.catalog.role(context.role).map_or(u32::MAX, |role| role.oid)
 }
@@ -88,7 +90,7 @@ fn require(is_allowed: bool, message: impl FnOnce() -> String) -> Result<()> {
     if is_allowed { Ok(()) } else { Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message())) }
 }
 
-/// Whether names may be looked up in a schema. The search path skips the others.
+/// Whether the role may look up names in a schema. The search path skips schemas for which this is false.
 pub(super) fn may_use(resolver: Resolver<'_>, schema: &str) -> bool {
     let catalog = resolver.context.catalog;
     // The names in a stored text were checked for its author.
@@ -102,13 +104,14 @@ pub(super) fn may_use(resolver: Resolver<'_>, schema: &str) -> bool {
     resolver.lookups.schemas.borrow_mut().ask(catalog, resolver.context.role, schema)
 }
 
-/// Whether the text is that of a step, whose names were checked with its schema change.
+/// Whether the statement is an internal step of a schema change. Its names were checked with the schema
+/// change.
 pub(super) fn is_step(resolver: Resolver<'_>) -> bool {
     resolver.context.exemptions.is_some() && !resolver.is_in_routine
 }
 
-/// Removes the privileges that a step does without. An owner who has revoked its own can still move, rewrite and
-/// refresh a relation.
+/// Removes the privilege checks that a step of a schema change skips. An owner who has revoked its own
+/// privileges can still move, rewrite and refresh a relation.
 pub(super) fn waive_for_owner(resolver: Resolver<'_>, needs: &mut Vec<Need>) {
     if !is_step(resolver) {
         return;
@@ -116,13 +119,13 @@ pub(super) fn waive_for_owner(resolver: Resolver<'_>, needs: &mut Vec<Need>) {
     let catalog = resolver.context.catalog;
     let writes = Right::Insert as u16 | Right::Delete as u16;
     let filled: Set<u32> =
-        needs.iter().filter(|need| need.rights & writes != 0).map(|need| need.of).collect();
+        needs.iter().filter(|need| need.rights & writes != 0).map(|need| need.object).collect();
     needs.retain(|need| {
-        let table = catalog.table_by_oid(need.of);
+        let table = catalog.table_by_oid(need.object);
         let is_owned =
             table.is_some_and(|table| catalog.acts_for(role(resolver.context), table.access.owner));
         // Only the user's expressions call the functions of sequences that accept any of several privileges.
-        let is_internal = !need.any && (is_maintenance(resolver) || filled.contains(&need.of));
+        let is_internal = !need.any && (is_maintenance(resolver) || filled.contains(&need.object));
         !(is_owned && is_internal && need.by.is_none())
     });
 }
@@ -171,7 +174,8 @@ pub(super) fn check_checkpoint(context: &BindContext<'_>) -> Result<()> {
 /// Checks a statement other than a query: the schemas of the relations that it changes, and the routines that it runs.
 pub(super) fn check_command(binder: &Binder<'_>, body: &Body) -> Result<()> {
     if let Body::Schema(change) = body {
-        // Any further names are new ones. TRUNCATE and REINDEX check their own, because they also list descendants.
+        // Count the leading names that refer to existing relations; any further names are new. TRUNCATE and
+        // REINDEX check their names themselves, because they also list descendants.
         let existing = match change {
             _ if change.reindex().is_some() => 0,
             SchemaChange::Drop(_) | SchemaChange::Delegated(_) => usize::MAX,

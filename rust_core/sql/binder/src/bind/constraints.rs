@@ -13,15 +13,15 @@ use phantom_statement::schema::foreign_keys::{BY_OID, TRIGGERS_BY_OID};
 use phantom_statement::{Body, Utility};
 
 use super::routines::staged::deferred_firings;
-use super::{BindContext, Binder, Bound, BoundStatement, RangeTable, inner};
+use super::{BindContext, Binder, Bound, BoundStatement, RangeTable, node_of};
 
 pub(super) fn set_constraints(
     binder: &mut Binder<'_>,
     set: &protobuf::ConstraintsSetStmt,
 ) -> Result<BoundStatement> {
-    let mut named = Vec::new();
+    let mut constraint_oids = Vec::new();
     for range in &set.constraints {
-        let Some(Node::RangeVar(range)) = inner(Some(range)) else { continue };
+        let Some(Node::RangeVar(range)) = node_of(Some(range)) else { continue };
         // The session refuses these forms if a client sends them itself.
         let may_name_oids = !binder.routines.is_in_users_routine;
         if may_name_oids && range.schemaname == BY_OID {
@@ -36,11 +36,11 @@ pub(super) fn set_constraints(
             &mut binder.dependencies,
             range,
             set.deferred,
-            &mut named,
+            &mut constraint_oids,
         )?;
     }
-    let named = (!set.constraints.is_empty()).then_some(named);
-    let utility = Utility::Constraints { named, deferred: set.deferred };
+    let constraint_oids = (!set.constraints.is_empty()).then_some(constraint_oids);
+    let utility = Utility::Constraints { named: constraint_oids, deferred: set.deferred };
     Ok((Bound::Other(Box::new(Body::Utility(utility))), Vec::new()))
 }
 
@@ -53,7 +53,7 @@ fn named_constraints(
     dependencies: &mut Dependencies,
     range: &protobuf::RangeVar,
     deferred: bool,
-    named: &mut Vec<u32>,
+    constraint_oids: &mut Vec<u32>,
 ) -> Result<()> {
     let protobuf::RangeVar { catalogname: database, schemaname: schema, relname: name, .. } = range;
     if !database.is_empty() && database != context.database() {
@@ -68,25 +68,29 @@ fn named_constraints(
         vec![schema.clone()]
     };
     let catalog = context.catalog;
-    let has_it = |schema: &String| {
+    let has_constraint = |schema: &String| {
         let mut tables = catalog.tables_with(Term::name(schema, name));
         tables.any(|table| table.has_constraint(name))
     };
-    let Some(schema) = schemas.iter().find(|schema| has_it(schema)) else {
+    let Some(schema) = schemas.iter().find(|schema| has_constraint(schema)) else {
         let message = format!("constraint \"{name}\" does not exist");
         return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
     };
-    let of_schema = catalog.tables_with(Term::name(schema, name));
-    for table in of_schema.filter(|table| table.has_constraint(name)) {
+    let candidates = catalog.tables_with(Term::name(schema, name));
+    for table in candidates.filter(|table| table.has_constraint(name)) {
         if deferred && deferrable_oid(table, name).is_none() {
             let message = format!("constraint \"{name}\" is not deferrable");
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
-        named.extend(deferrable_oid(table, name));
-        for part in catalog.partition_tree(table) {
-            named.extend(part.name_like(table, name).and_then(|own| deferrable_oid(part, own)));
+        constraint_oids.extend(deferrable_oid(table, name));
+        for partition in catalog.partition_tree(table) {
+            constraint_oids.extend(
+                partition.name_like(table, name).and_then(|partition_constraint| {
+                    deferrable_oid(partition, partition_constraint)
+                }),
+            );
             // Recreating the constraints changes their OIDs, so depend on the table.
-            dependencies.relations.push(part.clone());
+            dependencies.relations.push(partition.clone());
         }
     }
     Ok(())
@@ -99,14 +103,14 @@ fn deferrable_oid(table: &Table, name: &str) -> Option<u32> {
     let triggers = table
         .constraint_triggers()
         .map(|(trigger, constraint)| (trigger.oid, &constraint.name, constraint.deferral));
-    keys.chain(indexes).chain(triggers).find_map(|(oid, own, deferral)| {
-        (own == name && deferral != Deferral::Never).then_some(oid)
+    keys.chain(indexes).chain(triggers).find_map(|(oid, constraint_name, deferral)| {
+        (constraint_name == name && deferral != Deferral::Never).then_some(oid)
     })
 }
 
 /// The OIDs that a statement lists in place of names.
 fn oids_of(set: &protobuf::ConstraintsSetStmt) -> Set<u32> {
-    let oid = |node| match inner(Some(node))? {
+    let oid = |node| match node_of(Some(node))? {
         Node::RangeVar(range) => range.relname.parse().ok(),
         _ => None,
     };

@@ -16,14 +16,14 @@ use super::{Binder, BoundStatement};
 pub struct BindContext<'a> {
     /// The statement's text.
     pub text: &'a str,
-    pub(super) of_session: SessionContext<'a>,
+    pub(super) session_context: SessionContext<'a>,
     /// Set for a step of a schema change. See `Prepared::exemptions`.
     pub(super) exemptions: Option<&'a Arc<Exemptions>>,
-    /// Whether EXPLAIN shows the plan, which must then have its partitions.
+    /// Whether the statement is bound for EXPLAIN, whose plan must list the partitions.
     pub(super) shows_plan: bool,
 }
 
-/// The inputs that are the same for any text of a session.
+/// The inputs that are the same for all statements of a session.
 #[derive(Clone, Copy)]
 pub struct SessionContext<'a> {
     /// The catalog.
@@ -40,7 +40,8 @@ pub struct SessionContext<'a> {
     pub ddl: fn(&mut Binder<'_>, &Node) -> Result<Option<BoundStatement>>,
 }
 
-/// The objects outside its database's catalog that a session's statement may need. Such a plan is never cached.
+/// The objects outside the database's catalog that a statement may need. A plan that uses them is never
+/// cached.
 pub struct SessionObjects {
     /// The named prepared statements.
     pub prepared: Arc<Map<String, Arc<Prepared>>>,
@@ -60,14 +61,14 @@ impl<'a> std::ops::Deref for BindContext<'a> {
     type Target = SessionContext<'a>;
 
     fn deref(&self) -> &Self::Target {
-        &self.of_session
+        &self.session_context
     }
 }
 
 impl<'a> BindContext<'a> {
     /// The context of an ordinary statement.
     pub(super) fn new(text: &'a str, of_session: SessionContext<'a>) -> Self {
-        Self { text, of_session, exemptions: None, shows_plan: false }
+        Self { text, session_context: of_session, exemptions: None, shows_plan: false }
     }
 
     /// The name of the database that the session is in.
@@ -99,7 +100,7 @@ impl<'a> BindContext<'a> {
         self.located(location, Error::new(code, message))
     }
 
-    /// The error for an absent feature at a byte offset in the text.
+    /// The error for an unsupported feature at a byte offset in the text.
     #[track_caller]
     pub fn unsupported(&self, location: i32, what: impl Into<String>) -> Error {
         self.located(location, Error::unsupported(what))

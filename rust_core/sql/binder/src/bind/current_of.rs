@@ -8,15 +8,15 @@ use phantom_ir::bound::{Expr, Query, Target};
 use phantom_types::codec::row::COLUMNS_MAX;
 use phantom_types::{Datum, TypeId};
 
-use super::Binder;
 use super::calls::builtin::call_by_name;
 use super::expr::text;
 use super::routines::built_in;
 use super::scope::{FromItem, Scope};
+use super::{Binder, NO_LOCATION};
 
 /// The `tableoid` and the key of an item's row.
 fn identity(item: &FromItem) -> Option<[Expr; 2]> {
-    // Reading them would need privileges on further columns.
+    // Reading these values would need privileges on further columns.
     item.table.as_ref().filter(|table| table.access.columns.is_none())?;
     Some([item.table_oid().ok()??, item.row_key()?])
 }
@@ -31,7 +31,7 @@ pub(super) fn add_keys(binder: &Binder<'_>, query: &mut Query) -> Vec<u32> {
     {
         return Vec::new();
     }
-    let of_relation = |relation: u16| {
+    let identity_of = |relation: u16| {
         let range = binder
             .range_table
             .entries
@@ -42,9 +42,9 @@ pub(super) fn add_keys(binder: &Binder<'_>, query: &mut Query) -> Vec<u32> {
             identity(Scope::of(relation, range, false).items.first()?)?,
         ))
     };
-    let found: Option<(Vec<_>, Vec<_>)> =
-        query.locks.iter().map(|lock| of_relation(lock.relation)).collect();
-    let (tables, keys) = found.unwrap_or_default();
+    let identities: Option<(Vec<_>, Vec<_>)> =
+        query.locks.iter().map(|lock| identity_of(lock.relation)).collect();
+    let (tables, keys) = identities.unwrap_or_default();
 
     let visible = query.visible_targets().count();
     for key in query.sort.iter_mut().filter(|key| usize::from(key.target) >= visible) {
@@ -85,6 +85,6 @@ pub(super) fn condition(binder: &mut Binder<'_>, clause: &CurrentOfExpr) -> Resu
         binder,
         "tideq",
         vec![Expr::call(TID_OF_KEY, vec![key, partition], TypeId::TID), current],
-        -1,
+        NO_LOCATION,
     )
 }

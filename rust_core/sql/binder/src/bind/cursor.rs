@@ -8,13 +8,13 @@ use phantom_ir::bound::{CursorLocks, Expr, Query};
 use phantom_ir::scalar::{NoColumns, Scope};
 use phantom_parser::{unsupported, words};
 use phantom_statement::internal_requests::RowReader;
-use phantom_statement::{Declared, Direction, ExecutedValue, FetchRows, Utility};
+use phantom_statement::{CursorDeclaration, Direction, ExecutedValue, FetchRows, Utility};
 use phantom_types::{DateOutput, Datum, EvalContext, NO_TYPMOD, SessionFormat, TypeId, format};
 
 use super::execute::{as_parameter, wrong_parameter_type};
 use super::expr::coerce::assignment_cast;
 use super::expr::location_of;
-use super::{Binder, Bound, BoundStatement, inner};
+use super::{Binder, Bound, BoundStatement, node_of};
 
 /// Bits of DECLARE's options, as the grammar sets them.
 const BINARY: i32 = 0x01;
@@ -45,7 +45,7 @@ pub(super) fn declare_cursor(
         }
     }
 
-    let query = inner(declare.query.as_deref());
+    let query = node_of(declare.query.as_deref());
     let Some(Node::SelectStmt(select)) = query else {
         return Err(Error::unsupported(format!("a cursor for {}", words::of(query))));
     };
@@ -57,11 +57,11 @@ pub(super) fn declare_cursor(
     binder.routines.cursor = Some(CursorLocks::AtStart);
     binder.routines.reader = RowReader::Cursor;
     binder.routines.is_named_cursor = !has(HOLD);
-    binder.extras.declared = Some(Declared {
+    binder.extras.declared = Some(CursorDeclaration {
         name: declare.portalname.clone(),
         scroll: (has(SCROLL) || has(NO_SCROLL)).then(|| has(SCROLL)),
         is_binary: declare.options & BINARY != 0,
-        outlives: declare.options & HOLD != 0,
+        is_with_hold: declare.options & HOLD != 0,
         query: text_of(query.expect("DECLARE has a query"))?,
     });
     if let (Some(node), Bound::Query(bound), false) =
@@ -99,12 +99,12 @@ pub(super) fn prepare_statement(
 ) -> Result<Utility> {
     let mut types = Vec::with_capacity(prepare.argtypes.len());
     for argument in &prepare.argtypes {
-        let Some(Node::TypeName(name)) = inner(Some(argument)) else {
+        let Some(Node::TypeName(name)) = node_of(Some(argument)) else {
             return Err(Error::internal("a type has no name"));
         };
         types.push(binder.resolve_type(name)?.0.0);
     }
-    let statement = inner(prepare.query.as_deref());
+    let statement = node_of(prepare.query.as_deref());
     let Some(
         statement @ (Node::SelectStmt(_)
         | Node::InsertStmt(_)
@@ -124,8 +124,9 @@ pub(super) fn execute_statement(
     binder: &mut Binder<'_>,
     execute: &protobuf::ExecuteStmt,
 ) -> Result<Utility> {
-    // Plain literals are converted at each run, so sessions can share the result, whatever they have prepared.
-    let is_literal = |node| matches!(inner(Some(node)), Some(Node::AConst(_)));
+    // Plain literals are converted at each run, so sessions can share the bound EXECUTE, whichever statements
+    // they have prepared.
+    let is_literal = |node| matches!(node_of(Some(node)), Some(Node::AConst(_)));
     let is_shared = execute.params.iter().all(is_literal);
     binder.dependencies.is_single_use |= !is_shared;
 
@@ -171,14 +172,14 @@ pub(super) fn executed_values(
 ) -> Result<Vec<ExecutedValue>> {
     let mut values = Vec::with_capacity(execute.params.len());
     for param in &execute.params {
-        let param = inner(Some(param)).ok_or_else(|| Error::internal("a value is missing"))?;
+        let param = node_of(Some(param)).ok_or_else(|| Error::internal("a value is missing"))?;
         let clause = binder.level.no_aggregates_in.replace("EXECUTE parameters");
-        let sets = binder.level.no_sets_in.replace("EXECUTE parameters");
+        let sets = binder.level.no_set_functions_in.replace("EXECUTE parameters");
         let mut value = binder.expr(param)?.expr;
         if let Some(ty) = types.get(values.len()) {
             value = as_parameter(binder, value, *ty, values.len(), location_of(param))?;
         }
-        (binder.level.no_aggregates_in, binder.level.no_sets_in) = (clause, sets);
+        (binder.level.no_aggregates_in, binder.level.no_set_functions_in) = (clause, sets);
         if value.has_subquery() {
             let error = Error::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
@@ -196,9 +197,13 @@ pub(super) fn executed_values(
             // Evaluation here cannot be cancelled, and has no access to sequences.
             let is_refused = error.sqlstate.as_str().starts_with("53")
                 || binder.context.eval.meter.ran_out() && error.sqlstate.as_str() == "XX000";
-            let absent =
+            let unsupported_error =
                 Error::unsupported("EXECUTE with a large computed value or a sequence call");
-            if is_refused { binder.context.located(location_of(param), absent) } else { error }
+            if is_refused {
+                binder.context.located(location_of(param), unsupported_error)
+            } else {
+                error
+            }
         })?;
         let text = (!value.is_null()).then(|| exact_text(&value, ty, binder.context.eval));
         let position = phantom_parser::position_of(binder.context.text, location_of(param));

@@ -1,4 +1,5 @@
-//! `UPDATE pg_class SET reltuples = .., relpages = ..`, by which a superuser overrides the planner's figures of one table.
+//! `UPDATE pg_class SET reltuples = .., relpages = ..`, by which a superuser overrides the planner's
+//! statistics of one table.
 //!
 //! It runs as an ANALYZE that reads no rows. Any other write of a system catalog stays refused.
 
@@ -9,7 +10,7 @@ use phantom_catalog::equality::is_equality;
 use phantom_catalog::system::numbers::CLASSES;
 use phantom_ir::bound::{Command, Expr, ExprKind, Query, Survey};
 use phantom_ir::scalar::{NoColumns, Scope};
-use phantom_statement::is_asked;
+use phantom_statement::is_session_call;
 use phantom_types::{Datum, FIRST_USER_OID};
 
 use super::{BindContext, Binder, Bound, BoundStatement, constraints};
@@ -18,8 +19,11 @@ use super::{BindContext, Binder, Bound, BoundStatement, constraints};
 const RELATION_SIZE: u32 = 2325;
 const TABLE_SIZE: u32 = 2997;
 
-/// Converts a bound write, if it has that form.
-pub(super) fn overriding(binder: &mut Binder<'_>, write: &Query) -> Result<Option<BoundStatement>> {
+/// Converts a bound write into such an ANALYZE, if the write has the form above.
+pub(super) fn as_statistics_override(
+    binder: &mut Binder<'_>,
+    write: &Query,
+) -> Result<Option<BoundStatement>> {
     let catalog = binder.context.catalog;
     let Command::Update { assignments, .. } = &write.command else { return Ok(None) };
     let classes = binder.table_of(write.target);
@@ -64,18 +68,18 @@ fn name_of(table: &Table, attnum: u16) -> &str {
 
 /// The value of an expression that depends on neither a row nor the execution.
 fn constant(context: &BindContext<'_>, value: &Expr) -> Result<Option<Datum>> {
-    let mut is_open = |expr: &Expr| match expr.kind {
+    let mut is_runtime_value = |expr: &Expr| match expr.kind {
         // A size is the only volatile value that is known without running the statement.
         ExprKind::Call(RELATION_SIZE | TABLE_SIZE, _)
         | ExprKind::Const(_)
         | ExprKind::Relabel(_)
         | ExprKind::CastByText(_) => false,
         ExprKind::Call(oid, _) => {
-            is_asked(expr) || Expr::call(oid, Vec::new(), expr.ty).may_be_volatile()
+            is_session_call(expr) || Expr::call(oid, Vec::new(), expr.ty).may_be_volatile()
         }
         _ => true,
     };
-    if value.any(&mut is_open) {
+    if value.any(&mut is_runtime_value) {
         return Ok(None);
     }
     Scope::new(&[], &context.eval_now()).value(value, &NoColumns).map(Some)
@@ -96,7 +100,7 @@ fn chosen_table(
     else {
         return Ok(None);
     };
-    let found = match (name_of(classes, *attnum), constant(context, value)?) {
+    let matching_table = match (name_of(classes, *attnum), constant(context, value)?) {
         ("oid", Some(Datum::Oid(oid) | Datum::Registered(_, oid))) => catalog.table_by_oid(oid),
         ("relname", Some(name)) => {
             let name = name.as_str().unwrap_or_default();
@@ -109,7 +113,7 @@ fn chosen_table(
         }
         _ => None,
     };
-    Ok(found
+    Ok(matching_table
         .filter(|table| {
             table.oid >= FIRST_USER_OID && table.kind() == "table" && table.partitioning.is_none()
         })

@@ -16,7 +16,7 @@ use phantom_types::{NO_TYPMOD, TypeId, always_quoted};
 
 use super::cursor::{INVALID_CURSOR_DEFINITION, executed_values, text_of};
 use super::expr::coerce::can_coerce;
-use super::{Binder, SessionContext, inner, prepare_again, statement_of, wrapped};
+use super::{Binder, SessionContext, node_of, prepare_again, statement_of, wrap_node};
 
 /// A statement whose EXECUTE has been replaced.
 pub(super) struct ExpandedExecute {
@@ -26,7 +26,7 @@ pub(super) struct ExpandedExecute {
 }
 
 impl ExpandedExecute {
-    /// Restores those names in the bound text.
+    /// Restores the original column names in the bound statement.
     pub fn with_names(self, mut bound: Bound) -> Bound {
         if let Bound::Statement(statement) = &mut bound {
             for (column, name) in Arc::make_mut(statement).columns.iter_mut().zip(self.names) {
@@ -44,8 +44,8 @@ pub(super) fn expand(
     context: SessionContext<'_>,
 ) -> Result<Option<ExpandedExecute>> {
     let inside = match node {
-        Node::ExplainStmt(explain) => inner(explain.query.as_deref()),
-        Node::CreateTableAsStmt(create) => inner(create.query.as_deref()),
+        Node::ExplainStmt(explain) => node_of(explain.query.as_deref()),
+        Node::CreateTableAsStmt(create) => node_of(create.query.as_deref()),
         other => Some(other),
     };
     let Some(Node::ExecuteStmt(execute)) = inside else { return Ok(None) };
@@ -53,7 +53,7 @@ pub(super) fn expand(
     let query = with_values(&mut Binder::new(text, &[], context)?, execute, target)?;
     let names: Vec<_> = target.columns.iter().map(|field| field.name.clone()).collect();
 
-    let child = |node| wrapped(node);
+    let child = |node| wrap_node(node);
     let mut node = node.clone();
     match (&mut node, statement_of(&query)?) {
         (Node::ExplainStmt(explain), query) => explain.query = Some(Box::new(child(query))),

@@ -11,12 +11,12 @@ use phantom_ir::bound::{
     Target,
 };
 use phantom_parser::{position_of, words};
-use phantom_statement::routine::staged::{Part, Staged};
+use phantom_statement::routine::staged::{Staged, StagedPart};
 use phantom_statement::{Body, Planned, Prepared, ResultColumn};
 use phantom_types::{NO_TYPMOD, TypeId, format};
 
 use super::scope::RangeEntry;
-use super::{BindContext, Binder, SessionContext, inner};
+use super::{BindContext, Binder, SessionContext, node_of};
 
 /// The name of the only column.
 const COLUMN: &str = "QUERY PLAN";
@@ -53,9 +53,9 @@ fn enclosed_query(
     context: SessionContext<'_>,
 ) -> Result<Option<Node>> {
     let (query, into) = match node {
-        Node::DeclareCursorStmt(declare) => (inner(declare.query.as_deref()).cloned(), None),
+        Node::DeclareCursorStmt(declare) => (node_of(declare.query.as_deref()).cloned(), None),
         Node::CreateTableAsStmt(create) => {
-            (inner(create.query.as_deref()).cloned(), create.into.as_ref())
+            (node_of(create.query.as_deref()).cloned(), create.into.as_ref())
         }
         Node::SelectStmt(select) if select.into_clause.is_some() => {
             let query = protobuf::SelectStmt { into_clause: None, ..(**select).clone() };
@@ -79,7 +79,7 @@ pub(super) fn explain(
     context: SessionContext<'_>,
 ) -> Result<Prepared> {
     let options = options(text, &explain.options)?;
-    let node = inner(explain.query.as_deref()).expect("EXPLAIN has a statement");
+    let node = node_of(explain.query.as_deref()).expect("EXPLAIN has a statement");
     let query =
         if options.analyzes { None } else { enclosed_query(text, node, parameter_types, context)? };
     let node = query.as_ref().unwrap_or(node);
@@ -104,7 +104,7 @@ pub(super) fn explain(
         let mut body = Body::Query(Arc::new(with_analysis(planned, names, &options)));
         if let Some(staged) = staged {
             let main = staged.main.as_ref().map(|main| {
-                Part::new(
+                StagedPart::new(
                     Prepared { body, ..Prepared::clone(&main.statement) },
                     main.inputs.clone(),
                 )
@@ -112,16 +112,16 @@ pub(super) fn explain(
             body =
                 Body::Staged(Arc::new(Staged { main, only_call: None, ..Staged::clone(staged) }));
         }
-        return Ok(explaining(prepared, body, options.ty()));
+        return Ok(as_explain_statement(prepared, body, options.ty()));
     }
 
     // Otherwise print the plan now.
     let size_bytes = |table: &Table| context.eval.format.names.size_bytes(table.oid);
-    let known = context.catalog.known(&planned.tables, size_bytes);
+    let statistics = context.catalog.known(&planned.tables, size_bytes);
     let plain = PlainExplain {
         query: &planned.query,
         tables: &planned.tables,
-        known: &known,
+        known: &statistics,
         names: &names,
         parameters: &planned.query.parameters,
         eval: context.eval,
@@ -134,7 +134,7 @@ pub(super) fn explain(
     // Return its lines as a VALUES query of one column.
     let ty = options.ty();
     let row = |line: &String| {
-        let line = context.eval.format.names.named(line);
+        let line = context.eval.format.names.with_object_names(line);
         let (value, _) = format::read_literal(ty, NO_TYPMOD, &line, context.eval)?;
         Ok(vec![Expr::constant(value, ty)])
     };
@@ -148,7 +148,7 @@ pub(super) fn explain(
     let explained = staged.is_none().then(|| Arc::new(with_analysis(planned, names, &options)));
     let prepared = Prepared { cluster_call: None, ..prepared };
     let planned = Planned { explained, ..Planned::new(query, Vec::new()) };
-    Ok(explaining(prepared, Body::Query(Arc::new(planned)), ty))
+    Ok(as_explain_statement(prepared, Body::Query(Arc::new(planned)), ty))
 }
 
 /// The statement itself, which returns its plan when it is executed.
@@ -165,7 +165,7 @@ fn with_analysis(planned: &Planned, names: RelationNames, options: &Options) -> 
     Planned::new(query, planned.tables.clone())
 }
 
-fn explaining(prepared: Prepared, body: Body, ty: TypeId) -> Prepared {
+fn as_explain_statement(prepared: Prepared, body: Body, ty: TypeId) -> Prepared {
     let column = ResultColumn {
         collation: phantom_catalog::Collation::Default,
         name: COLUMN.to_owned(),
@@ -208,40 +208,48 @@ impl Options {
 }
 
 fn options(text: &str, options: &[protobuf::Node]) -> Result<Options> {
-    let mut wanted = Options::default();
+    let mut parsed = Options::default();
     let mut asks_for_wal = false;
     for option in options {
-        let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
-        let here = |error: Error| error.with_position(position_of(text, option.location));
-        let word = match inner(option.arg.as_deref()) {
+        let Some(Node::DefElem(option)) = node_of(Some(option)) else { continue };
+        let locate = |error: Error| error.with_position(position_of(text, option.location));
+        let word = match node_of(option.arg.as_deref()) {
             None => "true".to_owned(),
             Some(Node::String(word)) => word.sval.to_ascii_lowercase(),
             Some(Node::Integer(number)) => number.ival.to_string(),
             Some(Node::Boolean(value)) => value.boolval.to_string(),
             other => return Err(Error::unsupported(words::of(other))),
         };
-        let is_on = !matches!(word.as_str(), "false" | "off" | "0");
+        let is_number = matches!(node_of(option.arg.as_deref()), Some(Node::Integer(_)));
+        let is_on = || match (word.as_str(), is_number) {
+            ("true" | "on", _) | ("1", true) => Ok(true),
+            ("false" | "off", _) | ("0", true) => Ok(false),
+            _ => {
+                let message = format!("{} requires a Boolean value", option.defname);
+                Err(Error::new(sqlstate::SYNTAX_ERROR, message))
+            }
+        };
         match option.defname.as_str() {
-            "format" => wanted.is_json = is_json(&word).map_err(here)?,
-            "analyze" => wanted.analyzes = is_on,
-            "timing" => wanted.has_times = Some(is_on),
-            "summary" => wanted.has_summary = Some(is_on),
-            "wal" => asks_for_wal = is_on,
-            "costs" => wanted.hides_costs = !is_on,
+            "format" => parsed.is_json = is_json(&word).map_err(locate)?,
+            "analyze" => parsed.analyzes = is_on()?,
+            "timing" => parsed.has_times = Some(is_on()?),
+            "summary" => parsed.has_summary = Some(is_on()?),
+            "wal" => asks_for_wal = is_on()?,
+            "costs" => parsed.hides_costs = !is_on()?,
             // Accepted and ignored. There are no buffers to report.
-            "verbose" | "buffers" | "settings" => {}
+            "verbose" | "buffers" | "settings" => _ = is_on()?,
             other => {
                 let message = format!("unrecognized EXPLAIN option \"{other}\"");
-                return Err(here(Error::new(sqlstate::SYNTAX_ERROR, message)));
+                return Err(locate(Error::new(sqlstate::SYNTAX_ERROR, message)));
             }
         }
     }
-    let asked = [("WAL", asks_for_wal), ("TIMING", wanted.has_times == Some(true))];
-    if let Some((name, _)) = asked.iter().find(|(_, is_on)| *is_on && !wanted.analyzes) {
+    let asked = [("WAL", asks_for_wal), ("TIMING", parsed.has_times == Some(true))];
+    if let Some((name, _)) = asked.iter().find(|(_, is_on)| *is_on && !parsed.analyzes) {
         let message = format!("EXPLAIN option {name} requires ANALYZE");
         return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
-    Ok(wanted)
+    Ok(parsed)
 }
 
 fn is_json(format: &str) -> Result<bool> {

@@ -5,7 +5,7 @@ use phantom_base::{Error, Map, Result};
 use phantom_catalog::{CatalogSnapshot, Table};
 use phantom_ir::bound::{Query, depth};
 use phantom_memory::Meter;
-use phantom_optimizer::simplify::{fold, forget_unnamed, simplify};
+use phantom_optimizer::simplify::{fold, remove_unreferenced, simplify};
 use phantom_statement::described::DescribedType;
 use phantom_statement::partition_choice::Selection;
 use phantom_statement::schema::SchemaChange;
@@ -63,7 +63,7 @@ impl Binder<'_> {
             needs = lock.needs();
         }
         names::refuse_system_writes(&self.context, &body)?;
-        temporary::refuse_others(&body, context)?;
+        temporary::refuse_other_sessions_tables(&body, context)?;
         temporary::refuse_defaults(&body, &self.dependencies.named, context)?;
         if let Body::Schema(change) = &body {
             self.add_dependencies_of(change);
@@ -78,7 +78,7 @@ impl Binder<'_> {
             literals: is_query.then(|| literals::reading(&self)).flatten(),
             schema_usage: self.lookups.schemas.take(),
             absent_routines: self.routines.absent.into_iter().collect(),
-            needs: self.lookups.applied_to(needs),
+            needs: self.lookups.waive_schema_usage(needs),
             plan_error,
             cluster_call: self.extras.cluster_call,
             partition_steps: self.extras.partition_steps,
@@ -141,8 +141,8 @@ fn complete(binder: &mut Binder<'_>, query: &mut Query) -> Result<()> {
     subqueries::inline_sets(binder, query);
     lazy_sets::check(&binder.context, &mut binder.routines, query)?;
     collation::strip(query);
-    forget_unnamed(query);
-    super::system_columns::refuse_places(query);
+    remove_unreferenced(query);
+    super::system_columns::refuse_physical_tids(query);
     super::money::check_locale(&binder.context, &mut binder.dependencies, query)
 }
 
@@ -184,7 +184,7 @@ pub fn prepare_partitions(
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
     let mut binder = Binder::new(&statement.text, &[], SessionContext { eval: &eval, ..context })?;
     binder.range_table.next_derived = choice.counts.derived;
-    binder.range_table.next_cte = choice.counts.common;
+    binder.range_table.next_cte = choice.counts.ctes;
 
     let mut query = Query::clone(&general.query);
     query.relations.truncate(choice.counts.relations);

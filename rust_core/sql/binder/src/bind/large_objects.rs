@@ -10,7 +10,7 @@ use phantom_statement::schema::{Step, StepKind};
 use phantom_types::Right;
 
 use super::routines::block_statement;
-use super::{BindContext, Binder, BoundStatement, Resolver, inner, objects};
+use super::{BindContext, Binder, BoundStatement, Resolver, node_of, objects};
 
 /// Whether a schema is that of large objects, and the role is a superuser.
 pub fn may_create_schema(context: &BindContext<'_>, name: &str) -> bool {
@@ -22,7 +22,7 @@ pub fn may_create_schema(context: &BindContext<'_>, name: &str) -> bool {
 /// objects have any.
 ///
 /// # Errors
-/// `0A000` in a view or policy, which would stay bound to the relation of today.
+/// `0A000` in a view or policy, which would stay bound to whichever relation holds the rows now.
 pub(super) fn stored_range(
     binder: &Binder<'_>,
     range: &protobuf::RangeVar,
@@ -37,7 +37,7 @@ pub(super) fn stored_range(
     {
         return Ok(None);
     }
-    binder.resolver().looked_for((SCHEMA.to_owned(), name.clone()));
+    binder.resolver().record_lookup((SCHEMA.to_owned(), name.clone()));
     if binder.context.catalog.table(SCHEMA, name).is_none() {
         return Ok(None);
     }
@@ -49,7 +49,7 @@ pub(super) fn stored_range(
 
 /// Whether a large object of the database has ever had a comment.
 pub(super) fn has_comments(resolver: Resolver<'_>) -> bool {
-    resolver.looked_for((SCHEMA.to_owned(), "pg_description".to_owned()));
+    resolver.record_lookup((SCHEMA.to_owned(), "pg_description".to_owned()));
     resolver.context.catalog.table(SCHEMA, "pg_description").is_some()
 }
 
@@ -90,7 +90,7 @@ pub(super) fn change(binder: &mut Binder<'_>, node: &Node) -> Result<BoundStatem
 }
 
 fn number_of(object: Option<&protobuf::Node>) -> String {
-    match inner(object) {
+    match node_of(object) {
         Some(Node::Integer(number)) => number.ival.to_string(),
         Some(Node::Float(number)) => number.fval.clone(),
         _ => unreachable!("a number names a large object"),
@@ -104,7 +104,7 @@ fn grant_call(binder: &Binder<'_>, grant: &protobuf::GrantStmt) -> Result<String
     }
     let mut roles = Vec::new();
     for role in &grant.grantees {
-        let Some(Node::RoleSpec(role)) = inner(Some(role)) else { continue };
+        let Some(Node::RoleSpec(role)) = node_of(Some(role)) else { continue };
         let oid = if role.roletype() == RoleSpecType::RolespecPublic {
             PUBLIC_ROLE
         } else {
@@ -117,7 +117,7 @@ fn grant_call(binder: &Binder<'_>, grant: &protobuf::GrantStmt) -> Result<String
     let mut rights =
         if grant.privileges.is_empty() { Right::Select as u16 | Right::Update as u16 } else { 0 };
     for privilege in &grant.privileges {
-        let Some(Node::AccessPriv(privilege)) = inner(Some(privilege)) else { continue };
+        let Some(Node::AccessPriv(privilege)) = node_of(Some(privilege)) else { continue };
         rights |= match privilege.priv_name.as_str() {
             _ if !privilege.cols.is_empty() => {
                 return invalid("column privileges are only valid for relations".into());
@@ -171,7 +171,7 @@ pub fn steps_for_owners(binder: &mut Binder<'_>, node: &Node) -> Vec<Step> {
 
     // The statement itself reports unknown roles, before its steps run.
     let new = new.and_then(|role| objects::existing_role(binder, role).ok());
-    let existing = roles.iter().filter_map(|role| match inner(Some(role))? {
+    let existing = roles.iter().filter_map(|role| match node_of(Some(role))? {
         Node::RoleSpec(role) => objects::existing_role(binder, role).ok(),
         _ => None,
     });
@@ -179,12 +179,12 @@ pub fn steps_for_owners(binder: &mut Binder<'_>, node: &Node) -> Vec<Step> {
     for old in existing {
         for (table, database) in &stores {
             let owner = catalog.role_by_oid(table.access.owner).map(|role| role.name.clone());
-            let own = match new {
+            let role_steps = match new {
                 Some(new) => moves(old, new),
                 None if matches!(node, Node::DropOwnedStmt(_)) => removals(old),
                 None => vec![search_for(old, database.clone())],
             };
-            steps.extend(own.into_iter().map(|step| Step {
+            steps.extend(role_steps.into_iter().map(|step| Step {
                 owner: owner.clone(),
                 owners_purpose: StepKind::Maintenance,
                 ..step

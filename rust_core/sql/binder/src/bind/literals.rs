@@ -1,8 +1,9 @@
 //! Chooses the time and the formats in which a literal such as `'2024-01-02 12:00'` is read.
 //!
-//! A statement that is bound again keeps its earlier reading. But PostgreSQL parses a body in SQL for each
-//! execution if it has a subquery, or else for each plan, and it plans a statement with parameters repeatedly.
-//! PL/pgSQL keeps the reading of the first execution in a session, which only the interpreter knows.
+//! The time and formats in which a statement's literals were first read are its "reading". A statement that
+//! is bound again keeps that reading. But PostgreSQL parses an SQL function's body for each execution if it
+//! has a subquery, or else for each plan, and it plans a statement with parameters repeatedly. PL/pgSQL keeps
+//! the reading of the first execution in a session, which only the interpreter knows.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
@@ -18,10 +19,10 @@ use super::{Binder, SessionContext};
 #[derive(Default)]
 pub(super) struct SessionLiterals {
     /// The earlier reading, if the statement is bound again.
-    pub kept: Option<Arc<LiteralReading>>,
-    /// Whether there is such a literal.
+    pub earlier_reading: Option<Arc<LiteralReading>>,
+    /// Whether the statement has a literal that depends on the session.
     has_any: bool,
-    /// Whether one stands in a routine's body in SQL.
+    /// Whether such a literal is in the inlined body of an SQL function.
     pub has_inlined: bool,
     /// Whether a table may store the call whose body is being bound, so that the interpreter cannot take its place.
     pub is_in_storable_call: bool,
@@ -45,7 +46,7 @@ pub(super) fn note(binder: &mut Binder<'_>, ty: TypeId) -> EvalContext {
             return eval;
         }
     }
-    if let Some(kept) = &binder.literals.kept {
+    if let Some(kept) = &binder.literals.earlier_reading {
         kept.restore(&mut eval);
     }
     eval
@@ -91,8 +92,8 @@ pub(super) fn check_inlined(
 
 /// The value of `Prepared::literals`.
 pub(super) fn reading(binder: &Binder<'_>) -> Option<Arc<LiteralReading>> {
-    if binder.literals.kept.is_some() || !binder.literals.has_any {
-        return binder.literals.kept.clone();
+    if binder.literals.earlier_reading.is_some() || !binder.literals.has_any {
+        return binder.literals.earlier_reading.clone();
     }
     let SessionContext { catalog, settings, eval, .. } = *binder.context;
     let tables = binder.range_table.entries.values().filter_map(|entry| entry.table.as_ref());

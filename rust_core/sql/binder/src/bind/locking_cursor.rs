@@ -16,7 +16,7 @@ use phantom_types::{TypeId, quoted};
 use super::cursor::text_of;
 use super::routines::CURRENT_SETTING;
 use super::routines::nested::bind_text;
-use super::{Binder, wrapped};
+use super::{Binder, wrap_node};
 use crate::bind::routines::Routines;
 use crate::bind::stored::parsed;
 use crate::bind::{BindContext, RangeTable};
@@ -52,7 +52,7 @@ pub(super) fn split(
         && (is_declared || is_queue(&binder.context, &binder.range_table, query))
         && let Some(environment) = environment.cloned().or_else(|| of_parameters(binder))
     {
-        binder.routines.locking = parts(binder, select, query, environment);
+        binder.routines.locking = split_query(binder, select, query, environment);
     }
 }
 
@@ -69,7 +69,7 @@ fn is_divisible(query: &Query) -> bool {
         && !has_subquery
 }
 
-/// Whether policies or settings decide its rows. Later parts would see their later states.
+/// Whether policies or settings decide the query's rows. Later fetches would see their later states.
 fn follows_session(range_table: &RangeTable, query: &Query) -> bool {
     let mut is_setting =
         |expr: &Expr| matches!(&expr.kind, ExprKind::Call(oid, _) if CURRENT_SETTING.contains(oid));
@@ -78,10 +78,11 @@ fn follows_session(range_table: &RangeTable, query: &Query) -> bool {
     reads_setting || tables_of(range_table).any(|table| table.security.is_enabled)
 }
 
-/// Whether it skips locked rows, so that locking them all would hide them from other sessions. Each part is checked as a
-/// statement that also reads the keys, so its rights must be the session's own, and cover whole tables.
+/// Whether the query skips locked rows, so that locking them all would hide them from other sessions. Each
+/// fetch is checked as a statement that also reads the keys, so the privileges must be the session's own, and
+/// cover whole tables.
 fn is_queue(context: &BindContext<'_>, range_table: &RangeTable, query: &Query) -> bool {
-    query.locks.iter().all(|lock| lock.taken == WaitPolicy::Skip)
+    query.locks.iter().all(|lock| lock.wait_policy == WaitPolicy::Skip)
         && !context.settings.is_in_definer()
         && tables_of(range_table).all(|table| table.access.columns.is_none())
 }
@@ -97,12 +98,12 @@ fn of_parameters(binder: &mut Binder<'_>) -> Option<Environment> {
         positional: shapes.len(),
         shapes,
         is_dynamic: true,
-        literals: binder.literals.kept.clone(),
+        literals: binder.literals.earlier_reading.clone(),
         ..Environment::default()
     })
 }
 
-fn parts(
+fn split_query(
     binder: &Binder<'_>,
     select: &SelectStmt,
     query: &Query,
@@ -143,9 +144,9 @@ fn parts(
 fn with_keys(select: &SelectStmt, keys: &[String]) -> Option<SelectStmt> {
     let mut listing = select.clone();
     for key in keys {
-        let val = Some(Box::new(wrapped(parsed(key).ok()?)));
+        let val = Some(Box::new(wrap_node(parsed(key).ok()?)));
         let target = protobuf::ResTarget { name: "?key?".to_owned(), val, ..Default::default() };
-        listing.target_list.push(wrapped(Node::ResTarget(Box::new(target))));
+        listing.target_list.push(wrap_node(Node::ResTarget(Box::new(target))));
     }
     Some(listing)
 }
@@ -162,10 +163,10 @@ fn locking_text(select: &SelectStmt, keys: &[String], arrays: &[String]) -> Opti
             arrays.iter().map(|array| format!("pg_catalog.unnest({})", quoted(array))).collect();
         conditions.push(format!("({}) IN (SELECT {})", keys.join(", "), unnested.join(", ")));
     }
-    let mut filter = wrapped(parsed(&conditions.join(" AND ")).ok()?);
-    if let Some(own) = select.where_clause.as_deref() {
-        let args = vec![own.clone(), filter];
-        filter = wrapped(Node::BoolExpr(Box::new(BoolExpr {
+    let mut filter = wrap_node(parsed(&conditions.join(" AND ")).ok()?);
+    if let Some(user_filter) = select.where_clause.as_deref() {
+        let args = vec![user_filter.clone(), filter];
+        filter = wrap_node(Node::BoolExpr(Box::new(BoolExpr {
             boolop: BoolExprType::AndExpr.into(),
             args,
             ..Default::default()

@@ -35,7 +35,7 @@ pub mod rewrite;
 pub mod routines;
 mod row_types;
 pub mod scope;
-mod shape;
+
 pub mod stored;
 mod system_columns;
 mod table_locks;
@@ -54,7 +54,7 @@ use phantom_memory::Meter;
 use phantom_statement::cluster_calls::ClusterCall;
 use phantom_statement::dependencies::Dependencies;
 use phantom_statement::schema::Exemptions;
-use phantom_statement::{Body, Declared, LiteralReading, Prepared, ResultColumn, needs};
+use phantom_statement::{Body, CursorDeclaration, LiteralReading, Prepared, ResultColumn, needs};
 use phantom_types::{EvalContext, TypeId};
 
 pub use context::{BindContext, SessionContext, SessionObjects};
@@ -68,7 +68,7 @@ use range_table::RangeTable;
 use resolver::{Resolver, TextSource};
 pub use routines::nested::bind_nested;
 use routines::setting_changes::with_current_identity;
-pub use shape::prepare_shape;
+
 pub use stored::index_formulas;
 use typed::{DeclaredType, TypedExpr, exprs_of};
 pub use view::{grouping_keys, is_writable, system_query, used_columns};
@@ -137,7 +137,7 @@ pub fn prepare_step(
     })
 }
 
-/// Binds a statement again, with the values of its literals if they last.
+/// Binds a statement again. Its literals keep their earlier values if those are still current.
 ///
 /// # Errors
 /// As `prepare`.
@@ -146,24 +146,25 @@ pub fn prepare_again(
     parameter_types: &[u32],
     context: SessionContext<'_>,
 ) -> Result<Prepared> {
-    let kept = old
+    let earlier_reading = old
         .literals
         .as_ref()
         .filter(|reading| reading.is_current(context.catalog, context.settings));
     let has_keys = !old.cursor_tables.is_empty() && !matches!(old.body, Body::Declare(_));
-    if old.cursor.is_none() && !has_keys && (kept.is_none() || old.explains) {
+    if old.cursor.is_none() && !has_keys && (earlier_reading.is_none() || old.explains) {
         return prepare(&old.text, parameter_types, context);
     }
-    prepare_query(&old.text, parameter_types, old.cursor, has_keys, kept, context)
+    prepare_query(&old.text, parameter_types, old.cursor, has_keys, earlier_reading, context)
 }
 
-/// Parses and binds a query. `locks` is set for that of a cursor with a locking clause, which the plan cache never keeps.
+/// Parses and binds a query. `locks` is set for the query of a cursor with a locking clause, which the plan
+/// cache never keeps.
 fn prepare_query(
     text: &str,
     parameter_types: &[u32],
     locks: Option<CursorLocks>,
     has_keys: bool,
-    kept: Option<&Arc<LiteralReading>>,
+    earlier_reading: Option<&Arc<LiteralReading>>,
     context: SessionContext<'_>,
 ) -> Result<Prepared> {
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
@@ -177,7 +178,7 @@ fn prepare_query(
         }
         binder.dependencies.is_single_use = locks.is_some() || has_keys;
         binder.routines.is_named_cursor = has_keys;
-        binder.literals.kept = kept.cloned();
+        binder.literals.earlier_reading = earlier_reading.cloned();
         let node = statement_of(text)?;
         let bound = binder.statement(&node)?;
         if let (Node::SelectStmt(_), Bound::Query(query)) = (&node, &bound.0) {
@@ -194,6 +195,9 @@ pub enum Bound {
     /// Anything else.
     Other(Box<Body>),
 }
+
+/// The location of a value that has no position in the statement's text, as in PostgreSQL's syntax trees.
+const NO_LOCATION: i32 = -1;
 
 /// A statement and the columns of its result.
 pub type BoundStatement = (Bound, Vec<ResultColumn>);
@@ -221,12 +225,12 @@ pub struct Binder<'a> {
     /// The facts that the plan relies on.
     pub dependencies: Dependencies,
     /// The statement's accesses to tables, for privilege checks.
-    seen: needs::Seen,
-    /// Its look-ups that need USAGE on a schema.
+    seen: needs::PrivilegeFacts,
+    /// The statement's name lookups that need USAGE on a schema.
     pub lookups: access::Lookups,
     /// The names in a definition that will be stored or printed.
     pub definition: view::Definition,
-    /// The work that the statement leaves to others than the executor.
+    /// The statement's work that is done outside the executor.
     pub extras: Extras,
 }
 
@@ -234,7 +238,7 @@ pub struct Binder<'a> {
 #[derive(Default)]
 pub struct Extras {
     /// The cursor that is declared for the query.
-    declared: Option<Declared>,
+    declared: Option<CursorDeclaration>,
     /// The call of a function that the control plane runs.
     cluster_call: Option<Arc<ClusterCall>>,
     /// See `Prepared::partition_steps`.
@@ -259,7 +263,7 @@ impl<'a> Binder<'a> {
             literals: literals::SessionLiterals::default(),
             routines: routines::Routines::default(),
             dependencies: Dependencies::default(),
-            seen: needs::Seen::default(),
+            seen: needs::PrivilegeFacts::default(),
             lookups: access::Lookups::default(),
             definition: view::Definition::default(),
             extras: Extras::default(),
@@ -321,7 +325,7 @@ impl<'a> Binder<'a> {
             Node::AlterSystemStmt(alter) => return self.alter_system(alter),
             Node::InsertStmt(_) | Node::UpdateStmt(_) | Node::DeleteStmt(_) => {
                 let write = self.write(node)?;
-                let estimates = estimates::overriding(self, &write.query)?;
+                let estimates = estimates::as_statistics_override(self, &write.query)?;
                 return Ok(estimates.unwrap_or_else(|| self.outermost(write)));
             }
             Node::MergeStmt(merge) => return dml::merge::merge_statement(self, merge),
@@ -350,18 +354,18 @@ impl<'a> Binder<'a> {
 }
 
 /// The node inside a boxed child of the tree.
-pub fn inner(node: Option<&pg_query::protobuf::Node>) -> Option<&Node> {
+pub fn node_of(node: Option<&pg_query::protobuf::Node>) -> Option<&Node> {
     node.and_then(|node| node.node.as_ref())
 }
 
 /// A node as the child of another.
-fn wrapped(node: Node) -> pg_query::protobuf::Node {
+fn wrap_node(node: Node) -> pg_query::protobuf::Node {
     pg_query::protobuf::Node { node: Some(node) }
 }
 
 /// A String node.
 fn word(text: &str) -> pg_query::protobuf::Node {
-    wrapped(Node::String(pg_query::protobuf::String { sval: text.to_owned() }))
+    wrap_node(Node::String(pg_query::protobuf::String { sval: text.to_owned() }))
 }
 
 /// The text of a String node.

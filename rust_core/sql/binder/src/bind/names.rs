@@ -13,7 +13,8 @@ use phantom_statement::schema::SchemaChange;
 use super::routines::bound_names;
 use super::scope::{FromItem, Scope};
 use super::{
-    BindContext, Binder, RangeTable, TypedExpr, inner, newer_columns, strings_of, system_columns,
+    BindContext, Binder, NO_LOCATION, RangeTable, TypedExpr, newer_columns, node_of, strings_of,
+    system_columns,
 };
 
 /// PostgreSQL's system columns, which are unsupported here.
@@ -40,8 +41,8 @@ pub(super) fn refuse_system_writes(context: &BindContext<'_>, body: &Body) -> Re
     };
     match body {
         Body::Query(planned) => {
-            let is_systems = |table: &&Arc<Table>| table.colocation == NO_COLOCATION;
-            if let Some(table) = planned.written_tables().find(is_systems) {
+            let is_system_schema = |table: &&Arc<Table>| table.colocation == NO_COLOCATION;
+            if let Some(table) = planned.written_tables().find(is_system_schema) {
                 let catalog = context.catalog;
                 if catalog.role(context.role).is_some_and(|role| catalog.is_superuser(role.oid)) {
                     return Err(Error::unsupported(format!(
@@ -53,7 +54,8 @@ pub(super) fn refuse_system_writes(context: &BindContext<'_>, body: &Body) -> Re
             }
             let mut locked = planned.locks.iter();
             let locked = locked.find_map(|lock| {
-                let table = planned.tables.get(usize::from(lock.relation)).filter(is_systems)?;
+                let table =
+                    planned.tables.get(usize::from(lock.relation)).filter(is_system_schema)?;
                 Some(format!("{} of system catalog {}", lock.strength, table.name))
             });
             locked.map_or(Ok(()), |what| Err(Error::unsupported(what)))
@@ -64,7 +66,7 @@ pub(super) fn refuse_system_writes(context: &BindContext<'_>, body: &Body) -> Re
             let found = names.find(|(schema, name)| system::named(schema, name).is_some());
             found.map_or(Ok(()), |(_, name)| refused(&name))
         }
-        // The others are bound separately when they run.
+        // The statements that these run are bound, and so checked, separately.
         Body::Schema(_)
         | Body::Copy(_)
         | Body::Declare(_)
@@ -83,7 +85,7 @@ pub fn qualified<'a>(words: &[&'a str], database: &str) -> Result<(Option<&'a st
     match *words {
         [name] => Ok((None, name)),
         [schema, name] => Ok((Some(schema), name)),
-        [of, schema, name] if of == database => Ok((Some(schema), name)),
+        [named_database, schema, name] if named_database == database => Ok((Some(schema), name)),
         [_, _, _] => {
             let shown = words.join(".");
             let message = format!("cross-database references are not implemented: {shown}");
@@ -101,7 +103,7 @@ impl RangeTable {
     /// The position of a column's first reference, preferring one outside aggregates.
     pub(super) fn used_at(&self, relation: u16, attnum: u16) -> i32 {
         let place = |inside| self.first_use.get(&(inside, relation, attnum)).copied();
-        place(false).or_else(|| place(true)).unwrap_or(-1)
+        place(false).or_else(|| place(true)).unwrap_or(NO_LOCATION)
     }
 }
 
@@ -176,7 +178,7 @@ impl Binder<'_> {
 
     fn bare_column(&self, name: &str) -> Result<TypedExpr> {
         for scope in self.scopes() {
-            if let Some(found) = scope.bare(name)? {
+            if let Some(found) = scope.unqualified_column(name)? {
                 return Ok(found);
             }
             if name == "tableoid"
@@ -212,20 +214,20 @@ impl Binder<'_> {
     /// # Errors
     /// `42P01` if there is none.
     pub(super) fn qualified_item(&self, schema: Option<&str>, table: &str) -> Result<&FromItem> {
-        let schema = schema.map(|schema| self.context.schema_meant(schema));
+        let schema = schema.map(|schema| self.context.resolve_schema_alias(schema));
         // A view was checked at its creation, and its tables may have moved since.
-        let of_schema = |item: &&FromItem| {
+        let is_in_schema = |item: &&FromItem| {
             schema.is_none_or(|schema| {
                 item.schema
                     .as_ref()
-                    .is_some_and(|own| own == schema || !self.source.views.is_empty())
+                    .is_some_and(|candidate| candidate == schema || !self.source.views.is_empty())
             })
         };
-        let found = self.scopes().find_map(|scope| scope.item(table).filter(of_schema));
+        let found = self.scopes().find_map(|scope| scope.item(table).filter(is_in_schema));
         let Some(item) = found else {
             let mut items = self.scopes().flat_map(|scope| &scope.items);
             let hidden = items.find(|item| {
-                item.aliased && item.table.as_ref().is_some_and(|own| own.name == table)
+                item.aliased && item.table.as_ref().is_some_and(|candidate| candidate.name == table)
             });
             return Err(match hidden {
                 Some(hidden) => Error::new(
@@ -331,16 +333,16 @@ fn figure(node: &Node) -> Option<(String, bool)> {
         Node::GroupingFunc(_) => strong("grouping"),
         Node::MergeSupportFunc(_) => strong("merge_action"),
         Node::TypeCast(cast) => {
-            let operand = inner(cast.arg.as_deref()).and_then(figure);
+            let operand = node_of(cast.arg.as_deref()).and_then(figure);
             if operand.as_ref().is_some_and(|(_, strong)| *strong) {
                 return operand;
             }
             let names = cast.type_name.as_ref().map_or_default(|ty| strings_of(&ty.names));
             names.last().map(|name| ((*name).to_owned(), false))
         }
-        Node::CollateClause(collate) => inner(collate.arg.as_deref()).and_then(figure),
+        Node::CollateClause(collate) => node_of(collate.arg.as_deref()).and_then(figure),
         Node::CaseExpr(case) => {
-            let otherwise = inner(case.defresult.as_deref()).and_then(figure);
+            let otherwise = node_of(case.defresult.as_deref()).and_then(figure);
             if otherwise.as_ref().is_some_and(|(_, strong)| *strong) {
                 return otherwise;
             }
@@ -348,7 +350,7 @@ fn figure(node: &Node) -> Option<(String, bool)> {
         }
         Node::AIndirection(of) => match strings_of(&of.indirection).last() {
             Some(field) => strong(field),
-            None => inner(of.arg.as_deref()).and_then(figure),
+            None => node_of(of.arg.as_deref()).and_then(figure),
         },
         Node::AArrayExpr(_) => strong("array"),
         Node::RowExpr(_) => strong("row"),
@@ -357,16 +359,16 @@ fn figure(node: &Node) -> Option<(String, bool)> {
             SubLinkType::ExistsSublink => strong("exists"),
             SubLinkType::ArraySublink => strong("array"),
             SubLinkType::ExprSublink => {
-                let Some(Node::SelectStmt(select)) = inner(link.subselect.as_deref()) else {
+                let Some(Node::SelectStmt(select)) = node_of(link.subselect.as_deref()) else {
                     return None;
                 };
-                let Some(Node::ResTarget(target)) = inner(select.target_list.first()) else {
+                let Some(Node::ResTarget(target)) = node_of(select.target_list.first()) else {
                     return None;
                 };
                 if !target.name.is_empty() {
                     return strong(&target.name);
                 }
-                inner(target.val.as_deref()).and_then(figure)
+                node_of(target.val.as_deref()).and_then(figure)
             }
             _ => None,
         },

@@ -56,7 +56,7 @@ fn existing(
         }
         [.., schema, name] => {
             refuse_system_catalog(schema, name)?;
-            find(resolver.context.schema_meant(schema), name)
+            find(resolver.context.resolve_schema_alias(schema), name)
         }
         [] => None,
     };

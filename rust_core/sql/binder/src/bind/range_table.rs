@@ -21,8 +21,8 @@ pub struct RangeTable {
     pub(super) named_with_only: Set<u16>,
     /// The relations of the set-returning calls in those select lists whose WHERE is volatile.
     pub(super) filtered_lists: Set<u16>,
-    /// The byte offset of each column's first reference, inside and outside aggregates, for errors
-    /// that are found later.
+    /// The byte offset of each column's first reference, for errors that are found later. The key is whether
+    /// the reference is inside an aggregate, the relation, and the column number.
     pub first_use: Map<(bool, u16, u16), i32>,
     /// The number of derived relations, which are not tables.
     pub(super) next_derived: u16,

@@ -42,16 +42,16 @@ impl<'b> Resolver<'b> {
     pub fn path(self) -> Vec<&'b str> {
         let names = self.context.settings.named_path().iter().map(String::as_str);
         // The plan is out of date once one of them is created or dropped.
-        names.clone().for_each(|name| self.looked_for((String::new(), name.to_owned())));
+        names.clone().for_each(|name| self.record_lookup((String::new(), name.to_owned())));
         names.filter(|name| self.context.catalog.has_schema(name) && may_use(self, name)).collect()
     }
 
     /// Looks a name up in the session's temporary schema, if that precedes the system schemas.
-    fn ahead<T>(self, name: &str, find: impl Fn(&str) -> Option<T>) -> Option<T> {
+    fn in_leading_schema<T>(self, name: &str, find: impl Fn(&str) -> Option<T>) -> Option<T> {
         let schema = self.context.settings.leading_schema()?;
         let found = find(schema);
         if found.is_none() {
-            self.looked_for((schema.to_owned(), name.to_owned()));
+            self.record_lookup((schema.to_owned(), name.to_owned()));
         }
         found
     }
@@ -62,12 +62,13 @@ impl<'b> Resolver<'b> {
             if let Some(found) = find(schema).filter(|_| may_use(self, schema)) {
                 return Some(found);
             }
-            self.looked_for((schema.to_owned(), name.to_owned()));
+            self.record_lookup((schema.to_owned(), name.to_owned()));
         }
         None
     }
 
-    pub(super) fn looked_for(self, name: TableName) {
+    /// Records a name lookup, and whether the name exists, as a dependency of the plan.
+    pub(super) fn record_lookup(self, name: TableName) {
         // The name may be held by another kind of object than the one looked for.
         let is_there = self.context.catalog.has_name(&name);
         let mut looked_for = self.dependencies.looked_for.borrow_mut();
@@ -79,7 +80,7 @@ impl<'b> Resolver<'b> {
     /// Resolves a relation name. System relations take precedence over the search path.
     pub fn relation(self, schema: &str, name: &str) -> Option<Arc<Table>> {
         let catalog = self.context.catalog;
-        let schema = self.context.schema_meant(schema);
+        let schema = self.context.resolve_schema_alias(schema);
         if let Some(seen) = view::table_at_creation(self.context, self.source, schema, name) {
             return Some(seen);
         }
@@ -102,27 +103,28 @@ impl<'b> Resolver<'b> {
         }
         let find = |schema: &str| catalog.table(schema, name).cloned();
         let systems = || system::named("pg_catalog", name).map(|found| Arc::clone(&found.table));
-        self.ahead(name, find).or_else(systems).or_else(|| self.along_path(name, find))
+        self.in_leading_schema(name, find).or_else(systems).or_else(|| self.along_path(name, find))
     }
 
     /// The qualified name of a relation to change, which need not exist.
-    pub fn whole_name(self, schema: &str, name: &str) -> TableName {
-        let of = |schema: &str| (schema.to_owned(), name.to_owned());
+    pub fn qualified_name(self, schema: &str, name: &str) -> TableName {
+        let qualify = |schema: &str| (schema.to_owned(), name.to_owned());
         if !schema.is_empty() {
-            return of(self.context.schema_meant(schema));
+            return qualify(self.context.resolve_schema_alias(schema));
         }
-        let has_it = |schema: &str| self.context.catalog.holder(schema, name).map(|_| of(schema));
-        if let Some(found) = self.ahead(name, has_it) {
+        let find_holder =
+            |schema: &str| self.context.catalog.holder(schema, name).map(|_| qualify(schema));
+        if let Some(found) = self.in_leading_schema(name, find_holder) {
             return found;
         }
         if system::named("pg_catalog", name).is_some() {
-            return of("pg_catalog");
+            return qualify("pg_catalog");
         }
-        let found = self.along_path(name, has_it);
+        let found = self.along_path(name, find_holder);
         if let Some(found) = &found {
-            self.looked_for(found.clone());
+            self.record_lookup(found.clone());
         }
-        found.unwrap_or_else(|| of(self.path().first().copied().unwrap_or("pg_catalog")))
+        found.unwrap_or_else(|| qualify(self.path().first().copied().unwrap_or("pg_catalog")))
     }
 
     /// The schema in which an object with an unqualified name is created.
@@ -139,7 +141,7 @@ impl<'b> Resolver<'b> {
                 return Ok(schema.to_owned());
             }
             // Schema names are recorded under the empty schema name.
-            self.looked_for((String::new(), schema.to_owned()));
+            self.record_lookup((String::new(), schema.to_owned()));
         }
         let message = "no schema has been selected to create in";
         Err(Error::new(sqlstate::INVALID_SCHEMA_NAME, message))
@@ -148,7 +150,7 @@ impl<'b> Resolver<'b> {
 
 impl BindContext<'_> {
     /// Resolves the alias `pg_temp` to the session's temporary schema, if it uses one.
-    pub fn schema_meant<'n>(&'n self, schema: &'n str) -> &'n str {
+    pub fn resolve_schema_alias<'n>(&'n self, schema: &'n str) -> &'n str {
         let settings = self.settings;
         if schema == TEMPORARY && settings.uses_temporary() {
             return settings.temporary_schema();

@@ -95,7 +95,7 @@ pub struct FromItem {
     /// implies.
     pub witness: Option<Expr>,
     /// Whether the item is on the nullable side of an outer join.
-    pub may_lack: bool,
+    pub is_nullable_side: bool,
     /// Whether it is a function with one column, so that its name means that value instead of a
     /// row.
     pub is_scalar: bool,
@@ -157,7 +157,7 @@ impl Scope {
             table,
             schema,
             witness: None,
-            may_lack: false,
+            is_nullable_side: false,
             is_scalar: false,
             is_join: false,
             columns: visible.clone(),
@@ -178,7 +178,7 @@ impl Scope {
     ///
     /// # Errors
     /// `42712` for a name that appears in both.
-    pub fn beside(mut self, other: Self) -> Result<Self> {
+    pub fn concat(mut self, other: Self) -> Result<Self> {
         for item in &other.items {
             if let Some(twin) = self.item(&item.name).filter(|_| !item.name.is_empty()) {
                 if twin.schema.is_some() && item.schema.is_some() && twin.schema != item.schema {
@@ -209,26 +209,28 @@ impl Scope {
         first.table_oid()
     }
 
-    /// Gives the items of the `lacking` side of a left join their witnesses: a row has matched only if the
+    /// Gives the items on the nullable side of a left join their witnesses: a row has matched only if the
     /// columns that `on` passes to a strict function are not NULL.
-    pub fn find_witnesses(&mut self, on: Option<&Expr>, lacking: &[u16]) {
+    pub fn find_witnesses(&mut self, on: Option<&Expr>, nullable_relations: &[u16]) {
         let mut pending: Vec<(&Expr, bool)> = on.into_iter().map(|on| (on, true)).collect();
         while let Some((expr, is_condition)) = pending.pop() {
             match &expr.kind {
-                ExprKind::And(of) if is_condition => {
-                    pending.extend(of.iter().map(|expr| (expr, true)));
+                ExprKind::And(operands) if is_condition => {
+                    pending.extend(operands.iter().map(|expr| (expr, true)));
                 }
-                ExprKind::Call(oid, of)
+                ExprKind::Call(oid, operands)
                     if catalog::procedure(*oid).is_some_and(|function| function.strict) =>
                 {
-                    pending.extend(of.iter().map(|expr| (expr, false)));
+                    pending.extend(operands.iter().map(|expr| (expr, false)));
                 }
-                ExprKind::Relabel(of) | ExprKind::Collate(_, of) => pending.push((of, false)),
-                ExprKind::Column { relation, .. } if lacking.contains(relation) => {
-                    let has_it = |item: &&mut FromItem| {
+                ExprKind::Relabel(operands) | ExprKind::Collate(_, operands) => {
+                    pending.push((operands, false));
+                }
+                ExprKind::Column { relation, .. } if nullable_relations.contains(relation) => {
+                    let has_column = |item: &&mut FromItem| {
                         item.columns.iter().any(|column| column.value.expr == *expr)
                     };
-                    if let Some(item) = self.items.iter_mut().find(has_it) {
+                    if let Some(item) = self.items.iter_mut().find(has_column) {
                         item.witness.get_or_insert_with(|| expr.clone());
                     }
                 }
@@ -246,8 +248,8 @@ impl Scope {
     ///
     /// # Errors
     /// `42702` if it is ambiguous.
-    pub fn bare(&self, name: &str) -> Result<Option<TypedExpr>> {
-        only(&self.visible, name)
+    pub fn unqualified_column(&self, name: &str) -> Result<Option<TypedExpr>> {
+        unique_column(&self.visible, name)
     }
 }
 
@@ -279,7 +281,7 @@ impl FromItem {
             };
             oid = Expr::column(*relation, TABLE_OID, TypeId::OID);
         }
-        self.unless_lacking(oid, "tableoid").map(Some)
+        self.null_if_unmatched(oid, "tableoid").map(Some)
     }
 
     /// The stored key of a table's row, which tells equal rows apart.
@@ -295,8 +297,8 @@ impl FromItem {
     ///
     /// # Errors
     /// `0A000`, naming `what`, if no column shows whether a row matched.
-    pub fn unless_lacking(&self, value: Expr, what: &str) -> Result<Expr> {
-        if !self.may_lack {
+    pub fn null_if_unmatched(&self, value: Expr, what: &str) -> Result<Expr> {
+        if !self.is_nullable_side {
             return Ok(value);
         }
         let column = |attnum| self.table.as_ref()?.column(attnum);
@@ -323,11 +325,11 @@ impl FromItem {
     /// # Errors
     /// `42702` if there are several.
     pub fn column(&self, name: &str) -> Result<Option<TypedExpr>> {
-        only(&self.columns, name)
+        unique_column(&self.columns, name)
     }
 }
 
-fn only(columns: &[NamedValue], name: &str) -> Result<Option<TypedExpr>> {
+fn unique_column(columns: &[NamedValue], name: &str) -> Result<Option<TypedExpr>> {
     let mut found = columns.iter().filter(|column| column.name == name);
     let Some(first) = found.next() else { return Ok(None) };
     if found.next().is_some() {

@@ -1,4 +1,5 @@
-//! `ctid`, `xmin` and `xmax`, where they can be true. Rows have keys and timestamps instead of places and transaction IDs.
+//! `ctid`, `xmin` and `xmax`, where a truthful value exists. Rows here have keys and timestamps instead of
+//! physical locations and transaction IDs.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::Table;
@@ -47,7 +48,10 @@ pub(super) fn value(binder: &Binder<'_>, item: &FromItem, name: &str) -> Option<
         .chain(binder.outer.levels.iter().rev())
         .find(|level| level.scope.relations.contains(&relation))?;
     match name {
-        "xmax" if level.returned_insert == Some(relation) && table.partitioning.is_none() => {
+        "xmax"
+            if level.returning_insert_relation == Some(relation)
+                && table.partitioning.is_none() =>
+        {
             let [zero, one] = [0_u32, 1].map(|number| {
                 Expr::constant(Datum::packed(TypeId::XID, number.to_be_bytes()), TypeId::XID)
             });
@@ -97,7 +101,7 @@ fn hashed_columns(
 }
 
 /// Makes a query that reads `ctid` fail if it meets a `tid` such as `(0,2)`, which names no row here.
-pub(super) fn refuse_places(query: &mut Query) {
+pub(super) fn refuse_physical_tids(query: &mut Query) {
     let mut reads_ctid = false;
     for_all_nodes(query, &mut |expr| {
         reads_ctid |= matches!(expr.kind, ExprKind::Call(TID_OF_KEY, _));

@@ -7,7 +7,7 @@ use phantom_catalog::Table;
 use phantom_statement::needs::{Extent, Need};
 use phantom_statement::{LockTables, TableLockMode};
 
-use super::{Binder, inner, view};
+use super::{Binder, node_of, view};
 use crate::bind::query::from::table_or_view;
 
 /// The modes of LOCK TABLE, which the parser numbers from 1.
@@ -24,7 +24,14 @@ const LOCK_MODES: [TableLockMode; 8] = [
 
 /// The entry of `LockTables::checked` for a relation that the statement names.
 pub(super) fn need(table: &Table) -> Need {
-    Need { of: table.oid, rights: 0, any: true, by: None, is_named: true, extent: Extent::Whole }
+    Need {
+        object: table.oid,
+        rights: 0,
+        any: true,
+        by: None,
+        is_named: true,
+        extent: Extent::Whole,
+    }
 }
 
 pub(super) fn bind(binder: &mut Binder<'_>, lock: &LockStmt) -> Result<LockTables> {
@@ -36,7 +43,7 @@ pub(super) fn bind(binder: &mut Binder<'_>, lock: &LockStmt) -> Result<LockTable
 
     let mut expanded = Set::new();
     for relation in &lock.relations {
-        let Some(Node::RangeVar(range)) = inner(Some(relation)) else { continue };
+        let Some(Node::RangeVar(range)) = node_of(Some(relation)) else { continue };
         let named =
             table_or_view(binder.resolver(), range).map_err(|error| error.with_position(0))?;
         let mut pending = vec![(&named, need(&named))];

@@ -21,15 +21,15 @@ impl BindContext<'_> {
     /// `42P16` for a temporary object in another schema, and for another session's temporary
     /// schema.
     pub fn temporary_schema(&self, range: &protobuf::RangeVar) -> Result<Option<String>> {
-        let own = self.settings.temporary_schema();
+        let session_schema = self.settings.temporary_schema();
         let is_explicit = range.relpersistence == PERSISTENCE_TEMPORARY;
         let message = match range.schemaname.as_str() {
             "" if !is_explicit => return Ok(None),
             TEMPORARY if range.relpersistence == "u" => {
                 "only temporary relations may be created in temporary schemas"
             }
-            "" | TEMPORARY => return Ok(Some(own.to_string())),
-            named if named == &**own => return Ok(Some(own.to_string())),
+            "" | TEMPORARY => return Ok(Some(session_schema.to_string())),
+            named if named == &**session_schema => return Ok(Some(session_schema.to_string())),
             named if is_temporary(named) => {
                 self.at(range.location, self.check_schema(named))?;
                 check_superuser(**self, named)?;
@@ -76,9 +76,9 @@ pub fn refuse_moves(schema: &str) -> Result<()> {
 ///
 /// # Errors
 /// `42501`; for superusers `0A000`.
-pub(super) fn refuse_others(body: &Body, context: SessionContext<'_>) -> Result<()> {
-    let own = &**context.settings.temporary_schema();
-    let is_others = |schema: &&str| is_temporary(schema) && *schema != own;
+pub(super) fn refuse_other_sessions_tables(body: &Body, context: SessionContext<'_>) -> Result<()> {
+    let session_schema = &**context.settings.temporary_schema();
+    let is_others = |schema: &&str| is_temporary(schema) && *schema != session_schema;
     let refused = |schema: &str, what: &str| {
         check_superuser(context, schema)?;
         let message = format!("cannot {what} temporary tables of other sessions");

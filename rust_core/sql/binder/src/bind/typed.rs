@@ -6,7 +6,7 @@
 
 use phantom_catalog::CatalogSnapshot;
 use phantom_ir::bound::{Expr, ExprKind};
-use phantom_statement::routine::{ARRAY_BIT, LOST};
+use phantom_statement::routine::{ARRAY_BIT, UNKNOWN_DOMAIN};
 use phantom_types::{Datum, TypeId, row_array};
 
 use super::row_types::common_table;
@@ -39,7 +39,7 @@ impl DeclaredType {
     pub fn of_domain(domain: Option<u32>) -> Self {
         match domain {
             None => Self::Base,
-            Some(LOST) => Self::Mixed,
+            Some(UNKNOWN_DOMAIN) => Self::Mixed,
             Some(oid) => Self::Domain(oid),
         }
     }

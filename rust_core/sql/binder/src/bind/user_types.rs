@@ -7,8 +7,8 @@ use phantom_catalog::{UserType, ViewType};
 use phantom_ir::bound::Expr;
 use phantom_parser::unsupported;
 use phantom_types::{
-    Array, Column, Datum, ENUM_IN, FIRST_USER_OID, KEPT_SCHEMA, Label, NO_TYPMOD, TypeId, format,
-    quoted,
+    Array, Column, Datum, ENUM_IN, FIRST_USER_OID, Label, NO_TYPMOD, STORED_TYPE_SCHEMA, TypeId,
+    format, quoted,
 };
 
 use crate::bind::access::may_use;
@@ -35,7 +35,7 @@ impl Resolver<'_> {
             {
                 return Some(found);
             }
-            self.looked_for((UserType::names_of(schema), name.to_owned()));
+            self.record_lookup((UserType::names_of(schema), name.to_owned()));
         }
         None
     }
@@ -47,15 +47,16 @@ impl Resolver<'_> {
 
     /// A type's name in messages, with its modifier.
     pub fn type_name_with_modifier(self, ty: TypeId, typmod: i32) -> String {
-        let found = ty.user_type().and_then(|of| self.context.catalog.user_type_by_oid(of.0));
-        let Some(of) = found else {
+        let found =
+            ty.user_type().and_then(|user_type| self.context.catalog.user_type_by_oid(user_type.0));
+        let Some(user_type) = found else {
             let is_plain = typmod == NO_TYPMOD || ty.user_type().is_some();
             return if is_plain { unsupported::shown(ty).to_owned() } else { ty.format(typmod) };
         };
-        let is_visible = self.user_type_on_path(&of.name) == Some(of.ty());
-        let schema = if is_visible { String::new() } else { quoted(&of.schema) + "." };
+        let is_visible = self.user_type_on_path(&user_type.name) == Some(user_type.ty());
+        let schema = if is_visible { String::new() } else { quoted(&user_type.schema) + "." };
         let array = if ty.is_array() { "[]" } else { "" };
-        format!("{schema}{}{array}", quoted(&of.name))
+        format!("{schema}{}{array}", quoted(&user_type.name))
     }
 }
 
@@ -68,7 +69,8 @@ impl Binder<'_> {
         location: i32,
     ) -> Option<TypeId> {
         // A stored expression names a type by its OID.
-        if schema == Some(KEPT_SCHEMA) && (location < 0 || type_usage::may_name_by_oid(self)) {
+        if schema == Some(STORED_TYPE_SCHEMA) && (location < 0 || type_usage::may_name_by_oid(self))
+        {
             let ty = TypeId(name.parse().ok().filter(|oid| *oid >= FIRST_USER_OID)?);
             type_usage::note(self, ty);
             return self.context.catalog.has_type(ty).then_some(ty);
@@ -77,14 +79,15 @@ impl Binder<'_> {
         // A view keeps the types that it resolved when it was created.
         if let Some(view) = self.source.views.last().and_then(|table| table.view.as_ref()) {
             let seen = |name: &str| {
-                let is_it = |seen: &&ViewType| schema == Some(&*seen.schema) && seen.name == name;
-                view.types.iter().find(is_it).map(|seen| TypeId(seen.oid))
+                let has_name =
+                    |seen: &&ViewType| schema == Some(&*seen.schema) && seen.name == name;
+                view.types.iter().find(has_name).map(|seen| TypeId(seen.oid))
             };
             // The name of an array is that of its element, after one or more underscores.
             let mut elements =
                 std::iter::successors(name.strip_prefix('_'), |rest| rest.strip_prefix('_'));
             if let Some(ty) = seen(name).or_else(|| elements.find_map(seen)?.array()) {
-                self.note(|notes| notes.types.extend([(location, ty)]));
+                self.note_for_printing(|notes| notes.types.extend([(location, ty)]));
                 return Some(ty);
             }
         }
@@ -98,8 +101,8 @@ impl Binder<'_> {
         if let (None, true, Ok(at)) =
             (schema, self.source.views.is_empty(), usize::try_from(location))
         {
-            let of = self.context.catalog.user_type_by_oid(found.user_type()?.0)?;
-            self.definition.unqualified.push((at, of.schema.clone()));
+            let user_type = self.context.catalog.user_type_by_oid(found.user_type()?.0)?;
+            self.definition.unqualified.push((at, user_type.schema.clone()));
         }
         self.dependencies.add_type(self.context.catalog, found);
         bound_names::note_type(self, found);
@@ -129,34 +132,36 @@ impl Binder<'_> {
     /// # Errors
     /// `22P02` for an unknown label.
     pub(crate) fn label(&mut self, ty: TypeId, text: &str, is_stored: bool) -> Result<Expr> {
-        let of = ty.user_type().expect("the type is an enum");
-        let labels = self.labels(of);
+        let enum_type = ty.user_type().expect("the type is an enum");
+        let labels = self.labels(enum_type);
         let find = |text: &str| {
             let by_position = |label: &Label| text.parse() == Ok(label.position);
-            let is_it =
+            let is_match =
                 |label: &&Label| if is_stored { by_position(label) } else { label.text == text };
-            labels.iter().find(is_it).map(|label| Datum::Registered(of, label.position))
+            labels.iter().find(is_match).map(|label| Datum::Registered(enum_type, label.position))
         };
-        let found = |text: &str| {
-            bound_names::note_labels(self, of, text);
+        let find_or_fail = |text: &str| {
+            bound_names::note_labels(self, enum_type, text);
             find(text).ok_or_else(|| {
-                let message =
-                    format!("invalid input value for enum {}: \"{text}\"", self.type_name(of));
+                let message = format!(
+                    "invalid input value for enum {}: \"{text}\"",
+                    self.type_name(enum_type)
+                );
                 Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_routine(ENUM_IN)
             })
         };
 
         if !ty.is_array() {
-            return Ok(Expr::constant(found(text)?, ty));
+            return Ok(Expr::constant(find_or_fail(text)?, ty));
         }
 
         // Parse an array as text, then look up each element.
         let read = format::read_literal(TypeId::TEXT_ARRAY, NO_TYPMOD, text, self.context.eval)?;
         let (Datum::Array(texts), _) = read else { unreachable!("an array was read") };
-        let mut elements = Column::with_capacity(of, texts.len());
+        let mut elements = Column::with_capacity(enum_type, texts.len());
         for at in 0..texts.len() {
             match texts.elements().datum(at) {
-                Datum::Text(text) => elements.push(&found(&text)?),
+                Datum::Text(text) => elements.push(&find_or_fail(&text)?),
                 _ => elements.push(&Datum::Null),
             }
         }
@@ -167,5 +172,5 @@ impl Binder<'_> {
 
 /// Whether a type is named by its OID, as in stored expressions.
 pub(crate) fn is_named_by_oid(name: &protobuf::TypeName) -> bool {
-    matches!(strings_of(&name.names).as_slice(), [KEPT_SCHEMA, _])
+    matches!(strings_of(&name.names).as_slice(), [STORED_TYPE_SCHEMA, _])
 }

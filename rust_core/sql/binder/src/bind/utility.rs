@@ -7,10 +7,10 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_parser::words;
 use phantom_statement::dependencies::Dependencies;
 use phantom_statement::{Body, Discard, ResultColumn, TransactionVerb, TwoPhaseVerb, Utility};
-use phantom_types::{TypeId, quoted};
+use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
 use super::access::check_checkpoint;
-use super::{BindContext, Bound, BoundStatement, inner};
+use super::{BindContext, Bound, BoundStatement, node_of};
 
 pub(super) fn utility_statement(
     context: &BindContext<'_>,
@@ -49,7 +49,7 @@ pub(super) fn utility_statement(
         Node::TransactionStmt(stmt) => Utility::Transaction(transaction_verb(stmt)?),
         other => return Err(Error::unsupported(words::statement(other))),
     };
-    // Its privileges are checked only here.
+    // The privileges of a maintenance command are checked only here, so its plan must not be cached.
     dependencies.is_single_use |= matches!(utility, Utility::Maintain(_));
     let columns = match &utility {
         Utility::Show(Some(name)) => vec![text_column(name)],
@@ -77,7 +77,7 @@ pub(super) fn bind_set(set: &protobuf::VariableSetStmt) -> Result<Utility> {
             Ok(Utility::SetModes { session, modes: transaction_modes(&set.args)? })
         }
         VariableSetKind::VarSetMulti => {
-            Ok(Utility::ImportSnapshot(setting_word(inner(set.args.first()))?))
+            Ok(Utility::ImportSnapshot(setting_word(node_of(set.args.first()))?))
         }
         _ => Err(Error::unsupported("SET .. FROM CURRENT")),
     }
@@ -87,7 +87,7 @@ pub(super) fn bind_set(set: &protobuf::VariableSetStmt) -> Result<Utility> {
 pub fn setting_words(set: &protobuf::VariableSetStmt, name: &str) -> Result<Vec<String>> {
     let mut words = Vec::with_capacity(set.args.len());
     for argument in &set.args {
-        let node = inner(Some(argument));
+        let node = node_of(Some(argument));
         let word = setting_word(node)?;
         let is_number = matches!(node, Some(Node::AConst(constant))
             if !matches!(constant.val, Some(Val::Sval(_))));
@@ -113,7 +113,7 @@ fn setting_word(node: Option<&Node>) -> Result<String> {
             Some(Val::Bsval(_)) => return Err(Error::unsupported("a bit string in SET")),
         }),
         Some(Node::TypeCast(cast)) => {
-            Ok(format!("INTERVAL '{}'", setting_word(inner(cast.arg.as_deref()))?))
+            Ok(format!("INTERVAL '{}'", setting_word(node_of(cast.arg.as_deref()))?))
         }
         absent => Err(Error::unsupported(format!("{} in SET", words::of(absent)))),
     }
@@ -135,15 +135,15 @@ fn text_column(name: &str) -> ResultColumn {
         table: 0,
         attnum: 0,
         ty: TypeId::TEXT,
-        typmod: -1,
+        typmod: NO_TYPMOD,
     }
 }
 
 /// Settings of a transaction and their values.
 fn transaction_modes(options: &[protobuf::Node]) -> Result<Vec<(String, String)>> {
-    let mode = |option| match inner(Some(option)) {
+    let mode = |option| match node_of(Some(option)) {
         Some(Node::DefElem(mode)) => {
-            Ok((mode.defname.clone(), setting_word(inner(mode.arg.as_deref()))?))
+            Ok((mode.defname.clone(), setting_word(node_of(mode.arg.as_deref()))?))
         }
         absent => Err(Error::unsupported(format!("{} as a transaction mode", words::of(absent)))),
     };

@@ -14,7 +14,9 @@ use phantom_statement::schema::{Skip, Step};
 use phantom_statement::{Body, LockTables, TableLockMode, Utility};
 use phantom_types::is_temporary;
 
-use super::{BindContext, Binder, Bound, BoundStatement, Resolver, constraints, inner, strings_of};
+use super::{
+    BindContext, Binder, Bound, BoundStatement, Resolver, constraints, node_of, strings_of,
+};
 
 /// The limit on VACUUM's PARALLEL option.
 const WORKERS_MAX: i32 = 1024;
@@ -45,9 +47,9 @@ struct MaintenancePlan {
 /// Binds VACUUM or ANALYZE.
 pub(super) fn vacuum(binder: &mut Binder<'_>, vacuum: &VacuumStmt) -> Result<BoundStatement> {
     let options = vacuum_options(&binder.context, vacuum)?;
-    let mut meant = MaintenancePlan::default();
+    let mut plan = MaintenancePlan::default();
     for relation in &vacuum.rels {
-        let Some(Node::VacuumRelation(relation)) = inner(Some(relation)) else { continue };
+        let Some(Node::VacuumRelation(relation)) = node_of(Some(relation)) else { continue };
         let columns = strings_of(&relation.va_cols);
         if !columns.is_empty() && !options.analyzes {
             let message = "ANALYZE option must be specified when a column list is provided";
@@ -57,19 +59,19 @@ pub(super) fn vacuum(binder: &mut Binder<'_>, vacuum: &VacuumStmt) -> Result<Bou
         if range.schemaname == BY_OID {
             return Ok(analyze(binder, range, &columns, &options));
         }
-        maintain_named(binder.resolver(), range, &columns, &options, &mut meant)?;
+        maintain_named(binder.resolver(), range, &columns, &options, &mut plan)?;
     }
     if vacuum.rels.is_empty() {
         for table in binder.context.catalog.tables() {
             let has_rows = table.sequence.is_none() && !table.is_view();
-            if has_rows && may_maintain(&binder.context, table, &options, &mut meant) {
-                meant.maintain(&binder.context, table, &[], &options, false);
+            if has_rows && may_maintain(&binder.context, table, &options, &mut plan) {
+                plan.maintain(&binder.context, table, &[], &options, false);
             }
         }
     }
     // The tables and their owners can change, so the plan must not be cached.
     binder.dependencies.is_single_use = true;
-    let MaintenancePlan { notices, steps } = meant;
+    let MaintenancePlan { notices, steps } = plan;
     let tag = if vacuum.is_vacuumcmd { "VACUUM" } else { "ANALYZE" };
     let utility = Utility::Vacuum { tag, notices, steps };
     Ok((Bound::Other(Box::new(Body::Utility(utility))), Vec::new()))
@@ -80,14 +82,14 @@ fn maintain_named(
     range: &protobuf::RangeVar,
     columns: &[&str],
     options: &Options,
-    meant: &mut MaintenancePlan,
+    plan: &mut MaintenancePlan,
 ) -> Result<()> {
     if !range.schemaname.is_empty()
-        && resolver.context.schema_meant(&range.schemaname) == range.schemaname
+        && resolver.context.resolve_schema_alias(&range.schemaname) == range.schemaname
     {
         resolver.context.check_schema(&range.schemaname)?;
     }
-    let (schema, name) = resolver.whole_name(&range.schemaname, &range.relname);
+    let (schema, name) = resolver.qualified_name(&range.schemaname, &range.relname);
     let Some(table) = resolver.context.catalog.holder(&schema, &name).cloned() else {
         // The look-up reports why there is no such table.
         resolver.look_up(range).map_err(|error| error.with_position(0))?;
@@ -95,7 +97,7 @@ fn maintain_named(
     };
     // Each partition has an owner of its own.
     let mut members = resolver.context.catalog.partition_tree(&table);
-    members.retain(|table| may_maintain(resolver.context, table, options, meant));
+    members.retain(|table| may_maintain(resolver.context, table, options, plan));
     if members.is_empty() {
         return Ok(());
     }
@@ -105,18 +107,18 @@ fn maintain_named(
         && !phantom_catalog::system::relation(table.oid).is_some_and(|relation| relation.is_view);
     if !is_table {
         let verb = options.verb();
-        meant.skip(&name, &format!("cannot {verb} non-tables or special system tables"));
+        plan.skip(&name, &format!("cannot {verb} non-tables or special system tables"));
         return Ok(());
     }
     let mut numbers: Vec<u16> = Vec::with_capacity(columns.len());
     for column in columns {
-        let of = format!("column \"{column}\" of relation \"{name}\"");
+        let subject = format!("column \"{column}\" of relation \"{name}\"");
         let Some(number) = table.attnum(column) else {
-            let message = format!("{of} does not exist");
+            let message = format!("{subject} does not exist");
             return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
         };
         if numbers.contains(&number) {
-            let message = format!("{of} appears more than once");
+            let message = format!("{subject} appears more than once");
             return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
         numbers.push(number);
@@ -124,7 +126,7 @@ fn maintain_named(
     for member in members {
         let numbers: Vec<u16> =
             numbers.iter().filter_map(|attnum| member.column_like(&table, *attnum)).collect();
-        meant.maintain(resolver.context, member, &numbers, options, member.oid == table.oid);
+        plan.maintain(resolver.context, member, &numbers, options, member.oid == table.oid);
     }
     Ok(())
 }
@@ -134,7 +136,7 @@ fn may_maintain(
     context: &BindContext<'_>,
     table: &Table,
     options: &Options,
-    meant: &mut MaintenancePlan,
+    plan: &mut MaintenancePlan,
 ) -> bool {
     let catalog = context.catalog;
     if is_temporary(&table.schema) && *table.schema != **context.settings.temporary_schema() {
@@ -147,7 +149,7 @@ fn may_maintain(
     }
     let verb = options.verb();
     let who = if table.colocation == NO_COLOCATION { "superuser" } else { "table" };
-    meant.skip(&table.name, &format!("only {who} or database owner can {verb} it"));
+    plan.skip(&table.name, &format!("only {who} or database owner can {verb} it"));
     false
 }
 
@@ -196,7 +198,7 @@ fn vacuum_options(context: &BindContext<'_>, vacuum: &VacuumStmt) -> Result<Opti
     let mut workers = 0;
 
     for option in &vacuum.options {
-        let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
+        let Some(Node::DefElem(option)) = node_of(Some(option)) else { continue };
         let name = option.defname.as_str();
         if !options.vacuums && !matches!(name, "verbose" | "skip_locked") {
             return Err(unrecognized(context, "ANALYZE", option));
@@ -234,7 +236,7 @@ fn unrecognized(context: &BindContext<'_>, verb: &str, option: &protobuf::DefEle
 
 fn worker_count(context: &BindContext<'_>, option: &protobuf::DefElem) -> Result<i32> {
     let wrong = |message: String| context.error(sqlstate::SYNTAX_ERROR, option.location, message);
-    match inner(option.arg.as_deref()) {
+    match node_of(option.arg.as_deref()) {
         Some(Node::Integer(number)) if (0..=WORKERS_MAX).contains(&number.ival) => Ok(number.ival),
         None => Err(wrong(format!("parallel option requires a value between 0 and {WORKERS_MAX}"))),
         _ => Err(wrong(format!("parallel workers for vacuum must be between 0 and {WORKERS_MAX}"))),
@@ -288,7 +290,7 @@ impl MaintenancePlan {
 
 /// An option's value as text, if it has one.
 fn word(option: &protobuf::DefElem) -> Option<String> {
-    match inner(option.arg.as_deref())? {
+    match node_of(option.arg.as_deref())? {
         Node::String(word) => Some(word.sval.to_ascii_lowercase()),
         Node::Integer(number) => Some(number.ival.to_string()),
         Node::Boolean(value) => Some(value.boolval.to_string()),

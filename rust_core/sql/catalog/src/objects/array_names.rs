@@ -39,14 +39,16 @@ impl CatalogSnapshot {
             return vec![name.to_owned()];
         }
         let found = self.names_starting_with(&name[..underscores + stem.len()]);
-        found.filter(|it| split(it).1 == stem).map(str::to_owned).collect()
+        found.filter(|name| split(name).1 == stem).map(str::to_owned).collect()
     }
 
     /// The OID of the user's type, or of the table with a row type, that has a name.
     fn element_named(&self, schema: &str, name: &str) -> Option<u32> {
-        let table = || self.table(schema, name).filter(|it| it.sequence.is_none()).map(|it| it.oid);
-        let oid = self.user_type(schema, name).map(|it| it.oid).or_else(table);
-        oid.filter(|it| *it >= FIRST_USER_OID)
+        let table = || {
+            self.table(schema, name).filter(|table| table.sequence.is_none()).map(|table| table.oid)
+        };
+        let oid = self.user_type(schema, name).map(|ty| ty.oid).or_else(table);
+        oid.filter(|oid| *oid >= FIRST_USER_OID)
     }
 
     /// The names of the types whose arrays compete with that of a name, by OID.
@@ -77,7 +79,7 @@ impl CatalogSnapshot {
             let displaced = taken.insert(name.clone(), None).flatten();
             for element in displaced.into_iter().chain([oid]) {
                 // PostgreSQL refuses a type for whose array no name is left. Here it shares the first.
-                let free = candidates(&name).find(|it| !taken.contains_key(it));
+                let free = candidates(&name).find(|candidate| !taken.contains_key(candidate));
                 let chosen = free.or_else(|| candidates(&name).next()).unwrap_or_default();
                 taken.entry(chosen.clone()).or_insert(Some(element));
                 names.insert(element, chosen);
@@ -91,6 +93,9 @@ impl CatalogSnapshot {
         if !name.starts_with('_') {
             return None;
         }
-        self.array_names(schema, name).into_iter().find(|(_, it)| it == name).map(|(oid, _)| oid)
+        self.array_names(schema, name)
+            .into_iter()
+            .find(|(_, array_name)| array_name == name)
+            .map(|(oid, _)| oid)
     }
 }

@@ -50,10 +50,10 @@ impl BoundName {
 
     /// The current name of a relation, index, type or routine.
     pub fn object(catalog: &CatalogSnapshot, oid: u32) -> Option<Self> {
-        let table = catalog.table_by_oid(oid).map(|it| (&it.schema, &it.name));
+        let table = catalog.table_by_oid(oid).map(|table| (&table.schema, &table.name));
         let found = table
-            .or_else(|| catalog.user_type_by_oid(oid).map(|it| (&it.schema, &it.name)))
-            .or_else(|| catalog.routine(oid).map(|it| (&it.schema, &it.name)));
+            .or_else(|| catalog.user_type_by_oid(oid).map(|ty| (&ty.schema, &ty.name)))
+            .or_else(|| catalog.routine(oid).map(|routine| (&routine.schema, &routine.name)));
         if let Some((schema, name)) = found {
             return Some(Self::new(oid, 0, &format!("{schema}.{name}"), Kind::Kept));
         }
@@ -69,22 +69,24 @@ impl BoundName {
 
     /// The name of one of a table's indexes, or of its primary key.
     pub fn index(table: &Table, name: &str) -> Self {
-        let index = table.indexes.iter().find(|it| it.name == name);
+        let index = table.indexes.iter().find(|index| index.name == name);
         let columns = index.map_or_else(
             || table.primary_key.clone(),
-            |it| it.keys.iter().map(|key| key.column).collect(),
+            |index| index.keys.iter().map(|key| key.column).collect(),
         );
         let mut text = format!("{}.{name}", table.schema);
         for column in columns {
             let _ = write!(text, " {column}");
         }
-        text.extend(index.iter().flat_map(|it| it.formulas()).map(|it| it.text.as_str()));
+        text.extend(
+            index.iter().flat_map(|index| index.formulas()).map(|formula| formula.text.as_str()),
+        );
         Self::new(table.oid, 0, &text, Kind::Index)
     }
 
     /// A column that the body reads or assigns; `None` if the table lacks it.
     pub fn used(table: &Table, attnum: u16) -> Option<Self> {
-        let column = table.column(attnum).filter(|it| !it.is_dropped)?;
+        let column = table.column(attnum).filter(|column| !column.is_dropped)?;
         Some(Self::new(table.oid, attnum.into(), &column.name, Kind::Used))
     }
 
@@ -106,14 +108,19 @@ impl BoundName {
 
     /// The current names and types of the attributes of a composite type.
     pub fn attributes(ty: &UserType) -> impl Iterator<Item = Self> {
-        (1..).zip(&ty.columns).filter(|_| ty.ty().is_composite()).map(|(number, it)| {
-            Self::new(ty.oid, number, &format!("{} {} {}", it.name, it.ty.0, it.typmod), Kind::Kept)
+        (1..).zip(&ty.columns).filter(|_| ty.ty().is_composite()).map(|(number, column)| {
+            Self::new(
+                ty.oid,
+                number,
+                &format!("{} {} {}", column.name, column.ty.0, column.typmod),
+                Kind::Kept,
+            )
         })
     }
 
     /// A label of an enum type; `None` if the type lacks it.
     pub fn label(ty: &UserType, text: &str) -> Option<Self> {
-        let label = ty.labels.iter().find(|it| it.text == text)?;
+        let label = ty.labels.iter().find(|label| label.text == text)?;
         Some(Self::new(ty.oid, label.position, text, Kind::Kept))
     }
 
@@ -132,21 +139,20 @@ impl BoundName {
         match (self.kind, catalog.table_by_oid(self.oid)) {
             (Kind::Global, _) => Self::global(catalog, self.oid) == Some(self),
             (Kind::Kept, _) if self.part == 0 => Self::object(catalog, self.oid) == Some(self),
-            (Kind::Kept, Some(table)) => Self::layout(table).any(|it| it == self),
+            (Kind::Kept, Some(table)) => Self::layout(table).any(|name| name == self),
             (Kind::Used, Some(table)) => {
-                u16::try_from(self.part).is_ok_and(|it| Self::used(table, it) == Some(self))
+                u16::try_from(self.part).is_ok_and(|attnum| Self::used(table, attnum) == Some(self))
             }
-            (Kind::Reserved, Some(table)) => {
-                Self::columns(table).all(|it| it.hash != self.hash || it.part == self.part)
-            }
+            (Kind::Reserved, Some(table)) => Self::columns(table)
+                .all(|column| column.hash != self.hash || column.part == self.part),
             (Kind::Index, Some(table)) => {
-                let names = table.indexes.iter().map(|it| &it.name);
-                names.chain([&table.primary_key_name]).any(|it| Self::index(table, it) == self)
+                let names = table.indexes.iter().map(|index| &index.name);
+                names.chain([&table.primary_key_name]).any(|name| Self::index(table, name) == self)
             }
             (_, None) => catalog.user_type_by_oid(self.oid).is_some_and(|ty| {
-                let label = ty.labels.iter().find(|it| it.position == self.part);
-                let label = label.and_then(|it| Self::label(ty, &it.text));
-                Self::attributes(ty).chain(label).any(|it| it == self)
+                let label = ty.labels.iter().find(|label| label.position == self.part);
+                let label = label.and_then(|label| Self::label(ty, &label.text));
+                Self::attributes(ty).chain(label).any(|name| name == self)
             }),
         }
     }
@@ -158,7 +164,8 @@ impl BoundName {
             text.extend(MARKS.iter().find(|(kind, _)| *kind == name.kind).map(|(_, mark)| mark));
             text
         };
-        let entries: Vec<String> = names.filter(|it| it.oid >= FIRST_USER_OID).map(entry).collect();
+        let entries: Vec<String> =
+            names.filter(|name| name.oid >= FIRST_USER_OID).map(entry).collect();
         format!("{OPENING}{}{CLOSING}", entries.join(" "))
     }
 

@@ -81,13 +81,20 @@ static ALL: LazyLock<Vec<Arc<Routine>>> = LazyLock::new(|| {
     let replacing = DESCRIPTIONS.into_iter().chain([RANDOM]).filter_map(catalog::signature);
     let identity = ["current_user", "session_user", "current_schema", "current_schemas"];
     let replacing = replacing.chain(identity.into_iter().flat_map(postgres_overloads));
-    signatures().chain(replacing).copied().chain(own).map(|it| Arc::new(routine(&it))).collect()
+    signatures()
+        .chain(replacing)
+        .copied()
+        .chain(own)
+        .map(|signature| Arc::new(routine(&signature)))
+        .collect()
 });
 
 /// The signatures of the built-in routines that `pg_proc` shows.
 pub fn signatures() -> impl Iterator<Item = &'static Signature> {
-    let overloads = NAMES.iter().flat_map(|it| postgres_overloads(it));
-    overloads.filter(|it| catalog::signature(it.oid).is_none()).chain(large_objects::signatures())
+    let overloads = NAMES.iter().flat_map(|name| postgres_overloads(name));
+    overloads
+        .filter(|overload| catalog::signature(overload.oid).is_none())
+        .chain(large_objects::signatures())
 }
 
 /// The routines that a statement can call by a name.
@@ -95,15 +102,15 @@ pub fn named(name: &str) -> Vec<Arc<Routine>> {
     if !NAMES.contains(&name) && !large_objects::is_function(name) {
         return Vec::new();
     }
-    ALL.iter().filter(|it| it.name == name).cloned().collect()
+    ALL.iter().filter(|routine| routine.name == name).cloned().collect()
 }
 
 /// The routine with an OID.
 pub fn by_oid(oid: u32) -> Option<&'static Arc<Routine>> {
-    ALL.iter().find(|it| it.oid == oid)
+    ALL.iter().find(|routine| routine.oid == oid)
 }
 
-/// Whether a routine is one of them.
+/// Whether a routine is one of the built-in routines.
 pub fn contains(routine: &Routine) -> bool {
     routine.oid < FIRST_USER_OID && routine.schema == "pg_catalog"
 }
@@ -131,7 +138,7 @@ fn routine(signature: &Signature) -> Routine {
         .parameters
         .iter()
         .zip(signature.args)
-        .map(|(it, ty)| parameter(it.name, Mode::In, *ty));
+        .map(|(argument, ty)| parameter(argument.name, Mode::In, *ty));
     let outputs = signature
         .columns
         .iter()

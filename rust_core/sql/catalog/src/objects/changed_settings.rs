@@ -26,25 +26,26 @@ impl ChangedSettings {
         changed
     }
 
-    /// Whether there is none.
+    /// Whether the set has no setting.
     pub fn is_empty(&self) -> bool {
         self.names.is_empty() && self.prefixes.is_empty() && !self.has_variable_name
     }
 
-    /// Whether they include the setting with a lower-case name.
+    /// Whether the set includes the setting with a lower-case name.
     pub fn contains(&self, name: &str) -> bool {
         self.names.contains(name)
-            || self.prefixes.iter().any(|it| name.starts_with(it))
+            || self.prefixes.iter().any(|prefix| name.starts_with(prefix))
             || self.has_variable_name && is_custom(name)
     }
 
-    /// Whether the code in a text may depend on one of them. Only custom settings have to be read by name.
+    /// Whether the code in a text may depend on a setting of this set. Only custom settings have to be read
+    /// by name.
     pub fn may_affect(&self, text: &str) -> bool {
         let text = text.to_ascii_lowercase();
         let mut read = Self::default();
         read.add_calls(&text, "current_setting");
         let mut all = self.names.iter().chain(&self.prefixes);
-        all.any(|it| !is_custom(it) || text.contains(it) || read.contains(it))
+        all.any(|name| !is_custom(name) || text.contains(name) || read.contains(name))
             || self.has_variable_name && !read.is_empty()
     }
 
@@ -75,14 +76,14 @@ impl ChangedSettings {
             self.add(Some("pg_trgm.similarity_threshold"));
         }
 
-        let lines = text.lines().map(|it| it.split_once("--").map_or(it, |(code, _)| code));
+        let lines = text.lines().map(|line| line.split_once("--").map_or(line, |(code, _)| code));
         let code = lines.collect::<Vec<_>>().join("\n");
         for (at, word) in code.match_indices("set") {
             let before = code[..at].strip_suffix("re").unwrap_or(&code[..at]).trim_end();
             let after = &code[at + word.len()..];
             let begins_statement = before.is_empty()
                 || before.ends_with([';', '\'', '$', '/'])
-                || OPENING_WORDS.iter().any(|it| before.ends_with(it));
+                || OPENING_WORDS.iter().any(|word| before.ends_with(word));
             if begins_statement && after.starts_with(char::is_whitespace) {
                 self.add_command(after);
             }
@@ -134,7 +135,9 @@ fn is_custom(name: &str) -> bool {
 
 /// The name of a setting at the start of a text, and the rest.
 fn split_name(text: &str) -> (&str, &str) {
-    let end = text.find(|it: char| !it.is_alphanumeric() && !matches!(it, '_' | '.' | '"'));
+    let end = text.find(|character: char| {
+        !character.is_alphanumeric() && !matches!(character, '_' | '.' | '"')
+    });
     text.split_at(end.unwrap_or(text.len()))
 }
 

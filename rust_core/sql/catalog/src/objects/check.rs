@@ -4,7 +4,7 @@
 //! expressions, including defaults, refer to relations by OID.
 
 use phantom_base::Set;
-use phantom_types::KEPT_ROUTINES;
+use phantom_types::STORED_ROUTINE_SCHEMA;
 use phantom_types::quoted;
 
 use super::{Check, Column, ColumnDefault, ForeignKey, Formula, Index, KeyExpression, Table};
@@ -118,7 +118,7 @@ impl Formula {
     pub fn with_indirect_calls(mut self, routines: &phantom_base::Set<u32>) -> Self {
         if !routines.is_empty() {
             let names: Vec<_> =
-                routines.iter().map(|oid| format!("{KEPT_ROUTINES}.\"{oid}\"")).collect();
+                routines.iter().map(|oid| format!("{STORED_ROUTINE_SCHEMA}.\"{oid}\"")).collect();
             self.text = format!("{} /*{}*/", self.text, names.join(" "));
         }
         self
@@ -170,20 +170,20 @@ impl Table {
         self.indexes.iter().filter(|index| index.deferrable.is_some() || index.exclusion.is_some())
     }
 
-    /// Its foreign keys, without their branches.
+    /// The table's foreign keys, without their branches (see `ForeignKey::branch`).
     pub fn declared_keys(&self) -> impl Iterator<Item = &ForeignKey> + Clone {
         self.foreign_keys.iter().filter(|key| key.branch.is_none())
     }
 
     /// One of its foreign keys, or the key of which that is a branch.
     pub fn declared_key<'t>(&'t self, key: &'t ForeignKey) -> &'t ForeignKey {
-        self.declared_keys().find(|it| it.oid == key.oid).unwrap_or(key)
+        self.declared_keys().find(|declared| declared.oid == key.oid).unwrap_or(key)
     }
 }
 
 /// An expression, and the comment at its end.
 fn split_comment(text: &str) -> (&str, &str) {
-    text.strip_suffix("*/").and_then(|it| it.rsplit_once(" /*")).unwrap_or((text, ""))
+    text.strip_suffix("*/").and_then(|rest| rest.rsplit_once(" /*")).unwrap_or((text, ""))
 }
 
 #[cfg(test)]

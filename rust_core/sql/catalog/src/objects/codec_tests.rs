@@ -100,10 +100,12 @@ fn a_view_has_its_types_only_if_there_are_any() {
 
 #[test]
 fn default_privileges_keep_their_bytes() {
-    let mut it = DefaultAccess { oid: 7, schema: 0, kind: "r".into(), access: Access::of(10) };
-    assert_stored_as(&it, b"\x84\x07\x00\x61r\x82\x0a\xf6");
-    it.access.grants = Some(vec![Grant { grantee: 1, grantor: 10, rights: 2, options: 0 }]);
-    assert_stored_as(&it, b"\x84\x07\x00\x61r\x82\x0a\x81\x84\x01\x0a\x02\x00");
+    let mut default_access =
+        DefaultAccess { oid: 7, schema: 0, kind: "r".into(), access: Access::of(10) };
+    assert_stored_as(&default_access, b"\x84\x07\x00\x61r\x82\x0a\xf6");
+    default_access.access.grants =
+        Some(vec![Grant { grantee: 1, grantor: 10, rights: 2, options: 0 }]);
+    assert_stored_as(&default_access, b"\x84\x07\x00\x61r\x82\x0a\x81\x84\x01\x0a\x02\x00");
 }
 
 #[test]

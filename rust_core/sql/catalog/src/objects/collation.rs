@@ -100,7 +100,7 @@ impl Collation {
                 );
             }
             let read = |(oid, rest)| {
-                Collation::known(&format!("{oid}\0pg_catalog\0{rest}")).expect("it is valid")
+                Collation::from_stored(&format!("{oid}\0pg_catalog\0{rest}")).expect("it is valid")
             };
             Collation::OF_BYTES.into_iter().chain((FIRST_LOCALE_OID..).zip(all).map(read)).collect()
         });
@@ -108,7 +108,7 @@ impl Collation {
     }
 
     /// Reads the stored form. Each definition is kept once, and never freed.
-    pub fn known(stored: &str) -> Option<Self> {
+    pub fn from_stored(stored: &str) -> Option<Self> {
         static ALL: LazyLock<Mutex<Map<&str, &Locale>>> = LazyLock::new(Mutex::default);
 
         if !stored.contains('\0') {
@@ -124,10 +124,10 @@ impl Collation {
 
     /// The stored form.
     pub fn stored(self) -> &'static str {
-        self.locale().map_or(self.name(), |it| it.stored)
+        self.locale().map_or(self.name(), |locale| locale.stored)
     }
 
-    /// Its definition, unless its name says all.
+    /// The collation's definition; `None` for the built-in collations that sort by bytes.
     pub fn locale(self) -> Option<&'static Locale> {
         if let Self::Locale(locale) = self { Some(locale) } else { None }
     }
@@ -146,7 +146,7 @@ impl Collation {
 
     /// Its schema.
     pub fn schema(self) -> &'static str {
-        self.locale().map_or("pg_catalog", |it| it.schema)
+        self.locale().map_or("pg_catalog", |locale| locale.schema)
     }
 
     /// The clause that names it on any search path.
@@ -228,6 +228,6 @@ impl Locale {
 }
 
 cbor::converted!(Collation as &str, |collation| collation.stored(), |stored| {
-    Collation::known(stored)
+    Collation::from_stored(stored)
         .ok_or_else(|| Malformed::message(format!("unknown collation {stored}")))
 });

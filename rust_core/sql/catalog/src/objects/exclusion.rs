@@ -3,8 +3,8 @@
 //! Whatever its declared access method, the index is a B-tree whose keys are sorted by operator. The rows that are
 //! equal in the keys with `=` thus have adjacent entries, and form a *group*. Only rows of one group can conflict.
 //!
-//! If conflicting entries need not be adjacent, a hidden key before the first range sorts a group by the width of
-//! that range (`phantom_functions::Extent`).
+//! If conflicting entries need not be adjacent, an undeclared key before the first range sorts a group by the
+//! width of that range (`phantom_functions::Extent`).
 
 use minicbor::decode::Error as DecodeError;
 use phantom_base::{Error, Result};
@@ -25,7 +25,7 @@ pub enum ExclusionOperator {
     Adjacent,
     /// `<>`
     NotEqual,
-    /// Marks the hidden key, and holds for any two values.
+    /// Marks the undeclared key that sorts by width, and holds for any two values.
     WidthClass,
 }
 
@@ -51,8 +51,10 @@ impl ExclusionOperator {
     /// Its row of `pg_operator` for a type.
     pub fn over(self, ty: TypeId) -> Option<&'static Operator> {
         let class = ty.operator_class()?.name;
-        let (taken, _) = TypeId::operator_classes().find(|(_, it)| it.name == class)?;
-        operators_named(self.name()).find(|it| it.left == Some(taken) && it.right == taken)
+        let (taken, _) =
+            TypeId::operator_classes().find(|(_, candidate)| candidate.name == class)?;
+        operators_named(self.name())
+            .find(|operator| operator.left == Some(taken) && operator.right == taken)
     }
 }
 
@@ -71,14 +73,15 @@ impl Exclusion {
     /// The position of the key that is not declared.
     pub const HIDDEN: u8 = u8::MAX;
 
-    /// Whether the keys of the group are followed by the hidden key, and then by its range.
+    /// Whether the keys of the group are followed by the undeclared key that sorts by width, and then by its
+    /// range.
     pub fn has_width_class(&self) -> bool {
         self.operators.contains(&ExclusionOperator::WidthClass)
     }
 
     /// The number of keys that name a group.
     pub fn equal_keys(&self) -> usize {
-        self.operators.partition_point(|it| *it == ExclusionOperator::Equal)
+        self.operators.partition_point(|operator| *operator == ExclusionOperator::Equal)
     }
 
     /// Whether a group with a conflict always has one between two adjacent entries.
@@ -89,8 +92,12 @@ impl Exclusion {
 
     /// Puts one item for each key into the declared order.
     pub fn as_declared<T>(&self, items: impl IntoIterator<Item = T>) -> Vec<T> {
-        let mut numbered: Vec<_> =
-            self.positions.iter().zip(items).filter(|(it, _)| **it != Self::HIDDEN).collect();
+        let mut numbered: Vec<_> = self
+            .positions
+            .iter()
+            .zip(items)
+            .filter(|(position, _)| **position != Self::HIDDEN)
+            .collect();
         numbered.sort_by_key(|(position, _)| **position);
         numbered.into_iter().map(|(_, item)| item).collect()
     }
@@ -98,7 +105,7 @@ impl Exclusion {
     /// The stored form: the method counted from 1, the operators, and the positions.
     pub fn numbers(&self) -> Vec<u8> {
         let mut numbers = vec![self.method.map_or(0, |kind| kind as u8 + 1)];
-        numbers.extend(self.operators.iter().map(|it| *it as u8));
+        numbers.extend(self.operators.iter().map(|operator| *operator as u8));
         numbers.extend(&self.positions);
         numbers
     }
@@ -106,7 +113,8 @@ impl Exclusion {
     /// Reads the stored form, for an index with so many keys.
     pub(super) fn read(numbers: &[u8], keys: usize) -> std::result::Result<Self, DecodeError> {
         let read = || {
-            let (method, rest) = numbers.split_first().filter(|(_, it)| it.len() == 2 * keys)?;
+            let (method, rest) =
+                numbers.split_first().filter(|(_, rest)| rest.len() == 2 * keys)?;
             let (operators, positions) = rest.split_at(keys);
             let method = match method.checked_sub(1) {
                 Some(at) => Some(*InvertedKind::ALL.get(usize::from(at))?),
@@ -136,7 +144,7 @@ impl Index {
 
     /// Checks that the operators of its EXCLUDE constraint take its keys, as they may not after ALTER COLUMN.
     pub(super) fn check_exclusion(&self, table: &Table) -> Result<()> {
-        let operators = self.exclusion.iter().flat_map(|it| &it.operators);
+        let operators = self.exclusion.iter().flat_map(|exclusion| &exclusion.operators);
         match operators.zip(self.key_types(table)).find(|(operator, ty)| !operator.takes(*ty)) {
             Some((operator, ty)) => Err(Error::unsupported(format!(
                 "{} of type {} in exclusion constraint \"{}\"",

@@ -54,7 +54,7 @@ impl Index {
         self.parts().map(|(key, expression)| {
             let own = || {
                 expression
-                    .map(|it| it.collation)
+                    .map(|source| source.collation)
                     .or_else(|| Some(table.column(key.column)?.collation))
             };
             key.collation.or_else(own).unwrap_or(Collation::Default)
@@ -66,7 +66,7 @@ impl Index {
         self.keys.iter().zip(self.collations(table)).map(|(key, collation)| {
             let collator = collation.collator()?;
             // The bytes of the distribution column put an entry into the shard of its row.
-            let routes = table.hashing().is_some_and(|it| it.column == key.column);
+            let routes = table.hashing().is_some_and(|hashing| hashing.column == key.column);
             (self.method.is_ordered() && key.pattern_class.is_none() && !routes).then_some(collator)
         })
     }

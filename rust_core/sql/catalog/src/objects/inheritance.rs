@@ -37,7 +37,7 @@ impl Table {
 
     /// The CHECK constraints that its children must have.
     pub fn inheritable_checks(&self) -> impl Iterator<Item = &Check> {
-        self.checks.iter().filter(|it| !it.is_no_inherit)
+        self.checks.iter().filter(|check| !check.is_no_inherit)
     }
 }
 

@@ -52,6 +52,6 @@ pub fn is_function(name: &str) -> bool {
 
 /// The tables of objects of all databases, given the catalog of the cluster.
 pub fn object_tables(cluster: &CatalogSnapshot) -> impl Iterator<Item = &Arc<Table>> {
-    let named = cluster.find_name("objects").filter_map(|it| cluster.table_by_oid(it));
-    named.filter(|it| schema_shown(&it.schema) == SCHEMA)
+    let named = cluster.find_name("objects").filter_map(|oid| cluster.table_by_oid(oid));
+    named.filter(|table| schema_shown(&table.schema) == SCHEMA)
 }

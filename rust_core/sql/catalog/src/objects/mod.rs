@@ -60,7 +60,9 @@ use phantom_types::signature::Volatility;
 pub use policy::{Policy, PolicyCondition, RowSecurity};
 pub use publication::Publication;
 pub use roles::access::{Access, Grant, PUBLIC_ROLE, rights_to};
-pub use roles::database::{Database, DefaultAccess, FIRST_DATABASE, PLACE_MARK, schema_shown};
+pub use roles::database::{
+    DATABASE_SEPARATOR, Database, DefaultAccess, FIRST_DATABASE, schema_shown,
+};
 pub use roles::{Attribute, Membership, POSTGRES, Role};
 pub use routine::{Declared, Language, Mode, Parameter, Routine, RoutineHints, may_ask_for_type};
 pub use rules::{

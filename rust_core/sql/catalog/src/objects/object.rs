@@ -142,28 +142,30 @@ impl Object {
             Self::Table(table) => {
                 let indexes = table.indexes.iter().map(|index| &index.name);
                 let names = [&table.name].into_iter().chain(indexes);
-                let statistics = table.statistics.iter().map(|it| it.stored_name(table));
+                let statistics = table.statistics.iter().map(|object| object.stored_name(table));
                 names.map(|name| (table.schema.clone(), name.clone())).chain(statistics).collect()
             }
             Self::Namespace(namespace) => vec![(String::new(), namespace.name.clone())],
             Self::Role(role) => vec![(Role::SCHEMA.to_owned(), role.name.clone())],
             Self::UserType(of) => vec![(UserType::names_of(&of.schema), of.name.clone())],
             Self::Database(database) => vec![(Database::SCHEMA.to_owned(), database.name.clone())],
-            Self::Routine(it) => vec![(Routine::names_of(&it.schema), it.unique_name())],
+            Self::Routine(routine) => {
+                vec![(Routine::names_of(&routine.schema), routine.unique_name())]
+            }
         }
     }
 
     /// The roles that it names as owners, as grantees or in policies.
     pub fn roles(&self) -> phantom_base::Set<u32> {
         let accesses: Vec<&super::Access> = match self {
-            Self::Table(it) => vec![&it.access],
-            Self::UserType(it) => vec![&it.access],
-            Self::Routine(it) => vec![&it.access],
-            Self::Namespace(it) => it.access.iter().collect(),
+            Self::Table(table) => vec![&table.access],
+            Self::UserType(ty) => vec![&ty.access],
+            Self::Routine(routine) => vec![&routine.access],
+            Self::Namespace(schema) => schema.access.iter().collect(),
             Self::Database(database) => database
                 .default_access
                 .iter()
-                .map(|it| &it.access)
+                .map(|object| &object.access)
                 .chain([&database.access])
                 .collect(),
             Self::Role(_) => Vec::new(),
@@ -176,11 +178,11 @@ impl Object {
         }
         if let Self::Table(table) = self {
             roles.extend(table.security.policies.iter().flat_map(|policy| &policy.roles).copied());
-            roles.extend(table.statistics.iter().map(|it| it.owner));
+            roles.extend(table.statistics.iter().map(|object| object.owner));
         }
         if let Self::Database(database) = self {
-            roles.extend(database.publications.iter().map(|it| it.owner));
-            roles.extend(database.collations.iter().map(|it| it.owner));
+            roles.extend(database.publications.iter().map(|publication| publication.owner));
+            roles.extend(database.collations.iter().map(|collation| collation.owner));
         }
         roles
     }

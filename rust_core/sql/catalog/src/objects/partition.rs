@@ -173,65 +173,73 @@ impl Table {
 
     /// The index that has the definition of an index of `other`. Equal indexes pair up in order.
     pub fn index_like(&self, other: &Self, index: &Index) -> Option<&Index> {
-        let definition = |table: &Self, it: &Index| {
-            let columns = it.columns().chain(it.included.iter().copied());
+        let definition = |table: &Self, index: &Index| {
+            let columns = index.columns().chain(index.included.iter().copied());
             let names: Vec<_> =
-                columns.map(|at| table.column(at).map(|it| it.name.clone())).collect();
-            let formulas: Vec<_> = it.formulas().map(|it| it.text(table, false)).collect();
+                columns.map(|at| table.column(at).map(|column| column.name.clone())).collect();
+            let formulas: Vec<_> =
+                index.formulas().map(|formula| formula.text(table, false)).collect();
             (
                 names,
                 formulas,
-                it.keys.iter().map(|key| (key.collation, key.pattern_class)).collect::<Vec<_>>(),
-                it.method.clone(),
-                it.is_unique,
-                it.is_constraint,
-                it.nulls_are_equal,
-                it.deferrable,
-                it.exclusion.clone(),
+                index.keys.iter().map(|key| (key.collation, key.pattern_class)).collect::<Vec<_>>(),
+                index.method.clone(),
+                index.is_unique,
+                index.is_constraint,
+                index.nulls_are_equal,
+                index.deferrable,
+                index.exclusion.clone(),
             )
         };
         let wanted = definition(other, index);
         let position = other
             .indexes
             .iter()
-            .filter(|it| definition(other, it) == wanted && !other.awaits(it.oid, self))
-            .position(|it| it.oid == index.oid)?;
+            .filter(|candidate| {
+                definition(other, candidate) == wanted && !other.awaits(candidate.oid, self)
+            })
+            .position(|candidate| candidate.oid == index.oid)?;
         self.indexes
             .iter()
-            .filter(|it| definition(self, it) == wanted && !self.awaits(it.oid, other))
+            .filter(|candidate| {
+                definition(self, candidate) == wanted && !self.awaits(candidate.oid, other)
+            })
             .nth(position)
     }
 
     /// The foreign key that has the definition of one of `other`. Equal keys pair up by name, or else in order.
     pub fn foreign_key_like(&self, other: &Self, key: &ForeignKey) -> Option<&ForeignKey> {
-        let definition = |table: &Self, it: &ForeignKey| {
-            let columns = it.columns.iter().chain(&it.set_columns);
+        let definition = |table: &Self, key: &ForeignKey| {
+            let columns = key.columns.iter().chain(&key.set_columns);
             let names: Vec<_> =
-                columns.map(|at| table.column(*at).map(|it| it.name.clone())).collect();
+                columns.map(|at| table.column(*at).map(|column| column.name.clone())).collect();
             (
                 names,
-                it.parent,
-                it.parent_columns.clone(),
-                it.on_delete,
-                it.on_update,
-                it.deferral,
-                it.is_full,
+                key.parent,
+                key.parent_columns.clone(),
+                key.on_delete,
+                key.on_update,
+                key.deferral,
+                key.is_full,
             )
         };
         let wanted = definition(other, key);
-        let own = || self.declared_keys().filter(|it| definition(self, it) == wanted);
-        let others = || other.declared_keys().filter(|it| definition(other, it) == wanted);
-        own().find(|it| it.name == key.name).or_else(|| {
+        let own = || self.declared_keys().filter(|candidate| definition(self, candidate) == wanted);
+        let others =
+            || other.declared_keys().filter(|candidate| definition(other, candidate) == wanted);
+        own().find(|candidate| candidate.name == key.name).or_else(|| {
             let position = others()
-                .filter(|it| own().all(|own| own.name != it.name))
-                .position(|it| it.name == key.name)?;
-            own().filter(|it| others().all(|other| other.name != it.name)).nth(position)
+                .filter(|candidate| own().all(|own| own.name != candidate.name))
+                .position(|candidate| candidate.name == key.name)?;
+            own()
+                .filter(|candidate| others().all(|other| other.name != candidate.name))
+                .nth(position)
         })
     }
 
     /// Whether both tables have a primary key, and it has the same columns.
     pub fn has_key_like(&self, other: &Self) -> bool {
-        let columns = other.primary_key.iter().map(|it| self.column_like(other, *it));
+        let columns = other.primary_key.iter().map(|attnum| self.column_like(other, *attnum));
         !self.primary_key.is_empty()
             && columns.eq(self.primary_key.iter().copied().map(Some))
             && !self.awaits(Hint::PRIMARY_KEY, other)
@@ -240,17 +248,17 @@ impl Table {
 
     /// The name of the index or constraint that corresponds to a named one of `other`.
     pub fn name_like<'t>(&'t self, other: &Self, name: &'t str) -> Option<&'t str> {
-        match other.indexes.iter().find(|it| it.name == name) {
-            Some(index) => self.index_like(other, index).map(|it| it.name.as_str()),
+        match other.indexes.iter().find(|index| index.name == name) {
+            Some(index) => self.index_like(other, index).map(|index| index.name.as_str()),
             None if other.primary_key_name == name => {
                 self.has_key_like(other).then_some(&self.primary_key_name)
             }
-            None if let Some(key) = other.foreign_keys.iter().find(|it| it.name == name) => {
-                self.foreign_key_like(other, key).map(|it| it.name.as_str())
+            None if let Some(key) = other.foreign_keys.iter().find(|key| key.name == name) => {
+                self.foreign_key_like(other, key).map(|key| key.name.as_str())
             }
             None => [self, other]
                 .iter()
-                .all(|table| table.checks.iter().any(|it| it.name == name))
+                .all(|table| table.checks.iter().any(|check| check.name == name))
                 .then_some(name),
         }
     }
@@ -259,9 +267,11 @@ impl Table {
 impl CatalogSnapshot {
     /// Whether all partitions of a table have one of its indexes.
     pub fn is_index_complete(&self, table: &Table, index: &str) -> bool {
-        self.partitions(table)
-            .iter()
-            .all(|it| it.name_like(table, index).is_some_and(|own| self.is_index_complete(it, own)))
+        self.partitions(table).iter().all(|partition| {
+            partition
+                .name_like(table, index)
+                .is_some_and(|own| self.is_index_complete(partition, own))
+        })
     }
 
     /// The table of which this one is a partition.
@@ -271,7 +281,7 @@ impl CatalogSnapshot {
 
     /// A table's parent, the parent of that, and so on.
     pub fn ancestors(&self, table: &Table) -> impl Iterator<Item = &Arc<Table>> + use<'_> {
-        std::iter::successors(self.parent_of(table), |it| self.parent_of(it))
+        std::iter::successors(self.parent_of(table), |ancestor| self.parent_of(ancestor))
     }
 
     /// The direct partitions of a table.
@@ -279,7 +289,7 @@ impl CatalogSnapshot {
         table
             .partitioning
             .iter()
-            .flat_map(|it| &it.partitions)
+            .flat_map(|partitioning| &partitioning.partitions)
             .filter_map(|oid| self.table_by_oid(*oid))
             .collect()
     }

@@ -89,12 +89,15 @@ impl Policy {
     /// Whether it applies to a command of a role.
     pub fn applies(&self, command: &str, role: u32, catalog: &CatalogSnapshot) -> bool {
         [command, "*"].contains(&&*self.command)
-            && self.roles.iter().any(|it| *it == PUBLIC_ROLE || catalog.acts_for(role, *it))
+            && self
+                .roles
+                .iter()
+                .any(|grantee| *grantee == PUBLIC_ROLE || catalog.acts_for(role, *grantee))
     }
 
     /// The queries of its conditions.
     pub fn queries(&self) -> impl Iterator<Item = &View> {
-        self.using.iter().chain(&self.check).map(|it| &it.query)
+        self.using.iter().chain(&self.check).map(|condition| &condition.query)
     }
 }
 
@@ -109,9 +112,9 @@ impl CatalogSnapshot {
     /// Whether the policies of a table apply to a role.
     pub fn is_restricted(&self, table: &Table, role: u32) -> bool {
         table.security.is_enabled
-            && !self
-                .role_by_oid(role)
-                .is_some_and(|it| it.has(Attribute::Superuser) || it.has(Attribute::BypassRls))
+            && !self.role_by_oid(role).is_some_and(|role| {
+                role.has(Attribute::Superuser) || role.has(Attribute::BypassRls)
+            })
             && (table.security.is_forced || !self.acts_for(role, table.access.owner))
     }
 }

@@ -42,8 +42,9 @@ pub struct Publication {
 impl Publication {
     /// Whether it includes a table itself, rather than through an ancestor.
     fn includes(&self, catalog: &CatalogSnapshot, table: &Table) -> bool {
-        let has =
-            |members: &[(u32, u32)], oid| members.binary_search_by_key(&oid, |it| it.0).is_ok();
+        let has = |members: &[(u32, u32)], oid| {
+            members.binary_search_by_key(&oid, |member| member.0).is_ok()
+        };
         let is_implied = self.has_all_tables
             || catalog.schema_oid(&table.schema).is_some_and(|oid| has(&self.schemas, oid));
         table.is_publishable()
@@ -51,7 +52,7 @@ impl Publication {
     }
 
     fn includes_ancestor(&self, catalog: &CatalogSnapshot, table: &Table) -> bool {
-        catalog.ancestors(table).any(|it| self.includes(catalog, it))
+        catalog.ancestors(table).any(|ancestor| self.includes(catalog, ancestor))
     }
 
     /// Whether it sends a table's changes, under any name.
@@ -67,12 +68,14 @@ impl Publication {
         } else {
             self.tables.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid)).collect()
         };
-        included.retain(|it| self.includes(catalog, it) && !self.includes_ancestor(catalog, it));
+        included.retain(|table| {
+            self.includes(catalog, table) && !self.includes_ancestor(catalog, table)
+        });
         if self.is_via_root {
             return included;
         }
-        let all = included.into_iter().flat_map(|it| catalog.partition_tree(it));
-        all.filter(|it| it.partitioning.is_none()).collect()
+        let all = included.into_iter().flat_map(|table| catalog.partition_tree(table));
+        all.filter(|table| table.partitioning.is_none()).collect()
     }
 }
 
@@ -80,9 +83,10 @@ impl Table {
     /// Whether it was truncated, or rewritten with other values since it had the descriptor `former`.
     pub fn has_replaced_contents(&self, former: &Self) -> bool {
         // A column's name may have passed to another column.
-        let mut columns = (1..).zip(&former.columns).filter(|(_, it)| !it.is_dropped);
+        let mut columns = (1..).zip(&former.columns).filter(|(_, column)| !column.is_dropped);
         if self.version != former.version
-            && columns.any(|(attnum, it)| self.attnum(&it.name).is_some_and(|now| now != attnum))
+            && columns
+                .any(|(attnum, column)| self.attnum(&column.name).is_some_and(|now| now != attnum))
         {
             return true;
         }
@@ -91,10 +95,9 @@ impl Table {
         self.storage_id != former.storage_id
             && !self.is_materialized()
             && (self.hint(itself, Hint::TRUNCATED) != former.hint(itself, Hint::TRUNCATED)
-                || (1..)
-                    .zip(&self.columns)
-                    .take(former.columns.len())
-                    .any(|(attnum, it)| !it.is_dropped && self.has_redefined(former, attnum)))
+                || (1..).zip(&self.columns).take(former.columns.len()).any(|(attnum, column)| {
+                    !column.is_dropped && self.has_redefined(former, attnum)
+                }))
     }
 
     /// Whether a publication can include it. The positions of subscriptions count as a system catalog.
@@ -117,7 +120,7 @@ impl Table {
         if !is_marked(Hint::TABLE) || is_marked(Hint::PRIMARY_KEY) {
             return (!self.primary_key.is_empty()).then(|| numbers::index_of(self.oid));
         }
-        self.indexes.iter().map(|it| it.oid).find(|oid| is_marked(*oid))
+        self.indexes.iter().map(|index| index.oid).find(|oid| is_marked(*oid))
     }
 
     /// Whether a subscriber can identify its rows.
@@ -135,8 +138,8 @@ impl Table {
             return None;
         }
         // Generated columns are not sent, but the decoder pairs rows by their primary key.
-        let (_, column) = (1..).zip(&self.columns).find(|(attnum, it)| {
-            (it.is_writable() || self.primary_key.contains(attnum))
+        let (_, column) = (1..).zip(&self.columns).find(|(attnum, column)| {
+            (column.is_writable() || self.primary_key.contains(attnum))
                 && self.has_redefined(former, *attnum)
         })?;
         Some(&column.name)
@@ -161,11 +164,18 @@ impl CatalogSnapshot {
     /// `0A000` if the transaction also changes the table so that the decoder cannot find its writes.
     pub fn check_published_writes(&self, former: &Table) -> Result<()> {
         let Some(table) = self.table_by_oid(former.oid) else { return Ok(()) };
-        let of_rows = || self.database().publications.iter().filter(|it| it.actions.contains('U'));
+        let of_rows = || {
+            self.database()
+                .publications
+                .iter()
+                .filter(|publication| publication.actions.contains('U'))
+        };
         let switches = table.is_unlogged() != former.is_unlogged()
-            && of_rows().any(|it| it.sends(self, table) != it.sends(self, former));
+            && of_rows().any(|publication| {
+                publication.sends(self, table) != publication.sends(self, former)
+            });
         let change = match table.rewritten_column(former) {
-            Some(name) if of_rows().any(|it| it.sends(self, table)) => {
+            Some(name) if of_rows().any(|publication| publication.sends(self, table)) => {
                 format!("rewrites it and defines column \"{name}\"")
             }
             _ if switches => "makes it logged or unlogged".to_owned(),
@@ -188,17 +198,18 @@ impl CatalogSnapshot {
     ) -> Result<()> {
         let publications = &self.database().publications;
         let is_refused = |table: &&Arc<Table>| {
-            let mut publishing = publications.iter().filter(|it| it.actions.contains(action));
+            let mut publishing =
+                publications.iter().filter(|publication| publication.actions.contains(action));
             table.partitioning.is_none()
                 && !table.has_replica_identity()
-                && publishing.any(|it| it.sends(self, table))
+                && publishing.any(|publication| publication.sends(self, table))
         };
         let mut refused = tables.iter().filter(is_refused).peekable();
         if refused.peek().is_none() {
             return Ok(());
         }
-        let written: Set<u32> = self.family(target).iter().map(|it| it.oid).collect();
-        let Some(table) = refused.find(|it| written.contains(&it.oid)) else { return Ok(()) };
+        let written: Set<u32> = self.family(target).iter().map(|member| member.oid).collect();
+        let Some(table) = refused.find(|table| written.contains(&table.oid)) else { return Ok(()) };
 
         let (verb, noun, gerund) = match action {
             'U' => ("update", "updates", "updating"),

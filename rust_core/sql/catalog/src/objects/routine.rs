@@ -176,7 +176,7 @@ impl Language {
 
     /// The language of this name.
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|it| it.name() == name)
+        Self::ALL.into_iter().find(|candidate| candidate.name() == name)
     }
 }
 
@@ -242,7 +242,7 @@ impl Declared {
     #[must_use]
     pub fn base(self, catalog: &CatalogSnapshot) -> Self {
         let Self::Domain(oid) = self else { return self };
-        catalog.domain_column(oid).map_or(self, |it| Self::Scalar(it.ty))
+        catalog.domain_column(oid).map_or(self, |base| Self::Scalar(base.ty))
     }
 }
 
@@ -299,7 +299,7 @@ pub fn may_ask_for_type(text: &str) -> bool {
     text.match_indices('_')
         .filter(|(at, _)| text[..*at].ends_with(['g', 'G']))
         .filter_map(after)
-        .any(|it| it.eq_ignore_ascii_case("typeof"))
+        .any(|word| word.eq_ignore_ascii_case("typeof"))
 }
 
 impl Routine {
@@ -310,12 +310,14 @@ impl Routine {
 
     /// Whether the type of an input is a domain.
     pub fn has_domain_input(&self) -> bool {
-        self.inputs().any(|it| matches!(it.declared, Declared::Domain(_)))
+        self.inputs().any(|parameter| matches!(parameter.declared, Declared::Domain(_)))
     }
 
     /// Whether it has a polymorphic parameter.
     pub fn is_polymorphic(&self) -> bool {
-        self.parameters.iter().any(|it| matches!(it.declared, Declared::Polymorphic(_)))
+        self.parameters
+            .iter()
+            .any(|parameter| matches!(parameter.declared, Declared::Polymorphic(_)))
     }
 
     /// Precedes a standard body with a changed name, so that a restore does not bind it to another object.
@@ -328,18 +330,19 @@ impl Routine {
 
     /// Its name with the OIDs of its input types, which is unique in its schema.
     pub fn unique_name(&self) -> String {
-        let types: Vec<String> = self.inputs().map(|it| it.declared.oid().to_string()).collect();
+        let types: Vec<String> =
+            self.inputs().map(|parameter| parameter.declared.oid().to_string()).collect();
         format!("{}({})", self.name, types.join(","))
     }
 
     /// The parameters that identify it among its overloads.
     pub fn inputs(&self) -> impl Iterator<Item = &Parameter> {
-        self.parameters.iter().filter(|it| it.mode.is_input())
+        self.parameters.iter().filter(|parameter| parameter.mode.is_input())
     }
 
     /// The parameters that form its result.
     pub fn outputs(&self) -> impl Iterator<Item = &Parameter> {
-        self.parameters.iter().filter(|it| it.mode.is_output())
+        self.parameters.iter().filter(|parameter| parameter.mode.is_output())
     }
 
     /// The SQL word for its kind.
@@ -355,7 +358,8 @@ impl Routine {
 
     /// Its name and input types, as `regprocedure` prints them under the default search path.
     pub fn signature(&self, catalog: &CatalogSnapshot) -> String {
-        let types: Vec<String> = self.inputs().map(|it| it.declared.name(catalog)).collect();
+        let types: Vec<String> =
+            self.inputs().map(|parameter| parameter.declared.name(catalog)).collect();
         format!("{}({})", qualified(&self.schema, &self.name), types.join(","))
     }
 
@@ -371,24 +375,26 @@ impl Routine {
     /// The OIDs of the user-defined types, relations and routines that its signature depends on, and of those
     /// that a standard body names.
     pub fn dependencies(&self) -> Set<u32> {
-        let declared = self.parameters.iter().map(|it| it.declared).chain([self.result]);
+        let declared =
+            self.parameters.iter().map(|parameter| parameter.declared).chain([self.result]);
         let types = declared.filter_map(|declared| match declared {
             Declared::Scalar(ty) => Some(ty.user_type()?.0),
             Declared::Domain(oid) => Some(TypeId(oid).user_type()?.0),
             Declared::Row(oid) => Some(oid),
             _ => None,
         });
-        let defaults = self.parameters.iter().filter_map(|it| it.default.as_deref());
+        let defaults = self.parameters.iter().filter_map(|parameter| parameter.default.as_deref());
         let named = defaults.flat_map(|text| {
             types_in(text).chain(routines_in(text)).chain(super::check::relations_in(text))
         });
         let called = self.standard_body.iter().flat_map(|_| routines_in(&self.source));
         let of_body = self.bound_names().filter_map(BoundName::dependency).chain(called);
-        let of_aggregate =
-            self.aggregate.iter().flat_map(|it| [it.state_type & !1, it.transition, it.finish]);
+        let aggregate_result_type = self.aggregate.iter().flat_map(|aggregate| {
+            [aggregate.state_type & !1, aggregate.transition, aggregate.finish]
+        });
         types
             .chain(named)
-            .chain(of_aggregate.filter(|oid| *oid >= phantom_types::FIRST_USER_OID))
+            .chain(aggregate_result_type.filter(|oid| *oid >= phantom_types::FIRST_USER_OID))
             .chain(of_body.filter(|oid| *oid != self.oid))
             .collect()
     }
@@ -416,10 +422,11 @@ impl Routine {
 
     /// The feature word that the types in its signature need.
     pub fn additions(&self) -> u64 {
-        let declared = self.parameters.iter().map(|it| it.declared).chain([self.result]);
+        let declared =
+            self.parameters.iter().map(|parameter| parameter.declared).chain([self.result]);
         declared.fold(0, |bits, declared| match declared {
-            Declared::Scalar(ty) => bits | ty.additions(),
-            Declared::Polymorphic(oid) => bits | TypeId(oid).additions(),
+            Declared::Scalar(ty) => bits | ty.required_features(),
+            Declared::Polymorphic(oid) => bits | TypeId(oid).required_features(),
             _ => bits,
         })
     }
@@ -432,5 +439,5 @@ impl Routine {
 
 /// The OIDs of the routines that a stored expression calls.
 pub(super) fn routines_in(text: &str) -> impl Iterator<Item = u32> {
-    phantom_types::kept_calls(text).into_iter().map(|(_, oid)| oid)
+    phantom_types::stored_calls(text).into_iter().map(|(_, oid)| oid)
 }

@@ -49,7 +49,7 @@ pub struct DeferrableKey {
     /// When it is checked.
     #[n(0)]
     pub deferral: Deferral,
-    /// Whether it is a primary key. The rows are still stored under hidden keys.
+    /// Whether the constraint is a primary key. The rows are still stored under row IDs.
     #[n(1)]
     pub is_primary: bool,
 }
@@ -221,7 +221,7 @@ pub enum Referential {
 const DEFERRABLE: u8 = 1;
 const DEFERRED: u8 = 2;
 const FULL: u8 = 4;
-const UNPROVEN: u8 = 8;
+const NOT_VALID: u8 = 8;
 const CHILD_DISABLED: u8 = 16;
 const PARENT_DISABLED: u8 = 32;
 
@@ -290,7 +290,9 @@ impl Index {
     /// The types of its keys.
     pub fn key_types(&self, table: &Table) -> impl Iterator<Item = TypeId> {
         self.parts().filter_map(|(key, expression)| {
-            expression.map(|it| it.ty).or_else(|| Some(table.column(key.column)?.ty))
+            expression
+                .map(|expression| expression.ty)
+                .or_else(|| Some(table.column(key.column)?.ty))
         })
     }
 
@@ -310,22 +312,23 @@ impl Index {
     }
 
     /// Whether it is a plain unique index, which a foreign key can reference.
-    pub fn keeps_columns(&self) -> bool {
+    pub fn is_referenceable(&self) -> bool {
         self.is_unique
             && self.is_plain()
-            && self.keys.iter().filter_map(|it| it.collation).all(Collation::is_deterministic)
+            && self.keys.iter().filter_map(|key| key.collation).all(Collation::is_deterministic)
     }
 
     /// The numbers of all columns that its keys are made of.
-    pub fn looked_up(&self) -> Vec<u16> {
-        let of_expressions = self.expressions.iter().flat_map(|it| it.formula.columns());
+    pub fn key_input_columns(&self) -> Vec<u16> {
+        let of_expressions =
+            self.expressions.iter().flat_map(|expression| expression.formula.columns());
         self.columns().filter(|column| *column != 0).chain(of_expressions).collect()
     }
 
     /// The numbers of all columns that its keys and its predicate read.
     pub fn reads(&self) -> Vec<u16> {
         let of_condition = self.condition.iter().flat_map(Formula::columns);
-        self.looked_up().into_iter().chain(of_condition).collect()
+        self.key_input_columns().into_iter().chain(of_condition).collect()
     }
 
     /// Its key expressions and its predicate.
@@ -342,8 +345,8 @@ impl ForeignKey {
             if wanted == parent.primary_key.iter().copied().collect() {
                 return None;
             }
-            let mut unique = parent.indexes.iter().filter(|it| it.keeps_columns());
-            unique.find(|it| wanted == it.columns().collect()).map(|it| it.storage_id)
+            let mut unique = parent.indexes.iter().filter(|index| index.is_referenceable());
+            unique.find(|index| wanted == index.columns().collect()).map(|index| index.storage_id)
         };
         !old.shares_storage_with(new) || index(old) != index(new)
     }
@@ -359,7 +362,7 @@ impl ForeignKey {
     pub fn flags(&self) -> u8 {
         let bits = [
             (self.is_full, FULL),
-            (self.is_not_valid, UNPROVEN),
+            (self.is_not_valid, NOT_VALID),
             (self.disabled.child, CHILD_DISABLED),
             (self.disabled.parent, PARENT_DISABLED),
         ];
@@ -558,7 +561,7 @@ impl StoredForeignKey {
             set_columns: self.set_columns,
             deferral: Deferral::from_flags(self.flags),
             is_full: has(FULL),
-            is_not_valid: has(UNPROVEN),
+            is_not_valid: has(NOT_VALID),
             disabled: DisabledSides { child: has(CHILD_DISABLED), parent: has(PARENT_DISABLED) },
             branch: self.branch,
         })

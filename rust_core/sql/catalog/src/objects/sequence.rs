@@ -19,9 +19,9 @@ pub const LAST_VALUE: u32 = 4032;
 /// The stored state of a sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Position {
-    /// It continues after this value. Stored as eight bytes.
+    /// The sequence continues after this value. Stored as eight bytes.
     After(i64),
-    /// Its next value is this one, as after `setval(.., false)`. A zero byte follows.
+    /// The sequence's next value is this one, as after `setval(.., false)`. Stored with a further zero byte.
     Before(i64),
 }
 

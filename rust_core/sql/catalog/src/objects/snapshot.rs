@@ -29,7 +29,7 @@ pub fn counted<T>(items: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
 }
 
 /// Whether a schema is built in.
-fn is_systems(schema: &str) -> bool {
+fn is_system_schema(schema: &str) -> bool {
     SCHEMAS.iter().any(|(_, known)| *known == schema)
 }
 
@@ -38,14 +38,14 @@ fn is_systems(schema: &str) -> bool {
 fn parts_of(object: &Object) -> Vec<u32> {
     let table = match object {
         Object::Table(table) => table,
-        Object::UserType(domain) => return domain.checks.iter().map(|it| it.oid).collect(),
+        Object::UserType(domain) => return domain.checks.iter().map(|check| check.oid).collect(),
         _ => return Vec::new(),
     };
     let inverted = table.indexes.iter().filter(|index| index.method.inverted().is_some());
     let mut parts: Vec<u32> = inverted.map(|index| index.storage_id).collect();
     parts.extend(table.indexes.iter().map(|index| index.oid));
     parts.extend(table.foreign_keys.iter().map(|key| key.branch.unwrap_or(key.oid)));
-    parts.extend(table.statistics.iter().map(|it| it.oid));
+    parts.extend(table.statistics.iter().map(|object| object.oid));
     parts.extend(table.checks.iter().map(|check| check.oid));
     parts.extend(table.triggers.iter().map(|trigger| trigger.oid));
     parts.extend(table.security.policies.iter().map(|policy| policy.oid));
@@ -82,7 +82,7 @@ pub struct CatalogSnapshot {
     statistics: SharedMap<u32, Arc<Statistics>>,
     /// The indexes of earlier releases that queries may read. Each node's control plane sets it.
     pub cleared_indexes: ClearedIndexes,
-    /// If it has a transaction's changes: the catalog without them.
+    /// If the snapshot includes a transaction's changes: the catalog without them.
     pub committed: Option<Arc<Self>>,
 }
 
@@ -135,8 +135,10 @@ impl CatalogSnapshot {
     /// Whether a relation number is that of the entries of an inverted index.
     pub fn is_inverted(&self, storage_id: u32) -> bool {
         let table = self.owners.get(&storage_id);
-        let mut indexes =
-            table.and_then(|oid| self.table_by_oid(*oid)).into_iter().flat_map(|it| &it.indexes);
+        let mut indexes = table
+            .and_then(|oid| self.table_by_oid(*oid))
+            .into_iter()
+            .flat_map(|table| &table.indexes);
         indexes.any(|index| index.storage_id == storage_id && index.method.inverted().is_some())
     }
 
@@ -196,26 +198,27 @@ impl CatalogSnapshot {
     /// All schemas with their OIDs: the built-in ones, then those of users.
     pub fn schemas(&self) -> impl Iterator<Item = (u32, &str)> {
         let systems = SCHEMAS.iter().copied().filter(|(_, name)| self.has_schema(name));
-        let others = counted(self.namespaces.values()).map(|it| (it.oid, it.name.as_str()));
-        systems.chain(others.filter(|(_, name)| !is_systems(name)))
+        let others =
+            counted(self.namespaces.values()).map(|schema| (schema.oid, schema.name.as_str()));
+        systems.chain(others.filter(|(_, name)| !is_system_schema(name)))
     }
 
     /// Whether a schema exists.
     pub fn has_schema(&self, name: &str) -> bool {
-        self.namespace(name).map_or_else(|| is_systems(name), |it| !it.is_dropped)
+        self.namespace(name).map_or_else(|| is_system_schema(name), |schema| !schema.is_dropped)
     }
 
     /// The OID of a schema, even of a dropped built-in one.
     pub fn schema_oid(&self, name: &str) -> Option<u32> {
         let systems = SCHEMAS.iter().find(|(_, known)| *known == name).map(|(oid, _)| *oid);
-        systems.or_else(|| self.namespace(name).map(|it| it.oid))
+        systems.or_else(|| self.namespace(name).map(|schema| schema.oid))
     }
 
     /// The name of the schema with that OID.
     pub fn schema_name(&self, oid: u32) -> Option<&str> {
         match SCHEMAS.iter().find(|(known, _)| *known == oid) {
             Some((_, name)) => self.has_schema(name).then_some(*name),
-            None => Some(&*self.namespace_by_oid(oid)?.name).filter(|name| !is_systems(name)),
+            None => Some(&*self.namespace_by_oid(oid)?.name).filter(|name| !is_system_schema(name)),
         }
     }
 
@@ -240,7 +243,7 @@ impl CatalogSnapshot {
     }
 
     fn known_roles(&self) -> impl Iterator<Item = &Arc<Role>> {
-        Role::known().iter().filter(|it| self.roles.get(&it.oid).is_none())
+        Role::known().iter().filter(|role| self.roles.get(&role.oid).is_none())
     }
 
     /// The database that it shows.
@@ -266,7 +269,7 @@ impl CatalogSnapshot {
     /// All databases, the first one before others.
     pub fn databases(&self) -> impl Iterator<Item = &Arc<Database>> {
         let first = self.database_by_oid(FIRST_DATABASE);
-        let others = self.databases.values().filter(|it| it.oid != FIRST_DATABASE);
+        let others = self.databases.values().filter(|database| database.oid != FIRST_DATABASE);
         first.into_iter().chain(others)
     }
 
@@ -288,12 +291,12 @@ impl CatalogSnapshot {
 
     /// All stored objects.
     pub fn objects(&self) -> impl Iterator<Item = Object> {
-        let oids = self.tables.values().map(|it| it.oid);
-        let oids = oids.chain(self.namespaces.values().map(|it| it.oid));
-        let oids = oids.chain(self.roles.values().map(|it| it.oid));
-        let oids = oids.chain(self.user_types.values().map(|it| it.oid));
-        let oids = oids.chain(self.databases.values().map(|it| it.oid));
-        let oids = oids.chain(self.routines.values().map(|it| it.oid));
+        let oids = self.tables.values().map(|table| table.oid);
+        let oids = oids.chain(self.namespaces.values().map(|schema| schema.oid));
+        let oids = oids.chain(self.roles.values().map(|role| role.oid));
+        let oids = oids.chain(self.user_types.values().map(|ty| ty.oid));
+        let oids = oids.chain(self.databases.values().map(|database| database.oid));
+        let oids = oids.chain(self.routines.values().map(|routine| routine.oid));
         counted(oids).filter_map(|oid| self.object_by_oid(oid))
     }
 
@@ -318,8 +321,8 @@ impl CatalogSnapshot {
     }
 
     /// The routine with a `Routine::unique_name` in a reserved schema (`Routine::names_of`).
-    pub fn routine_named(&self, place: &str, name: &str) -> Option<&Arc<Routine>> {
-        let key = (place.to_owned(), name.to_owned());
+    pub fn routine_named(&self, reserved_schema: &str, name: &str) -> Option<&Arc<Routine>> {
+        let key = (reserved_schema.to_owned(), name.to_owned());
         self.routine(*self.names.get(&key)?)
     }
 
@@ -345,12 +348,12 @@ impl CatalogSnapshot {
     }
 
     /// The enum type of that name in a reserved schema (`UserType::names_of`).
-    pub fn user_type_named(&self, place: &str, name: &str) -> Option<&Arc<UserType>> {
+    pub fn user_type_named(&self, reserved_schema: &str, name: &str) -> Option<&Arc<UserType>> {
         // Most databases have none.
         if self.user_types.is_empty() {
             return None;
         }
-        let key = (place.to_owned(), name.to_owned());
+        let key = (reserved_schema.to_owned(), name.to_owned());
         self.user_type_by_oid(*self.names.get(&key)?)
     }
 
@@ -383,7 +386,7 @@ impl CatalogSnapshot {
         if schema.is_empty() {
             return self.has_schema(name);
         }
-        let is_of_others = !is_systems(schema) && self.namespaces.is_empty();
+        let is_of_others = !is_system_schema(schema) && self.namespaces.is_empty();
         !is_of_others && self.names.get(key).is_some()
     }
 
@@ -401,13 +404,13 @@ impl CatalogSnapshot {
 
     /// The object of that OID.
     pub fn object_by_oid(&self, oid: u32) -> Option<Object> {
-        let table = self.tables.get(&oid).map(|it| Object::Table(Table::clone(it)));
-        let namespace = || self.namespace_by_oid(oid).map(|it| Namespace::clone(it).into());
-        let role = || self.roles.get(&oid).map(|it| Role::clone(it).into());
-        let of_types = || self.user_type_by_oid(oid).map(|it| UserType::clone(it).into());
+        let table = self.tables.get(&oid).map(|table| Object::Table(Table::clone(table)));
+        let namespace = || self.namespace_by_oid(oid).map(|schema| Namespace::clone(schema).into());
+        let role = || self.roles.get(&oid).map(|role| Role::clone(role).into());
+        let of_types = || self.user_type_by_oid(oid).map(|ty| UserType::clone(ty).into());
         let database = || self.databases.get(&oid);
-        let database = || database().map(|it| Database::clone(it).into());
-        let routine = || self.routine(oid).map(|it| Routine::clone(it).into());
+        let database = || database().map(|database| Database::clone(database).into());
+        let routine = || self.routine(oid).map(|routine| Routine::clone(routine).into());
         table.or_else(namespace).or_else(role).or_else(of_types).or_else(database).or_else(routine)
     }
 
@@ -526,7 +529,7 @@ impl CatalogSnapshot {
         let key = (routine.schema.clone(), routine.name.clone());
         let mut all = self.overloads.get(&key).cloned().unwrap_or_default();
         change(&mut all);
-        all.sort_by_key(|it| it.oid);
+        all.sort_by_key(|overload| overload.oid);
         if all.is_empty() {
             self.overloads.remove_mut(&key);
         } else {
@@ -553,7 +556,7 @@ impl CatalogSnapshot {
         self.databases.remove_mut(&oid);
         if let Some(routine) = self.routines.get(&oid).cloned() {
             self.routines.remove_mut(&oid);
-            self.change_overloads(&routine, |all| all.retain(|it| it.oid != oid));
+            self.change_overloads(&routine, |all| all.retain(|overload| overload.oid != oid));
         }
     }
 }

@@ -13,7 +13,7 @@ use super::{ChangedSettings, Column, Object, Table};
 pub enum Term {
     /// The object has this name, or one of its indexes or constraints has.
     Name {
-        /// It sorts first, so that a name can be found in all schemas.
+        /// The name is the first field, and so sorts first, so that it can be found in all schemas.
         name: String,
         /// Empty for the name of a schema.
         schema: String,
@@ -28,11 +28,11 @@ pub enum Term {
     Owner(u32),
     /// The OIDs of the table's column defaults are counted from this number.
     DefaultsFrom(u32),
-    /// It is a distributed table or a reference table.
+    /// The object is a distributed table or a reference table.
     NotLocal,
-    /// It is a schema or a database with a home.
+    /// The object is a schema or a database with a home.
     HasHome,
-    /// It is a sequence in a home.
+    /// The object is a sequence in a home.
     HomeSequence,
     /// The table has row security enabled.
     RowSecurity,
@@ -106,7 +106,7 @@ fn terms_of(object: &Object) -> Vec<Term> {
             (vec![&routine.name], routine.dependencies(), routine.access.owner)
         }
         Object::Namespace(schema) => {
-            let owner = schema.access.iter().map(|it| Term::Owner(it.owner));
+            let owner = schema.access.iter().map(|access| Term::Owner(access.owner));
             return owner
                 .chain([Term::name("", &schema.name)])
                 .chain(schema.home.map(|_| Term::HasHome))
@@ -130,16 +130,17 @@ fn terms_of(object: &Object) -> Vec<Term> {
     {
         terms.push(Term::TakesDomains);
     }
-    if matches!(object, Object::Routine(it) if !ChangedSettings::of_text(&it.source).is_empty()) {
+    if matches!(object, Object::Routine(routine) if !ChangedSettings::of_text(&routine.source).is_empty())
+    {
         terms.push(Term::ChangesSettings);
     }
     terms.extend(
-        matches!(object, Object::UserType(it) if it.ty().is_domain()).then_some(Term::Domain),
+        matches!(object, Object::UserType(ty) if ty.ty().is_domain()).then_some(Term::Domain),
     );
     if let Some(table) = object.table() {
         terms.push(Term::DefaultsFrom(default_of(table.oid, 0)));
-        for it in &table.statistics {
-            terms.extend([Term::StatisticsIn(it.schema.clone()), Term::Owner(it.owner)]);
+        for object in &table.statistics {
+            terms.extend([Term::StatisticsIn(object.schema.clone()), Term::Owner(object.owner)]);
         }
         if !table.is_local() {
             terms.push(if table.sequence.is_some() { Term::HomeSequence } else { Term::NotLocal });
@@ -168,7 +169,12 @@ fn dependencies_of(table: &Table) -> Set<u32> {
     oids.extend(table.columns.iter().filter_map(Column::sequence));
     oids.extend(table.columns.iter().flat_map(Column::default_relations));
     oids.extend(table.foreign_keys.iter().map(|key| key.parent));
-    oids.extend(table.constraint_triggers().map(|(_, it)| it.referenced).filter(|oid| *oid != 0));
+    oids.extend(
+        table
+            .constraint_triggers()
+            .map(|(_, constraint)| constraint.referenced)
+            .filter(|oid| *oid != 0),
+    );
     oids.extend(table.partition.as_ref().map(|partition| partition.parent));
     oids.extend(&table.inheritance.parents);
     oids.extend(table.sequence.and_then(|sequence| sequence.owner).map(|(owner, _)| owner));

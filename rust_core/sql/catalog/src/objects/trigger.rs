@@ -57,7 +57,7 @@ pub struct Trigger {
 /// The constraint of a constraint trigger.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct TriggerConstraint {
-    /// Its name. It starts as that of the trigger, but each is renamed by itself.
+    /// The constraint's name. It starts as the trigger's name, but the two are renamed separately.
     #[n(0)]
     pub name: String,
     /// When the trigger fires.
@@ -187,7 +187,7 @@ impl Trigger {
 
     /// Whether it may fire at the end of the transaction.
     pub fn deferral(&self) -> Deferral {
-        self.constraint.as_ref().map_or(Deferral::Never, |it| it.deferral)
+        self.constraint.as_ref().map_or(Deferral::Never, |constraint| constraint.deferral)
     }
 
     /// WHEN as SQL over `old.column` and `new.column`, with the table's current column names.
@@ -275,12 +275,14 @@ impl Trigger {
 impl Table {
     /// Its constraint triggers.
     pub fn constraint_triggers(&self) -> impl Iterator<Item = (&Trigger, &TriggerConstraint)> {
-        self.triggers.iter().filter_map(|it| Some((it, it.constraint.as_ref()?)))
+        self.triggers.iter().filter_map(|trigger| Some((trigger, trigger.constraint.as_ref()?)))
     }
 
     /// Whether it is a view with an INSTEAD OF trigger for an event.
     pub fn has_trigger_instead_of(&self, event: Event) -> bool {
-        self.triggers.iter().any(|it| it.timing == Timing::Instead && it.is_on(event))
+        self.triggers
+            .iter()
+            .any(|trigger| trigger.timing == Timing::Instead && trigger.is_on(event))
     }
 
     /// The texts of its defaults, generated columns, CHECK constraints, indexes and trigger conditions.
@@ -291,13 +293,13 @@ impl Table {
             _ => None,
         });
         let generated = columns.filter_map(|column| column.generated.as_ref());
-        let of_statistics = self.statistics.iter().flat_map(|it| &it.expressions);
+        let of_statistics = self.statistics.iter().flat_map(|object| &object.expressions);
         let keys = self
             .partitioning
             .iter()
-            .flat_map(|it| &it.keys)
+            .flat_map(|partitioning| &partitioning.keys)
             .chain(of_statistics)
-            .map(|it| &it.formula);
+            .map(|key| &key.formula);
         let conditions = self.triggers.iter().filter_map(|trigger| trigger.when.as_ref());
         let formulas = self.indexes.iter().flat_map(Index::formulas).chain(generated);
         let formulas = formulas.chain(conditions).chain(keys).map(|formula| &*formula.text);
@@ -310,8 +312,9 @@ impl Table {
             .triggers
             .iter()
             .map(|trigger| trigger.function)
-            .filter(|it| *it >= phantom_types::FIRST_USER_OID);
-        let texts = self.stored_expressions().chain(self.stored_queries().map(|it| &*it.text));
+            .filter(|oid| *oid >= phantom_types::FIRST_USER_OID);
+        let texts =
+            self.stored_expressions().chain(self.stored_queries().map(|query| &*query.text));
         functions.chain(texts.flat_map(routines_in)).collect()
     }
 }

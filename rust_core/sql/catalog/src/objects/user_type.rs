@@ -66,7 +66,8 @@ impl UserType {
     pub fn dependencies(&self) -> phantom_base::Set<u32> {
         let of_columns =
             self.columns.iter().filter_map(|column| Some(column.declared_type().user_type()?.0));
-        let named = self.stored_expressions().flat_map(|it| types_in(it).chain(routines_in(it)));
+        let named =
+            self.stored_expressions().flat_map(|text| types_in(text).chain(routines_in(text)));
         of_columns.chain(named).collect()
     }
 
@@ -128,9 +129,10 @@ impl CatalogSnapshot {
 
     /// The domain of the elements, for an array of a domain and for the domains over such an array.
     pub fn element_domain(&self, oid: u32) -> Option<u32> {
-        let mut bases =
-            std::iter::successors(Some(oid), |it| self.user_type_by_oid(*it)?.base()?.domain);
-        bases.find_map(|it| Some(TypeId(it).element()?.0))
+        let mut bases = std::iter::successors(Some(oid), |domain| {
+            self.user_type_by_oid(*domain)?.base()?.domain
+        });
+        bases.find_map(|base| Some(TypeId(base).element()?.0))
     }
 
     /// A type and the types of all its parts, as far as users have defined them.
@@ -138,7 +140,7 @@ impl CatalogSnapshot {
         let mut found = Map::new();
         let mut pending = vec![ty];
         while let Some(ty) = pending.pop() {
-            if let Some(of) = ty.user_type().and_then(|it| self.user_type_by_oid(it.0))
+            if let Some(of) = ty.user_type().and_then(|id| self.user_type_by_oid(id.0))
                 && found.insert(of.oid, &**of).is_none()
             {
                 pending.extend(of.columns.iter().map(Column::declared_type));

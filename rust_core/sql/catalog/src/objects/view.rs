@@ -80,6 +80,9 @@ impl ViewTable {
 impl View {
     /// The OID of the relation that a `regclass` literal named at the view's creation.
     pub fn relation_of_literal(&self, text: &str) -> Option<u32> {
-        self.tables.iter().find(|it| it.schema == LITERAL && it.name == text).map(|it| it.oid)
+        self.tables
+            .iter()
+            .find(|dependency| dependency.schema == LITERAL && dependency.name == text)
+            .map(|dependency| dependency.oid)
     }
 }

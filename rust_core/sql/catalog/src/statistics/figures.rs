@@ -72,7 +72,7 @@ impl ColumnSample {
         runs
     }
 
-    fn null_part(&self) -> f64 {
+    fn null_fraction(&self) -> f64 {
         self.nulls as f64 / self.rows as f64
     }
 
@@ -81,13 +81,13 @@ impl ColumnSample {
     fn distinct(&self, runs: &[Run], rows: f64) -> f64 {
         let repeated = runs.iter().filter(|run| run.count > 1).count();
         let distinct = if repeated == 0 {
-            return -(1.0 - self.null_part());
+            return -(1.0 - self.null_fraction());
         } else if self.long == 0 && repeated == runs.len() {
             repeated as f64
         } else {
             let once = (runs.len() - repeated + self.long) as f64;
             let (met, sampled) = (once + repeated as f64, (self.rows - self.nulls) as f64);
-            let all = rows * (1.0 - self.null_part());
+            let all = rows * (1.0 - self.null_fraction());
             let estimated = sampled * met / (sampled - once + once * sampled / all);
             // If the sample is the whole table, rounding may leave `all` below the number seen.
             estimated.min(all).max(met).round()
@@ -110,7 +110,7 @@ impl ColumnSample {
         while let Some(last) = common.last() {
             let count = last.count as f64;
             before -= count;
-            let left = (1.0 - before / sampled - self.null_part()).clamp(0.0, 1.0);
+            let left = (1.0 - before / sampled - self.null_fraction()).clamp(0.0, 1.0);
             let others = (distinct - (common.len() - 1) as f64).max(1.0);
             // The variance of the value's count, for sampling without replacement.
             let of_all = rows * count / sampled;
@@ -130,7 +130,7 @@ impl ColumnSample {
         if count < 2 {
             return Vec::new();
         }
-        let is_common = |run: &Run| common.iter().any(|it| it.first == run.first);
+        let is_common = |run: &Run| common.iter().any(|common_run| common_run.first == run.first);
         let others = runs.iter().filter(|run| !is_common(run));
         let others: Vec<usize> = others.flat_map(|run| run.first..run.first + run.count).collect();
         let place = |at: usize| others.get(at * (others.len() - 1) / (count - 1)).copied();
@@ -166,7 +166,7 @@ pub fn figures(
     let mut figures = ColumnStatistics {
         column: number,
         ty: (column.ty, column.typmod),
-        nulls: met.null_part() as f32,
+        nulls: met.null_fraction() as f32,
         width,
         distinct: 0.0,
         common: Vec::new(),

@@ -24,11 +24,11 @@ const GUESSED_FROM_BYTES: u64 = 128 << 10;
 
 /// The planner's estimate for a table of a statement.
 #[derive(Clone, Debug)]
-pub struct Known {
+pub struct TableEstimate {
     /// The estimated number of rows.
     pub rows: f64,
     /// The table's statistics.
-    pub of: Arc<Statistics>,
+    pub statistics: Arc<Statistics>,
     /// The OIDs of its indexes that await a rebuild, which no plan may read.
     pub outdated_indexes: Vec<u32>,
 }
@@ -48,7 +48,7 @@ impl CatalogSnapshot {
         &self,
         tables: &[Arc<Table>],
         size_bytes: impl Fn(&Table) -> Option<u64>,
-    ) -> Vec<Option<Known>> {
+    ) -> Vec<Option<TableEstimate>> {
         let size =
             |table: &Arc<Table>| (table.colocation != NO_COLOCATION).then(|| size_bytes(table))?;
         let sizes: Vec<Option<u64>> = tables.iter().map(size).collect();
@@ -62,16 +62,18 @@ impl CatalogSnapshot {
             if let Some(of) = of.filter(is_current)
                 && let Some(rows) = of.rows.filter(|rows| *rows > 0.0 || !has_large)
             {
-                return Some(Known { rows, of: Arc::clone(of), outdated_indexes });
+                return Some(TableEstimate { rows, statistics: Arc::clone(of), outdated_indexes });
             }
-            (has_large && now.is_some() || !outdated_indexes.is_empty())
-                .then(|| Known { outdated_indexes, ..Known::guessed(table, now.unwrap_or(0)) })
+            (has_large && now.is_some() || !outdated_indexes.is_empty()).then(|| TableEstimate {
+                outdated_indexes,
+                ..TableEstimate::guessed(table, now.unwrap_or(0))
+            })
         };
         tables.iter().zip(sizes).map(known).collect()
     }
 }
 
-impl Known {
+impl TableEstimate {
     #[expect(clippy::cast_precision_loss, reason = "the value is an estimate")]
     fn guessed(table: &Table, stored_bytes: u64) -> Self {
         /// The bytes of a row's key and version, and of a value of variable length.
@@ -80,6 +82,6 @@ impl Known {
         let row_bytes = UNKNOWN_BYTES + table.columns.iter().map(width).sum::<u64>();
         let of = Statistics { rows: None, bytes: 0.0, stored_bytes, columns: Vec::new() };
         let rows = (stored_bytes / row_bytes).max(1) as f64;
-        Self { rows, of: Arc::new(of), outdated_indexes: Vec::new() }
+        Self { rows, statistics: Arc::new(of), outdated_indexes: Vec::new() }
     }
 }

@@ -15,7 +15,7 @@ pub struct Sample {
     /// The sampled rows, each with its position in the stream.
     rows: Vec<(u64, Vec<u8>)>,
     /// The maximum number of rows.
-    most: usize,
+    rows_max: usize,
     bytes: usize,
     bytes_max: usize,
     seen: u64,
@@ -26,7 +26,14 @@ impl Sample {
     /// An empty sample. The same seed selects the same rows.
     pub fn new(seed: u64) -> Self {
         let random = SeededRandom::new(seed);
-        Self { rows: Vec::new(), most: ROWS_MAX, bytes: 0, bytes_max: BYTES_MAX, seen: 0, random }
+        Self {
+            rows: Vec::new(),
+            rows_max: ROWS_MAX,
+            bytes: 0,
+            bytes_max: BYTES_MAX,
+            seen: 0,
+            random,
+        }
     }
 
     /// Lowers the limit on the size of its rows.
@@ -48,7 +55,7 @@ impl Sample {
     pub fn add(&mut self, row: &[u8]) {
         let number = self.seen;
         self.seen += 1;
-        if self.rows.len() < self.most {
+        if self.rows.len() < self.rows_max {
             self.rows.push((number, row.to_vec()));
         } else {
             let at = usize::try_from(self.random.below(self.seen)).unwrap_or(usize::MAX);
@@ -64,8 +71,8 @@ impl Sample {
 
     /// Drops a random half of the rows.
     fn halve(&mut self) {
-        self.most = self.rows.len().div_ceil(2);
-        while self.rows.len() > self.most {
+        self.rows_max = self.rows.len().div_ceil(2);
+        while self.rows.len() > self.rows_max {
             let at = self.random.below(self.rows.len() as u64);
             let (_, row) = self.rows.swap_remove(at as usize);
             self.bytes -= row.len();

@@ -7,7 +7,7 @@ use phantom_base::{Error, Result, Severity, sqlstate};
 use phantom_binder::bind::access::check_usage;
 use phantom_binder::bind::expr::coerce::can_coerce;
 use phantom_binder::bind::resolver::Resolver;
-use phantom_binder::bind::{Binder, inner, objects, strings_of};
+use phantom_binder::bind::{Binder, node_of, objects, strings_of};
 use phantom_functions::catalog;
 use phantom_parser::{unsupported, words};
 use phantom_statement::{Body, Utility};
@@ -48,7 +48,7 @@ pub(super) fn drop(binder: &mut Binder<'_>, drop: &DropStmt) -> Result<Option<Bo
 
     let mut notices = Vec::new();
     for object in &drop.objects {
-        let found = match inner(Some(object)) {
+        let found = match node_of(Some(object)) {
             Some(Node::ObjectWithArgs(object)) => find_operator(binder, object, drop.missing_ok),
             Some(Node::List(types)) if kind == O::ObjectCast => {
                 find_cast(binder, &types.items, drop.missing_ok)
@@ -58,7 +58,7 @@ pub(super) fn drop(binder: &mut Binder<'_>, drop: &DropStmt) -> Result<Option<Bo
                 if matches!(kind, O::ObjectOpclass | O::ObjectOpfamily)
                     && !INDEX_METHODS.contains(&names[0])
                 {
-                    return Err(missing("access method", names[0]));
+                    return Err(undefined_object("access method", names[0]));
                 }
                 find(binder.resolver(), kind, noun, &names)
             }
@@ -88,7 +88,7 @@ pub(super) fn drop(binder: &mut Binder<'_>, drop: &DropStmt) -> Result<Option<Bo
     Ok(Some(Body::Utility(Utility::Vacuum { tag, notices, steps: Vec::new() })))
 }
 
-fn missing(noun: &str, name: &str) -> Error {
+fn undefined_object(noun: &str, name: &str) -> Error {
     Error::new(sqlstate::UNDEFINED_OBJECT, format!("{noun} \"{name}\" does not exist"))
 }
 
@@ -125,7 +125,7 @@ fn is_built_in_name(kind: O, name: &str) -> bool {
     }
 }
 
-/// Succeeds if an object may exist.
+/// Succeeds if the name may belong to a built-in object. Otherwise returns the error for a missing object.
 fn find(resolver: Resolver<'_>, kind: O, noun: &str, names: &[&str]) -> Result<()> {
     let (name, before) = names.split_last().expect("the grammar gives a name");
     if kind == O::ObjectRule {
@@ -134,7 +134,7 @@ fn find(resolver: Resolver<'_>, kind: O, noun: &str, names: &[&str]) -> Result<(
         if table.view.is_some() && *name == "_RETURN" {
             return Ok(());
         }
-        return Err(missing(&format!("rule \"{name}\" for relation"), &table.name));
+        return Err(undefined_object(&format!("rule \"{name}\" for relation"), &table.name));
     }
 
     let (method, names) =
@@ -142,7 +142,7 @@ fn find(resolver: Resolver<'_>, kind: O, noun: &str, names: &[&str]) -> Result<(
     if check_qualifier(resolver, names)? && is_built_in_name(kind, name) {
         return Ok(());
     }
-    let error = missing(noun, &names.join("."));
+    let error = undefined_object(noun, &names.join("."));
     Err(match (kind, method) {
         (_, [method]) => {
             Error::new(error.sqlstate, format!("{} for access method \"{method}\"", error.message))
@@ -150,7 +150,7 @@ fn find(resolver: Resolver<'_>, kind: O, noun: &str, names: &[&str]) -> Result<(
         (O::ObjectForeignTable, _) if objects::existing_relation(resolver, names).is_ok() => {
             Error::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a foreign table"))
         }
-        (O::ObjectForeignTable, _) => missing(noun, name),
+        (O::ObjectForeignTable, _) => undefined_object(noun, name),
         _ => error,
     })
 }
@@ -163,6 +163,7 @@ fn types_of(binder: &mut Binder<'_>, nodes: &[protobuf::Node]) -> Result<Vec<Typ
     names.map(|type_name| Ok(binder.resolve_type(type_name)?.0)).collect()
 }
 
+/// Succeeds if the cast may be built in. If `is_notice`, the error names the types as they were written.
 fn find_cast(binder: &mut Binder<'_>, nodes: &[protobuf::Node], is_notice: bool) -> Result<()> {
     let [from, to] = types_of(binder, nodes)?[..] else { unreachable!("a cast has two types") };
     if from.user_type().is_none()
@@ -182,6 +183,8 @@ fn find_cast(binder: &mut Binder<'_>, nodes: &[protobuf::Node], is_notice: bool)
     ))
 }
 
+/// Succeeds if the operator may be built in, or belong to an extension. If `is_notice`, the error omits the
+/// types.
 fn find_operator(
     binder: &mut Binder<'_>,
     operator: &protobuf::ObjectWithArgs,

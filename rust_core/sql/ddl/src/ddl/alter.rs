@@ -11,14 +11,14 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::access::check_usage;
 use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::stored::{defaults, domain_rules};
-use phantom_binder::bind::{BindContext, Binder, inner, names, objects};
+use phantom_binder::bind::{BindContext, Binder, names, node_of, objects};
 use phantom_catalog::{Column, ColumnDefault, Deferral, Hint, Table};
 use phantom_ir::scalar::{NoColumns, Scope};
 use phantom_parser::words;
 use phantom_statement::Body;
 use phantom_statement::dependencies::Dependencies;
 use phantom_statement::schema::{
-    Action, AlterTable, HintTarget, Kind, SchemaChange, TableName, Truncate, UserTypeAction,
+    Action, AlterTable, HintTarget, RelationKind, SchemaChange, TableName, Truncate, UserTypeAction,
 };
 use phantom_types::format;
 
@@ -29,12 +29,12 @@ use super::{
 };
 
 /// The relation kind for ALTER's object type, if it is a supported one.
-pub(super) fn altered_kind(specified: ObjectType) -> Option<Kind> {
+pub(super) fn altered_kind(specified: ObjectType) -> Option<RelationKind> {
     match specified {
-        ObjectType::ObjectTable => Some(Kind::Table),
-        ObjectType::ObjectSequence => Some(Kind::Sequence),
-        ObjectType::ObjectView => Some(Kind::View),
-        ObjectType::ObjectMatview => Some(Kind::MaterializedView),
+        ObjectType::ObjectTable => Some(RelationKind::Table),
+        ObjectType::ObjectSequence => Some(RelationKind::Sequence),
+        ObjectType::ObjectView => Some(RelationKind::View),
+        ObjectType::ObjectMatview => Some(RelationKind::MaterializedView),
         _ => None,
     }
 }
@@ -101,10 +101,10 @@ pub(crate) fn rename(resolver: Resolver<'_>, rename: &protobuf::RenameStmt) -> R
 pub(super) fn check_kind(
     context: &BindContext<'_>,
     (schema, name): &TableName,
-    specified: Kind,
+    specified: RelationKind,
 ) -> Result<()> {
     match context.catalog.table(schema, name) {
-        Some(table) if specified != Kind::Table && table.kind() != specified.name() => {
+        Some(table) if specified != RelationKind::Table && table.kind() != specified.name() => {
             let message = format!("\"{name}\" is not a {}", specified.name());
             Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message))
         }
@@ -121,7 +121,7 @@ fn bound_to(context: &BindContext<'_>, names: &[TableName]) -> Option<Arc<Table>
 pub(crate) fn truncate(resolver: Resolver<'_>, truncate: &protobuf::TruncateStmt) -> Result<Body> {
     let mut names = Vec::with_capacity(truncate.relations.len());
     for relation in &truncate.relations {
-        match inner(Some(relation)) {
+        match node_of(Some(relation)) {
             Some(Node::RangeVar(range))
                 if !range.inh
                     && resolver.look_up(range).is_ok_and(|table| table.partitioning.is_some()) =>
@@ -157,7 +157,7 @@ pub(super) fn changed_name(
 ) -> Result<TableName> {
     let absent = names::refuse_system_catalog(&range.schemaname, &range.relname);
     resolver.context.at(range.location, absent)?;
-    Ok(resolver.whole_name(&range.schemaname, &range.relname))
+    Ok(resolver.qualified_name(&range.schemaname, &range.relname))
 }
 
 /// The actions of ADD CONSTRAINT. A CHECK is added to `checks` instead.
@@ -175,12 +175,13 @@ fn add_constraint(
             Ok(vec![super::exclusion::added(binder, constraint, table)?])
         }
         ConstrType::ConstrUnique | ConstrType::ConstrForeign | ConstrType::ConstrPrimary => {
-            let mut found = Constraints::default();
-            table::table_constraint(binder, constraint, &mut found)?;
-            for key in found.keys.iter().filter(|key| !key.is_primary) {
-                table::key_columns(&binder.context, &table.columns, key).map_err(without_place)?;
+            let mut constraints = Constraints::default();
+            table::table_constraint(binder, constraint, &mut constraints)?;
+            for key in constraints.keys.iter().filter(|key| !key.is_primary) {
+                table::key_columns(&binder.context, &table.columns, key)
+                    .map_err(without_position)?;
             }
-            Ok(key_actions(&binder.context, &mut binder.dependencies, found, table))
+            Ok(key_actions(&binder.context, &mut binder.dependencies, constraints, table))
         }
         _ => {
             checks.push(check::added_constraint(&binder.context, constraint)?);
@@ -208,7 +209,7 @@ pub(super) fn actions(
             table,
         )?]);
     }
-    match (command.subtype(), inner(command.def.as_deref())) {
+    match (command.subtype(), node_of(command.def.as_deref())) {
         (At::AtAddColumn, Some(Node::ColumnDef(definition))) => {
             add_column(binder, definition, command.missing_ok, table, checks)
         }
@@ -226,8 +227,13 @@ pub(super) fn actions(
             Ok(owner.transpose()?.map(Action::SetOwner).into_iter().collect())
         }
         (At::AtAlterColumnType, Some(Node::ColumnDef(definition))) => {
-            let of = (table.schema.clone(), table.name.clone());
-            Ok(vec![Action::SetType(retype::new_type(binder, definition, &command.name, &of)?)])
+            let table_name = (table.schema.clone(), table.name.clone());
+            Ok(vec![Action::SetType(retype::new_type(
+                binder,
+                definition,
+                &command.name,
+                &table_name,
+            )?)])
         }
         (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {
             option_actions(binder, table, &list.items, kind == At::AtSetRelOptions)
@@ -240,8 +246,8 @@ pub(super) fn actions(
         (kind @ (At::AtSetLogged | At::AtSetUnLogged), _) => {
             Ok(hints::persistence(&binder.context, table, kind == At::AtSetUnLogged))
         }
-        (At::AtAddOf, Some(Node::TypeName(name))) => super::typed::tie(binder, table, name),
-        (At::AtDropOf, _) => Ok(vec![super::typed::untie(table)?]),
+        (At::AtAddOf, Some(Node::TypeName(name))) => super::typed::set_of_type(binder, table, name),
+        (At::AtDropOf, _) => Ok(vec![super::typed::drop_of_type(table)?]),
         (At::AtDropOids, _) => Ok(Vec::new()),
         (At::AtAddInherit, _) if binder.context.is_maintained(0) => Ok(Vec::new()),
         (At::AtAddInherit, Some(Node::RangeVar(range))) => {
@@ -268,9 +274,9 @@ fn option_actions(
         }
         return hints::actions(HintTarget::Table, options, has_values);
     }
-    let own = table_options::actions(options, has_values)?;
-    let others = options.iter().filter(|node| !table_options::is_own(node));
-    Ok([own, hints::actions(HintTarget::Table, others, has_values)?].concat())
+    let phantom_actions = table_options::actions(options, has_values)?;
+    let others = options.iter().filter(|node| !table_options::is_phantom_option(node));
+    Ok([phantom_actions, hints::actions(HintTarget::Table, others, has_values)?].concat())
 }
 
 fn action(
@@ -287,11 +293,11 @@ fn action(
         At::AtColumnDefault => {
             let column = table.attnum(&command.name).and_then(|attnum| table.column(attnum));
             // The catalog reports a missing column when the change runs.
-            let Some((value, column)) = inner(command.def.as_deref()).zip(column) else {
+            let Some((value, column)) = node_of(command.def.as_deref()).zip(column) else {
                 return Ok(Action::SetDefault(name(), None));
             };
-            let of = (table.schema.clone(), table.name.clone());
-            if let Some(sequence) = key::own_sequence(binder, value, column, &of)? {
+            let table_name = (table.schema.clone(), table.name.clone());
+            if let Some(sequence) = key::own_sequence(binder, value, column, &table_name)? {
                 return Ok(Action::SetSequence(name(), sequence));
             }
             let default = defaults::default_text(binder, value, column)
@@ -311,7 +317,7 @@ fn action(
         }
         At::AtDropNotNull => Action::DropNotNull(name()),
         At::AtSetNotNull => Action::SetNotNull(name()),
-        At::AtAlterConstraint => match inner(command.def.as_deref()) {
+        At::AtAlterConstraint => match node_of(command.def.as_deref()) {
             Some(Node::AtalterConstraint(alter)) if alter.alter_deferrability => {
                 let deferral = Deferral::of(alter.deferrable, alter.initdeferred);
                 Action::AlterConstraint(alter.conname.clone(), deferral)
@@ -342,8 +348,8 @@ fn add_column(
     table: &Table,
     checks: &mut Vec<protobuf::Constraint>,
 ) -> Result<Vec<Action>> {
-    let mut found = Constraints::default();
-    let defined = column::column_definition(binder, definition, &table.name, &mut found)?;
+    let mut constraints = Constraints::default();
+    let defined = column::column_definition(binder, definition, &table.name, &mut constraints)?;
     let mut column = defined.column;
     if table.attnum(&column.name).is_some() {
         // The column is refused or skipped, and adds no constraints.
@@ -356,7 +362,7 @@ fn add_column(
         let formula = generated::generation(binder, &Arc::new(new), &column, node);
         column.generated = Some(formula.map_err(|error| error.with_position(0))?);
     }
-    checks.append(&mut found.checks);
+    checks.append(&mut constraints.checks);
     let identity_action = defined.sequence.map(|(identity, sequence)| {
         let (column, name) = (
             column.name.clone(),
@@ -381,7 +387,7 @@ fn add_column(
         .into_iter()
         .chain(hints)
         .chain(identity_action)
-        .chain(key_actions(&binder.context, &mut binder.dependencies, found, table))
+        .chain(key_actions(&binder.context, &mut binder.dependencies, constraints, table))
         .collect())
 }
 
@@ -404,11 +410,11 @@ fn missing_value(binder: &mut Binder<'_>, column: &Column) -> Result<Option<Vec<
 fn key_actions(
     context: &BindContext<'_>,
     dependencies: &mut Dependencies,
-    found: Constraints,
+    constraints: Constraints,
     table: &Table,
 ) -> Vec<Action> {
     let mut actions = Vec::new();
-    for key in found.keys {
+    for key in constraints.keys {
         if key.deferral != Deferral::Never {
             actions.extend(key::deferrable_key(context, dependencies, key, table));
             continue;
@@ -435,7 +441,7 @@ fn key_actions(
             });
         }
     }
-    actions.extend(found.foreign_keys.into_iter().map(Action::AddForeignKey));
+    actions.extend(constraints.foreign_keys.into_iter().map(Action::AddForeignKey));
     actions
 }
 
@@ -458,6 +464,6 @@ fn spaced(name: &str) -> String {
 }
 
 /// Removes the position from the error of an absent column, as PostgreSQL does.
-fn without_place(error: Error) -> Error {
+fn without_position(error: Error) -> Error {
     if error.sqlstate == sqlstate::UNDEFINED_COLUMN { error.with_position(0) } else { error }
 }

@@ -12,7 +12,7 @@ use phantom_binder::bind::routines::index_domains::check_retyped_indexes;
 use phantom_binder::bind::stored::checks;
 use phantom_binder::bind::stored::constants::{keyword, with_keywords};
 use phantom_binder::bind::stored::type_usage::storing;
-use phantom_binder::bind::{BindContext, Binder, inner};
+use phantom_binder::bind::{BindContext, Binder, node_of};
 use phantom_catalog::{Check, Table, Term};
 use phantom_ir::bound::{Expr, ExprKind, shown};
 use phantom_parser::words;
@@ -30,8 +30,8 @@ pub(super) fn new_checks(
 ) -> Result<Vec<Check>> {
     let mut checks: Vec<Check> = Vec::with_capacity(constraints.len());
     for constraint in constraints {
-        let node = inner(constraint.raw_expr.as_deref()).expect("CHECK has a condition");
-        let (condition, shown) = kept_condition(binder, table, node)?;
+        let node = node_of(constraint.raw_expr.as_deref()).expect("CHECK has a condition");
+        let (condition, shown) = stored_condition(binder, table, node)?;
         let (name, is_not_valid) = (constraint.conname.clone(), constraint.skip_validation);
         let mut check = Check {
             comment: None,
@@ -75,8 +75,8 @@ pub(super) fn new_checks(
     Ok(checks)
 }
 
-/// The two stored forms of a condition over a table's columns.
-pub(super) fn kept_condition(
+/// The two stored forms of a condition over a table's columns: `Check::condition` and `Check::shown`.
+pub(super) fn stored_condition(
     binder: &mut Binder<'_>,
     table: &Table,
     node: &Node,
@@ -88,13 +88,13 @@ pub(super) fn kept_condition(
         !table.name.is_empty() || binder.context.settings.show("check_function_bodies")? == "on";
 
     // The condition must not depend on the session or on parameters.
-    let asked = std::mem::take(&mut binder.dependencies.asks_session);
+    let outer_asks_session = std::mem::take(&mut binder.dependencies.asks_session);
     if checks_bodies {
         checks::check_condition(binder, &table, node)?;
     } else {
         binder.for_printing(|binder| checks::check_condition(binder, &table, node))?;
     }
-    if std::mem::replace(&mut binder.dependencies.asks_session, asked) {
+    if std::mem::replace(&mut binder.dependencies.asks_session, outer_asks_session) {
         let what = "the session's role or schema in a CHECK constraint";
         return Err(binder.unsupported(location_of(node), what));
     }

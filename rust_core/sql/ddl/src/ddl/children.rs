@@ -1,8 +1,8 @@
 //! The steps that repeat an ALTER TABLE on the descendants of its table.
 //!
-//! A descendant may be reached through several parents, so the statement itself lists one step for each, and steps
-//! repeat nothing. The control plane refuses the changes that would make a child lack a part of its parent
-//! (`phantomdb/control/catalog/children.py`).
+//! A descendant may be reached through several parents, so the original statement lists one step for each
+//! descendant, and those steps do not recurse. The control plane refuses the changes that would make a child
+//! lack a part of its parent (`phantomdb/control/catalog/children.py`).
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{AlterTableCmd, AlterTableType as At};
@@ -87,12 +87,12 @@ pub(super) fn added_column(
     for action in actions {
         match action {
             Action::AddIdentity {
-                column: of,
+                column: added_name,
                 identity: Identity::Serial,
                 name: sequence,
                 sequence: Sequence { ty: sequence_type, .. },
                 ..
-            } if of == name => {
+            } if added_name == name => {
                 let sequence =
                     format!("{}.{}", quoted(&table.schema), quoted(sequence)).replace('\'', "''");
                 let text = format!(
@@ -102,7 +102,9 @@ pub(super) fn added_column(
                 );
                 return command_of(&text);
             }
-            Action::AddIdentity { column: of, fills_rows: true, .. } if of == name => {
+            Action::AddIdentity { column: added_name, fills_rows: true, .. }
+                if added_name == name =>
+            {
                 return Err(Error::new(
                     sqlstate::INVALID_TABLE_DEFINITION,
                     "cannot recursively add identity column to table that has child tables",
@@ -145,12 +147,13 @@ impl Change<'_> {
             Action::DropConstraint { name, .. } => (name, false),
             _ => return Set::new(),
         };
-        let has_it = |table: &Table| {
+        let has_object = |table: &Table| {
             if is_column { table.attnum(name).is_some() } else { has_check(table, name) }
         };
         let mut losers: Set<u32> = [self.table.oid].into();
         let mut count = 0;
-        while has_it(self.table) && std::mem::replace(&mut count, losers.len()) < losers.len() {
+        // Repeat until a pass adds no descendant.
+        while has_object(self.table) && std::mem::replace(&mut count, losers.len()) < losers.len() {
             for child in &self.descendants {
                 let inherited =
                     if is_column { &child.inheritance.columns } else { &child.inheritance.checks };
@@ -159,7 +162,7 @@ impl Change<'_> {
                         .catalog
                         .parents(child)
                         .iter()
-                        .all(|table| losers.contains(&table.oid) || !has_it(table))
+                        .all(|table| losers.contains(&table.oid) || !has_object(table))
                 {
                     losers.insert(child.oid);
                 }
@@ -168,7 +171,7 @@ impl Change<'_> {
         losers
     }
 
-    /// A command as a descendant repeats it, if it does.
+    /// The form of a command that a descendant must repeat; `None` if the descendant is unaffected.
     fn repeated(&self, child: &Table, command: &AlterTableCmd) -> Result<Option<AlterTableCmd>> {
         Ok(match (command.subtype(), command.def.as_ref().and_then(|node| node.node.as_ref())) {
             (At::AtAddColumn, Some(Node::ColumnDef(column))) => {
@@ -202,13 +205,13 @@ impl Change<'_> {
             return Ok(None);
         }
         if child.attnum(name).is_some() {
-            let alone = |column: &Column| Column {
+            let drop_if_other = |column: &Column| Column {
                 is_dropped: column.name != name,
                 not_null: false,
                 ..column.clone()
             };
             let parent = Table {
-                columns: self.after.columns.iter().map(alone).collect(),
+                columns: self.after.columns.iter().map(drop_if_other).collect(),
                 ..Table::default()
             };
             return check_definition(child, &parent).map(|()| None);

@@ -17,7 +17,7 @@ pub(crate) fn distribution_statement(
     bind_call(binder, function, call, Some(name))
 }
 
-/// Binds the CALL of such a procedure.
+/// Binds a CALL of a distribution procedure.
 pub(crate) fn procedure_statement(
     binder: &mut Binder<'_>,
     statement: &CallStmt,

@@ -4,7 +4,7 @@ use pg_query::protobuf::ObjectType::ObjectCollation;
 use pg_query::protobuf::node::Node;
 use phantom_base::Result;
 use phantom_binder::bind::expr::collation::{find, named};
-use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_binder::bind::{Binder, node_of, strings_of};
 use phantom_catalog::Collation;
 use phantom_statement::schema::Delegated;
 
@@ -42,9 +42,9 @@ pub(super) fn resolve(binder: &mut Binder<'_>, node: &Node, bound: &mut Delegate
         }
         _ => return Ok(false),
     };
-    let may_lack = matches!(node, Node::DropStmt(removal) if removal.missing_ok);
+    let missing_ok = matches!(node, Node::DropStmt(removal) if removal.missing_ok);
     let resolve = |name: Vec<&str>| {
-        let found = if may_lack { find(binder, &name)? } else { Some(named(binder, &name)?) };
+        let found = if missing_ok { find(binder, &name)? } else { Some(named(binder, &name)?) };
         Ok(found.map(Collation::stored))
     };
     bound.collations = Some(names.into_iter().map(resolve).collect::<Result<_>>()?);
@@ -53,7 +53,7 @@ pub(super) fn resolve(binder: &mut Binder<'_>, node: &Node, bound: &mut Delegate
 }
 
 pub(super) fn words(name: Option<&pg_query::protobuf::Node>) -> Vec<&str> {
-    match inner(name) {
+    match node_of(name) {
         Some(Node::List(list)) => strings_of(&list.items),
         Some(Node::TypeName(name)) => strings_of(&name.names),
         Some(Node::String(name)) => vec![&name.sval],

@@ -3,11 +3,11 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_binder::bind::expr::collation::is_collatable;
 use phantom_binder::bind::names::SYSTEM_COLUMNS;
 use phantom_binder::bind::stored::defaults;
-use phantom_binder::bind::{BindContext, Binder, inner, strings_of};
+use phantom_binder::bind::{BindContext, Binder, node_of, strings_of};
 use phantom_catalog::{Column, ColumnDefault, Deferral, Identity, Sequence};
+use phantom_optimizer::collation::is_collatable;
 use phantom_parser::words;
 use phantom_statement::schema::foreign_keys::NewForeignKey;
 use phantom_types::TypeId;
@@ -76,7 +76,7 @@ pub(super) fn column_definition(
     binder: &mut Binder<'_>,
     definition: &protobuf::ColumnDef,
     table: &str,
-    found: &mut Constraints,
+    constraints: &mut Constraints,
 ) -> Result<ColumnDefinition> {
     let name = &definition.colname;
     if SYSTEM_COLUMNS.contains(&name.as_str()) {
@@ -111,7 +111,7 @@ pub(super) fn column_definition(
     if !definition.fdwoptions.is_empty() {
         return Err(binder.unsupported(definition.location, "OPTIONS of a column"));
     }
-    with_constraints(binder, defined, definition, table, found)
+    with_constraints(binder, defined, definition, table, constraints)
 }
 
 /// A column of a new partition, with the constraints that its definition adds to those of the parent.
@@ -120,7 +120,7 @@ pub(super) fn inherited_column(
     column: Column,
     definition: &protobuf::ColumnDef,
     table: &str,
-    found: &mut Constraints,
+    constraints: &mut Constraints,
 ) -> Result<Column> {
     let defined = ColumnDefinition {
         column: Column { default: None, ..column.clone() },
@@ -128,12 +128,12 @@ pub(super) fn inherited_column(
         generation: None,
         takes_null: false,
     };
-    let ColumnDefinition { column: own, sequence: None, generation: None, .. } =
-        with_constraints(binder, defined, definition, table, found)?
+    let ColumnDefinition { column: merged, sequence: None, generation: None, .. } =
+        with_constraints(binder, defined, definition, table, constraints)?
     else {
         return Err(Error::unsupported("an identity or a generated column in OF or PARTITION OF"));
     };
-    Ok(Column { default: own.default.or(column.default), ..own })
+    Ok(Column { default: merged.default.or(column.default), ..merged })
 }
 
 fn with_constraints(
@@ -141,15 +141,17 @@ fn with_constraints(
     mut defined: ColumnDefinition,
     definition: &protobuf::ColumnDef,
     table: &str,
-    found: &mut Constraints,
+    constraints: &mut Constraints,
 ) -> Result<ColumnDefinition> {
-    let (mut before, mut when) = (ConstrType::Undefined, Timing::default());
+    let (mut previous_kind, mut timing) = (ConstrType::Undefined, Timing::default());
     for constraint in &definition.constraints {
-        let Some(Node::Constraint(constraint)) = inner(Some(constraint)) else { continue };
-        let deferral = match before {
-            ConstrType::ConstrForeign => found.foreign_keys.last_mut().map(|key| &mut key.deferral),
+        let Some(Node::Constraint(constraint)) = node_of(Some(constraint)) else { continue };
+        let deferral = match previous_kind {
+            ConstrType::ConstrForeign => {
+                constraints.foreign_keys.last_mut().map(|key| &mut key.deferral)
+            }
             ConstrType::ConstrPrimary | ConstrType::ConstrUnique => {
-                found.keys.last_mut().map(|constraint| &mut constraint.deferral)
+                constraints.keys.last_mut().map(|constraint| &mut constraint.deferral)
             }
             _ => None,
         };
@@ -161,14 +163,14 @@ fn with_constraints(
                 | ConstrType::ConstrAttrImmediate),
                 Some(deferral),
             ) => {
-                let specified = when.say(kind).map_err(|message| {
+                let specified = timing.add_clause(kind).map_err(|message| {
                     binder.error(sqlstate::SYNTAX_ERROR, constraint.location, message)
                 });
                 *deferral = specified?;
             }
             (kind, _) => {
-                column_constraint(binder, constraint, &mut defined, table, found)?;
-                (before, when) = (kind, Timing::default());
+                column_constraint(binder, constraint, &mut defined, table, constraints)?;
+                (previous_kind, timing) = (kind, Timing::default());
             }
         }
     }
@@ -180,7 +182,7 @@ fn column_constraint(
     constraint: &protobuf::Constraint,
     defined: &mut ColumnDefinition,
     table: &str,
-    found: &mut Constraints,
+    constraints: &mut Constraints,
 ) -> Result<()> {
     refuse_second_source(&binder.context, constraint, defined, table)?;
     let column = &mut defined.column;
@@ -204,16 +206,16 @@ fn column_constraint(
             let location = if is_serial { -1 } else { location };
             return Err(binder.error(sqlstate::SYNTAX_ERROR, location, message));
         }
-        ConstrType::ConstrCheck => found.checks.push(constraint.clone()),
+        ConstrType::ConstrCheck => constraints.checks.push(constraint.clone()),
         ConstrType::ConstrPrimary | ConstrType::ConstrUnique => {
-            found.keys.push(KeyConstraint::of(constraint, vec![column.name.clone()])?);
+            constraints.keys.push(KeyConstraint::of(constraint, vec![column.name.clone()])?);
         }
         ConstrType::ConstrForeign => {
             let columns = vec![column.name.clone()];
-            found.foreign_keys.push(table::foreign_key(binder, constraint, columns)?);
+            constraints.foreign_keys.push(table::foreign_key(binder, constraint, columns)?);
         }
         ConstrType::ConstrGenerated if constraint.generated_kind == "s" => {
-            defined.generation = inner(constraint.raw_expr.as_deref()).cloned();
+            defined.generation = node_of(constraint.raw_expr.as_deref()).cloned();
             column.generated = Some(generated::UNBOUND);
         }
         ConstrType::ConstrGenerated => {
@@ -222,7 +224,7 @@ fn column_constraint(
                 .with_hint("Add STORED."));
         }
         ConstrType::ConstrDefault => {
-            let value = inner(constraint.raw_expr.as_deref()).expect("DEFAULT has a value");
+            let value = node_of(constraint.raw_expr.as_deref()).expect("DEFAULT has a value");
             let text = defaults::default_text(binder, value, column)?;
             column.default = text.map(ColumnDefault::Expression);
         }
@@ -285,7 +287,7 @@ struct Timing {
 
 impl Timing {
     /// Adds one clause. Returns the resulting deferral mode, or the message for a conflict.
-    fn say(&mut self, word: ConstrType) -> std::result::Result<Deferral, &'static str> {
+    fn add_clause(&mut self, word: ConstrType) -> std::result::Result<Deferral, &'static str> {
         let (specified, value) = match word {
             ConstrType::ConstrAttrDeferrable => (&mut self.is_deferrable, true),
             ConstrType::ConstrAttrNotDeferrable => (&mut self.is_deferrable, false),

@@ -3,7 +3,7 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_binder::bind::{Binder, inner};
+use phantom_binder::bind::{Binder, node_of};
 use phantom_catalog::{BoundName, CatalogSnapshot, Column, Term, UserType, types_in};
 use phantom_statement::Body;
 use phantom_statement::schema::{TableName, UserTypeAction};
@@ -36,7 +36,7 @@ pub(super) fn create_composite(
     check_count(create.coldeflist.len())?;
     let mut columns: Vec<Column> = Vec::with_capacity(create.coldeflist.len());
     for definition in &create.coldeflist {
-        let Some(Node::ColumnDef(definition)) = inner(Some(definition)) else { continue };
+        let Some(Node::ColumnDef(definition)) = node_of(Some(definition)) else { continue };
         let column = attribute(binder, definition, &name.1)?;
         if columns.iter().any(|other| other.name == column.name) {
             let message = format!("column \"{}\" specified more than once", column.name);
@@ -50,13 +50,14 @@ pub(super) fn create_composite(
 fn attribute(
     binder: &mut Binder<'_>,
     definition: &protobuf::ColumnDef,
-    of: &str,
+    type_name: &str,
 ) -> Result<Column> {
     // Unlike a column, an attribute cannot be `serial`.
     let ty = definition.type_name.as_ref().expect("an attribute has a type");
     super::domain::column_of_type(binder, ty).map_err(|error| error.with_position(0))?;
     let column =
-        column::column_definition(binder, definition, of, &mut Constraints::default())?.column;
+        column::column_definition(binder, definition, type_name, &mut Constraints::default())?
+            .column;
     if !column.collation.is_default() {
         return Err(Error::unsupported("COLLATE in a composite type"));
     }
@@ -67,7 +68,7 @@ fn attribute(
     Ok(column)
 }
 
-/// The composite type that ALTER TYPE names, after its qualified and its written name.
+/// The qualified name and the written name of the composite type that ALTER TYPE names, and its descriptor.
 fn altered<'c>(
     binder: &mut Binder<'c>,
     range: Option<&protobuf::RangeVar>,
@@ -88,8 +89,9 @@ fn altered<'c>(
     binder.dependencies.add_type(binder.context.catalog, old.ty());
 
     // Refuse a type that is nested in another type.
-    let is_own = |column: &Column| column.ty.user_type() == Some(old.ty());
-    if let Some(user) = catalog.user_types().find(|user_type| user_type.columns.iter().any(is_own))
+    let has_this_type = |column: &Column| column.ty.user_type() == Some(old.ty());
+    if let Some(user) =
+        catalog.user_types().find(|user_type| user_type.columns.iter().any(has_this_type))
     {
         return Err(Error::unsupported(format!(
             "altering a type that type \"{}\" uses",
@@ -151,15 +153,15 @@ fn check_unnamed(catalog: &CatalogSnapshot, attribute: &str) -> Result<()> {
 }
 
 /// Refuses to change the type of an attribute while a default or a standard body of a routine names the composite type.
-/// Its literals would be read as other values.
+/// The routine's stored literals would then be read as other values.
 fn check_unstored(catalog: &CatalogSnapshot, composite: &UserType) -> Result<()> {
-    let is_own = |oid: u32| TypeId(oid).user_type() == Some(composite.ty());
+    let is_this_type = |oid: u32| TypeId(oid).user_type() == Some(composite.ty());
     let dependents = catalog.find(Term::DependsOn(composite.oid));
     for routine in dependents.filter_map(|oid| catalog.routine(oid)) {
         let defaults =
             routine.parameters.iter().filter_map(|parameter| parameter.default.as_deref());
         let of_body = routine.bound_names().filter_map(BoundName::dependency);
-        if defaults.flat_map(types_in).chain(of_body).any(is_own) {
+        if defaults.flat_map(types_in).chain(of_body).any(is_this_type) {
             let user = format!("{} {}", routine.kind(), routine.signature(catalog));
             let message =
                 format!("cannot alter type \"{}\" because {user} uses it", composite.name);
@@ -177,9 +179,9 @@ pub(crate) fn alter_composite(
     let (name, old) = altered(binder, alter.relation.as_ref())?;
     let mut columns = old.columns.clone();
     for command in &alter.cmds {
-        let Some(Node::AlterTableCmd(command)) = inner(Some(command)) else { continue };
+        let Some(Node::AlterTableCmd(command)) = node_of(Some(command)) else { continue };
         typed::check_unused(&binder.context, old, command.behavior())?;
-        let new = match inner(command.def.as_deref()) {
+        let new = match node_of(command.def.as_deref()) {
             Some(Node::ColumnDef(definition)) => Some(attribute(binder, definition, &old.name)?),
             _ => None,
         };

@@ -13,7 +13,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::access::{check_owner, check_usage};
 use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::utility::setting_words;
-use phantom_binder::bind::{BindContext, Binder, inner, objects, string_of, strings_of};
+use phantom_binder::bind::{BindContext, Binder, node_of, objects, string_of, strings_of};
 use phantom_catalog::{Routine, Table};
 use phantom_parser::words;
 use phantom_statement::Body;
@@ -176,7 +176,9 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
                 }
             }
         }
-        Node::DropOwnedStmt(removal) => bound.dropped_owners = represented(binder, &removal.roles)?,
+        Node::DropOwnedStmt(removal) => {
+            bound.dropped_owners = roles_with_held_privileges(binder, &removal.roles)?;
+        }
         Node::ClusterStmt(protobuf::ClusterStmt { relation: Some(range), .. }) => {
             let table = relation_of(binder.resolver(), range)?;
             bound.names.push((table.schema.clone(), table.name.clone()));
@@ -203,7 +205,7 @@ pub(super) fn relation_of(
 
 /// The OIDs of the named roles whose privileges the current role has, except built-in ones.
 /// The handler refuses the other roles.
-fn represented(binder: &Binder<'_>, roles: &[protobuf::Node]) -> Result<Vec<u32>> {
+fn roles_with_held_privileges(binder: &Binder<'_>, roles: &[protobuf::Node]) -> Result<Vec<u32>> {
     let mut oids = Vec::new();
     for role in roles {
         let Some(Node::RoleSpec(role)) = &role.node else { continue };
@@ -250,7 +252,7 @@ fn password(text: &str) -> Result<Password> {
     }
     // An empty password clears the old one, with a notice.
     Ok(if text.is_empty() {
-        Password::Kept(String::new())
+        Password::Hashed(String::new())
     } else {
         Password::Plaintext(text.to_owned())
     })
@@ -327,11 +329,11 @@ fn take_granted(
 /// Resolves the tables of a publication with their children, and removes them from its syntax tree.
 fn take_published(
     binder: &mut Binder<'_>,
-    listed: &mut [protobuf::Node],
+    publication_objects: &mut [protobuf::Node],
 ) -> Result<Vec<TableName>> {
     binder.dependencies.is_single_use = true;
     let mut names = Vec::new();
-    for object in listed {
+    for object in publication_objects {
         let Some(Node::PublicationObjSpec(object)) = &mut object.node else { continue };
         if object.pubobjtype() == TargetSetCalls::PublicationobjTablesInCurSchema {
             object.name = binder.resolver().first_schema()?;
@@ -359,7 +361,7 @@ fn commented_relation(
     resolver: Resolver<'_>,
     comment: &protobuf::CommentStmt,
 ) -> Result<Option<TableName>> {
-    let Some(Node::List(list)) = inner(comment.object.as_deref()) else { return Ok(None) };
+    let Some(Node::List(list)) = node_of(comment.object.as_deref()) else { return Ok(None) };
     let mut names = strings_of(&list.items);
     if matches!(comment.objtype(), ObjectType::ObjectColumn | ObjectType::ObjectTabconstraint) {
         names.pop();

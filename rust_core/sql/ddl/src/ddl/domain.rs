@@ -9,7 +9,7 @@ use pg_query::protobuf::{self, ConstrType, ObjectType};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::stored::defaults;
 use phantom_binder::bind::stored::domain_rules::{self, table_of};
-use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_binder::bind::{Binder, node_of, strings_of};
 use phantom_catalog::{CatalogSnapshot, Check, Column, ColumnDefault, Table, UserType};
 use phantom_statement::Body;
 use phantom_statement::schema::{
@@ -23,7 +23,7 @@ use super::rewrite::{is_null, null_values};
 use super::user_type::change;
 use super::{check, column, user_type};
 
-/// A statement about a domain as the same statement about a type; `None` for other statements.
+/// Rewrites a statement about a domain as the same statement about a type; `None` for other statements.
 fn as_of_type(node: &Node) -> Option<Node> {
     let mut node = match node {
         Node::RenameStmt(_)
@@ -46,7 +46,7 @@ fn as_of_type(node: &Node) -> Option<Node> {
 }
 
 fn constraints_of(nodes: &[protobuf::Node]) -> impl Iterator<Item = &protobuf::Constraint> {
-    nodes.iter().filter_map(|node| match inner(Some(node))? {
+    nodes.iter().filter_map(|node| match node_of(Some(node))? {
         Node::Constraint(constraint) => Some(&**constraint),
         _ => None,
     })
@@ -89,12 +89,12 @@ fn validating(
         _ => None,
     };
     let step = |column: &Column| {
-        let (name, of) = (&column.name, &table.name);
+        let (name, table_name) = (&column.name, &table.name);
         let (condition, refusal, what) = match (check, action) {
             (Some(check), _) => (
                 format!("NOT ({})", check.text_over(&quoted(name), false)),
                 Error::new(sqlstate::CHECK_VIOLATION, "")
-                    .with_table(&table.schema, of)
+                    .with_table(&table.schema, table_name)
                     .with_column(name),
                 "values that violate the new constraint",
             ),
@@ -104,7 +104,7 @@ fn validating(
             _ => return None,
         };
         let mut fields = refusal.fields().clone();
-        fields.message = format!("column \"{name}\" of table \"{of}\" contains {what}");
+        fields.message = format!("column \"{name}\" of table \"{table_name}\" contains {what}");
         let refusal = Error::from_fields(fields);
         Some(Step { refusal: Some(refusal), ..Step::of(probe(table, &condition)) })
     };
@@ -124,7 +124,7 @@ pub(super) fn column_of_type(binder: &mut Binder<'_>, name: &protobuf::TypeName)
     let (ty, typmod) = binder.resolve_type(name)?;
     Ok(Column {
         typmod,
-        collation: phantom_binder::bind::expr::collation::of_new_column(&binder.context, ty),
+        collation: phantom_binder::bind::expr::collation::new_column_collation(&binder.context, ty),
         ..Column::new("", ty)
     })
 }
@@ -231,24 +231,24 @@ fn domain_default(
     value: Option<&protobuf::Node>,
     base: &Column,
 ) -> Result<Option<String>> {
-    let text = inner(value)
+    let text = node_of(value)
         .map(|value| defaults::default_text(binder, value, base))
         .transpose()?
         .flatten();
     Ok(text)
 }
 
-/// A new CHECK constraint of the domain whose name `base` has.
+/// Binds a new CHECK constraint of a domain. `base` has the domain's base type, under the domain's name.
 fn domain_check(
     binder: &mut Binder<'_>,
     constraint: &protobuf::Constraint,
     base: &Column,
     others: &[Check],
 ) -> Result<Check> {
-    let node = inner(constraint.raw_expr.as_deref());
+    let node = node_of(constraint.raw_expr.as_deref());
     let node = node.filter(|_| constraint.contype() == ConstrType::ConstrCheck);
     let node = node.ok_or_else(|| Error::unsupported("a domain constraint other than CHECK"))?;
-    let (condition, shown) = check::kept_condition(binder, &table_of(base, "value"), node)?;
+    let (condition, shown) = check::stored_condition(binder, &table_of(base, "value"), node)?;
 
     let is_taken = |name: &str| others.iter().any(|other| other.name == name);
     if is_taken(&constraint.conname) {
@@ -274,7 +274,7 @@ fn domain_check(
 }
 
 fn comment_on_check(binder: &mut Binder<'_>, comment: &protobuf::CommentStmt) -> Result<Body> {
-    let Some(Node::List(names)) = inner(comment.object.as_deref()) else {
+    let Some(Node::List(names)) = node_of(comment.object.as_deref()) else {
         unreachable!("the grammar names a domain and a constraint")
     };
     let action =
@@ -284,7 +284,7 @@ fn comment_on_check(binder: &mut Binder<'_>, comment: &protobuf::CommentStmt) ->
 
 fn alter_domain(binder: &mut Binder<'_>, alter: &protobuf::AlterDomainStmt) -> Result<Body> {
     change_domain(binder, &strings_of(&alter.type_name), |binder, base, checks| {
-        Ok(match (alter.subtype.as_str(), inner(alter.def.as_deref())) {
+        Ok(match (alter.subtype.as_str(), node_of(alter.def.as_deref())) {
             ("T", _) => {
                 DomainAction::SetDefault(domain_default(binder, alter.def.as_deref(), base)?)
             }

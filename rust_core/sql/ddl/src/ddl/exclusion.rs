@@ -7,7 +7,7 @@ use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::stored::formulas::{EXPRESSIONS, PREDICATES, bound_formula};
 use phantom_binder::bind::stored::parsed;
-use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_binder::bind::{Binder, node_of, strings_of};
 use phantom_catalog::{
     DeferrableKey, Deferral, Exclusion, ExclusionOperator, Index, InvertedKind, KeyExpression,
     Method, Table,
@@ -76,7 +76,7 @@ pub(super) fn index_of(
     Ok(index)
 }
 
-/// Adds the hidden key, if the constraint needs one and has a range.
+/// Adds a hidden index key for the width class of a range, if the constraint needs one and has a range.
 fn add_width_class(
     binder: &mut Binder<'_>,
     index: &mut NewIndex,
@@ -125,17 +125,17 @@ fn add_width_class(
 }
 
 /// A key, with its expression if it is not a column.
-type Part<'i> = (&'i NewIndexKey, Option<&'i KeyExpression>);
+type KeyWithExpression<'i> = (&'i NewIndexKey, Option<&'i KeyExpression>);
 
-fn type_of((key, expression): Part<'_>, table: &Table) -> Option<TypeId> {
+fn type_of((key, expression): KeyWithExpression<'_>, table: &Table) -> Option<TypeId> {
     expression.map(|key| key.ty).or_else(|| Some(table.column(table.attnum(&key.column)?)?.ty))
 }
 
-fn text_of((key, expression): Part<'_>, table: &Table, brief: bool) -> String {
+fn text_of((key, expression): KeyWithExpression<'_>, table: &Table, brief: bool) -> String {
     expression.map_or_else(|| quoted(&key.column), |key| key.text(table, brief))
 }
 
-/// ADD EXCLUDE. The constraint is named here, for `formulas` and `probes`.
+/// ADD EXCLUDE. The constraint gets its name here, because `formulas` and `probes` need the name.
 pub(super) fn added(
     binder: &mut Binder<'_>,
     constraint: &protobuf::Constraint,
@@ -156,13 +156,13 @@ pub(super) fn added(
 
 /// Splits `element WITH operator`.
 fn element_of(pair: &protobuf::Node) -> Option<(protobuf::Node, &str)> {
-    let Node::List(pair) = inner(Some(pair))? else { return None };
-    let Node::List(operator) = inner(pair.items.last())? else { return None };
+    let Node::List(pair) = node_of(Some(pair))? else { return None };
+    let Node::List(operator) = node_of(pair.items.last())? else { return None };
     Some((pair.items.first()?.clone(), strings_of(&operator.items).pop()?))
 }
 
 /// The keys of an index.
-fn parts(index: &NewIndex) -> impl Iterator<Item = Part<'_>> {
+fn parts(index: &NewIndex) -> impl Iterator<Item = KeyWithExpression<'_>> {
     let mut expressions = index.expressions.iter();
     index
         .keys
@@ -201,7 +201,7 @@ fn new_constraints(actions: &[Action]) -> impl Iterator<Item = (&NewIndex, &Excl
     })
 }
 
-/// See `AlterTable::formulas`.
+/// The bound expressions and predicates of new EXCLUDE constraints, by index name (`AlterTable::formulas`).
 pub(super) fn formulas(
     binder: &mut Binder<'_>,
     table: &Arc<Table>,
@@ -257,7 +257,7 @@ fn conflict_query(table: &Table, index: &NewIndex, exclusion: &Exclusion) -> Str
     let texts = |brief| parts(index).map(|part| text_of(part, table, brief)).collect::<Vec<_>>();
     let mut keys = texts(false);
     if exclusion.has_width_class() {
-        // Keep only the class of the hidden key.
+        // Keep only the width class of the hidden index key.
         let hidden = &mut keys[exclusion.equal_keys()];
         *hidden = format!("{hidden} >> {0} << {0}", phantom_functions::Extent::BOUND_BITS);
     }
@@ -279,7 +279,8 @@ fn conflict_query(table: &Table, index: &NewIndex, exclusion: &Exclusion) -> Str
         let equal: Vec<_> = equal.map(|(a, b)| format!(" AND {a} = {b}")).collect();
         let mut joined = format!("keys a (n, {a_list}) JOIN keys b (n, {b_list}) ON a.n < b.n");
         if exclusion.has_width_class() {
-            // Each range meets those of its own and of wider classes that begin nearby.
+            // Compare each range with the ranges that begin nearby and are in the same or a wider width
+            // class.
             let (class, range) = (exclusion.equal_keys(), exclusion.equal_keys() + 1);
             joined = format!(
                 "(SELECT *, phantom.width_cell(a{range}, class) + step AS cell FROM keys a (n, {a_list}) \

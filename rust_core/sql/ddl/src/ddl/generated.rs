@@ -34,7 +34,7 @@ pub(super) fn generation(
     node: &Node,
 ) -> Result<Formula> {
     // Bind the expression, and note whether it reads the session.
-    let asked = std::mem::take(&mut binder.dependencies.asks_session);
+    let outer_asks_session = std::mem::take(&mut binder.dependencies.asks_session);
     let (bound, settled) = row_scope::over_table(binder, table, |binder| {
         let bound = storing(binder, |binder| {
             let bound = formulas::over_row(binder, node, CLAUSE)?;
@@ -43,9 +43,9 @@ pub(super) fn generation(
             }
             binder.coerce(bound, column.ty, NO_TYPMOD, CastContext::Assignment, location_of(node))
         })?;
-        Ok((bound.clone(), formulas::settled(binder, bound)?.0))
+        Ok((bound.clone(), formulas::normalized(binder, bound)?.0))
     })?;
-    let asks_session = std::mem::replace(&mut binder.dependencies.asks_session, asked);
+    let asks_session = std::mem::replace(&mut binder.dependencies.asks_session, outer_asks_session);
 
     // Print it with column numbers, which survive a rename.
     let names = |expr: &Expr| match expr.kind {
@@ -81,9 +81,12 @@ fn refuse_nested(
     let mut read = formula.columns().into_iter().filter_map(|attnum| table.column(attnum));
     let Some(nested) = read.find(|column| column.generated.is_some()) else { return Ok(()) };
     // Binding without the generated columns fails at the reference.
-    let mut without = table.clone();
-    without.columns.iter_mut().for_each(|column| column.is_dropped = !column.is_writable());
-    let bound = row_scope::over_table(binder, &Arc::new(without), |binder| {
+    let mut table_without_generated = table.clone();
+    table_without_generated
+        .columns
+        .iter_mut()
+        .for_each(|column| column.is_dropped = !column.is_writable());
+    let bound = row_scope::over_table(binder, &Arc::new(table_without_generated), |binder| {
         formulas::over_row(binder, node, CLAUSE)
     });
     let message =

@@ -1,19 +1,20 @@
-//! Reads storage parameters and column hints from the statements that carry them. The control plane checks
-//! their names and values (`phantomdb/control/catalog/parameters.py`).
+//! Reads hints, which are the storage parameters of tables and indexes and the options of columns, from the
+//! statements that carry them. The control plane checks their names and values
+//! (`phantomdb/control/catalog/parameters.py`).
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::resolver::Resolver;
-use phantom_binder::bind::{BindContext, inner, strings_of};
+use phantom_binder::bind::{BindContext, node_of, strings_of};
 use phantom_catalog::{Hint, Table};
 use phantom_statement::schema::{Action, CreateTable, HintTarget, Step};
 use phantom_types::{TypeId, quoted};
 
-use super::table_options::is_own;
+use super::table_options::is_phantom_option;
 
 fn word_of(value: Option<&protobuf::Node>) -> Option<String> {
-    Some(match inner(value)? {
+    Some(match node_of(value)? {
         Node::String(text) => text.sval.clone(),
         Node::Integer(number) => number.ival.to_string(),
         Node::Float(number) => number.fval.clone(),
@@ -58,7 +59,8 @@ pub(super) fn on(of: u32, parameters: Vec<(String, String)>) -> impl Iterator<It
 
 /// The storage parameters of a new table.
 pub(super) fn of_new_table(options: &[protobuf::Node]) -> Result<Vec<Hint>> {
-    Ok(on(Hint::TABLE, parameters(options.iter().filter(|node| !is_own(node)), true)?).collect())
+    Ok(on(Hint::TABLE, parameters(options.iter().filter(|node| !is_phantom_option(node)), true)?)
+        .collect())
 }
 
 /// Adds the hint of CREATE UNLOGGED TABLE, if the new table's name has that word.
@@ -101,14 +103,15 @@ pub(super) fn persistence_word(option: &protobuf::Node) -> Option<&str> {
     Some(&*option.defname).filter(|name| matches!(*name, "logged" | "unlogged"))
 }
 
-/// The step for that option of ADD GENERATED .. AS IDENTITY, which has these actions.
+/// The step that applies LOGGED or UNLOGGED of ADD GENERATED .. AS IDENTITY to the new sequence. `actions`
+/// are the command's actions.
 pub(super) fn identity_step(
     command: &AlterTableCmd,
     table: &Table,
     actions: &[Action],
 ) -> Option<Step> {
     let [Action::AddIdentity { name, .. }] = actions else { return None };
-    let Node::Constraint(identity) = inner(command.def.as_deref())? else { return None };
+    let Node::Constraint(identity) = node_of(command.def.as_deref())? else { return None };
     let word = identity.options.iter().find_map(persistence_word)?;
     Some(Step::of(format!("ALTER SEQUENCE {}.{} SET {word}", quoted(&table.schema), quoted(name))))
 }
@@ -239,12 +242,13 @@ pub(super) fn of_definition(
     Ok(all)
 }
 
-/// Gives the column at an index of a new table one of those hints. Its parents and its definition must agree.
+/// Gives column `at` of a new table a STORAGE or COMPRESSION hint. The column's parents and its definition
+/// must agree on the value.
 pub(super) fn merge(table: &mut CreateTable, at: usize, name: &str, value: String) -> Result<()> {
     let column = u16::try_from(at + 1).expect("a table has few columns");
     match table.hints.iter().find(|hint| hint.column == column && hint.name == name) {
         None => table.hints.push(Hint { of: Hint::TABLE, column, name: name.to_owned(), value }),
-        Some(known) if known.value == value => {}
+        Some(existing) if existing.value == value => {}
         Some(_) => {
             let subject =
                 if name == Hint::STORAGE { "storage parameter" } else { "compression method" };
@@ -257,7 +261,7 @@ pub(super) fn merge(table: &mut CreateTable, at: usize, name: &str, value: Strin
 
 /// Binds REPLICA IDENTITY.
 pub(super) fn replica_identity(command: &AlterTableCmd) -> Action {
-    let Some(Node::ReplicaIdentityStmt(identity)) = inner(command.def.as_deref()) else {
+    let Some(Node::ReplicaIdentityStmt(identity)) = node_of(command.def.as_deref()) else {
         unreachable!("REPLICA IDENTITY has its clause")
     };
     let on = match identity.name.as_str() {

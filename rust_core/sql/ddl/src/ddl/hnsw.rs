@@ -6,13 +6,13 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DefElem, SortByDir, SortByNulls};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::stored::formulas::EXPRESSIONS;
-use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_binder::bind::{Binder, node_of, strings_of};
 use phantom_catalog::{Hnsw, Method};
 use phantom_ir::bound::{ExprKind, converted_vector};
 use phantom_statement::Body;
 use phantom_statement::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange, TableName};
 
-use super::index::known;
+use super::index::require_table;
 use super::{alter, index};
 
 fn invalid(message: impl Into<String>) -> Error {
@@ -27,7 +27,7 @@ fn key_of(create: &protobuf::IndexStmt) -> Result<&protobuf::IndexElem> {
         Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
     };
     let (Some(Node::IndexElem(key)), 1) =
-        (inner(create.index_params.first()), create.index_params.len())
+        (node_of(create.index_params.first()), create.index_params.len())
     else {
         return lacks("multicolumn indexes");
     };
@@ -72,7 +72,7 @@ fn class_of(key: &protobuf::IndexElem, method: &str) -> Result<Hnsw> {
 }
 
 fn number_of(option: &DefElem, range: &RangeInclusive<u16>) -> Result<u16> {
-    let text = match inner(option.arg.as_deref()) {
+    let text = match node_of(option.arg.as_deref()) {
         Some(Node::Integer(number)) => number.ival.to_string(),
         Some(Node::Float(number)) => number.fval.clone(),
         Some(Node::String(text)) => text.sval.clone(),
@@ -93,7 +93,7 @@ fn number_of(option: &DefElem, range: &RangeInclusive<u16>) -> Result<u16> {
 
 fn options_of(mut hnsw: Hnsw, options: &[protobuf::Node]) -> Result<Hnsw> {
     for option in options {
-        let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
+        let Some(Node::DefElem(option)) = node_of(Some(option)) else { continue };
         let name = option.defname.as_str();
         let (value, range) = match (name, hnsw.is_ivfflat) {
             ("lists", true) => (&mut hnsw.m, 1..=32_768),
@@ -119,7 +119,7 @@ fn converted_column(
     hnsw: Hnsw,
 ) -> Result<(String, bool)> {
     let table = binder.context.catalog.table(&name.0, &name.1).cloned();
-    let table = known(table.as_ref(), name)?;
+    let table = require_table(table.as_ref(), name)?;
     binder.dependencies.is_single_use = true;
     let expr = index::index_formula(binder, table, node, EXPRESSIONS)?.expr;
     let converted = converted_vector(&expr, hnsw.ty);
@@ -138,7 +138,7 @@ fn converted_column(
     Ok((column.name.clone(), converted.is_some()))
 }
 
-/// The column's type is checked with the new descriptor (`Table::check_methods`).
+/// Binds the statement. The column's type is checked later, with the new descriptor (`Table::check_methods`).
 pub(super) fn create_hnsw(binder: &mut Binder<'_>, create: &protobuf::IndexStmt) -> Result<Body> {
     let table = alter::changed_name(
         binder.resolver(),
@@ -146,7 +146,7 @@ pub(super) fn create_hnsw(binder: &mut Binder<'_>, create: &protobuf::IndexStmt)
     )?;
     let key = key_of(create)?;
     let hnsw = options_of(class_of(key, &create.access_method)?, &create.options)?;
-    let (column, is_converted) = match inner(key.expr.as_deref()) {
+    let (column, is_converted) = match node_of(key.expr.as_deref()) {
         Some(node) => converted_column(binder, &table, node, hnsw)?,
         None => (key.name.clone(), false),
     };
@@ -156,9 +156,9 @@ pub(super) fn create_hnsw(binder: &mut Binder<'_>, create: &protobuf::IndexStmt)
         method: Method::Hnsw(Hnsw { is_converted, ..hnsw }),
         ..NewIndex::default()
     };
-    let found = binder.context.catalog.table(&table.0, &table.1).cloned();
-    let formulas = index::add_predicate(binder, create, &table, found.as_ref(), &mut index)?;
-    let over = found.filter(|_| !index.is_plain()).map(|table| (table, formulas));
+    let descriptor = binder.context.catalog.table(&table.0, &table.1).cloned();
+    let formulas = index::add_predicate(binder, create, &table, descriptor.as_ref(), &mut index)?;
+    let over = descriptor.filter(|_| !index.is_plain()).map(|table| (table, formulas));
     let create = CreateIndex {
         table,
         index,

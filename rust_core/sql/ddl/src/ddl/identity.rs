@@ -4,7 +4,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::{DeparseOptions, protobuf};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_binder::bind::{Binder, inner};
+use phantom_binder::bind::{Binder, node_of};
 use phantom_catalog::{ColumnDefault, Identity, Table};
 use phantom_statement::schema::{Action, Step, TableName};
 
@@ -31,17 +31,17 @@ pub(super) fn set_identity(
     added: Option<&String>,
     steps: &mut Vec<Step>,
 ) -> Result<Action> {
-    let Some(Node::List(list)) = inner(command.def.as_deref()) else {
+    let Some(Node::List(list)) = node_of(command.def.as_deref()) else {
         return Err(Error::internal("ALTER COLUMN has no options"));
     };
 
     // Separate GENERATED, which belongs to the column, from the sequence's options.
     let (mut identity, mut options) = (None, Vec::new());
     for item in &list.items {
-        match inner(Some(item)) {
+        match node_of(Some(item)) {
             Some(Node::DefElem(option)) if option.defname == "generated" => {
                 let always = Node::Integer(protobuf::Integer { ival: b'a'.into() });
-                let is_always = inner(option.arg.as_deref()) == Some(&always);
+                let is_always = node_of(option.arg.as_deref()) == Some(&always);
                 if identity
                     .replace(if is_always { Identity::Always } else { Identity::ByDefault })
                     .is_some()
@@ -56,7 +56,7 @@ pub(super) fn set_identity(
         }
     }
 
-    // The latter become an ALTER SEQUENCE statement.
+    // The sequence's options become an ALTER SEQUENCE statement.
     let table = binder.context.catalog.table(schema, name);
     let sequence = table.and_then(|table| identity_sequence(binder, table, &command.name));
     let sequence =

@@ -8,23 +8,24 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SortByDir, SortByNulls};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_binder::bind::expr::collation::{self, is_collatable};
+use phantom_binder::bind::expr::collation;
 use phantom_binder::bind::expr::location_of;
 use phantom_binder::bind::names::key_name;
 use phantom_binder::bind::rewrite::bounds::KEY_CLAUSE;
 use phantom_binder::bind::stored::formulas::{self, EXPRESSIONS, PREDICATES};
 use phantom_binder::bind::stored::row_scope;
 use phantom_binder::bind::stored::type_usage::storing;
-use phantom_binder::bind::{BindContext, Binder, inner, strings_of};
+use phantom_binder::bind::{BindContext, Binder, node_of, strings_of};
 use phantom_catalog::{
     Collation, DeferrableKey, Deferral, Formula, Inverted, InvertedKind, KeyExpression, Method,
     PATTERN_CLASSES, Table,
 };
 use phantom_ir::bound::{Expr, ExprKind, IndexFormulas, is_call, shown};
+use phantom_optimizer::collation::is_collatable;
 use phantom_parser::words;
 use phantom_statement::Body;
 use phantom_statement::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange, TableName};
-use phantom_types::{Datum, TypeId, kept_calls};
+use phantom_types::{Datum, TypeId, stored_calls};
 
 use super::column::KeyConstraint;
 use super::table::{check_order, check_width};
@@ -59,9 +60,10 @@ pub(super) struct BoundFormula {
 }
 
 impl BoundFormula {
-    /// Whether it calls a routine. `expr` may have inlined the present body, which can be replaced.
+    /// Whether the formula calls a routine. `expr` may have inlined the routine's current body, which can be
+    /// replaced.
     fn may_change(&self) -> bool {
-        !kept_calls(&self.formula.text).is_empty()
+        !stored_calls(&self.formula.text).is_empty()
     }
 }
 
@@ -116,8 +118,8 @@ pub(super) fn new_index(
     binder.dependencies.is_single_use |= kind.is_some();
     let mut formulas = add_predicate(binder, create, name, table, &mut index)?;
     for element in &create.index_params {
-        let Some(Node::IndexElem(element)) = inner(Some(element)) else {
-            return Err(Error::unsupported(words::of(inner(Some(element)))));
+        let Some(Node::IndexElem(element)) = node_of(Some(element)) else {
+            return Err(Error::unsupported(words::of(node_of(Some(element)))));
         };
         add_key(binder, element, (name, table), (&mut index, &mut formulas))?;
     }
@@ -127,7 +129,8 @@ pub(super) fn new_index(
     Ok((index, formulas))
 }
 
-/// Gives an index the predicate of its WHERE, if it has one. Returns that as its only formula.
+/// Gives an index the predicate of its WHERE clause, if any. The returned formulas contain only that
+/// predicate.
 pub(super) fn add_predicate(
     binder: &mut Binder<'_>,
     create: &protobuf::IndexStmt,
@@ -136,11 +139,11 @@ pub(super) fn add_predicate(
     index: &mut NewIndex,
 ) -> Result<IndexFormulas> {
     let mut formulas = IndexFormulas::default();
-    if let Some(condition) = inner(create.where_clause.as_deref()) {
-        let over = index_formula(binder, known(table, name)?, condition, PREDICATES)?;
+    if let Some(condition) = node_of(create.where_clause.as_deref()) {
+        let predicate = index_formula(binder, require_table(table, name)?, condition, PREDICATES)?;
         // A predicate that is always true is dropped.
-        if over.expr.kind != ExprKind::Const(Datum::Bool(true)) || over.may_change() {
-            (index.condition, formulas.condition) = (Some(over.formula), Some(over.expr));
+        if predicate.expr.kind != ExprKind::Const(Datum::Bool(true)) || predicate.may_change() {
+            (index.condition, formulas.condition) = (Some(predicate.formula), Some(predicate.expr));
         }
     }
     Ok(formulas)
@@ -162,26 +165,26 @@ fn add_key(
     (index, formulas): (&mut NewIndex, &mut IndexFormulas),
 ) -> Result<()> {
     let mut column = element.name.clone();
-    let mut of = None;
-    let mut wanted = None;
-    if let Some(node) = inner(element.expr.as_deref()) {
-        let table = known(table, name)?;
-        let over = index_formula(binder, table, node, EXPRESSIONS)?;
-        let own = match over.expr.kind {
-            ExprKind::Column { attnum, .. } if !over.may_change() => table.column(attnum),
+    let mut type_and_collation = None;
+    let mut explicit_collation = None;
+    if let Some(node) = node_of(element.expr.as_deref()) {
+        let table = require_table(table, name)?;
+        let bound = index_formula(binder, table, node, EXPRESSIONS)?;
+        let own = match bound.expr.kind {
+            ExprKind::Column { attnum, .. } if !bound.may_change() => table.column(attnum),
             _ => None,
         };
-        of = Some((over.expr.ty, over.collation));
+        type_and_collation = Some((bound.expr.ty, bound.collation));
         if let Some(own) = own {
             // A column in parentheses is still a plain column.
             column.clone_from(&own.name);
-            of = Some((own.ty, own.collation));
-            wanted = matches!(node, Node::CollateClause(_)).then_some(over.collation);
+            type_and_collation = Some((own.ty, own.collation));
+            explicit_collation = matches!(node, Node::CollateClause(_)).then_some(bound.collation);
         } else {
-            let (formula, is_call) = (over.formula, over.is_call);
-            let (name, ty, collation) = (key_name(node), over.expr.ty, over.collation);
+            let (formula, is_call) = (bound.formula, bound.is_call);
+            let (name, ty, collation) = (key_name(node), bound.expr.ty, bound.collation);
             index.expressions.push(KeyExpression { name, ty, collation, formula, is_call });
-            formulas.expressions.push(over.expr);
+            formulas.expressions.push(bound.expr);
         }
     } else if let Some(table) = table {
         let own = table.attnum(&column).and_then(|attnum| table.column(attnum));
@@ -189,9 +192,9 @@ fn add_key(
             let message = format!("column \"{column}\" does not exist");
             Error::new(sqlstate::UNDEFINED_COLUMN, message)
         })?;
-        of = Some((own.ty, own.collation));
+        type_and_collation = Some((own.ty, own.collation));
     }
-    match (&mut index.method, of) {
+    match (&mut index.method, type_and_collation) {
         (Method::Inverted(Inverted { kind, classes }), Some((ty, _))) => {
             classes.push(inverted::inverted_class(&binder.context, *kind, element, ty)?);
         }
@@ -199,16 +202,16 @@ fn add_key(
         (_, None) => {}
     }
     if !element.collation.is_empty() {
-        wanted = Some(collation::named(binder, &strings_of(&element.collation))?);
+        explicit_collation = Some(collation::named(binder, &strings_of(&element.collation))?);
     }
-    let (ty, own) = of.unwrap_or((TypeId::TEXT, Collation::Default));
-    if wanted.is_some() && !is_collatable(ty) {
+    let (ty, own) = type_and_collation.unwrap_or((TypeId::TEXT, Collation::Default));
+    if explicit_collation.is_some() && !is_collatable(ty) {
         let message = format!("collations are not supported by type {}", binder.type_name(ty));
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
     }
-    let collation = wanted.filter(|collation| *collation != own).map(Collation::stored);
-    let pattern_class = if index.method.is_ordered() && of.is_some() {
-        pattern_class(element, ty, wanted.unwrap_or(own))?
+    let collation = explicit_collation.filter(|collation| *collation != own).map(Collation::stored);
+    let pattern_class = if index.method.is_ordered() && type_and_collation.is_some() {
+        pattern_class(element, ty, explicit_collation.unwrap_or(own))?
     } else {
         None
     };
@@ -233,24 +236,24 @@ pub(super) fn index_formula(
     node: &Node,
     clause: &'static str,
 ) -> Result<BoundFormula> {
-    let asked = std::mem::take(&mut binder.dependencies.asks_session);
+    let outer_asks_session = std::mem::take(&mut binder.dependencies.asks_session);
     binder.routines.indirect.clear();
     let (bound, (settled, collation)) = row_scope::over_table(binder, table, |binder| {
         let bound = storing(binder, |binder| formulas::over_row(binder, node, clause))?;
-        Ok((bound.clone(), formulas::settled(binder, bound)?))
+        Ok((bound.clone(), formulas::normalized(binder, bound)?))
     })?;
-    let asks = std::mem::replace(&mut binder.dependencies.asks_session, asked);
-    let one = clause.trim_end_matches('s');
-    if asks || !settled.is_immutable() {
-        let message = format!("functions in {one} must be marked IMMUTABLE");
+    let asks_session = std::mem::replace(&mut binder.dependencies.asks_session, outer_asks_session);
+    let singular_clause = clause.trim_end_matches('s');
+    if asks_session || !settled.is_immutable() {
+        let message = format!("functions in {singular_clause} must be marked IMMUTABLE");
         return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
     }
     if settled.ty == TypeId::RECORD && clause != KEY_CLAUSE {
-        let message = format!("{one} has pseudo-type record");
+        let message = format!("{singular_clause} has pseudo-type record");
         return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     if let Some(ty) = shown_by_settings(&settled) {
-        let what = format!("the text of type {} in an {one}", ty.sql_name());
+        let what = format!("the text of type {} in an {singular_clause}", ty.sql_name());
         return Err(binder.unsupported(location_of(node), what));
     }
     let names = |expr: &Expr| match expr.kind {
@@ -262,7 +265,7 @@ pub(super) fn index_formula(
             .with_indirect_calls(&binder.routines.indirect);
     // Bind the stored text again, since later writes will evaluate that.
     let Ok(expr) = formulas::bound_formula(binder, table, &formula, clause) else {
-        let what = format!("storing this expression in an {one}");
+        let what = format!("storing this expression in an {singular_clause}");
         return Err(binder.unsupported(location_of(node), what));
     };
     Ok(BoundFormula { expr, collation, is_call: is_call(&bound), formula })
@@ -270,8 +273,8 @@ pub(super) fn index_formula(
 
 /// The name of a column of INCLUDE.
 fn included(node: &protobuf::Node) -> Result<String> {
-    let Some(Node::IndexElem(element)) = inner(Some(node)) else {
-        return Err(Error::unsupported(words::of(inner(Some(node)))));
+    let Some(Node::IndexElem(element)) = node_of(Some(node)) else {
+        return Err(Error::unsupported(words::of(node_of(Some(node)))));
     };
     let what = match element {
         _ if element.expr.is_some() => {
@@ -290,7 +293,7 @@ fn included(node: &protobuf::Node) -> Result<String> {
     Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message))
 }
 
-pub(super) fn known<'t>(
+pub(super) fn require_table<'t>(
     table: Option<&'t Arc<Table>>,
     (_, name): &TableName,
 ) -> Result<&'t Arc<Table>> {

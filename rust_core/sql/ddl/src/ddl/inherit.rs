@@ -8,12 +8,12 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType as At, ConstrType};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::cursor::text_of;
-use phantom_binder::bind::{Binder, inner, statement_of};
+use phantom_binder::bind::{Binder, node_of, statement_of};
 use phantom_catalog::system::numbers::constraint_of;
 use phantom_catalog::{CatalogSnapshot, PartitionBound, Table, Trigger};
 use phantom_statement::Body;
 use phantom_statement::schema::{
-    Action, Drop, Kind, SchemaChange, Step, TriggerAction, TriggerChange,
+    Action, Drop, RelationKind, SchemaChange, Step, TriggerAction, TriggerChange,
 };
 use phantom_types::{CatalogView, Definition, quoted};
 
@@ -91,12 +91,14 @@ fn distributing(table: &Table, parent: &Table) -> Option<Step> {
     if !table.is_plain() {
         return None;
     }
-    let [own, of] = [table, parent].map(|table| name_of(table).replace('\'', "''"));
+    let [table_name, parent_name] = [table, parent].map(|table| name_of(table).replace('\'', "''"));
     let call = if parent.is_reference() {
-        format!("create_reference_table('{own}')")
+        format!("create_reference_table('{table_name}')")
     } else {
         let column = parent.column(parent.hashing()?.column)?.name.replace('\'', "''");
-        format!("create_distributed_table('{own}', '{column}', colocate_with => '{of}')")
+        format!(
+            "create_distributed_table('{table_name}', '{column}', colocate_with => '{parent_name}')"
+        )
     };
     Some(Step::of(format!("SELECT pg_catalog.{call}")))
 }
@@ -113,7 +115,7 @@ pub(crate) fn steps(
 ) -> Result<Option<Vec<Step>>> {
     let (Body::Schema(change), catalog) = (body, binder.context.catalog) else { return Ok(None) };
     if let (Node::CreateStmt(create), SchemaChange::CreateTable(new)) = (node, change)
-        && let Some(Node::RangeVar(parent)) = inner(create.inh_relations.first())
+        && let Some(Node::RangeVar(parent)) = node_of(create.inh_relations.first())
         && catalog.holder(&new.name.0, &new.name.1).is_none()
     {
         if create.partbound.is_none() {
@@ -137,7 +139,7 @@ pub(crate) fn steps(
     }
     let has_new_parent =
         commands_of(node).iter().any(|command| command.subtype() == At::AtAddInherit);
-    let mut found = has_new_parent.then(Vec::new);
+    let mut all_steps = has_new_parent.then(Vec::new);
     for (at, (schema, name)) in change.names().iter().enumerate() {
         let Some(table) = catalog
             .holder(schema, name)
@@ -153,8 +155,8 @@ pub(crate) fn steps(
             table,
             text: binder.context.text,
         };
-        found.get_or_insert_default().extend(match (change, node) {
-            (SchemaChange::Drop(drop @ Drop { kind: Kind::Index, .. }), _) => {
+        all_steps.get_or_insert_default().extend(match (change, node) {
+            (SchemaChange::Drop(drop @ Drop { kind: RelationKind::Index, .. }), _) => {
                 if drop.is_concurrent
                     && table.partitioning.is_some()
                     && !phantom_types::is_temporary(schema)
@@ -173,7 +175,7 @@ pub(crate) fn steps(
             _ => Vec::new(),
         });
     }
-    Ok(found)
+    Ok(all_steps)
 }
 
 /// A changed table among its parent and its partitions.
@@ -234,10 +236,12 @@ impl Family<'_> {
 
         let mut steps = Vec::new();
         for child in self.catalog.partitions(self.table) {
-            let mut own: Vec<_> =
+            let mut child_commands: Vec<_> =
                 commands.clone().filter_map(|command| self.command_for(child, command)).collect();
-            for command in own.iter_mut().filter(|command| command.subtype() == At::AtAddColumn) {
-                if let Some(Node::ColumnDef(column)) = inner(command.def.as_deref()) {
+            for command in
+                child_commands.iter_mut().filter(|command| command.subtype() == At::AtAddColumn)
+            {
+                if let Some(Node::ColumnDef(column)) = node_of(command.def.as_deref()) {
                     *command = super::children::added_column(
                         self.table,
                         actions,
@@ -246,8 +250,8 @@ impl Family<'_> {
                     )?;
                 }
             }
-            if !own.is_empty() {
-                steps.push(altering(child, own)?);
+            if !child_commands.is_empty() {
+                steps.push(altering(child, child_commands)?);
             }
         }
         Ok(steps)
@@ -255,13 +259,13 @@ impl Family<'_> {
 
     /// The command that a partition must repeat, if any.
     fn command_for(&self, child: &Table, command: &AlterTableCmd) -> Option<AlterTableCmd> {
-        let mut own = command.clone();
-        match (command.subtype(), own.def.as_mut().and_then(|node| node.node.as_mut())) {
+        let mut child_command = command.clone();
+        match (command.subtype(), child_command.def.as_mut().and_then(|node| node.node.as_mut())) {
             (At::AtAlterConstraint, Some(Node::AtalterConstraint(alter))) => {
                 alter.conname = child.name_like(self.table, &alter.conname)?.to_owned();
             }
             (At::AtDropConstraint | At::AtValidateConstraint, _) => {
-                child.name_like(self.table, &command.name)?.clone_into(&mut own.name);
+                child.name_like(self.table, &command.name)?.clone_into(&mut child_command.name);
             }
             (
                 At::AtAddColumn
@@ -275,7 +279,7 @@ impl Family<'_> {
                 | At::AtSetStorage,
                 _,
             ) => {}
-            (At::AtEnableTrigAll | At::AtDisableTrigAll, _) => return Some(own),
+            (At::AtEnableTrigAll | At::AtDisableTrigAll, _) => return Some(child_command),
             (other, _) => {
                 super::trigger::firing_of(other)?;
                 row_triggers(self.table)
@@ -283,7 +287,7 @@ impl Family<'_> {
             }
         }
         let switches = super::trigger::firing_of(command.subtype()).is_some();
-        (!switches || !child.triggers.is_empty()).then_some(own)
+        (!switches || !child.triggers.is_empty()).then_some(child_command)
     }
 
     /// The steps that look for rows outside their bounds, in a new partition and in the default one.
@@ -333,12 +337,13 @@ impl Family<'_> {
 
     /// The steps that give a partition the distribution, keys, indexes, constraints and row triggers that it lacks.
     fn missing_parts(&self, parent: &Table) -> Result<Vec<Step>> {
-        let (table, own) = (self.table, name_of(self.table));
+        let (table, table_name) = (self.table, name_of(self.table));
 
-        let constraint = |oid| self.defined(Definition::Constraint { oid, brief: false });
+        let constraint = |oid| self.definition_text(Definition::Constraint { oid, brief: false });
         let adding = |name: &str, oid| {
-            constraint(oid)
-                .map(|definition| Step::of(format!("ALTER TABLE {own} ADD {name} {definition}")))
+            constraint(oid).map(|definition| {
+                Step::of(format!("ALTER TABLE {table_name} ADD {name} {definition}"))
+            })
         };
         let mut steps = Vec::new();
         if !parent.primary_key.is_empty() && !table.has_key_like(parent) && !self.omits(parent.oid)
@@ -353,7 +358,8 @@ impl Family<'_> {
             } else {
                 repeated(
                     statement_of(
-                        &self.defined(Definition::Index { oid: index.oid, brief: false })?,
+                        &self
+                            .definition_text(Definition::Index { oid: index.oid, brief: false })?,
                     )?,
                     table,
                 )?
@@ -363,7 +369,9 @@ impl Family<'_> {
             match table.foreign_key_like(parent, key) {
                 Some(like) if like.is_not_valid && !key.is_not_valid => {
                     let name = quoted(&like.name);
-                    steps.push(Step::of(format!("ALTER TABLE {own} VALIDATE CONSTRAINT {name}")));
+                    steps.push(Step::of(format!(
+                        "ALTER TABLE {table_name} VALIDATE CONSTRAINT {name}"
+                    )));
                 }
                 Some(_) => {}
                 None if table.has_constraint(&key.name) => steps.push(adding("", key.oid)?),
@@ -389,7 +397,7 @@ impl Family<'_> {
         Ok(steps)
     }
 
-    fn defined(&self, of: Definition) -> Result<String> {
+    fn definition_text(&self, of: Definition) -> Result<String> {
         self.names.definition(of).ok_or_else(|| Error::internal("inherited definition is missing"))
     }
 
@@ -405,7 +413,8 @@ impl Family<'_> {
         for trigger in row_triggers(parent).filter(|trigger| !is_copied(trigger)) {
             steps.push(repeated(
                 statement_of(
-                    &self.defined(Definition::Trigger { oid: trigger.oid, brief: false })?,
+                    &self
+                        .definition_text(Definition::Trigger { oid: trigger.oid, brief: false })?,
                 )?,
                 table,
             )?);

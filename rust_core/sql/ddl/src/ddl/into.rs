@@ -10,7 +10,7 @@ use phantom_binder::bind::query::nested::BoundSelect;
 use phantom_binder::bind::scope::RangeColumn;
 use phantom_binder::bind::temporary::on_commit;
 use phantom_binder::bind::view::Definition;
-use phantom_binder::bind::{BindContext, Binder, inner, strings_of};
+use phantom_binder::bind::{BindContext, Binder, node_of, strings_of};
 use phantom_catalog::{Column, Hint, Inheritance};
 use phantom_statement::Body;
 use phantom_statement::dependencies::Dependencies;
@@ -30,7 +30,7 @@ pub(crate) fn create_table_as(
         return materialized::create_materialized(binder, create);
     }
     let into = create.into.as_ref().expect("the statement has INTO");
-    let query = inner(create.query.as_deref()).expect("the grammar gives a query");
+    let query = node_of(create.query.as_deref()).expect("the grammar gives a query");
     table_of_query(binder, query, into, create.if_not_exists)
 }
 
@@ -85,8 +85,8 @@ fn table_of_query(
 
     let name = (table::creation_schema(binder.resolver(), range)?, range.relname.clone());
     let on_commit = on_commit(into.on_commit(), &name.0)?;
-    let is_there = binder.context.catalog.table(&name.0, &name.1).is_some();
-    let is_passed_over = is_there && if_not_exists;
+    let exists = binder.context.catalog.table(&name.0, &name.1).is_some();
+    let is_skipped = exists && if_not_exists;
 
     // Derive the table's columns. Explicit names replace the leading ones.
     let renamed = strings_of(&into.col_names);
@@ -94,21 +94,21 @@ fn table_of_query(
         let message = "too many column names were specified";
         return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
     }
-    let mut made: Vec<Column> = Vec::with_capacity(columns.len());
+    let mut table_columns: Vec<Column> = Vec::with_capacity(columns.len());
     for (at, column) in columns.iter().enumerate() {
         let name = renamed.get(at).copied().unwrap_or(&column.name);
-        if !is_passed_over && made.iter().any(|known| known.name == name) {
+        if !is_skipped && table_columns.iter().any(|earlier| earlier.name == name) {
             let message = format!("column \"{name}\" specified more than once");
             return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
-        made.push(stored_column(&binder.context, &mut binder.dependencies, name, column)?);
+        table_columns.push(stored_column(&binder.context, &mut binder.dependencies, name, column)?);
     }
 
     // A later step fills the table with INSERT.
     let mut steps = Vec::new();
     let mut hints =
         super::hints::with_persistence(super::hints::of_new_table(&like.options)?, range);
-    if !into.skip_data && !is_passed_over {
+    if !into.skip_data && !is_skipped {
         let text = query_text(&binder.context, &mut binder.definition)?;
         let table = format!("{}.{}", quoted(&name.0), quoted(&name.1));
         steps.push(Step::of(format!("INSERT INTO {table} {text}")));
@@ -132,7 +132,7 @@ fn table_of_query(
         inheritance: Inheritance::default(),
         statistics: Vec::new(),
         name,
-        columns: made,
+        columns: table_columns,
         primary_key: Vec::new(),
         primary_key_name: String::new(),
         sequences: Vec::new(),

@@ -67,9 +67,10 @@ fn class_named(
     ty: TypeId,
 ) -> Result<Option<NamedClass>> {
     if let Some(class) = NamedClass::ALL.into_iter().find(|class| class.name(kind) == Some(name)) {
-        let is_there = class != NamedClass::Trigram || context.catalog.has_schema(PG_TRGM_MARKER);
+        let is_installed =
+            class != NamedClass::Trigram || context.catalog.has_schema(PG_TRGM_MARKER);
         let absent = || no_class(kind, name).with_hint("CREATE EXTENSION pg_trgm adds it.");
-        return if is_there { Ok(Some(class)) } else { Err(absent()) };
+        return if is_installed { Ok(Some(class)) } else { Err(absent()) };
     }
     let is_default_of = |ty| default_class_name(kind, ty).is_some_and(|default| default == name);
     let is_of_bytes = phantom_catalog::PATTERN_CLASSES.iter().any(|(class, _)| *class == name)

@@ -39,19 +39,20 @@ pub(super) fn free_name(
 
 /// The table that a foreign key refers to. A bare name may mean the table that is being created.
 pub(super) fn parent_name(binder: &Binder<'_>, range: &protobuf::RangeVar) -> Result<TableName> {
-    let found = alter::changed_name(binder.resolver(), range)?;
+    let resolved = alter::changed_name(binder.resolver(), range)?;
     let is_meant = |(schema, name): &&TableName| {
-        let place =
+        let path_position =
             |schema: &str| binder.resolver().path().iter().position(|known| *known == schema);
-        let is_there = binder.context.catalog.has_name(&found);
+        let exists = binder.context.catalog.has_name(&resolved);
         let comes_first = is_temporary(schema)
-            || place(schema)
-                .is_some_and(|own| !is_there || place(&found.0).is_some_and(|other| own < other));
-        let may_be_it =
+            || path_position(schema).is_some_and(|new_position| {
+                !exists || path_position(&resolved.0).is_some_and(|other| new_position < other)
+            });
+        let schema_matches =
             range.schemaname.is_empty() || range.schemaname == TEMPORARY && is_temporary(schema);
-        *name == range.relname && may_be_it && comes_first
+        *name == range.relname && schema_matches && comes_first
     };
-    Ok(binder.definition.new_table.as_ref().filter(is_meant).cloned().unwrap_or(found))
+    Ok(binder.definition.new_table.as_ref().filter(is_meant).cloned().unwrap_or(resolved))
 }
 
 /// ADD PRIMARY KEY or UNIQUE .. USING INDEX.
@@ -151,7 +152,8 @@ fn rebuilt_as_deferrable(
     Ok(actions)
 }
 
-/// The actions that add a deferrable key. It is named here, for the error of `duplicate_probes`.
+/// The actions that add a deferrable key. The key gets its name here, because the error of `duplicate_probes`
+/// needs the name.
 pub(super) fn deferrable_key(
     context: &BindContext<'_>,
     dependencies: &mut Dependencies,
@@ -216,12 +218,12 @@ pub(super) fn added_identity(
     draft: &Table,
     column: String,
 ) -> Result<Action> {
-    let known = draft.attnum(&column).and_then(|attnum| draft.column(attnum));
+    let existing = draft.attnum(&column).and_then(|attnum| draft.column(attnum));
     let identity = match constraint.generated_when.as_str() {
         "a" => Identity::Always,
         _ => Identity::ByDefault,
     };
-    let ty = known.map(|known| known.ty);
+    let ty = existing.map(|existing| existing.ty);
     let mut options = constraint.options.clone();
     options.retain(|node| super::hints::persistence_word(node).is_none());
     let (sequence, name) = sequence::identity_options(binder, &options, ty)?;
@@ -242,19 +244,20 @@ pub(super) fn own_sequence(
         defaults::default_value(binder, value, column).map_err(|error| error.with_position(0))?;
     let mut uncast = &bound;
     // Its value may be cast to the column's type.
-    while let ExprKind::Call(oid, of) = &uncast.kind
+    while let ExprKind::Call(oid, arguments) = &uncast.kind
         && *oid != NEXTVAL
-        && let [only] = of.as_slice()
+        && let [only] = arguments.as_slice()
     {
         uncast = only;
     }
-    let ExprKind::Call(NEXTVAL, of) = &uncast.kind else { return Ok(None) };
-    let Some(Expr { kind: ExprKind::Const(Datum::Registered(_, oid)), .. }) = of.first() else {
+    let ExprKind::Call(NEXTVAL, arguments) = &uncast.kind else { return Ok(None) };
+    let Some(Expr { kind: ExprKind::Const(Datum::Registered(_, oid)), .. }) = arguments.first()
+    else {
         return Ok(None);
     };
     let catalog = binder.context.catalog;
     let table = catalog.table(schema, table);
-    let place = table.and_then(|table| Some((table.oid, table.attnum(&column.name)?)));
+    let table_and_column = table.and_then(|table| Some((table.oid, table.attnum(&column.name)?)));
     let owner = catalog.table_by_oid(*oid).and_then(|table| table.sequence?.owner);
-    Ok((owner.is_some() && owner == place).then_some(*oid))
+    Ok((owner.is_some() && owner == table_and_column).then_some(*oid))
 }

@@ -3,7 +3,7 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ObjectType};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_binder::bind::{BindContext, Binder, inner, objects, strings_of};
+use phantom_binder::bind::{BindContext, Binder, node_of, objects, strings_of};
 use phantom_catalog::Table;
 use phantom_ir::bound::Expr;
 use phantom_statement::Body;
@@ -17,12 +17,12 @@ pub(crate) fn security_label(
 ) -> Result<Body> {
     if statement.provider == PROVIDER
         && statement.objtype() == ObjectType::ObjectSchema
-        && let Some(Node::String(name)) = inner(statement.object.as_deref())
+        && let Some(Node::String(name)) = node_of(statement.object.as_deref())
     {
         return schema_label(&name.sval, &statement.label);
     }
     let is_ours = statement.provider == PROVIDER && statement.objtype() == ObjectType::ObjectTable;
-    let (true, Some(Node::List(names))) = (is_ours, inner(statement.object.as_deref())) else {
+    let (true, Some(Node::List(names))) = (is_ours, node_of(statement.object.as_deref())) else {
         return Err(Error::unsupported("SECURITY LABEL"));
     };
     let table = objects::existing_relation(binder.resolver(), &strings_of(&names.items))?;
@@ -86,15 +86,15 @@ fn colocate_with(
     column: &str,
     (count, number): (u16, usize),
 ) -> String {
-    let own = table.attnum(column).and_then(|attnum| table.column(attnum));
+    let distribution_column = table.attnum(column).and_then(|attnum| table.column(attnum));
     let fits = |other: &&Table| {
         let column = other.sharding().and_then(|sharding| other.column(sharding.column));
-        column.map(|column| column.ty) == own.map(|column| column.ty)
+        column.map(|column| column.ty) == distribution_column.map(|column| column.ty)
     };
-    let known = colocations(context.catalog, count.into());
-    match known.get(number - 1).copied().filter(fits) {
+    let peers = colocations(context.catalog, count.into());
+    match peers.get(number - 1).copied().filter(fits) {
         Some(peer) => format!("{}.{}", quoted(&peer.schema), quoted(&peer.name)),
-        None if known.iter().any(fits) => "none".to_owned(),
+        None if peers.iter().any(fits) => "none".to_owned(),
         None => "default".to_owned(),
     }
 }

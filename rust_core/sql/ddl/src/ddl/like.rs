@@ -65,7 +65,7 @@ pub(crate) fn like(
     binder: &mut Binder<'_>,
     clause: &protobuf::TableLikeClause,
     table: &mut CreateTable,
-    found: &mut Constraints,
+    constraints: &mut Constraints,
 ) -> Result<LikeClause> {
     let range = clause.relation.as_ref().expect("LIKE names a table");
 
@@ -117,7 +117,7 @@ pub(crate) fn like(
         let parameters = like.parameters(Hint::PRIMARY_KEY);
         // Position 0 stands for the primary key.
         table.comments.extend(like.comment((CLASSES, index_of(like.source.oid), 0), 0));
-        found.keys.push(KeyConstraint {
+        constraints.keys.push(KeyConstraint {
             included: like.source.included_in_key().map(|at| like.name(at)).collect(),
             columns,
             parameters,
@@ -140,7 +140,7 @@ fn new_numbers(source: &Table, table: &Table) -> Map<u16, u16> {
         .collect()
 }
 
-/// The default of a column's copy. That of a `serial` shares its sequence.
+/// The default of a column's copy. The copy of a `serial` column shares the original's sequence.
 pub(super) fn copied_default(column: &Column) -> Option<ColumnDefault> {
     match column.default.as_ref()? {
         ColumnDefault::Sequence(oid, Identity::Serial) => {
@@ -151,7 +151,7 @@ pub(super) fn copied_default(column: &Column) -> Option<ColumnDefault> {
     }
 }
 
-/// A new sequence with the options of an identity column's.
+/// A new sequence with the same options as the sequence of an identity column.
 fn identity_of(context: &BindContext<'_>, column: &Column) -> Option<(Identity, Sequence)> {
     let Some(ColumnDefault::Sequence(oid, identity)) = column.default else { return None };
     let sequence = context.catalog.table_by_oid(oid)?.sequence?;
@@ -229,7 +229,8 @@ impl LikeClause {
         }
     }
 
-    /// The copy of a comment on a part of the source, for the new part at `position`.
+    /// The copy of a comment on a part of the source, for the new part at `position`. `of` is the comment's
+    /// class, OID and column.
     fn comment(&self, of: (u32, u32, u16), position: usize) -> Option<Comment> {
         let mut comments = self.source.comments.iter().filter(|_| self.has(Including::Comments));
         let comment =
@@ -268,8 +269,8 @@ impl LikeClause {
     pub(super) fn add_rules(&self, table: &mut CreateTable, is_partition: bool) -> Result<()> {
         for check in self.source.checks.iter().filter(|_| self.has(Including::Constraints)) {
             let copy = check.renumbered(&|attnum| self.number(attnum));
-            if let Some(own) = table.checks.iter().find(|other| other.name == check.name) {
-                if is_partition && own.condition == copy.condition && !own.is_no_inherit {
+            if let Some(existing) = table.checks.iter().find(|other| other.name == check.name) {
+                if is_partition && existing.condition == copy.condition && !existing.is_no_inherit {
                     continue;
                 }
                 let message = format!(

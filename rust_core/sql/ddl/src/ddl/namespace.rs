@@ -7,8 +7,8 @@ use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_binder::bind::cursor::text_of;
 use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::temporary::refuse_moves;
-use phantom_binder::bind::{Binder, inner, objects, string_of};
-use phantom_catalog::PLACE_MARK;
+use phantom_binder::bind::{Binder, node_of, objects, string_of};
+use phantom_catalog::DATABASE_SEPARATOR;
 use phantom_parser::words;
 use phantom_statement::Body;
 use phantom_statement::schema::{
@@ -20,7 +20,7 @@ use super::alter::altered_kind;
 use super::{alter, user_type};
 
 /// The system schemas.
-const NEEDED: [&str; 3] = ["pg_catalog", "information_schema", "pg_toast"];
+const SYSTEM_SCHEMAS: [&str; 3] = ["pg_catalog", "information_schema", "pg_toast"];
 
 pub(super) fn create_schema(
     binder: &Binder<'_>,
@@ -84,7 +84,7 @@ pub(super) fn rename_schema(rename: &protobuf::RenameStmt) -> Result<Body> {
     if is_temporary(old) {
         return Err(Error::unsupported("renaming a temporary schema"));
     }
-    if NEEDED.contains(&old.as_str()) || old == phantom_catalog::large_objects::SCHEMA {
+    if SYSTEM_SCHEMAS.contains(&old.as_str()) || old == phantom_catalog::large_objects::SCHEMA {
         let message = format!("permission denied: \"{old}\" is a system schema");
         return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
     }
@@ -99,7 +99,7 @@ pub(super) fn set_owner(binder: &Binder<'_>, alter: &protobuf::AlterOwnerStmt) -
         return user_type::change_type(binder.resolver(), alter.object.as_deref(), action);
     }
     let (Some(Node::String(name)), Some(owner), ObjectType::ObjectSchema) =
-        (inner(alter.object.as_deref()), alter.newowner.as_ref(), kind)
+        (node_of(alter.object.as_deref()), alter.newowner.as_ref(), kind)
     else {
         return Err(Error::unsupported(format!("ALTER {} .. OWNER TO", words::object(kind))));
     };
@@ -128,7 +128,7 @@ pub(super) fn set_schema(
     refuse_moves(&name.0)?;
     refuse_moves(&schema)?;
     resolver.context.check_schema(&schema)?;
-    if NEEDED.contains(&schema.as_str()) {
+    if SYSTEM_SCHEMAS.contains(&schema.as_str()) {
         let message = "cannot move objects into or out of system schemas";
         return Err(Error::unsupported(message));
     }
@@ -142,7 +142,7 @@ pub(super) fn set_schema(
 
 pub(super) fn drop_schemas(drop: &protobuf::DropStmt) -> Result<Body> {
     let names: Vec<String> = drop.objects.iter().filter_map(string_of).map(str::to_owned).collect();
-    if let Some(name) = names.iter().find(|name| NEEDED.contains(&name.as_str())) {
+    if let Some(name) = names.iter().find(|name| SYSTEM_SCHEMAS.contains(&name.as_str())) {
         let message =
             format!("cannot drop schema {name} because it is required by the database system");
         return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
@@ -158,7 +158,7 @@ fn change(change: NamespaceChange) -> Body {
 /// # Errors
 /// `42939` for a reserved schema name.
 fn check_name(name: &str) -> Result<()> {
-    if name.contains(PLACE_MARK) {
+    if name.contains(DATABASE_SEPARATOR) {
         return Err(Error::new(sqlstate::INVALID_NAME, "a schema name with a control character"));
     }
     if !name.starts_with("pg_") {

@@ -3,10 +3,10 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType, Constraint};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_binder::bind::{BindContext, inner, strings_of};
+use phantom_binder::bind::{BindContext, node_of, strings_of};
 use phantom_statement::schema::CreateTable;
 
-/// Refuses those that are absent, in CREATE TABLE and ALTER TABLE.
+/// Refuses the clauses that PhantomDB does not support, in CREATE TABLE and ALTER TABLE.
 pub(super) fn refuse_absent(context: &BindContext<'_>, node: &Node) -> Result<()> {
     let parts = match node {
         Node::CreateStmt(create) => &create.table_elts[..],
@@ -25,7 +25,7 @@ pub(super) fn refuse_absent(context: &BindContext<'_>, node: &Node) -> Result<()
     };
     parts
         .iter()
-        .filter_map(|node| inner(Some(node)))
+        .filter_map(|node| node_of(Some(node)))
         .try_for_each(|node| refuse_absent(context, node))
 }
 
@@ -44,7 +44,7 @@ fn absent_clause(constraint: &Constraint) -> Option<&'static str> {
 
 /// Applies each `NOT NULL column` among the elements of a new table. `pg_dump` writes it for inherited columns.
 pub(super) fn set_not_null(table: &mut CreateTable, elements: &[protobuf::Node]) -> Result<()> {
-    let names = elements.iter().flat_map(|element| match inner(Some(element)) {
+    let names = elements.iter().flat_map(|element| match node_of(Some(element)) {
         Some(Node::Constraint(constraint)) if constraint.contype() == ConstrType::ConstrNotnull => {
             strings_of(&constraint.keys)
         }

@@ -7,7 +7,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::access::{check_owner, check_usage};
 use phantom_binder::bind::resolver::Resolver;
-use phantom_binder::bind::{Binder, inner};
+use phantom_binder::bind::{Binder, node_of};
 use phantom_catalog::{Column, Hint, Table};
 use phantom_statement::schema::{Action, CreateTable};
 use phantom_types::{FIRST_USER_OID, is_temporary};
@@ -19,7 +19,8 @@ use super::{like, partition, trigger};
 pub(super) struct Parents(Vec<Arc<Table>>);
 
 impl Parents {
-    /// Gives a table without columns those of its parents, for now without their expressions.
+    /// Gives the columns of the parents to a table that has none yet. `complete` adds their expressions
+    /// later.
     pub fn add_to(
         binder: &mut Binder<'_>,
         table: &mut CreateTable,
@@ -27,14 +28,14 @@ impl Parents {
     ) -> Result<Self> {
         let mut parents = Vec::new();
         for range in ranges {
-            let Some(Node::RangeVar(range)) = inner(Some(range)) else { continue };
+            let Some(Node::RangeVar(range)) = node_of(Some(range)) else { continue };
             let parent = new_parent(binder, range, &table.name.0, &table.inheritance.parents)?;
             for column in parent.columns.iter().filter(|column| !column.is_dropped) {
-                if let Some(known) =
+                if let Some(existing) =
                     table.columns.iter_mut().find(|other| other.name == column.name)
                 {
-                    check_same_type("inherited column", known, column)?;
-                    known.not_null |= column.not_null;
+                    check_same_type("inherited column", existing, column)?;
+                    existing.not_null |= column.not_null;
                 } else {
                     super::table::append_column(
                         table,
@@ -51,10 +52,11 @@ impl Parents {
 
     /// Adds the defaults, generation expressions and CHECK constraints, once the table has its own.
     pub fn complete(&self, table: &mut CreateTable, elements: &[protobuf::Node]) -> Result<()> {
-        let own = table.described();
+        let declared = table.described();
         let own_checks = table.checks.len();
         for parent in &self.0 {
-            let number = |attnum| own.column_like(parent, attnum).expect("the column is inherited");
+            let number =
+                |attnum| declared.column_like(parent, attnum).expect("the column is inherited");
             for (attnum, column) in
                 (1..).zip(&parent.columns).filter(|(_, column)| !column.is_dropped)
             {
@@ -78,11 +80,11 @@ impl Parents {
                 let default = like::copied_default(column)
                     .filter(|_| !specifies_default(elements, &column.name));
                 let inherited = Column { default, generated, ..column.clone() };
-                merge_expressions(&mut table.columns[at], &own.columns[at], inherited)?;
+                merge_expressions(&mut table.columns[at], &declared.columns[at], inherited)?;
             }
 
             for check in parent.inheritable_checks().map(|check| check.renumbered(&number)) {
-                let (name, of) = (&check.name, &own.name);
+                let (name, table_name) = (&check.name, &declared.name);
                 let message = match table
                     .checks
                     .iter()
@@ -94,19 +96,21 @@ impl Parents {
                         table.checks.push(check);
                         continue;
                     }
-                    Some((_, known))
-                        if known.condition == check.condition && !known.is_no_inherit =>
+                    Some((_, existing))
+                        if existing.condition == check.condition && !existing.is_no_inherit =>
                     {
                         continue;
                     }
-                    Some((_, known)) if known.condition == check.condition => {
+                    Some((_, existing)) if existing.condition == check.condition => {
                         let message = format!(
-                            "constraint \"{name}\" conflicts with inherited constraint on relation \"{of}\""
+                            "constraint \"{name}\" conflicts with inherited constraint on relation \"{table_name}\""
                         );
                         return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
                     }
                     Some((at, _)) if at < own_checks => {
-                        format!("constraint \"{name}\" for relation \"{of}\" already exists")
+                        format!(
+                            "constraint \"{name}\" for relation \"{table_name}\" already exists"
+                        )
                     }
                     Some(_) => format!(
                         "check constraint name \"{name}\" appears multiple times but with different expressions"
@@ -130,9 +134,9 @@ fn specifies_default(elements: &[protobuf::Node], name: &str) -> bool {
     })
 }
 
-/// Gives a column an inherited default or generation expression. `own` is its definition in the table itself.
-fn merge_expressions(column: &mut Column, own: &Column, inherited: Column) -> Result<()> {
-    let name = &own.name;
+/// Gives a column an inherited default or generation expression. `declared` is its definition in the table itself.
+fn merge_expressions(column: &mut Column, declared: &Column, inherited: Column) -> Result<()> {
+    let name = &declared.name;
     let conflict = |message: String| Error::new(INVALID_COLUMN_DEFINITION, message);
     match (&inherited.generated, &column.generated) {
         (Some(_), _) if column.default.is_some() => {
@@ -140,7 +144,7 @@ fn merge_expressions(column: &mut Column, own: &Column, inherited: Column) -> Re
                 "column \"{name}\" inherits from generated column but specifies default"
             )));
         }
-        (Some(new), Some(known)) if new != known => {
+        (Some(new), Some(existing)) if new != existing => {
             return Err(conflict(format!(
                 "column \"{name}\" inherits conflicting generation expressions"
             )));
@@ -153,7 +157,7 @@ fn merge_expressions(column: &mut Column, own: &Column, inherited: Column) -> Re
         _ => column.generated = inherited.generated,
     }
 
-    if let Some(default) = inherited.default.filter(|_| own.default.is_none())
+    if let Some(default) = inherited.default.filter(|_| declared.default.is_none())
         && *column.default.get_or_insert_with(|| default.clone()) != default
     {
         return Err(conflict(format!("column \"{name}\" inherits conflicting default values"))
@@ -164,11 +168,12 @@ fn merge_expressions(column: &mut Column, own: &Column, inherited: Column) -> Re
 
 /// Merges a table's own definition of a column with the inherited one, if there is one. Returns its index.
 pub(super) fn merge_column(table: &mut CreateTable, column: &Column) -> Result<Option<usize>> {
-    let Some(listed) = table.inheritance.columns.iter().position(|name| *name == column.name)
+    let Some(inherited_position) =
+        table.inheritance.columns.iter().position(|name| *name == column.name)
     else {
         return Ok(None);
     };
-    table.inheritance.columns.remove(listed);
+    table.inheritance.columns.remove(inherited_position);
     let at = table
         .columns
         .iter()
@@ -180,17 +185,17 @@ pub(super) fn merge_column(table: &mut CreateTable, column: &Column) -> Result<O
     Ok(Some(at))
 }
 
-fn check_same_type(what: &str, known: &Column, other: &Column) -> Result<()> {
-    let name = &known.name;
-    if (known.ty, known.typmod, known.domain) != (other.ty, other.typmod, other.domain) {
-        let detail = format!("{} versus {}", known.ty.sql_name(), other.ty.sql_name());
+fn check_same_type(what: &str, existing: &Column, other: &Column) -> Result<()> {
+    let name = &existing.name;
+    if (existing.ty, existing.typmod, existing.domain) != (other.ty, other.typmod, other.domain) {
+        let detail = format!("{} versus {}", existing.ty.sql_name(), other.ty.sql_name());
         return Err(Error::new(
             sqlstate::DATATYPE_MISMATCH,
             format!("{what} \"{name}\" has a type conflict"),
         )
         .with_detail(detail));
     }
-    if known.collation != other.collation {
+    if existing.collation != other.collation {
         return Err(Error::new(
             sqlstate::COLLATION_MISMATCH,
             format!("{what} \"{name}\" has a collation conflict"),
@@ -206,7 +211,7 @@ fn new_parent(
     schema: &str,
     others: &[u32],
 ) -> Result<Arc<Table>> {
-    let parent = trigger::triggered(binder.resolver(), Some(range))?;
+    let parent = trigger::target_relation(binder.resolver(), Some(range))?;
     let name = &parent.name;
     check_usage(binder.resolver(), &parent.schema)?;
     check_owner(&binder.context, parent.access.owner, "table", name)?;
@@ -259,7 +264,7 @@ pub(super) fn disinherit(
     table: &Table,
     range: &RangeVar,
 ) -> Result<Action> {
-    let parent = trigger::triggered(resolver, Some(range))?;
+    let parent = trigger::target_relation(resolver, Some(range))?;
     if !table.inheritance.parents.contains(&parent.oid) {
         let message =
             format!("relation \"{}\" is not a parent of relation \"{}\"", parent.name, table.name);

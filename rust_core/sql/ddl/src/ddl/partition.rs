@@ -11,7 +11,7 @@ use phantom_binder::bind::names::SYSTEM_COLUMNS;
 use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::rewrite::bounds::KEY_CLAUSE;
 use phantom_binder::bind::stored::{formulas, parsed};
-use phantom_binder::bind::{Binder, inner, objects, strings_of};
+use phantom_binder::bind::{Binder, node_of, objects, strings_of};
 use phantom_catalog::{
     BoundValue, Collation, Hint, KeyExpression, Partition, PartitionBound, Partitioning, Strategy,
     Table,
@@ -19,6 +19,7 @@ use phantom_catalog::{
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_ir::partition_map::PartitionMap;
 use phantom_ir::scalar::{NoColumns, Scope};
+use phantom_optimizer::collation::is_collatable;
 use phantom_statement::schema::{Action, HintTarget};
 use phantom_types::postgres::CastContext;
 use phantom_types::{NO_TYPMOD, TypeId, format, is_temporary, quoted};
@@ -58,22 +59,22 @@ pub(super) fn partitioning(
     check_width(spec.part_params.len())?;
     let (table, mut keys) = (Arc::new(table), Vec::new());
     for element in &spec.part_params {
-        let Some(Node::PartitionElem(element)) = inner(Some(element)) else { continue };
+        let Some(Node::PartitionElem(element)) = node_of(Some(element)) else { continue };
         let at = element.location;
         let node = binder.at(at, key_node(element, &table))?;
-        let over = index::index_formula(binder, &table, &node, KEY_CLAUSE)
+        let bound = index::index_formula(binder, &table, &node, KEY_CLAUSE)
             .map_err(|error| error.with_position(0))?;
-        let (ty, read) = (over.expr.ty, over.formula.columns());
+        let (ty, columns_read) = (bound.expr.ty, bound.formula.columns());
         if ty == TypeId::RECORD {
             return Err(invalid_bound(format!(
                 "partition key column {} has pseudo-type record",
                 keys.len() + 1
             )));
         }
-        if read.is_empty() {
+        if columns_read.is_empty() {
             return Err(invalid("cannot use constant expression as partition key"));
         }
-        if let Some(column) = read
+        if let Some(column) = columns_read
             .iter()
             .filter_map(|attnum| table.column(*attnum))
             .find(|column| column.generated.is_some())
@@ -92,15 +93,15 @@ pub(super) fn partitioning(
             ));
         }
         // Replacing the function would leave rows in the wrong partitions.
-        if !phantom_types::kept_calls(&over.formula.text).is_empty() {
+        if !phantom_types::stored_calls(&bound.formula.text).is_empty() {
             return Err(binder.unsupported(at, "a user-defined function in a partition key"));
         }
         keys.push(KeyExpression {
             name: String::new(),
             ty,
-            collation: key_collation(binder, element, ty, over.collation)?,
-            formula: over.formula,
-            is_call: over.is_call,
+            collation: key_collation(binder, element, ty, bound.collation)?,
+            formula: bound.formula,
+            is_call: bound.is_call,
         });
     }
     Ok(Partitioning { strategy, keys, partitions: Vec::new() })
@@ -109,7 +110,7 @@ pub(super) fn partitioning(
 /// The expression of a part of the key.
 fn key_node(element: &protobuf::PartitionElem, table: &Table) -> Result<Node> {
     let name = element.name.as_str();
-    match inner(element.expr.as_deref()) {
+    match node_of(element.expr.as_deref()) {
         Some(node) => Ok(node.clone()),
         None if table.attnum(name).is_some() => parsed(&quoted(name)),
         None if SYSTEM_COLUMNS.contains(&name) => {
@@ -122,12 +123,12 @@ fn key_node(element: &protobuf::PartitionElem, table: &Table) -> Result<Node> {
     }
 }
 
-/// Checks the operator class and the COLLATE of a key whose value has the collation `own`. Keys compare as bytes.
+/// Checks the operator class and the COLLATE of a key whose value has the collation `value_collation`. Keys compare as bytes.
 fn key_collation(
     binder: &mut Binder<'_>,
     element: &protobuf::PartitionElem,
     ty: TypeId,
-    own: Collation,
+    value_collation: Collation,
 ) -> Result<Collation> {
     if let Some(name) =
         strings_of(&element.opclass).pop().filter(|class| !index::is_usual_class(class, ty))
@@ -136,15 +137,15 @@ fn key_collation(
             .unsupported(element.location, format!("operator class {name} in a partition key")));
     }
     if element.collation.is_empty() {
-        return Ok(own);
+        return Ok(value_collation);
     }
     let named = collation::named(binder, &strings_of(&element.collation))?;
-    if !collation::is_collatable(ty) {
+    if !is_collatable(ty) {
         let message = format!("collations are not supported by type {}", binder.type_name(ty));
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
     }
     match collation::resolved(&binder.context, named) {
-        same if same == own => Ok(own),
+        same if same == value_collation => Ok(value_collation),
         Collation::C | Collation::Posix => Ok(named),
         _ => Err(Error::unsupported(format!("COLLATE \"{}\" in a partition key", named.name()))),
     }
@@ -158,12 +159,13 @@ pub(super) fn new_bound(
     name: &str,
 ) -> Result<PartitionBound> {
     let catalog = binder.context.catalog;
-    let Some((map, by)) = PartitionMap::of(catalog, parent).zip(parent.partitioning.as_ref())
+    let Some((map, partitioning)) =
+        PartitionMap::of(catalog, parent).zip(parent.partitioning.as_ref())
     else {
         return Err(invalid(format!("\"{}\" is not partitioned", parent.name)));
     };
     let name_of = |oid| catalog.table_by_oid(oid).map_or("", |table| &table.name);
-    let bound = match by.strategy {
+    let bound = match partitioning.strategy {
         Strategy::Hash if spec.is_default => {
             return Err(invalid_bound("a hash-partitioned table may not have a default partition"));
         }
@@ -181,19 +183,21 @@ pub(super) fn new_bound(
         }
         Strategy::Hash => hash_bound(spec, &catalog.partitions(parent))?,
         Strategy::List => {
-            let values =
-                spec.listdatums.iter().map(|node| bound_value(binder, node, &by.keys[0], parent));
+            let values = spec
+                .listdatums
+                .iter()
+                .map(|node| bound_value(binder, node, &partitioning.keys[0], parent));
             let (mut values, mut seen) = (values.collect::<Result<Vec<_>>>()?, Set::new());
             values.retain(|value| seen.insert(value.clone()));
             PartitionBound::List(values)
         }
         Strategy::Range => PartitionBound::Range(
-            range_end(binder, ("FROM", &spec.lowerdatums), &by.keys, parent)?,
-            range_end(binder, ("TO", &spec.upperdatums), &by.keys, parent)?,
+            range_end(binder, ("FROM", &spec.lowerdatums), &partitioning.keys, parent)?,
+            range_end(binder, ("TO", &spec.upperdatums), &partitioning.keys, parent)?,
         ),
     };
     for (at, span) in map.spans(&bound).iter().enumerate() {
-        let location = inner(spec.listdatums.get(at).or(spec.lowerdatums.first()))
+        let location = node_of(spec.listdatums.get(at).or(spec.lowerdatums.first()))
             .map_or(spec.location, location_of);
         if span.0 >= span.1 {
             return Err(binder.context.located(
@@ -243,7 +247,7 @@ fn range_end(
             let message = format!("every bound following {word} must also be {word}");
             return Err(binder.error(
                 sqlstate::DATATYPE_MISMATCH,
-                inner(Some(node)).map_or(-1, location_of),
+                node_of(Some(node)).map_or(-1, location_of),
                 message,
             ));
         }
@@ -258,7 +262,7 @@ fn bound_value(
     key: &KeyExpression,
     table: &Table,
 ) -> Result<BoundValue> {
-    let node = inner(Some(node)).expect("the grammar gives a value");
+    let node = node_of(Some(node)).expect("the grammar gives a value");
     if let Some((NodeRef::ColumnRef(column), ..)) =
         node.nodes().into_iter().find(|found| matches!(found.0, NodeRef::ColumnRef(_)))
     {
@@ -266,11 +270,11 @@ fn bound_value(
         return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, column.location, message));
     }
     let (value, at) = (formulas::over_row(binder, node, "partition bound")?, location_of(node));
-    let mut is_open = |expr: &Expr| {
+    let mut is_not_constant = |expr: &Expr| {
         matches!(expr.kind, ExprKind::Subquery(_) | ExprKind::Param(_))
-            || phantom_statement::is_asked(expr)
+            || phantom_statement::is_session_call(expr)
     };
-    if value.any(&mut is_open) || value.may_be_volatile() {
+    if value.any(&mut is_not_constant) || value.may_be_volatile() {
         return Err(binder
             .unsupported(at, "a subquery, a parameter or a volatile call in a partition bound"));
     }
@@ -286,7 +290,7 @@ fn bound_value(
         .map_or(NO_TYPMOD, |column| column.typmod);
     let value = binder.coerce(value, key.ty, typmod, CastContext::Assignment, at)?;
     let value = Scope::new(&[], &binder.context.eval_now())
-        .value(&formulas::settled(binder, value)?.0, &NoColumns)?;
+        .value(&formulas::normalized(binder, value)?.0, &NoColumns)?;
     if value.is_null() {
         return Ok(BoundValue::Null);
     }
@@ -301,14 +305,14 @@ pub(super) fn set_partition(
     command: &protobuf::AlterTableCmd,
     parent: &Table,
 ) -> Result<Action> {
-    let Some(Node::PartitionCmd(command)) = inner(command.def.as_deref()) else {
+    let Some(Node::PartitionCmd(command)) = node_of(command.def.as_deref()) else {
         unreachable!("the command names a partition")
     };
-    let (catalog, of) = (binder.context.catalog, &parent.name);
+    let (catalog, parent_name) = (binder.context.catalog, &parent.name);
     if parent.partitioning.is_none() {
-        return Err(invalid(format!("table \"{of}\" is not partitioned")));
+        return Err(invalid(format!("table \"{parent_name}\" is not partitioned")));
     }
-    let child = trigger::triggered(binder.resolver(), command.name.as_ref())?;
+    let child = trigger::target_relation(binder.resolver(), command.name.as_ref())?;
     binder.dependencies.relations.extend(catalog.partition_tree(&child).into_iter().cloned());
     let name = &child.name;
     let Some(spec) = &command.bound else {
@@ -326,7 +330,7 @@ pub(super) fn set_partition(
         }
         return Err(Error::new(
             sqlstate::UNDEFINED_TABLE,
-            format!("relation \"{name}\" is not a partition of relation \"{of}\""),
+            format!("relation \"{name}\" is not a partition of relation \"{parent_name}\""),
         ));
     };
     check_attachable(&child, parent)?;
@@ -337,12 +341,12 @@ pub(super) fn set_partition(
         ));
     }
     check_indexes_complete(catalog, &child, parent)?;
-    let below = catalog.partition_tree(&child);
-    if below.iter().any(|table| table.oid == parent.oid) {
+    let subtree = catalog.partition_tree(&child);
+    if subtree.iter().any(|table| table.oid == parent.oid) {
         return Err(Error::new(sqlstate::DUPLICATE_TABLE, "circular inheritance not allowed")
-            .with_detail(format!("\"{of}\" is already a child of \"{name}\".")));
+            .with_detail(format!("\"{parent_name}\" is already a child of \"{name}\".")));
     }
-    if below.iter().any(|table| {
+    if subtree.iter().any(|table| {
         catalog.ancestors(table).chain(catalog.ancestors(parent)).count() >= LEVELS_MAX
     }) {
         return Err(Error::new(
@@ -356,20 +360,21 @@ pub(super) fn set_partition(
     Ok(Action::SetPartition { child: child.oid, bound, is_concurrent: false })
 }
 
-/// Refuses a new partition with an index that would stand for its parent's, but that its own partitions lack.
+/// Refuses a new partition if one of its indexes would be attached to the parent's index, but is missing from
+/// its own partitions.
 fn check_indexes_complete(
     catalog: &phantom_catalog::CatalogSnapshot,
     child: &Table,
     parent: &Table,
 ) -> Result<()> {
     let key = Some(&parent.primary_key_name).filter(|name| !name.is_empty());
-    let mut own = parent
+    let mut child_indexes = parent
         .indexes
         .iter()
         .map(|index| &index.name)
         .chain(key)
         .filter_map(|name| child.name_like(parent, name));
-    let Some(name) = own.find(|name| !catalog.is_index_complete(child, name)) else {
+    let Some(name) = child_indexes.find(|name| !catalog.is_index_complete(child, name)) else {
         return Ok(());
     };
     Err(Error::unsupported(format!("attaching a table with the invalid index \"{name}\""))
@@ -403,12 +408,12 @@ pub(super) fn attach_index(
         );
     }
     // Of several equal indexes, any may be named.
-    let mut alone = Table::clone(&child);
-    alone.indexes.retain(|index| index.name == name);
-    let mut wanted = parent.clone();
-    wanted.indexes.retain(|other| other.name == index);
-    wanted.hints.clear();
-    if alone.name_like(&wanted, index) == Some(&name) {
+    let mut child_with_index = Table::clone(&child);
+    child_with_index.indexes.retain(|index| index.name == name);
+    let mut parent_with_index = parent.clone();
+    parent_with_index.indexes.retain(|other| other.name == index);
+    parent_with_index.hints.clear();
+    if child_with_index.name_like(&parent_with_index, index) == Some(&name) {
         Ok(Action::SetHint(HintTarget::Index(index.to_owned()), Hint::unattached(child.oid), None))
     } else {
         Err(invalid(message).with_detail("The index definitions do not match."))
@@ -500,31 +505,33 @@ pub(super) fn check_definition(child: &Table, parent: &Table) -> Result<()> {
         ))
         .with_detail("The new partition may contain only the columns present in parent."));
     }
-    for wanted in parent.columns.iter().filter(|column| !column.is_dropped) {
-        let (name, generation) =
-            (&wanted.name, wanted.generated.as_ref().map(|formula| formula.text(parent, false)));
+    for of_parent in parent.columns.iter().filter(|column| !column.is_dropped) {
+        let (name, generation) = (
+            &of_parent.name,
+            of_parent.generated.as_ref().map(|formula| formula.text(parent, false)),
+        );
         return Err(mismatch(match child.attnum(name).and_then(|attnum| child.column(attnum)) {
             None => format!("child table is missing column \"{name}\""),
-            Some(own)
-                if (own.ty, own.typmod, own.domain)
-                    != (wanted.ty, wanted.typmod, wanted.domain) =>
+            Some(of_child)
+                if (of_child.ty, of_child.typmod, of_child.domain)
+                    != (of_parent.ty, of_parent.typmod, of_parent.domain) =>
             {
                 format!("child table \"{table}\" has different type for column \"{name}\"")
             }
-            Some(own) if own.collation != wanted.collation => {
+            Some(of_child) if of_child.collation != of_parent.collation => {
                 let message = format!(
                     "child table \"{table}\" has different collation for column \"{name}\""
                 );
                 return Err(Error::new(sqlstate::COLLATION_MISMATCH, message));
             }
-            Some(own) if wanted.not_null && !own.not_null => {
+            Some(of_child) if of_parent.not_null && !of_child.not_null => {
                 format!("column \"{name}\" in child table must be marked NOT NULL")
             }
-            Some(own) if generation.is_some() && own.generated.is_none() => {
+            Some(of_child) if generation.is_some() && of_child.generated.is_none() => {
                 format!("column \"{name}\" in child table must be a generated column")
             }
-            Some(own)
-                if own.generated.as_ref().map(|formula| formula.text(child, false))
+            Some(of_child)
+                if of_child.generated.as_ref().map(|formula| formula.text(child, false))
                     != generation =>
             {
                 format!("column \"{name}\" in child table has a conflicting generation expression")
@@ -532,14 +539,16 @@ pub(super) fn check_definition(child: &Table, parent: &Table) -> Result<()> {
             Some(_) => continue,
         }));
     }
-    for wanted in parent.inheritable_checks() {
-        let name = &wanted.name;
+    for of_parent in parent.inheritable_checks() {
+        let name = &of_parent.name;
         return Err(match child.inheritable_checks().find(|check| check.name == *name) {
             None => mismatch(format!("child table is missing constraint \"{name}\"")),
-            Some(own) if own.text(child, false) != wanted.text(parent, false) => mismatch(format!(
-                "child table \"{table}\" has different definition for check constraint \"{name}\""
-            )),
-            Some(own) if own.is_not_valid && !wanted.is_not_valid => invalid(format!(
+            Some(of_child) if of_child.text(child, false) != of_parent.text(parent, false) => {
+                mismatch(format!(
+                    "child table \"{table}\" has different definition for check constraint \"{name}\""
+                ))
+            }
+            Some(of_child) if of_child.is_not_valid && !of_parent.is_not_valid => invalid(format!(
                 "constraint \"{name}\" conflicts with NOT VALID constraint on child table \"{table}\""
             )),
             Some(_) => continue,

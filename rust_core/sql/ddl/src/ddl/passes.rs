@@ -8,17 +8,17 @@ use std::sync::Arc;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType as At, ConstrType, ObjectType};
 use phantom_base::{Error, Map, Result, sqlstate};
-use phantom_binder::bind::{Binder, inner};
+use phantom_binder::bind::{Binder, node_of};
 use phantom_catalog::Table;
 use phantom_ir::bound::IndexFormulas;
 use phantom_parser::words;
 use phantom_statement::Body;
 use phantom_statement::schema::{
-    Action, AlterTable, HintTarget, Kind, SchemaChange, Step, TableName,
+    Action, AlterTable, HintTarget, RelationKind, SchemaChange, Step, TableName,
 };
 
 use super::alter::altered_kind;
-use super::retype::filling;
+use super::retype::not_null_probes;
 use super::{alter, check, hints, identity, partition, retype, rewrite};
 
 /// The fields of an `AlterTable` that follow from its commands.
@@ -45,7 +45,7 @@ enum Pass {
 
 impl Pass {
     fn of(command: &AlterTableCmd) -> Self {
-        match (command.subtype(), inner(command.def.as_deref())) {
+        match (command.subtype(), node_of(command.def.as_deref())) {
             (
                 At::AtDropColumn
                 | At::AtDropConstraint
@@ -71,7 +71,8 @@ impl Pass {
         }
     }
 
-    /// The pass of an action of a command in this pass. The constraints of a new column wait for their own.
+    /// The pass of an action whose command is in this pass. The constraints of a new column are postponed to
+    /// the passes for their kinds.
     fn of_action(self, action: &Action) -> Self {
         match (self, action) {
             (
@@ -85,9 +86,9 @@ impl Pass {
 }
 
 /// The name of the sequence that one of the actions creates for a column.
-fn added_sequence<'a>(actions: &'a [(Pass, Action)], of: &str) -> Option<&'a String> {
+fn added_sequence<'a>(actions: &'a [(Pass, Action)], column_name: &str) -> Option<&'a String> {
     actions.iter().find_map(|(_, action)| match action {
-        Action::AddIdentity { column, name, .. } if column == of => Some(name),
+        Action::AddIdentity { column, name, .. } if column == column_name => Some(name),
         _ => None,
     })
 }
@@ -97,7 +98,7 @@ pub(crate) fn alter_table(
     alter: &protobuf::AlterTableStmt,
 ) -> Result<Body> {
     let range = alter.relation.as_ref().expect("ALTER TABLE names a table");
-    let of_index = (alter.objtype() == ObjectType::ObjectIndex).then_some(Kind::Index);
+    let of_index = (alter.objtype() == ObjectType::ObjectIndex).then_some(RelationKind::Index);
     let Some(specified) = altered_kind(alter.objtype()).or(of_index) else {
         let kind = words::object(alter.objtype());
         return Err(Error::unsupported(format!("ALTER {kind}")));
@@ -105,7 +106,7 @@ pub(crate) fn alter_table(
     let name = alter::changed_name(binder.resolver(), range)?;
     let mut commands = Vec::with_capacity(alter.cmds.len());
     for command in &alter.cmds {
-        match inner(Some(command)) {
+        match node_of(Some(command)) {
             Some(Node::AlterTableCmd(command)) => commands.push(&**command),
             other => return Err(Error::unsupported(words::of(other))),
         }
@@ -115,7 +116,7 @@ pub(crate) fn alter_table(
     let bound = catalog.table(&name.0, &name.1).cloned();
     let holder = catalog.holder(&name.0, &name.1).filter(|_| bound.is_none());
     let Work { actions, steps, formulas } = match (&bound, holder) {
-        (Some(_), _) if specified == Kind::Index => {
+        (Some(_), _) if specified == RelationKind::Index => {
             let message = format!("\"{}\" is not an index", name.1);
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
@@ -136,7 +137,7 @@ pub(crate) fn alter_table(
     let (names, if_exists) = ([name.clone()].into_iter().chain(new).collect(), alter.missing_ok);
     let is_only = alter.relation.as_ref().is_some_and(|range| !range.inh);
     let is_concurrent = commands.iter().any(
-        |command| matches!(inner(command.def.as_deref()), Some(Node::PartitionCmd(command)) if command.concurrent),
+        |command| matches!(node_of(command.def.as_deref()), Some(Node::PartitionCmd(command)) if command.concurrent),
     );
     let alter = AlterTable {
         specified,
@@ -162,17 +163,17 @@ fn in_passes(
     // The control plane reports a missing table when the change runs.
     binder.dependencies.is_single_use |= bound.is_none();
     let Some(table) = bound else { return Ok(Work::default()) };
-    let (mut draft, mut kept) = (table.clone(), table.clone());
-    let (mut all, mut checks, mut steps) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut draft, mut after_drops) = (table.clone(), table.clone());
+    let (mut actions_by_pass, mut checks, mut steps) = (Vec::new(), Vec::new(), Vec::new());
     for command in commands {
         let pass = Pass::of(command);
         let actions = match command.subtype() {
             // PostgreSQL ignores the sequence options of an identity column from ADD COLUMN in the same statement.
-            At::AtSetIdentity if all.iter().any(|(_, action)| matches!(action, Action::AddIdentity { column, fills_rows: true, .. } if *column == command.name)) => {
+            At::AtSetIdentity if actions_by_pass.iter().any(|(_, action)| matches!(action, Action::AddIdentity { column, fills_rows: true, .. } if *column == command.name)) => {
                 vec![identity::set_identity(binder, command, name, None, &mut Vec::new())?]
             }
             At::AtSetIdentity => {
-                let added = added_sequence(&all, &command.name);
+                let added = added_sequence(&actions_by_pass, &command.name);
                 vec![identity::set_identity(binder, command, name, added, &mut steps)?]
             }
             _ => alter::actions(binder, command, &draft, &mut checks)?,
@@ -180,13 +181,13 @@ fn in_passes(
         steps.extend(hints::identity_step(command, table, &actions));
         for action in actions {
             if pass == Pass::Drops {
-                action.apply(&mut kept);
+                action.apply(&mut after_drops);
             }
             // Old rows keep the default of ADD COLUMN, so the draft does too.
             if pass == Pass::Drops || !matches!(action, Action::SetDefault(..)) {
                 action.apply(&mut draft);
             }
-            all.push((pass.of_action(&action), action));
+            actions_by_pass.push((pass.of_action(&action), action));
         }
     }
     // PostgreSQL reports these errors without a position.
@@ -194,23 +195,26 @@ fn in_passes(
         check::new_checks(binder, &draft, &checks).map_err(|error| error.with_position(0))?
     {
         draft.checks.push(check.clone());
-        all.push((Pass::Constraints, Action::AddCheck(check)));
+        actions_by_pass.push((Pass::Constraints, Action::AddCheck(check)));
     }
-    all.sort_by_key(|(pass, _)| *pass);
-    let mut actions: Vec<Action> = all.into_iter().map(|(_, action)| action).collect();
-    let (kept, draft) = (Arc::new(kept), Arc::new(draft));
+    actions_by_pass.sort_by_key(|(pass, _)| *pass);
+    let mut actions: Vec<Action> = actions_by_pass.into_iter().map(|(_, action)| action).collect();
+    let (after_drops, draft) = (Arc::new(after_drops), Arc::new(draft));
     // A sequence gets its new type before its new bounds.
-    steps.splice(..0, retype::retyping(binder, &kept, &actions)?);
+    steps.splice(..0, retype::retyping(binder, &after_drops, &actions)?);
     steps.extend(rewrite::rewriting(binder, (table, &draft), &mut actions)?);
     steps.extend(super::key::duplicate_probes(table, &actions));
     steps.extend(super::exclusion::probes(&draft, &actions));
-    steps.extend(filling(&kept, &actions));
+    steps.extend(not_null_probes(&after_drops, &actions));
     steps.extend(hints::persistence_steps(&binder.context, table, &actions));
     steps.extend(super::domain::checking(table, &actions));
-    steps.extend(check::validating(binder, (&kept, &draft), &actions)?);
-    for (action, step) in
-        retype::retyped_keys(&binder.context, &mut binder.dependencies, (&kept, &draft), &actions)?
-    {
+    steps.extend(check::validating(binder, (&after_drops, &draft), &actions)?);
+    for (action, step) in retype::retyped_keys(
+        &binder.context,
+        &mut binder.dependencies,
+        (&after_drops, &draft),
+        &actions,
+    )? {
         actions.push(action);
         steps.push(step);
     }
@@ -229,7 +233,7 @@ fn index_actions(
     let is_hnsw = method.is_some_and(|method| method.hnsw().is_some());
     let mut actions = Vec::new();
     for command in commands {
-        actions.extend(match (command.subtype(), inner(command.def.as_deref())) {
+        actions.extend(match (command.subtype(), node_of(command.def.as_deref())) {
             (At::AtSetRelOptions | At::AtResetRelOptions, _) if is_hnsw => {
                 let error = Error::unsupported("changing the options of an hnsw index");
                 return Err(error.with_hint("Drop the index, and create it again."));

@@ -6,7 +6,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::stored::constants::{keyword, with_keywords};
 use phantom_binder::bind::stored::defaults::text_of;
-use phantom_binder::bind::{Binder, inner, objects, statement_of, stored};
+use phantom_binder::bind::{Binder, node_of, objects, statement_of, stored};
 use phantom_catalog::system::numbers::POLICIES;
 use phantom_catalog::{Comment, Formula, PUBLIC_ROLE, Policy, PolicyCondition, Table};
 use phantom_ir::bound::{Expr, ExprKind, shown};
@@ -21,7 +21,7 @@ use super::trigger::trigger_name;
 type Clauses<'n> =
     (Option<&'n protobuf::RangeVar>, &'n [protobuf::Node], [Option<&'n protobuf::Node>; 2]);
 
-fn existing(table: &Table, name: &str) -> Result<Policy> {
+fn existing_policy(table: &Table, name: &str) -> Result<Policy> {
     table.security.policies.iter().find(|policy| policy.name == name).cloned().ok_or_else(|| {
         Error::new(
             sqlstate::UNDEFINED_OBJECT,
@@ -34,7 +34,7 @@ fn existing(table: &Table, name: &str) -> Result<Policy> {
 pub(crate) fn policy_statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
     let (table, action) = match node {
         Node::CreatePolicyStmt(create) => {
-            let table = trigger::triggered(binder.resolver(), create.table.as_ref())?;
+            let table = trigger::target_relation(binder.resolver(), create.table.as_ref())?;
             let command = Policy::COMMANDS
                 .iter()
                 .find(|(_, word)| word.eq_ignore_ascii_case(&create.cmd_name));
@@ -53,20 +53,22 @@ pub(crate) fn policy_statement(binder: &mut Binder<'_>, node: &Node) -> Result<O
             (table, Action::Policy(PolicyAction::Create(policy)))
         }
         Node::AlterPolicyStmt(alter) => {
-            let table = trigger::triggered(binder.resolver(), alter.table.as_ref())?;
+            let table = trigger::target_relation(binder.resolver(), alter.table.as_ref())?;
             let clauses = (
                 alter.table.as_ref(),
                 &*alter.roles,
                 [alter.qual.as_deref(), alter.with_check.as_deref()],
             );
-            let policy =
-                bound_policy(binder, existing(&table, &alter.policy_name)?, &table, clauses)?;
+            let existing = existing_policy(&table, &alter.policy_name)?;
+            let policy = bound_policy(binder, existing, &table, clauses)?;
             (table, Action::Policy(PolicyAction::Alter(policy)))
         }
         Node::RenameStmt(rename) if rename.rename_type() == ObjectType::ObjectPolicy => {
-            let table = trigger::triggered(binder.resolver(), rename.relation.as_ref())?;
-            let policy =
-                Policy { name: rename.newname.clone(), ..existing(&table, &rename.subname)? };
+            let table = trigger::target_relation(binder.resolver(), rename.relation.as_ref())?;
+            let policy = Policy {
+                name: rename.newname.clone(),
+                ..existing_policy(&table, &rename.subname)?
+            };
             if rename.newname == rename.subname {
                 let message = format!(
                     "policy \"{}\" for table \"{}\" already exists",
@@ -79,14 +81,14 @@ pub(crate) fn policy_statement(binder: &mut Binder<'_>, node: &Node) -> Result<O
         Node::CommentStmt(comment) if comment.objtype() == ObjectType::ObjectPolicy => {
             let (words, name) = trigger_name(comment.object.as_deref());
             let table = objects::existing_relation(binder.resolver(), &words)?;
-            let oid = existing(&table, name)?.oid;
+            let oid = existing_policy(&table, name)?.oid;
             let text = comment.comment.clone();
             (table, Action::Comment(Comment { class: POLICIES, oid, column: 0, text }))
         }
         Node::DropStmt(removal) if removal.remove_type() == ObjectType::ObjectPolicy => {
             let (mut words, name) = trigger_name(removal.objects.first());
             let table = words.pop().unwrap_or_default();
-            let table = binder.resolver().whole_name(words.pop().unwrap_or_default(), table);
+            let table = binder.resolver().qualified_name(words.pop().unwrap_or_default(), table);
             let bound = binder.context.catalog.table(&table.0, &table.1).cloned();
             let action = Action::Policy(PolicyAction::Drop(name.to_owned(), removal.missing_ok));
             let alter = AlterTable {
@@ -130,7 +132,7 @@ fn bound_policy(
     }
     policy.roles.retain(|_| roles.is_empty());
     for role in roles {
-        let Some(Node::RoleSpec(role)) = inner(Some(role)) else { continue };
+        let Some(Node::RoleSpec(role)) = node_of(Some(role)) else { continue };
         if role.roletype() == RoleSpecType::RolespecPublic {
             policy.roles = vec![PUBLIC_ROLE];
             break;
@@ -140,7 +142,7 @@ fn bound_policy(
     binder.add_relation(table)?;
     binder.level.scope = binder.table_scope(table, range.expect("the grammar gives a table"))?.1;
     for (stored, node) in [(&mut policy.using, using), (&mut policy.check, check)] {
-        if let Some(node) = inner(node) {
+        if let Some(node) = node_of(node) {
             *stored = Some(
                 policy_condition(binder, table, node).map_err(|error| error.with_position(0))?,
             );

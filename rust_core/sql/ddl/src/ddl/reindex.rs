@@ -10,14 +10,14 @@ use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_binder::bind::access::{check_maintainer, check_owner, check_usage};
 use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::stored::formulas::formulas_of;
-use phantom_binder::bind::{BindContext, Binder, inner, objects};
+use phantom_binder::bind::{BindContext, Binder, node_of, objects};
 use phantom_catalog::{CatalogSnapshot, Index, Table, Term};
 use phantom_statement::schema::{Reindex, Step};
 use phantom_statement::{Body, Utility};
 use phantom_types::{Datum, FIRST_USER_OID, NO_TYPMOD, TypeId, format, is_temporary, quoted};
 
 pub(super) fn bind(binder: &mut Binder<'_>, statement: &protobuf::ReindexStmt) -> Result<Reindex> {
-    // Its privileges are checked only here.
+    // The statement's privileges are checked only here, so it must not be cached.
     binder.dependencies.is_single_use = true;
     let catalog = binder.context.catalog;
     let mut bound = Reindex {
@@ -65,7 +65,8 @@ pub(super) fn bind(binder: &mut Binder<'_>, statement: &protobuf::ReindexStmt) -
     Ok(bound)
 }
 
-/// Binds the REINDEX of a schema or a database as a step for each table. Holding them all could deadlock with any writer.
+/// Binds the REINDEX of a schema or a database as a step for each table. Locking all tables at once could
+/// deadlock with any writer.
 pub(super) fn table_by_table(
     binder: &mut Binder<'_>,
     statement: &protobuf::ReindexStmt,
@@ -89,7 +90,7 @@ fn is_concurrent(context: &BindContext<'_>, options: &[protobuf::Node]) -> Resul
     let mut is_concurrent = false;
     for option in options {
         let Some(Node::DefElem(option)) = &option.node else { continue };
-        let value = match inner(option.arg.as_deref()) {
+        let value = match node_of(option.arg.as_deref()) {
             Some(Node::String(text)) => text.sval.clone(),
             Some(Node::Integer(number)) => number.ival.to_string(),
             _ => "true".to_owned(),
@@ -159,8 +160,8 @@ fn tables_of(resolver: Resolver<'_>, statement: &protobuf::ReindexStmt) -> Resul
             return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
     };
-    let own = resolver.context.settings.temporary_schema().to_string();
-    tables.retain(|table| !is_temporary(&table.schema) || table.schema == own);
+    let temporary_schema = resolver.context.settings.temporary_schema().to_string();
+    tables.retain(|table| !is_temporary(&table.schema) || table.schema == temporary_schema);
     Ok(tables)
 }
 

@@ -8,12 +8,12 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_binder::bind::expr::coerce::can_coerce;
-use phantom_binder::bind::expr::collation::is_collatable;
 use phantom_binder::bind::expr::location_of;
 use phantom_binder::bind::stored::defaults::{self, text_of};
 use phantom_binder::bind::stored::row_scope;
-use phantom_binder::bind::{BindContext, Binder, inner};
+use phantom_binder::bind::{BindContext, Binder, node_of};
 use phantom_catalog::{Column, ColumnDefault, Table};
+use phantom_optimizer::collation::is_collatable;
 use phantom_statement::dependencies::Dependencies;
 use phantom_statement::schema::foreign_keys::check_types;
 use phantom_statement::schema::{Action, NewType, Step, TableName};
@@ -46,7 +46,7 @@ pub(super) fn new_type(
             return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
         }
     };
-    let using = inner(definition.raw_default.as_deref()).map(text_of).transpose()?;
+    let using = node_of(definition.raw_default.as_deref()).map(text_of).transpose()?;
     let column = column.to_owned();
     let new = NewType {
         column,
@@ -58,24 +58,24 @@ pub(super) fn new_type(
         keeps_rows: false,
         changes_values: false,
     };
-    let known = binder.context.catalog.table(schema, table);
-    let known = known.and_then(|table| table.column(table.attnum(&new.column)?));
-    let Some(known) = known else { return Ok(new) };
+    let old_column = binder.context.catalog.table(schema, table);
+    let old_column = old_column.and_then(|table| table.column(table.attnum(&new.column)?));
+    let Some(old_column) = old_column else { return Ok(new) };
     let name = &new.column;
-    if new.using.is_none() && !can_coerce(known.ty, ty, CastContext::Assignment) {
+    if new.using.is_none() && !can_coerce(old_column.ty, ty, CastContext::Assignment) {
         let to = binder.type_name(ty);
         let message = format!("column \"{name}\" cannot be cast automatically to type {to}");
         let to = binder.resolver().type_name_with_modifier(ty, typmod);
         let hint = format!("You might need to specify \"USING {}::{to}\".", quoted(name));
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_hint(hint));
     }
-    let mut keeps_values = keeps_text(known, ty, typmod);
-    if let Some(using) = inner(definition.raw_default.as_deref()) {
+    let mut keeps_values = keeps_text(old_column, ty, typmod);
+    if let Some(using) = node_of(definition.raw_default.as_deref()) {
         let table = binder.context.catalog.table(schema, table).cloned().expect("the table exists");
         check_using(binder, using, &new, &table)?;
-        keeps_values &= is_own_value(binder, using, known);
+        keeps_values &= is_own_value(binder, using, old_column);
     }
-    let keeps_rows = new.using.is_none() && is_wider(known, &new);
+    let keeps_rows = new.using.is_none() && is_wider(old_column, &new);
     let changes_values = !keeps_rows && !keeps_values;
     Ok(NewType { keeps_rows, changes_values, ..new })
 }
@@ -89,10 +89,10 @@ fn keeps_text(column: &Column, ty: TypeId, typmod: i32) -> bool {
 fn is_own_value(binder: &mut Binder<'_>, using: &Node, column: &Column) -> bool {
     match using {
         Node::ColumnRef(reference) => {
-            matches!(inner(reference.fields.last()), Some(Node::String(word)) if word.sval == column.name)
+            matches!(node_of(reference.fields.last()), Some(Node::String(word)) if word.sval == column.name)
         }
         Node::TypeCast(cast) => {
-            let (Some(value), Some(name)) = (inner(cast.arg.as_deref()), &cast.type_name) else {
+            let (Some(value), Some(name)) = (node_of(cast.arg.as_deref()), &cast.type_name) else {
                 return false;
             };
             is_own_value(binder, value, column)
@@ -111,14 +111,14 @@ fn check_using(
     table: &Arc<Table>,
 ) -> Result<()> {
     const WHERE: &str = "transform expressions";
-    let around = binder.level.no_aggregates_in.replace(WHERE);
+    let outer_clause = binder.level.no_aggregates_in.replace(WHERE);
     // Calls stay calls: the body of an inlined function would look like a subquery.
     let bound = binder.for_printing(|binder| {
         row_scope::over_table(binder, table, |binder| {
-            binder.without_sets(WHERE, |binder| binder.expr(using))
+            binder.forbidding_set_functions(WHERE, |binder| binder.expr(using))
         })
     });
-    binder.level.no_aggregates_in = around;
+    binder.level.no_aggregates_in = outer_clause;
     let bound = bound?;
     if bound.has_subquery() {
         let message = "cannot use subquery in transform expression";
@@ -181,24 +181,24 @@ fn check_default(binder: &mut Binder<'_>, column: &Column, new: &NewType) -> Res
     defaults::default_of_text(binder, text, &column).map(drop)
 }
 
-/// Checks the foreign keys on columns whose types change. Returns the actions and steps that validate those
-/// keys again whose values may change. `kept` is the table after the statement's drops.
+/// Checks the foreign keys on columns whose types change. Returns the actions and steps that revalidate each
+/// key whose values may change. `after_drops` is the table after the statement's drops.
 ///
 /// # Errors
 /// `42804` for types that a foreign key cannot compare.
 pub(super) fn retyped_keys(
     context: &BindContext<'_>,
     dependencies: &mut Dependencies,
-    (kept, after): (&Table, &Table),
+    (after_drops, after): (&Table, &Table),
     actions: &[Action],
 ) -> Result<Vec<(Action, Step)>> {
     // Find the retyped columns. A plain cast between integer types keeps the values.
     let (mut retyped, mut changed) = (Vec::new(), Vec::new());
     for action in actions {
         let Action::SetType(new) = action else { continue };
-        let Some(attnum) = kept.attnum(&new.column) else { continue };
-        let is_integer =
-            new.ty.is_integer() && kept.column(attnum).is_some_and(|column| column.ty.is_integer());
+        let Some(attnum) = after_drops.attnum(&new.column) else { continue };
+        let is_integer = new.ty.is_integer()
+            && after_drops.column(attnum).is_some_and(|column| column.ty.is_integer());
         retyped.push(attnum);
         changed.extend((!new.keeps_rows && (!is_integer || new.using.is_some())).then_some(attnum));
     }
@@ -206,17 +206,25 @@ pub(super) fn retyped_keys(
     // Check the table's own foreign keys, and those that reference it.
     let catalog = context.catalog;
     let table = |oid| {
-        if oid == kept.oid { Some(after) } else { catalog.table_by_oid(oid).map(|table| &**table) }
+        if oid == after_drops.oid {
+            Some(after)
+        } else {
+            catalog.table_by_oid(oid).map(|table| &**table)
+        }
     };
-    let children =
-        kept.referenced_by.iter().filter(|oid| **oid != kept.oid).filter_map(|oid| table(*oid));
-    let mut again = Vec::new();
+    let children = after_drops
+        .referenced_by
+        .iter()
+        .filter(|oid| **oid != after_drops.oid)
+        .filter_map(|oid| table(*oid));
+    let mut revalidations = Vec::new();
     for child in [after].into_iter().chain(children) {
         for key in &child.foreign_keys {
-            let own = key.columns.iter().filter(|_| child.oid == kept.oid);
-            let referenced = key.parent_columns.iter().filter(|_| key.parent == kept.oid);
-            let used: Vec<u16> = own.chain(referenced).copied().collect();
-            let is_dropped = key.parent == kept.oid && !is_unique(kept, &key.parent_columns);
+            let referencing = key.columns.iter().filter(|_| child.oid == after_drops.oid);
+            let referenced = key.parent_columns.iter().filter(|_| key.parent == after_drops.oid);
+            let used: Vec<u16> = referencing.chain(referenced).copied().collect();
+            let is_dropped =
+                key.parent == after_drops.oid && !is_unique(after_drops, &key.parent_columns);
             let parent =
                 table(key.parent).filter(|_| used.iter().any(|attnum| retyped.contains(attnum)));
             let Some(parent) = parent.filter(|_| !is_dropped) else { continue };
@@ -237,27 +245,29 @@ pub(super) fn retyped_keys(
                     quoted(&child.declared_key(key).name),
                 );
                 let text = format!("ALTER TABLE {schema}.{name} VALIDATE CONSTRAINT {constraint}");
-                again.push((Action::Invalidate(child.oid, key.oid), Step::of(text)));
+                revalidations.push((Action::Invalidate(child.oid, key.oid), Step::of(text)));
             }
         }
     }
-    Ok(again)
+    Ok(revalidations)
 }
 
 /// Whether the primary key or a unique index has exactly these columns.
 fn is_unique(table: &Table, columns: &[u16]) -> bool {
     let wanted: Set<u16> = columns.iter().copied().collect();
-    let mut indexes = table.indexes.iter().filter(|index| index.keeps_columns());
+    let mut indexes = table.indexes.iter().filter(|index| index.is_referenceable());
     table.primary_key.iter().copied().collect::<Set<u16>>() == wanted
         || indexes.any(|index| index.columns().collect::<Set<u16>>() == wanted)
 }
 
 /// The steps that look for NULL in columns that become NOT NULL. `table` lacks the dropped and added columns.
-pub(super) fn filling(table: &Table, actions: &[Action]) -> Vec<Step> {
+pub(super) fn not_null_probes(table: &Table, actions: &[Action]) -> Vec<Step> {
     let step = |action: &Action| {
-        let known = |column| table.attnum(column).and_then(|attnum| table.column(attnum));
+        let column_named = |column| table.attnum(column).and_then(|attnum| table.column(attnum));
         let column = match action {
-            Action::SetNotNull(column) if !known(column).is_some_and(|column| column.not_null) => {
+            Action::SetNotNull(column)
+                if !column_named(column).is_some_and(|column| column.not_null) =>
+            {
                 column
             }
             Action::AddColumn { column, missing: None, .. } if column.not_null => &column.name,

@@ -189,11 +189,11 @@ fn copy(table: &Table, rows: &str, values: &[(&Column, String)], actions: &[Acti
     let text = format!(
         "INSERT INTO {schema}.{name} {names} OVERRIDING SYSTEM VALUE SELECT {values} FROM {rows} AS {name}"
     );
-    Step { untouched: untouched_keys(table, actions), is_copy: true, ..Step::of(text) }
+    Step { skipped_foreign_keys: untouched_keys(table, actions), is_copy: true, ..Step::of(text) }
 }
 
-/// The table's foreign keys, except those that the statement validates. A later step validates those whose values
-/// change.
+/// The OIDs of the table's foreign keys, except the keys that the statement validates. A later step validates
+/// the keys whose values change.
 fn untouched_keys(table: &Table, actions: &[Action]) -> Vec<u32> {
     let is_validated = |key: &str| {
         actions

@@ -4,7 +4,7 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::resolver::Resolver;
-use phantom_binder::bind::{BindContext, Binder, inner, strings_of};
+use phantom_binder::bind::{BindContext, Binder, node_of, strings_of};
 use phantom_catalog::{ColumnDefault, Identity, Sequence};
 use phantom_statement::Body;
 use phantom_statement::schema::{AlterSequence, CreateSequence, SchemaChange};
@@ -83,8 +83,9 @@ impl Options {
         // A bound that was the old type's limit becomes the new type's limit.
         let (old_min, old_max) = old.map_or((None, None), |old| {
             let (low, high) = Sequence::range_of(old.ty);
-            let kept = |bound, of_type, new| Some(if bound == of_type { new } else { bound });
-            (kept(old.min, low, lowest), kept(old.max, high, highest))
+            let adjusted_bound =
+                |bound, of_type, new| Some(if bound == of_type { new } else { bound });
+            (adjusted_bound(old.min, low, lowest), adjusted_bound(old.max, high, highest))
         });
         let max = Limit::or(self.max, old_max, default_max);
         let min = Limit::or(self.min, old_min, default_min);
@@ -106,8 +107,8 @@ impl Options {
             Some(Restart::With(value)) if value != start => Some(value),
             Some(_) => None,
         };
-        let with = restart.filter(|_| self.restart.is_some());
-        for (what, value) in [("START", Some(start)), ("RESTART", with)] {
+        let specified_restart = restart.filter(|_| self.restart.is_some());
+        for (what, value) in [("START", Some(start)), ("RESTART", specified_restart)] {
             let Some(value) = value else { continue };
             let bound = if value < min {
                 format!("less than MINVALUE ({min})")
@@ -153,8 +154,8 @@ pub(crate) fn alter_sequence(
     let range = alter.sequence.as_ref().expect("ALTER SEQUENCE has a name");
     let name = alter::changed_name(binder.resolver(), range)?;
     let specified = given_options(binder, &alter.options, None)?;
-    let found = binder.context.catalog.table(&name.0, &name.1).cloned();
-    let old = match &found {
+    let descriptor = binder.context.catalog.table(&name.0, &name.1).cloned();
+    let old = match &descriptor {
         None if alter.missing_ok => Sequence::of(TypeId::INT8),
         None => {
             let message = format!("relation \"{}\" does not exist", name.1);
@@ -163,26 +164,26 @@ pub(crate) fn alter_sequence(
         // The catalog reports a relation that is not a sequence when the change runs.
         Some(table) => table.sequence.unwrap_or(Sequence::of(TypeId::INT8)),
     };
-    let of_identity = old.owner.and_then(|(table, attnum)| {
+    let identity_table = old.owner.and_then(|(table, attnum)| {
         let table = binder.context.catalog.table_by_oid(table)?;
         let default = table.column(attnum)?.default.as_ref();
         let is_identity = matches!(default, Some(ColumnDefault::Sequence(_, how))
             if *how != Identity::Serial);
         is_identity.then_some(table)
     });
-    if let Some(table) = of_identity.filter(|_| specified.owner.is_some()) {
+    if let Some(table) = identity_table.filter(|_| specified.owner.is_some()) {
         let message = "cannot change ownership of identity sequence";
         let detail = format!("Sequence \"{}\" is linked to table \"{}\".", name.1, table.name);
         let error = Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message);
         return Err(error.with_detail(detail));
     }
     let sequence = specified.sequence(Some(&old))?;
-    if found.is_some() && sequence.owner != old.owner {
+    if descriptor.is_some() && sequence.owner != old.owner {
         check_owner_schema(&binder.context, &sequence, &name.0)?;
     }
     let (restarts, if_exists) = (specified.restart.is_some(), alter.missing_ok);
     let names = vec![name];
-    let alter = AlterSequence { names, bound: found, sequence, restarts, if_exists };
+    let alter = AlterSequence { names, bound: descriptor, sequence, restarts, if_exists };
     Ok(Body::Schema(SchemaChange::AlterSequence(alter)))
 }
 
@@ -216,7 +217,7 @@ fn given_options(
 ) -> Result<Options> {
     let mut specified = Options { ty, ..Options::default() };
     for option in options {
-        let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
+        let Some(Node::DefElem(option)) = node_of(Some(option)) else { continue };
         if !sequence_option(binder, option, &mut specified)? {
             let message = "conflicting or redundant options";
             return Err(binder.error(sqlstate::SYNTAX_ERROR, option.location, message));
@@ -246,15 +247,15 @@ fn sequence_owner(resolver: Resolver<'_>, words: &[&str]) -> Result<SequenceOwne
             return Err(error.with_hint("Specify OWNED BY table.column or OWNED BY NONE."));
         }
     };
-    let found = resolver.relation(schema, table).ok_or_else(|| {
+    let owner = resolver.relation(schema, table).ok_or_else(|| {
         let message = format!("relation \"{table}\" does not exist");
         Error::new(sqlstate::UNDEFINED_TABLE, message)
     })?;
-    let attnum = found.attnum(column).ok_or_else(|| {
+    let attnum = owner.attnum(column).ok_or_else(|| {
         let message = format!("column \"{column}\" of relation \"{table}\" does not exist");
         Error::new(sqlstate::UNDEFINED_COLUMN, message)
     })?;
-    Ok(Some((found.oid, attnum)))
+    Ok(Some((owner.oid, attnum)))
 }
 
 /// Records an option. Returns false if it is a duplicate.
@@ -263,7 +264,7 @@ fn sequence_option(
     option: &protobuf::DefElem,
     specified: &mut Options,
 ) -> Result<bool> {
-    let value = inner(option.arg.as_deref());
+    let value = node_of(option.arg.as_deref());
     let number =
         || number_of(value).ok_or_else(|| Error::internal("sequence option is not a number"));
     let limit = || if value.is_some() { number().map(Limit::At) } else { Ok(Limit::OfType) };

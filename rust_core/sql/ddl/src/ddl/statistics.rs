@@ -9,7 +9,7 @@ use phantom_binder::bind::access::{check_owner, check_usage};
 use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::stored::type_usage::storing;
 use phantom_binder::bind::stored::{formulas, row_scope};
-use phantom_binder::bind::{BindContext, Binder, inner, strings_of};
+use phantom_binder::bind::{BindContext, Binder, node_of, strings_of};
 use phantom_catalog::{Collation, Formula, KeyExpression, StatisticsObject, Table};
 use phantom_ir::bound::{Expr, ExprKind, is_call, shown};
 use phantom_statement::schema::{CreateTable, Delegated, object_name};
@@ -23,7 +23,8 @@ use super::table::creation_schema;
 const KEYS_MAX: usize = 8;
 const SYSTEM_COLUMNS: [&str; 6] = ["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"];
 
-/// The command tag of a statement on statistics objects, and the existing ones that it names.
+/// The command tag of a statement on statistics objects, and the names of the existing objects that it refers
+/// to.
 fn describe(node: &Node) -> Option<(&'static str, Vec<Vec<&str>>)> {
     const ALTER: &str = "ALTER STATISTICS";
     let (tag, object) = match node {
@@ -84,7 +85,7 @@ fn bind_creation(
     bound: &mut Delegated,
 ) -> Result<()> {
     let (1, Some(Node::RangeVar(range))) =
-        (create.relations.len(), inner(create.relations.first()))
+        (create.relations.len(), node_of(create.relations.first()))
     else {
         return Err(refusal("only a single relation is allowed in CREATE STATISTICS"));
     };
@@ -115,7 +116,7 @@ fn bind_creation(
     }
     for element in &create.exprs {
         let Some(Node::StatsElem(element)) = &element.node else { continue };
-        let key = match inner(element.expr.as_deref()) {
+        let key = match node_of(element.expr.as_deref()) {
             Some(node) => expression_key(binder, &table, node)?,
             None => column_key(&table, &element.name)?,
         };
@@ -153,13 +154,15 @@ fn expression_key(
     table: &Arc<Table>,
     node: &Node,
 ) -> Result<KeyExpression> {
-    let asked = std::mem::take(&mut binder.dependencies.asks_session);
+    let outer_asks_session = std::mem::take(&mut binder.dependencies.asks_session);
     let expr = row_scope::over_table(binder, table, |binder| {
         storing(binder, |binder| {
             binder.for_printing(|binder| formulas::over_row(binder, node, formulas::STATISTICS))
         })
     })?;
-    if std::mem::replace(&mut binder.dependencies.asks_session, asked) || binder.has_parameters() {
+    if std::mem::replace(&mut binder.dependencies.asks_session, outer_asks_session)
+        || binder.has_parameters()
+    {
         return Err(Error::unsupported(
             "a parameter or a value of the session in a statistics expression",
         ));
@@ -187,7 +190,8 @@ fn expression_key(
     })
 }
 
-/// Refuses a key without an order, unless it is an expression and the only one of `count`.
+/// Refuses a key whose type has no ordering, unless the key is an expression and the object's only key.
+/// `count` is the number of keys.
 fn check_order(resolver: Resolver<'_>, key: &KeyExpression, count: usize) -> Result<()> {
     if key.ty.has_order() || key.name.is_empty() && count == 1 {
         return Ok(());
@@ -217,7 +221,7 @@ pub(super) fn copied(
         expression.formula = expression.formula.renumbered(number);
     }
 
-    // It is named after its table and its keys.
+    // The copy is named after its table and its keys.
     let described = table.described();
     let columns = copy
         .columns
@@ -225,10 +229,10 @@ pub(super) fn copied(
         .filter_map(|column| described.column(*column))
         .map(|column| column.name.as_str());
     let keys = columns.chain(copy.expressions.iter().map(|_| "expr")).collect::<Vec<_>>().join("_");
-    let place = StatisticsObject::names_of(&copy.schema);
+    let namespace = StatisticsObject::names_of(&copy.schema);
     copy.name = object_name(&table.name.1, &keys, "stat");
     let mut suffix = 0;
-    while catalog.holder(&place, &copy.name).is_some()
+    while catalog.holder(&namespace, &copy.name).is_some()
         || table.statistics.iter().any(|object| object.name == copy.name)
     {
         suffix += 1;

@@ -6,14 +6,14 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::temporary::on_commit;
-use phantom_binder::bind::{BindContext, Binder, inner, string_of, strings_of};
+use phantom_binder::bind::{BindContext, Binder, node_of, string_of, strings_of};
 use phantom_catalog::{Column, Deferral, Hint, Identity, Inheritance, Referential, Sequence};
 use phantom_parser::words;
 use phantom_statement::Body;
 use phantom_statement::dependencies::Dependencies;
 use phantom_statement::schema::foreign_keys::NewForeignKey;
 use phantom_statement::schema::{
-    CreateTable, Drop, Kind, NewIndex, OwnSequence, SchemaChange, TableName, object_name,
+    CreateTable, Drop, NewIndex, OwnSequence, RelationKind, SchemaChange, TableName, object_name,
 };
 use phantom_types::TypeId;
 
@@ -79,9 +79,9 @@ fn table_definition(
     }
     let mut elements = create.table_elts.clone();
     if let (Some(bound), Some(Node::RangeVar(range))) =
-        (&create.partbound, inner(create.inh_relations.first()))
+        (&create.partbound, node_of(create.inh_relations.first()))
     {
-        let parent = trigger::triggered(binder.resolver(), Some(range))?;
+        let parent = trigger::target_relation(binder.resolver(), Some(range))?;
         if binder.context.catalog.holder(&table.name.0, &table.name.1).is_none() {
             phantom_binder::bind::access::check_owner(
                 &binder.context,
@@ -97,7 +97,7 @@ fn table_definition(
     let parents = Parents::add_to(binder, table, inherited)?;
     table_elements(binder, table, &elements, create.partbound.is_some())?;
     if create.partbound.is_some() {
-        // Its parent's owner needs no SELECT.
+        // Creating a partition needs no SELECT privilege on the parent, whose ownership was checked above.
         table.like.clear();
     }
     parents.complete(table, &elements)?;
@@ -121,11 +121,11 @@ fn table_elements(
     elements: &[protobuf::Node],
     is_partition: bool,
 ) -> Result<()> {
-    let mut found = Constraints::default();
+    let mut constraints = Constraints::default();
     let (mut generations, mut copies) = (Vec::new(), Vec::new());
     let mut constrained = Set::new();
     for element in elements {
-        match inner(Some(element)) {
+        match node_of(Some(element)) {
             Some(Node::ColumnDef(definition)) if definition.type_name.is_none() => {
                 let name = &definition.colname;
                 if !constrained.insert(name) {
@@ -138,12 +138,12 @@ fn table_elements(
                     column.clone(),
                     definition,
                     &table.name.1,
-                    &mut found,
+                    &mut constraints,
                 )?;
             }
             Some(Node::ColumnDef(definition)) => {
                 let defined =
-                    column::column_definition(binder, definition, &table.name.1, &mut found)?;
+                    column::column_definition(binder, definition, &table.name.1, &mut constraints)?;
                 let at = add_column(table, defined.column, defined.sequence)?;
                 for (name, letter) in
                     hints::of_definition(binder.resolver(), definition, table.columns[at].ty)?
@@ -153,20 +153,20 @@ fn table_elements(
                 generations.extend(defined.generation.map(|node| (at, node)));
             }
             Some(Node::TableLikeClause(like)) => {
-                copies.push(like::like(binder, like, table, &mut found)?);
+                copies.push(like::like(binder, like, table, &mut constraints)?);
             }
             Some(Node::Constraint(constraint))
                 if constraint.contype() == ConstrType::ConstrCheck =>
             {
                 // A new table has no older rows.
-                let proven =
+                let valid_check =
                     protobuf::Constraint { skip_validation: false, ..(**constraint).clone() };
-                found.checks.push(proven);
+                constraints.checks.push(valid_check);
             }
             Some(Node::Constraint(constraint))
                 if constraint.contype() == ConstrType::ConstrNotnull => {}
             Some(Node::Constraint(constraint)) => {
-                table_constraint(binder, constraint, &mut found)?;
+                table_constraint(binder, constraint, &mut constraints)?;
             }
             absent => return Err(Error::unsupported(words::of(absent))),
         }
@@ -176,15 +176,15 @@ fn table_elements(
         let column = table.columns.get_mut(at).expect("the column exists");
         column.generated = Some(generated::generation(binder, &described, column, &node)?);
     }
-    let (primary, unique) = found.keys.into_iter().partition(|key| key.is_primary);
-    table.foreign_keys = found.foreign_keys;
+    let (primary, unique) = constraints.keys.into_iter().partition(|key| key.is_primary);
+    table.foreign_keys = constraints.foreign_keys;
     table.foreign_keys.iter_mut().for_each(|key| key.is_not_valid = false);
     primary_key(&binder.context, &mut binder.dependencies, table, primary)?;
     unique_keys(&binder.context, table, unique)?;
-    for constraint in &found.exclusions {
+    for constraint in &constraints.exclusions {
         table.indexes.push(super::exclusion::index_of(binder, constraint, &described)?);
     }
-    table.checks = check::new_checks(binder, &described, &found.checks)?;
+    table.checks = check::new_checks(binder, &described, &constraints.checks)?;
     for copy in &copies {
         // A partition only repeats the dependencies of its parent.
         if !is_partition {
@@ -203,8 +203,8 @@ pub(super) fn creation_schema(
         let names = [&*range.catalogname, &range.schemaname, &range.relname];
         return Err(resolver.context.located(range.location, other_database(&names)));
     }
-    if let Some(own) = resolver.context.temporary_schema(range)? {
-        return Ok(own);
+    if let Some(temporary_schema) = resolver.context.temporary_schema(range)? {
+        return Ok(temporary_schema);
     }
     let schema = match range.schemaname.as_str() {
         "" => resolver.context.at(range.location, resolver.first_schema())?,
@@ -216,7 +216,9 @@ pub(super) fn creation_schema(
             Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
                 .with_detail("System catalog modifications are currently disallowed."))
         }
-        own if own == &**resolver.context.settings.temporary_schema() => Ok(schema),
+        temporary_schema if temporary_schema == &**resolver.context.settings.temporary_schema() => {
+            Ok(schema)
+        }
         _ => resolver
             .context
             .at(range.location, resolver.context.check_schema(&schema))
@@ -227,15 +229,15 @@ pub(super) fn creation_schema(
 pub(super) fn table_constraint(
     binder: &Binder<'_>,
     constraint: &protobuf::Constraint,
-    found: &mut Constraints,
+    constraints: &mut Constraints,
 ) -> Result<()> {
-    let names = |of: &[protobuf::Node]| {
-        of.iter().filter_map(string_of).map(str::to_owned).collect::<Vec<String>>()
+    let names = |nodes: &[protobuf::Node]| {
+        nodes.iter().filter_map(string_of).map(str::to_owned).collect::<Vec<String>>()
     };
     match constraint.contype() {
         ConstrType::ConstrForeign => {
             let key = foreign_key(binder, constraint, names(&constraint.fk_attrs))?;
-            found.foreign_keys.push(key);
+            constraints.foreign_keys.push(key);
         }
         ConstrType::ConstrPrimary | ConstrType::ConstrUnique => {
             if !constraint.indexname.is_empty() {
@@ -243,9 +245,9 @@ pub(super) fn table_constraint(
                 let code = sqlstate::FEATURE_NOT_SUPPORTED;
                 return Err(binder.error(code, constraint.location, message));
             }
-            found.keys.push(KeyConstraint::of(constraint, names(&constraint.keys))?);
+            constraints.keys.push(KeyConstraint::of(constraint, names(&constraint.keys))?);
         }
-        ConstrType::ConstrExclusion => found.exclusions.push(constraint.clone()),
+        ConstrType::ConstrExclusion => constraints.exclusions.push(constraint.clone()),
         other => return Err(binder.unsupported(constraint.location, words::constraint(other))),
     }
     Ok(())
@@ -265,7 +267,8 @@ pub(super) fn foreign_key(
         "d" => Referential::SetDefault,
         _ => Referential::NoAction,
     };
-    let names = |of: &[protobuf::Node]| strings_of(of).into_iter().map(str::to_owned).collect();
+    let names =
+        |nodes: &[protobuf::Node]| strings_of(nodes).into_iter().map(str::to_owned).collect();
     Ok(NewForeignKey {
         name: constraint.conname.clone(),
         columns,
@@ -291,22 +294,22 @@ pub(super) fn key_columns(
     key: &KeyConstraint,
 ) -> Result<Vec<usize>> {
     check_width(key.columns.len() + key.included.len())?;
-    let mut places: Vec<usize> = Vec::with_capacity(key.columns.len());
+    let mut positions: Vec<usize> = Vec::with_capacity(key.columns.len());
     for name in &key.columns {
-        let is_it = |column: &Column| column.name == *name && !column.is_dropped;
-        let at = columns.iter().position(is_it).ok_or_else(|| {
+        let is_named = |column: &Column| column.name == *name && !column.is_dropped;
+        let at = columns.iter().position(is_named).ok_or_else(|| {
             let message = format!("column \"{name}\" named in key does not exist");
             context.error(sqlstate::UNDEFINED_COLUMN, key.location, message)
         })?;
-        if places.contains(&at) {
+        if positions.contains(&at) {
             let kind = if key.is_primary { "primary key" } else { "unique" };
             let message = format!("column \"{name}\" appears twice in {kind} constraint");
             return Err(context.error(sqlstate::DUPLICATE_COLUMN, key.location, message));
         }
         check_order(columns.get(at).expect("found above").ty)?;
-        places.push(at);
+        positions.push(at);
     }
-    Ok(places)
+    Ok(positions)
 }
 
 /// Adds the UNIQUE constraints, except those that duplicate another key.
@@ -316,8 +319,8 @@ fn unique_keys(
     keys: Vec<KeyConstraint>,
 ) -> Result<()> {
     for key in keys {
-        let places = key_columns(context, &table.columns, &key)?;
-        let is_primary = places
+        let positions = key_columns(context, &table.columns, &key)?;
+        let is_primary = positions
             .iter()
             .map(|at| at + 1)
             .eq(table.primary_key.iter().map(|attnum| usize::from(*attnum)));
@@ -332,8 +335,8 @@ fn unique_keys(
         let included = table.hints.iter().filter(|hint| hint.name == Hint::INCLUDE);
         let included = included.map(|hint| &table.columns[usize::from(hint.column) - 1].name);
         if is_primary && index.is_unique && !index.nulls_are_equal && included.eq(&index.included) {
-            let own = object_name(&table.name.1, "", "pkey");
-            if !index.name.is_empty() && table.primary_key_name == own {
+            let default_name = object_name(&table.name.1, "", "pkey");
+            if !index.name.is_empty() && table.primary_key_name == default_name {
                 table.primary_key_name = index.name;
             }
         } else if let Some(other) = table.indexes.iter_mut().find(same) {
@@ -396,24 +399,24 @@ fn primary_key(
 
 pub(crate) fn drop_table(resolver: Resolver<'_>, drop: &protobuf::DropStmt) -> Result<Body> {
     let kind = match drop.remove_type() {
-        ObjectType::ObjectTable => Kind::Table,
-        ObjectType::ObjectSequence => Kind::Sequence,
-        ObjectType::ObjectIndex => Kind::Index,
-        ObjectType::ObjectView => Kind::View,
-        ObjectType::ObjectMatview => Kind::MaterializedView,
+        ObjectType::ObjectTable => RelationKind::Table,
+        ObjectType::ObjectSequence => RelationKind::Sequence,
+        ObjectType::ObjectIndex => RelationKind::Index,
+        ObjectType::ObjectView => RelationKind::View,
+        ObjectType::ObjectMatview => RelationKind::MaterializedView,
         other => return Err(Error::unsupported(format!("DROP {}", words::object(other)))),
     };
     let cascades = drop.behavior() == DropBehavior::DropCascade;
     let mut names: Vec<TableName> = Vec::with_capacity(drop.objects.len());
     for object in &drop.objects {
-        let Some(Node::List(list)) = inner(Some(object)) else { continue };
+        let Some(Node::List(list)) = node_of(Some(object)) else { continue };
         names.push(match strings_of(&list.items).as_slice() {
-            [name] => resolver.whole_name("", name),
+            [name] => resolver.qualified_name("", name),
             [schema, name] => {
-                (resolver.context.schema_meant(schema).to_owned(), (*name).to_owned())
+                (resolver.context.resolve_schema_alias(schema).to_owned(), (*name).to_owned())
             }
-            [of, schema, name] if *of == resolver.context.database() => {
-                (resolver.context.schema_meant(schema).to_owned(), (*name).to_owned())
+            [database, schema, name] if *database == resolver.context.database() => {
+                (resolver.context.resolve_schema_alias(schema).to_owned(), (*name).to_owned())
             }
             other if other.len() == 3 => return Err(other_database(other)),
             other => {
@@ -454,7 +457,7 @@ pub(super) fn append_column(table: &mut CreateTable, column: Column) -> Result<u
         let message = format!("tables can have at most {COLUMNS_MAX} columns");
         return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
     }
-    if table.columns.iter().any(|known| known.name == column.name) {
+    if table.columns.iter().any(|other| other.name == column.name) {
         return Err(repeated_column(&column.name));
     }
     table.columns.push(column);

@@ -5,15 +5,15 @@ use pg_query::protobuf::{self, DefElem};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::KeyPrefixes;
 
-use phantom_binder::bind::{inner, strings_of};
+use phantom_binder::bind::{node_of, strings_of};
 use phantom_statement::schema::Action;
 
 /// The names of all options: those of `KeyPrefixes` first.
 const NAMES: [&str; 3] = [KeyPrefixes::NAMES[0], KeyPrefixes::NAMES[1], "phantom.search_mapping"];
 
 /// An option with its full name, if it is in the namespace `phantom`. `pg_dump` quotes the whole name.
-fn own_option(option: &protobuf::Node) -> Option<(String, &DefElem)> {
-    let Some(Node::DefElem(option)) = inner(Some(option)) else { return None };
+fn phantom_option(option: &protobuf::Node) -> Option<(String, &DefElem)> {
+    let Some(Node::DefElem(option)) = node_of(Some(option)) else { return None };
     let name = match option.defnamespace.as_str() {
         "" => option.defname.clone(),
         namespace => format!("{namespace}.{}", option.defname),
@@ -22,8 +22,8 @@ fn own_option(option: &protobuf::Node) -> Option<(String, &DefElem)> {
 }
 
 /// Whether an option is in the namespace `phantom`.
-pub(crate) fn is_own(option: &protobuf::Node) -> bool {
-    own_option(option).is_some()
+pub(crate) fn is_phantom_option(option: &protobuf::Node) -> bool {
+    phantom_option(option).is_some()
 }
 
 /// The position of each option in `NAMES`, and its value if it `has_values`.
@@ -33,7 +33,7 @@ fn assignments(
 ) -> Result<Vec<(usize, Option<String>)>> {
     let invalid = |message: String| Error::new(sqlstate::INVALID_PARAMETER_VALUE, message);
     let mut all: Vec<(usize, Option<String>)> = Vec::new();
-    for (name, option) in options.iter().filter_map(own_option) {
+    for (name, option) in options.iter().filter_map(phantom_option) {
         let Some(at) = NAMES.iter().position(|known| *known == name) else {
             let hint = format!("The options are {}.", NAMES.join(", "));
             return Err(invalid(format!("unrecognized parameter \"{name}\"")).with_hint(hint));
@@ -41,7 +41,7 @@ fn assignments(
         if all.iter().any(|(other, _)| *other == at) {
             return Err(invalid(format!("parameter \"{name}\" specified more than once")));
         }
-        all.push(match (inner(option.arg.as_deref()), has_values) {
+        all.push(match (node_of(option.arg.as_deref()), has_values) {
             (Some(Node::String(text)), true) => (at, Some(text.sval.clone())),
             // `pg_dump` leaves a value unquoted if it is a plain identifier.
             (Some(Node::TypeName(word)), true) => (at, Some(strings_of(&word.names).join("."))),

@@ -13,7 +13,7 @@ use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::scope::{RangeEntry, Scope};
 use phantom_binder::bind::stored::constants::{keyword, with_keywords, written_text};
 use phantom_binder::bind::stored::parsed;
-use phantom_binder::bind::{BindContext, Binder, inner, objects, strings_of};
+use phantom_binder::bind::{BindContext, Binder, node_of, objects, strings_of};
 use phantom_catalog::{
     Declared, Deferral, FIRST_DATABASE, Firing, Formula, Table, Timing, Trigger, TriggerConstraint,
     built_in_routines,
@@ -79,7 +79,7 @@ fn check_relation(table: &Table, create: &CreateTrigStmt, trigger: &Trigger) -> 
 /// Sets the names of a trigger's transition tables.
 fn name_transitions(create: &CreateTrigStmt, trigger: &mut Trigger) -> Result<()> {
     for transition in &create.transition_rels {
-        let Some(Node::TriggerTransition(trigger_transition)) = inner(Some(transition)) else {
+        let Some(Node::TriggerTransition(trigger_transition)) = node_of(Some(transition)) else {
             continue;
         };
         let events = [trigger.on_insert, trigger.on_update, trigger.on_delete];
@@ -148,23 +148,23 @@ fn with_whole_rows(text: &str, table: &Table) -> Result<Option<Formula>> {
     let word =
         |at: usize| spans.get(at).and_then(|span| text.get(span.clone())).unwrap_or_default();
     let is_row = |at: usize| ROWS.contains(&word(at)) && word(at.wrapping_sub(1)) != ".";
-    let (mut kept, mut copied, mut has_whole_row) = (String::new(), 0, false);
+    let (mut stored_text, mut copied_until, mut has_whole_row) = (String::new(), 0, false);
     for (at, span) in spans.iter().enumerate() {
-        kept += text.get(copied..span.start).unwrap_or_default();
-        copied = span.end;
+        stored_text += text.get(copied_until..span.start).unwrap_or_default();
+        copied_until = span.end;
         let is_field = word(at.wrapping_sub(1)) == "." && is_row(at.wrapping_sub(2));
         let number =
             table.columns.iter().position(|column| is_field && quoted(&column.name) == word(at));
         match number {
-            Some(number) => drop(write!(kept, "${}", number + 1)),
-            None => kept += word(at),
+            Some(number) => drop(write!(stored_text, "${}", number + 1)),
+            None => stored_text += word(at),
         }
         if is_row(at) && (word(at + 1) != "." || word(at + 2) == "*") {
             has_whole_row = true;
-            kept += if word(at + 1) == "." { "" } else { ".*" };
+            stored_text += if word(at + 1) == "." { "" } else { ".*" };
         }
     }
-    Ok(has_whole_row.then(|| Formula { text: format!("({kept})"), shown: kept }))
+    Ok(has_whole_row.then(|| Formula { text: format!("({stored_text})"), shown: stored_text }))
 }
 
 /// The state that a command of ALTER TABLE gives triggers, if it is such a command.
@@ -183,7 +183,7 @@ pub(crate) fn trigger_statement(binder: &mut Binder<'_>, node: &Node) -> Result<
     let change = match node {
         Node::CreateTrigStmt(create) => create_trigger(binder, create)?,
         Node::RenameStmt(rename) if rename.rename_type() == ObjectType::ObjectTrigger => {
-            let table = triggered(binder.resolver(), rename.relation.as_ref())?;
+            let table = target_relation(binder.resolver(), rename.relation.as_ref())?;
             of_table(table, &rename.subname, TriggerAction::Rename(rename.newname.clone()))
         }
         Node::CommentStmt(comment) if comment.objtype() == ObjectType::ObjectTrigger => {
@@ -203,7 +203,7 @@ pub(crate) fn trigger_statement(binder: &mut Binder<'_>, node: &Node) -> Result<
     Ok(Some(Body::Schema(SchemaChange::Trigger(Box::new(change)))))
 }
 
-pub(super) fn triggered(
+pub(super) fn target_relation(
     resolver: Resolver<'_>,
     range: Option<&protobuf::RangeVar>,
 ) -> Result<Arc<Table>> {
@@ -216,16 +216,16 @@ fn drop_trigger(resolver: Resolver<'_>, drop: &protobuf::DropStmt) -> Result<Tri
     let (words, name) = trigger_name(drop.objects.first());
     let (schema, table) = qualified(&words, resolver.context.database())?;
     let of_schema = schema.map_or(Ok(()), |schema| {
-        resolver.context.check_schema(resolver.context.schema_meant(schema))
+        resolver.context.check_schema(resolver.context.resolve_schema_alias(schema))
     });
     match of_schema.and_then(|()| objects::existing_relation(resolver, &words)) {
         Ok(table) => {
-            let of = words.join(".");
-            let notice = format!("trigger \"{name}\" for relation \"{of}\" does not exist");
+            let table_name = words.join(".");
+            let notice = format!("trigger \"{name}\" for relation \"{table_name}\" does not exist");
             Ok(of_table(table, name, TriggerAction::Drop(drop.missing_ok.then_some(notice))))
         }
         Err(error) if drop.missing_ok && error.sqlstate != sqlstate::FEATURE_NOT_SUPPORTED => {
-            let table = resolver.whole_name(schema.unwrap_or_default(), table);
+            let table = resolver.qualified_name(schema.unwrap_or_default(), table);
             let action = TriggerAction::Drop(Some(error.message.clone()));
             Ok(TriggerChange { table, bound: None, name: name.to_owned(), action })
         }
@@ -234,7 +234,7 @@ fn drop_trigger(resolver: Resolver<'_>, drop: &protobuf::DropStmt) -> Result<Tri
 }
 
 fn create_trigger(binder: &mut Binder<'_>, create: &CreateTrigStmt) -> Result<TriggerChange> {
-    let table = triggered(binder.resolver(), create.relation.as_ref())?;
+    let table = target_relation(binder.resolver(), create.relation.as_ref())?;
     let bits = create.events | create.timing | i32::from(create.row);
     let mut trigger = Trigger::of_type_bits(u8::try_from(bits).expect("tgtype has seven bits"));
     check_relation(&table, create, &trigger)?;
@@ -250,7 +250,7 @@ fn create_trigger(binder: &mut Binder<'_>, create: &CreateTrigStmt) -> Result<Tr
         let referenced = create
             .constrrel
             .as_ref()
-            .map(|range| triggered(binder.resolver(), Some(range)))
+            .map(|range| target_relation(binder.resolver(), Some(range)))
             .transpose()?;
         trigger.constraint = Some(TriggerConstraint {
             name: create.trigname.clone(),
@@ -260,7 +260,7 @@ fn create_trigger(binder: &mut Binder<'_>, create: &CreateTrigStmt) -> Result<Tr
         binder.dependencies.relations.extend(referenced);
     }
     name_transitions(create, &mut trigger)?;
-    if let Some(condition) = inner(create.when_clause.as_deref()) {
+    if let Some(condition) = node_of(create.when_clause.as_deref()) {
         trigger.when = Some(trigger_condition(binder, condition, &table, &trigger)?);
     }
     trigger.function = trigger_function(binder, &strings_of(&create.funcname))?;
@@ -305,7 +305,7 @@ fn trigger_function(binder: &mut Binder<'_>, words: &[&str]) -> Result<u32> {
 /// Binds WHEN with the old row as relation 0 and the new row as relation 1.
 fn over_old_and_new(binder: &mut Binder<'_>, node: &Node, table: &Arc<Table>) -> Result<Expr> {
     let [old, new] = ROWS.map(|name| RangeEntry::of_table(name, Arc::clone(table)));
-    binder.level.scope = Scope::of(0, &old, true).beside(Scope::of(1, &new, true))?;
+    binder.level.scope = Scope::of(0, &old, true).concat(Scope::of(1, &new, true))?;
     binder.range_table.entries.extend([(0, old), (1, new)]);
     let bound = binder.condition(node, "WHEN", "trigger WHEN conditions")?;
     binder.collations().assign_each([&mut bound.clone()])?;
@@ -421,7 +421,7 @@ pub(super) fn set_firing(
 
 /// Splits `schema.table.trigger` into the table's words and the trigger's name.
 pub(super) fn trigger_name(node: Option<&protobuf::Node>) -> (Vec<&str>, &str) {
-    let Some(Node::List(list)) = inner(node) else { unreachable!("the grammar gives a list") };
+    let Some(Node::List(list)) = node_of(node) else { unreachable!("the grammar gives a list") };
     let mut words = strings_of(&list.items);
     let name = words.pop().unwrap_or_default();
     (words, name)

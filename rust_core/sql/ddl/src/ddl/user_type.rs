@@ -11,7 +11,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::names::qualified;
 use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::temporary::refuse_moves;
-use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_binder::bind::{Binder, node_of, strings_of};
 use phantom_catalog::{UserType, ViewType};
 use phantom_statement::Body;
 use phantom_statement::schema::{SchemaChange, TableName, UserTypeAction, UserTypeChange};
@@ -24,11 +24,11 @@ const LABEL_BYTES_MAX: usize = 63;
 
 /// The current state of the enum types that a new view uses.
 pub(super) fn seen_types(resolver: Resolver<'_>) -> Vec<ViewType> {
-    let seen = |of: &Arc<UserType>| ViewType {
-        schema: of.schema.clone(),
-        name: of.name.clone(),
-        oid: of.oid,
-        labels: of.labels.iter().map(|label| (label.position, label.text.clone())).collect(),
+    let seen = |user_type: &Arc<UserType>| ViewType {
+        schema: user_type.schema.clone(),
+        name: user_type.name.clone(),
+        oid: user_type.oid,
+        labels: user_type.labels.iter().map(|label| (label.position, label.text.clone())).collect(),
     };
     resolver.dependencies.types.iter().map(seen).collect()
 }
@@ -95,7 +95,7 @@ pub(super) fn change_type(
     object: Option<&protobuf::Node>,
     action: UserTypeAction,
 ) -> Result<Body> {
-    let words = match inner(object) {
+    let words = match node_of(object) {
         Some(Node::List(list)) => strings_of(&list.items),
         Some(Node::TypeName(name)) => strings_of(&name.names),
         _ => return Err(Error::unsupported("ALTER TYPE without a type name")),
@@ -111,7 +111,7 @@ pub(super) fn change_type(
 pub(crate) fn drop_types(resolver: Resolver<'_>, drop: &protobuf::DropStmt) -> Result<Body> {
     let mut names = Vec::with_capacity(drop.objects.len());
     for object in &drop.objects {
-        let Some(Node::TypeName(name)) = inner(Some(object)) else { continue };
+        let Some(Node::TypeName(name)) = node_of(Some(object)) else { continue };
         let words = strings_of(&name.names);
         let refused = |what: &str, by: &str| {
             let message = format!("cannot drop type {what} because {by}");
@@ -119,27 +119,27 @@ pub(crate) fn drop_types(resolver: Resolver<'_>, drop: &protobuf::DropStmt) -> R
         };
 
         // IF EXISTS also covers a missing schema.
-        let found = match (changed(resolver, &words), words.as_slice()) {
+        let found = match (resolve_changed_type(resolver, &words), words.as_slice()) {
             (Err(error), [.., schema, name])
                 if drop.missing_ok && error.sqlstate == sqlstate::INVALID_SCHEMA_NAME =>
             {
-                Found::Named((((*schema).to_owned(), (*name).to_owned()), words.join(".")))
+                ResolvedType::Named((((*schema).to_owned(), (*name).to_owned()), words.join(".")))
             }
             (found, _) => found?,
         };
 
         // Built-in types, row types and array types cannot be dropped on their own.
         names.push(match found {
-            Found::Named(name) => name,
-            Found::Systems(ty) => {
+            ResolvedType::Named(name) => name,
+            ResolvedType::BuiltIn(ty) => {
                 let by = "it is required by the database system";
                 return Err(refused(ty.sql_name(), by));
             }
-            Found::Table(table) => {
+            ResolvedType::Table(table) => {
                 return Err(refused(&table, &format!("table {table} requires it"))
                     .with_hint(format!("You can drop table {table} instead.")));
             }
-            Found::Array(element) => {
+            ResolvedType::Array(element) => {
                 return Err(refused(
                     &format!("{element}[]"),
                     &format!("type {element} requires it"),
@@ -157,23 +157,23 @@ pub(crate) fn drop_types(resolver: Resolver<'_>, drop: &protobuf::DropStmt) -> R
 /// The type that ALTER or COMMENT names, which need not exist.
 ///
 /// # Errors
-/// `42809` for a type that is not an enum. `of_table` builds the message for a built-in type or
+/// `42809` for a type that is not an enum. `wrong_kind_message` builds the message for a built-in type or
 /// a table's row type.
 pub(super) fn changed_type(
     resolver: Resolver<'_>,
     words: &[&str],
-    of_table: impl Fn(&str) -> String,
+    wrong_kind_message: impl Fn(&str) -> String,
 ) -> Result<(TableName, String)> {
     let wrong = |message: String| Error::new(sqlstate::WRONG_OBJECT_TYPE, message);
-    match changed(resolver, words)? {
-        Found::Named(name) => Ok(name),
-        Found::Systems(ty) => Err(wrong(of_table(ty.sql_name()))),
-        Found::Table(table) => {
-            let error = wrong(of_table(&table));
+    match resolve_changed_type(resolver, words)? {
+        ResolvedType::Named(name) => Ok(name),
+        ResolvedType::BuiltIn(ty) => Err(wrong(wrong_kind_message(ty.sql_name()))),
+        ResolvedType::Table(table) => {
+            let error = wrong(wrong_kind_message(&table));
             let is_row = error.message.ends_with("row type");
             Err(if is_row { error.with_hint("Use ALTER TABLE instead.") } else { error })
         }
-        Found::Array(element) => {
+        ResolvedType::Array(element) => {
             let message = format!("cannot alter array type {element}[]");
             Err(wrong(message).with_hint(format!(
                 "You can alter type {element}, which will alter the array type as well."
@@ -184,8 +184,8 @@ pub(super) fn changed_type(
 
 /// The name under which the type of a GRANT or REVOKE is stored.
 pub(super) fn granted_type(resolver: Resolver<'_>, words: &[&str]) -> Result<TableName> {
-    match changed(resolver, words)? {
-        Found::Named(((schema, name), shown)) => {
+    match resolve_changed_type(resolver, words)? {
+        ResolvedType::Named(((schema, name), shown)) => {
             phantom_binder::bind::access::check_usage(resolver, &schema)?;
             if resolver.context.catalog.user_type(&schema, &name).is_none() {
                 return Err(Error::new(
@@ -195,23 +195,23 @@ pub(super) fn granted_type(resolver: Resolver<'_>, words: &[&str]) -> Result<Tab
             }
             Ok((phantom_catalog::UserType::names_of(&schema), name))
         }
-        Found::Array(_) => {
+        ResolvedType::Array(_) => {
             let code = phantom_base::SqlState::parse("0LP01").expect("the code is valid");
             Err(Error::new(code, "cannot set privileges of array types")
                 .with_hint("Name the element type."))
         }
-        Found::Systems(_) | Found::Table(_) => {
+        ResolvedType::BuiltIn(_) | ResolvedType::Table(_) => {
             Err(Error::unsupported("a privilege on a built-in type or on a table's row type"))
         }
     }
 }
 
-fn changed(resolver: Resolver<'_>, words: &[&str]) -> Result<Found> {
+fn resolve_changed_type(resolver: Resolver<'_>, words: &[&str]) -> Result<ResolvedType> {
     let (schema, name) = qualified(words, resolver.context.database())?;
     let of_system =
         TypeId::from_name(name).filter(|_| schema.is_none_or(|schema| schema == "pg_catalog"));
     if let Some(ty) = of_system {
-        return Ok(Found::Systems(ty));
+        return Ok(ResolvedType::BuiltIn(ty));
     }
     if let Some(schema) = schema {
         resolver.context.check_schema(schema)?;
@@ -221,28 +221,31 @@ fn changed(resolver: Resolver<'_>, words: &[&str]) -> Result<Found> {
         Some(schema) => resolver.context.user_type_in(schema, name),
         None => resolver.user_type_on_path(name),
     };
-    let of = found.and_then(|ty| catalog.user_type_by_oid(ty.user_type()?.0));
-    if let (Some(of), Some(ty)) = (of, found) {
+    let user_type = found.and_then(|ty| catalog.user_type_by_oid(ty.user_type()?.0));
+    if let (Some(user_type), Some(ty)) = (user_type, found) {
         if ty.is_array() {
-            return Ok(Found::Array(resolver.type_name(of.ty())));
+            return Ok(ResolvedType::Array(resolver.type_name(user_type.ty())));
         }
-        return Ok(Found::Named(((of.schema.clone(), of.name.clone()), words.join("."))));
+        return Ok(ResolvedType::Named((
+            (user_type.schema.clone(), user_type.name.clone()),
+            words.join("."),
+        )));
     }
     let table = resolver.relation(schema.unwrap_or_default(), name);
     if let Some(table) = table.filter(|table| table.sequence.is_none()) {
-        return Ok(Found::Table(table.name.clone()));
+        return Ok(ResolvedType::Table(table.name.clone()));
     }
     let first = || resolver.path().first().map_or("public", |first| first).to_owned();
     let schema = schema.map_or_else(first, str::to_owned);
-    Ok(Found::Named(((schema, name.to_owned()), words.join("."))))
+    Ok(ResolvedType::Named(((schema, name.to_owned()), words.join("."))))
 }
 
 /// The kind of object that a name in ALTER or DROP TYPE resolves to.
-enum Found {
+enum ResolvedType {
     /// An enum type, or an unknown name: the qualified name, and the name as written.
     Named((TableName, String)),
     /// A built-in type.
-    Systems(TypeId),
+    BuiltIn(TypeId),
     /// A table's row type.
     Table(String),
     /// The array type of an enum.

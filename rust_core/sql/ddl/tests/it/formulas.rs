@@ -41,7 +41,7 @@ impl Database {
             oid,
             storage_id: oid,
             name: format!("{name}_{}", table.indexes.len()),
-            keys: new.keys.iter().map(|it| key(&it.column)).collect(),
+            keys: new.keys.iter().map(|index_key| key(&index_key.column)).collect(),
             is_unique: new.is_unique,
             expressions: new.expressions.clone(),
             condition: new.condition.clone(),

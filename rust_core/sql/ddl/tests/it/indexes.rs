@@ -66,7 +66,7 @@ impl Database {
                 let planned = Planned::enforcing(vec![table.clone()], vec![index.oid], formulas);
                 let writes = anew.enforced(&planned, 8_192).unwrap();
                 let wanted: phantom_base::Map<Vec<u8>, Vec<u8>> =
-                    writes.into_iter().map(|it| (it.key, it.row.unwrap())).collect();
+                    writes.into_iter().map(|write| (write.key, write.row.unwrap())).collect();
                 assert_eq!(
                     rows(index.oid).collect::<phantom_base::Map<_, _>>(),
                     wanted,

@@ -14,7 +14,7 @@ use crate::entries::Indexes;
 use crate::memory::Memory;
 use crate::storage::{RowWrite, Seen};
 
-/// The bit of a part that makes puts sort after deletes.
+/// The bit of a sorter's part number (see `part_of`) that makes puts sort after deletes.
 const PUT: u32 = 1 << 31;
 
 /// Collects changes, and returns their writes.
@@ -34,7 +34,7 @@ impl CatchUp {
         let is_filled = |index: &Index| fill.indexes.contains(&index.oid);
         let (indexes, memory) =
             (Indexes::of(&fill.target, &fill.formulas, is_filled), Memory::new(memory));
-        let relations = indexes.iter().map(|kept| &kept.relation).chain([&fill.target]);
+        let relations = indexes.iter().map(|maintained| &maintained.relation).chain([&fill.target]);
         let relations = relations.cloned().collect();
         eval.meter.begin(memory.free());
         let mapping = RowMapping::new(fill, &indexes);
@@ -44,10 +44,11 @@ impl CatchUp {
     /// Adds the change of one key: its row in the older snapshot, and in the newer one.
     pub fn add(&mut self, key: &[u8], before: Option<&[u8]>, after: Option<&[u8]>) -> Result<()> {
         let Self { mapping, indexes, relations, eval, writes, .. } = self;
-        let mapped = |row: &[u8]| mapping.values(row).map(|it| (mapping.key(key, &it), it));
+        let mapped =
+            |row: &[u8]| mapping.values(row).map(|values| (mapping.key(key, &values), values));
         let (old, new) = (before.map(mapped).transpose()?, after.map(mapped).transpose()?);
         let [old, new] =
-            [&old, &new].map(|it| it.as_ref().map(|(key, values)| (&**values, &**key)));
+            [&old, &new].map(|version| version.as_ref().map(|(key, values)| (&**values, &**key)));
 
         // Find the index entries that the change removes and adds.
         let (removed, added) = match (old, new) {

@@ -15,7 +15,7 @@ use crate::memory::{Memory, Reservation};
 const BUFFERED_RUNS: usize = 16;
 
 /// The result of `RowCopy::next_run`.
-pub enum Copied {
+pub enum CopyStep {
     /// A run to write.
     Run(SortedRun),
     /// The row with this key repeats a value in a global index. `RowCopy::duplicate` makes the error.
@@ -29,7 +29,7 @@ pub struct RowCopy {
     mapping: RowMapping,
     eval: EvalContext,
     memory: Memory,
-    held: Reservation,
+    reservation: Reservation,
     /// The size limits of a run of entries, and of a run of rows.
     limits_bytes: (usize, usize),
     /// The open run of each shard.
@@ -38,7 +38,7 @@ pub struct RowCopy {
     global: SortedEntries,
     is_finished: bool,
     /// The position of the index that has a duplicate.
-    violated: usize,
+    violated_index: usize,
 }
 
 impl RowCopy {
@@ -56,12 +56,12 @@ impl RowCopy {
             mapping: RowMapping::new(fill, &indexes),
             eval,
             memory,
-            held: Reservation::new("Rows to move"),
+            reservation: Reservation::new("Rows to move"),
             shards,
             ready: VecDeque::new(),
             global: SortedEntries::new(indexes),
             is_finished: false,
-            violated: 0,
+            violated_index: 0,
         }
     }
 
@@ -94,20 +94,20 @@ impl RowCopy {
     }
 
     /// Takes a complete run.
-    pub fn next_run(&mut self) -> Result<Copied> {
+    pub fn next_run(&mut self) -> Result<CopyStep> {
         let open = self.shards.iter().map(|run| run.pairs.size_bytes());
         let bytes = open.chain(self.ready.iter().map(|run| run.pairs.len())).sum();
-        self.memory.resize(&mut self.held, bytes)?;
+        self.memory.resize(&mut self.reservation, bytes)?;
         Ok(match self.ready.pop_front() {
-            Some(run) => Copied::Run(run),
-            None if !self.is_finished => Copied::Nothing,
+            Some(run) => CopyStep::Run(run),
+            None if !self.is_finished => CopyStep::Nothing,
             None => match self.global.next_run(self.limits_bytes.0)? {
-                DrainStep::Run(run) => Copied::Run(run),
+                DrainStep::Run(run) => CopyStep::Run(run),
                 DrainStep::Duplicate(index, key) => {
-                    self.violated = index;
-                    Copied::Duplicate(key)
+                    self.violated_index = index;
+                    CopyStep::Duplicate(key)
                 }
-                DrainStep::Done => Copied::Nothing,
+                DrainStep::Done => CopyStep::Nothing,
             },
         })
     }
@@ -116,7 +116,7 @@ impl RowCopy {
     pub fn duplicate(&self, row: &[u8]) -> Error {
         let table = &self.mapping.fill.target;
         match self.mapping.values(row) {
-            Ok(values) => self.global.duplicate(table, self.violated, &values, &self.eval),
+            Ok(values) => self.global.duplicate(table, self.violated_index, &values, &self.eval),
             Err(error) => error,
         }
     }

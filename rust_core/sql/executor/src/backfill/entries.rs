@@ -10,7 +10,7 @@ use super::{RunWriter, SortedRun, part_of, split_part};
 use crate::entries::Indexes;
 use crate::memory::Memory;
 
-/// A row may have thousands of entries, so memory is settled after this many bytes of them.
+/// A row may have thousands of entries, so the memory reservation is updated after this many bytes of them.
 const SETTLED_EVERY_BYTES: usize = 64 << 10;
 
 /// The result of `SortedEntries::next_run`.
@@ -68,23 +68,25 @@ impl SortedEntries {
 
     /// Takes the next entries, which expand to at most `limit_bytes`.
     pub fn next_run(&mut self, limit_bytes: usize) -> Result<DrainStep> {
-        let Some((first, ..)) = self.sorter.current() else { return Ok(DrainStep::Done) };
-        let ((shard, index), mut run) = (split_part(first), RunWriter::default());
-        let kept = self.indexes.get(index);
-        while let Some((part, key, row_key)) = self.sorter.current().filter(|it| it.0 == first) {
-            if kept.index.is_unique && self.last_part == Some(part) && key == self.key {
+        let Some((first_part, ..)) = self.sorter.current() else { return Ok(DrainStep::Done) };
+        let ((shard, index), mut run) = (split_part(first_part), RunWriter::default());
+        let maintained = self.indexes.get(index);
+        while let Some((part, key, row_key)) =
+            self.sorter.current().filter(|entry| entry.0 == first_part)
+        {
+            if maintained.index.is_unique && self.last_part == Some(part) && key == self.key {
                 return Ok(DrainStep::Duplicate(index, row_key.to_vec()));
             }
             if !run.try_push(key, row_key, limit_bytes) {
                 break;
             }
-            if kept.index.is_unique {
+            if maintained.index.is_unique {
                 self.last_part = Some(part);
                 key.clone_into(&mut self.key);
             }
             self.sorter.advance()?;
         }
-        Ok(DrainStep::Run(run.take(&kept.relation, kept.relation.sets().at(shard))))
+        Ok(DrainStep::Run(run.take(&maintained.relation, maintained.relation.sets().at(shard))))
     }
 
     /// The error for a row that repeats a value in the index at a position.
@@ -95,9 +97,9 @@ impl SortedEntries {
         row: &[Datum],
         eval: &EvalContext,
     ) -> Error {
-        let kept = self.indexes.get(index);
-        let detail = format!("Key {} is duplicated.", kept.shown_key(table, row, eval));
-        duplicated(table, &kept.index).with_detail(detail)
+        let maintained = self.indexes.get(index);
+        let detail = format!("Key {} is duplicated.", maintained.shown_key(table, row, eval));
+        duplicated(table, &maintained.index).with_detail(detail)
     }
 }
 

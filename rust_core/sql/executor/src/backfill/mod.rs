@@ -27,7 +27,7 @@ use phantom_types::Datum;
 use phantom_types::codec::row::RowLayout;
 
 pub use catch_up::CatchUp;
-pub use copy::{Copied, RowCopy};
+pub use copy::{CopyStep, RowCopy};
 use entries::duplicated;
 pub(crate) use entries::{DrainStep, SortedEntries};
 pub use expected::ExpectedEntries;
@@ -71,8 +71,11 @@ impl Fill {
 
     /// The fills of a table's copy, which has other OIDs. Rows and entries keep their bytes, so no expression runs.
     pub fn of_copy(original: &Table, copy: &Table) -> Vec<Self> {
-        let indexes =
-            original.indexes.iter().zip(&copy.indexes).filter(|(it, _)| it.method.has_entries());
+        let indexes = original
+            .indexes
+            .iter()
+            .zip(&copy.indexes)
+            .filter(|(index, _)| index.method.has_entries());
         let relations = indexes.map(|(old, new)| (old.relation(original), new.relation(copy)));
         let fill = |(source, target): (Table, Table)| Self {
             source: Arc::new(source),
@@ -88,7 +91,7 @@ impl Fill {
         !self.source.shares_storage_with(&self.target)
     }
 
-    /// Whether rows get other keys. Only a hidden row id can change, because it ends with hash bits.
+    /// Whether rows get other keys. Only a row ID can change, because it ends with hash bits.
     fn changes_keys(&self) -> bool {
         self.target.primary_key.is_empty()
             && self.source.storage_id != self.target.storage_id
@@ -144,8 +147,8 @@ struct RowMapping {
 impl RowMapping {
     fn new(fill: Fill, indexes: &Indexes) -> Self {
         let sharding = fill.target.hashing().filter(|_| fill.changes_keys());
-        let read = indexes.iter().flat_map(|kept| kept.index.reads());
-        let read = read.chain(sharding.map(|it| it.column));
+        let read = indexes.iter().flat_map(|maintained| maintained.index.reads());
+        let read = read.chain(sharding.map(|hashing| hashing.column));
         let columns = read.map(|attnum| usize::from(attnum) - 1).collect();
         Self { layout: layout_of(&fill.target), fill, columns }
     }
@@ -169,12 +172,14 @@ impl RowMapping {
         if !self.fill.changes_keys() {
             return key.into();
         }
+        // In a distributed table, the last two bytes of a row ID are its hash bits.
         let id = key.split_last_chunk::<2>().filter(|_| source.hashing().is_some());
-        target.hidden_key(id.map_or(key, |(id, _)| id).to_vec(), values).into()
+        target.row_id_key(id.map_or(key, |(id, _)| id).to_vec(), values).into()
     }
 }
 
-/// The part under which a `Sorter` keeps a key: its shard, then the position of its relation.
+/// The part number under which a `Sorter` keeps a key: its shard in bits 16 to 30, and the position of its
+/// relation in the low 16 bits.
 #[inline]
 fn part_of(relation: &Table, position: usize, key: &[u8]) -> u32 {
     position_of_set(relation, relation.set_of(key)) << 16 | position as u32

@@ -26,19 +26,19 @@ const BLOCK_BYTES: usize = 32 << 10;
 const LOADED_AHEAD: usize = 64;
 
 /// The location of a pair in a chunk.
-struct Place {
+struct PairLocation {
     /// The part and the first bytes of the key, which decide most comparisons.
     order: (u64, u64, u32),
-    at: u32,
+    offset: u32,
     key_len: u32,
     value_len: u32,
 }
 
-impl Place {
+impl PairLocation {
     /// The key, led by its part, and the value.
     #[inline]
     fn pair<'b>(&self, bytes: &'b [u8]) -> (&'b [u8], &'b [u8]) {
-        let (at, key_len) = (self.at as usize, self.key_len as usize);
+        let (at, key_len) = (self.offset as usize, self.key_len as usize);
         let pair = bytes.get(at..at + key_len + self.value_len as usize);
         pair.expect("the pair was buffered").split_at(key_len)
     }
@@ -96,32 +96,37 @@ impl Eq for SortedChunk {}
 /// Sorts pairs by a numbered part, and then by key.
 pub(super) struct Sorter {
     bytes: Vec<u8>,
-    places: Vec<Place>,
+    places: Vec<PairLocation>,
     piles: BinaryHeap<SortedChunk>,
     /// The size of the piles in memory.
     kept_bytes: usize,
     file: Option<Arc<dyn SpillFile>>,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl Sorter {
     pub fn new() -> Self {
         let (bytes, places, piles) = Default::default();
-        let held = Reservation::new("Index maintenance");
-        Self { bytes, places, piles, kept_bytes: 0, file: None, held }
+        let reservation = Reservation::new("Index maintenance");
+        Self { bytes, places, piles, kept_bytes: 0, file: None, reservation }
     }
 
     /// Adds a pair. The caller must `settle` before it has added a few MiB.
     #[inline]
     pub fn push(&mut self, part: u32, key: &[u8], value: &[u8]) {
-        let mut first = [0; 16];
-        let known = key.len().min(first.len());
-        first[..known].copy_from_slice(&key[..known]);
-        let first = u128::from_be_bytes(first);
+        let mut prefix = [0; 16];
+        let prefix_len = key.len().min(prefix.len());
+        prefix[..prefix_len].copy_from_slice(&key[..prefix_len]);
+        let prefix = u128::from_be_bytes(prefix);
         let order =
-            (u64::from(part) << 32 | (first >> 96) as u64, (first >> 32) as u64, first as u32);
+            (u64::from(part) << 32 | (prefix >> 96) as u64, (prefix >> 32) as u64, prefix as u32);
         let (at, key_len) = (self.bytes.len() as u32, (size_of_val(&part) + key.len()) as u32);
-        self.places.push(Place { order, at, key_len, value_len: value.len() as u32 });
+        self.places.push(PairLocation {
+            order,
+            offset: at,
+            key_len,
+            value_len: value.len() as u32,
+        });
         for bytes in [&part.to_be_bytes(), key, value] {
             self.bytes.extend_from_slice(bytes);
         }
@@ -133,19 +138,19 @@ impl Sorter {
 
     /// Sorts the chunk if it is full, and reserves the memory in use.
     pub fn settle(&mut self, memory: &mut Memory) -> Result<()> {
-        let half = memory.bytes_before_spilling(&self.held) / 2;
+        let half = memory.bytes_before_spilling(&self.reservation) / 2;
         if self.chunk_bytes() > half.min(CHUNK_BYTES) {
             self.seal(memory)?;
         }
         let bytes = self.chunk_bytes() + self.kept_bytes;
-        memory.resize(&mut self.held, bytes)
+        memory.resize(&mut self.reservation, bytes)
     }
 
     /// Ends the input. From then on the cursor is on the first pair.
     pub fn finish(&mut self, memory: &mut Memory) -> Result<()> {
         self.seal(memory)?;
         (self.bytes, self.places) = Default::default();
-        memory.resize(&mut self.held, self.kept_bytes)
+        memory.resize(&mut self.reservation, self.kept_bytes)
     }
 
     /// The part, key and value at the cursor.
@@ -170,9 +175,9 @@ impl Sorter {
     /// Turns the chunk into a pile.
     fn seal(&mut self, memory: &mut Memory) -> Result<()> {
         let Self { bytes, places, .. } = self;
-        let key = |place: &Place| place.pair(bytes).0;
+        let key = |place: &PairLocation| place.pair(bytes).0;
         places.sort_unstable_by(|a, b| a.order.cmp(&b.order).then_with(|| key(a).cmp(key(b))));
-        let room = (memory.bytes_before_spilling(&self.held) / 2).min(KEPT_BYTES);
+        let room = (memory.bytes_before_spilling(&self.reservation) / 2).min(KEPT_BYTES);
         let (mut writer, mut blocks) = (SortedWriter::default(), VecDeque::new());
         for at in 0..self.places.len() {
             if at % LOADED_AHEAD == 0 {

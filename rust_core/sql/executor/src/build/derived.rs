@@ -12,45 +12,46 @@ use super::each::push_columns;
 use super::lock::exported_by;
 use super::partitions::PartitionScans;
 use super::{Builder, Built, Inputs};
-use crate::build::rerun::{Place, Recursive, RecursiveParts};
-use crate::op::{Append, Combine, CommonReader, CteRows, Distinct, GatheredRows, ValueRows};
+use crate::build::rerun::{QueryLocation, Recursive, RecursiveParts};
+use crate::op::{Append, Combine, CteReader, CteRows, Distinct, GatheredRows, ValueRows};
 use crate::operator::Operator;
 
 impl Builder<'_> {
     /// The inputs of the query, extended by the queries of its WITH.
-    pub(super) fn with_common(&self) -> Result<Inputs> {
+    pub(super) fn with_ctes(&self) -> Result<Inputs> {
         let mut inputs = self.inputs.clone();
-        for common in self.query.with.iter().filter(|it| it.number < Cte::FIRST_OF_PARTITIONS) {
-            let types = visible_types(&common.query);
-            if common.query.is_write() || common.query.is_merge() {
+        for with_query in self.query.with.iter().filter(|cte| cte.number < Cte::FIRST_OF_PARTITIONS)
+        {
+            let types = visible_types(&with_query.query);
+            if with_query.query.is_write() || with_query.query.is_merge() {
                 let rows = CteRows::empty(&types, &inputs.memory);
-                inputs.common.insert(common.number, (rows, types));
+                inputs.ctes.insert(with_query.number, (rows, types));
                 continue;
             }
-            let builder = Builder { query: &common.query, inputs: &inputs, eval: self.eval };
-            let make = || builder.common_rows(common, &types);
+            let builder = Builder { query: &with_query.query, inputs: &inputs, eval: self.eval };
+            let make = || builder.cte_rows(with_query, &types);
             let rows = if let Some(invariants) = inputs.invariants.upgrade() {
-                let recursion = common.recursion.iter().map(|it| &it.query);
-                let queries: Vec<_> = recursion.chain([&common.query]).collect();
-                let place = Place::Cte(common.number);
+                let recursion = with_query.recursion.iter().map(|term| &term.query);
+                let queries: Vec<_> = recursion.chain([&with_query.query]).collect();
+                let place = QueryLocation::Cte(with_query.number);
                 invariants.rows.get_or_make(place, &queries, &inputs, make)?
             } else {
                 make()?
             };
-            inputs.common.insert(common.number, (rows, types));
+            inputs.ctes.insert(with_query.number, (rows, types));
         }
         Ok(inputs)
     }
 
     /// The rows of the WITH query that this builder is for.
-    fn common_rows(&self, common: &Cte, types: &[TypeId]) -> Result<Arc<CteRows>> {
+    fn cte_rows(&self, cte: &Cte, types: &[TypeId]) -> Result<Arc<CteRows>> {
         let mut input: Box<dyn Operator> =
             Box::new(Append::new(vec![self.select()?], types.to_vec()));
-        if let Some(recursion) = &common.recursion {
+        if let Some(recursion) = &cte.recursion {
             check_types(&visible_types(&recursion.query), types)?;
             input = Box::new(Recursive::new(RecursiveParts {
                 first: input,
-                number: common.number,
+                number: cte.number,
                 all: recursion.all,
                 query: recursion.query.clone(),
                 inputs: self.inputs.clone(),
@@ -61,7 +62,7 @@ impl Builder<'_> {
     }
 
     /// The visible columns of this uncorrelated query. All runs of an enclosing query read the same rows.
-    pub(super) fn shared(&self, place: Place) -> Result<Box<dyn Operator>> {
+    pub(super) fn shared_rows(&self, place: QueryLocation) -> Result<Box<dyn Operator>> {
         let Some(invariants) = self.inputs.invariants.upgrade() else { return self.select() };
         let make = || {
             let types = visible_types(self.query);
@@ -69,7 +70,7 @@ impl Builder<'_> {
             Ok(CteRows::new(input, &types, &self.inputs.memory))
         };
         let rows = invariants.rows.get_or_make(place, &[self.query], self.inputs, make)?;
-        Ok(Box::new(CommonReader::new(rows)))
+        Ok(Box::new(CteReader::new(rows)))
     }
 
     /// Whether a subquery in FROM should keep its rows for later runs. A single run gains nothing from that.
@@ -79,7 +80,9 @@ impl Builder<'_> {
         nested.outer.is_empty()
             && partition_feeds.is_empty()
             && merged_partition.is_none()
-            && invariants.upgrade().is_some_and(|it| it.is_repeated(Place::Derived(relation)))
+            && invariants
+                .upgrade()
+                .is_some_and(|invariants| invariants.is_repeated(QueryLocation::Derived(relation)))
             && !self.inputs.follows_settings()
             && !nested.query.is_volatile()
             && !nested.query.has_locks()
@@ -92,7 +95,7 @@ impl Builder<'_> {
         let exported = exported_by(derived, needed);
         push_columns(derived, &exported, &mut shape);
         let operator: Box<dyn Operator> = match &derived.rows {
-            Rows::Query(nested) if nested.outer.iter().any(|it| it.value.has_subquery()) => {
+            Rows::Query(nested) if nested.outer.iter().any(|outer| outer.value.has_subquery()) => {
                 return self.for_one_row(derived, &exported);
             }
             Rows::Query(nested) => {
@@ -100,7 +103,7 @@ impl Builder<'_> {
                 let rows = if exported.is_empty() && self.is_worth_sharing(derived.relation, nested)
                 {
                     let builder = Builder { query: &nested.query, ..*self };
-                    builder.shared(Place::Derived(derived.relation))?
+                    builder.shared_rows(QueryLocation::Derived(derived.relation))?
                 } else {
                     self.nested(nested, &exported)?
                 };
@@ -121,14 +124,14 @@ impl Builder<'_> {
                 PartitionScans { builder: self, derived, exported: &exported, types: shape.types() }
                     .build(of)?
             }
-            Rows::Set { operation, all, of } => self.set(*operation, *all, of, types)?,
+            Rows::Set { operation, all, of } => self.set_operation(*operation, *all, of, types)?,
             Rows::Cte(number) => {
-                let common = self.inputs.common.get(number);
-                let (rows, own) = common.ok_or_else(|| {
+                let cte = self.inputs.ctes.get(number);
+                let (rows, cte_types) = cte.ok_or_else(|| {
                     Error::internal(format!("WITH query {number} is not in scope"))
                 })?;
-                check_types(own, types)?;
-                Box::new(CommonReader::new(rows.clone()))
+                check_types(cte_types, types)?;
+                Box::new(CteReader::new(rows.clone()))
             }
             &Rows::Gathered(fragment) => Box::new(GatheredRows { fragment, types: types.clone() }),
             Rows::Calls { .. } => return self.for_one_row(derived, &[]),
@@ -137,15 +140,15 @@ impl Builder<'_> {
     }
 
     /// Builds a set operation over several queries.
-    fn set(
+    fn set_operation(
         &self,
         operation: SetOperation,
         all: bool,
-        of: &[Query],
+        queries: &[Query],
         types: &[TypeId],
     ) -> Result<Box<dyn Operator>> {
-        let mut arms = Vec::with_capacity(of.len());
-        for query in of {
+        let mut arms = Vec::with_capacity(queries.len());
+        for query in queries {
             arms.push(self.visible_rows(query, self.inputs, types)?);
         }
         if operation == SetOperation::Union {

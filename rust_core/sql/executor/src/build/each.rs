@@ -18,7 +18,7 @@ use crate::op::{OneRow, RowByRow};
 
 impl Builder<'_> {
     /// Builds a lateral join: each input row with the rows that are produced for it.
-    pub(super) fn each(
+    pub(super) fn lateral_join(
         &self,
         (input, derived): (&Plan<'_>, &Derived),
         (conditions, keeps_unmatched): (&[&Expr], bool),
@@ -29,7 +29,7 @@ impl Builder<'_> {
         let only_arguments = &Source::of_all(read_by(derived)) - &below;
         below.extend(&only_arguments);
         let built = self.rows(input, &below)?;
-        self.each_of(
+        self.lateral_join_over(
             built,
             (derived, &exported_by(derived, needed)),
             (conditions, keeps_unmatched),
@@ -40,10 +40,10 @@ impl Builder<'_> {
     /// Builds functions or a subquery whose arguments read no other relation.
     pub(super) fn for_one_row(&self, derived: &Derived, exported: &[Source]) -> Result<Built> {
         let one_row: Built = (Box::new(OneRow::default()), Shape::default());
-        self.each_of(one_row, (derived, exported), (&[], false), &Set::new())
+        self.lateral_join_over(one_row, (derived, exported), (&[], false), &Set::new())
     }
 
-    fn each_of(
+    fn lateral_join_over(
         &self,
         built: Built,
         (derived, exported): (&Derived, &[Source]),
@@ -51,7 +51,7 @@ impl Builder<'_> {
         only_arguments: &Set<Source>,
     ) -> Result<Built> {
         let width = built.1.types().len();
-        let (mut input, whole) = self.with_subqueries(read_by(derived), built)?;
+        let (mut input, input_shape) = self.with_subqueries(read_by(derived), built)?;
         let needs_single_rows = self.inputs.session.is_some()
             && match &derived.rows {
                 Rows::Calls { of, .. } => {
@@ -64,17 +64,17 @@ impl Builder<'_> {
                 }
                 _ => false,
             };
-        let draws = matches!(derived.rows, Rows::Calls { .. })
+        let has_volatile_arguments = matches!(derived.rows, Rows::Calls { .. })
             && read_by(derived).into_iter().any(Expr::is_volatile);
-        if needs_single_rows || draws {
+        if needs_single_rows || has_volatile_arguments {
             input = Box::new(RowByRow::new(input));
         }
-        let maker = self.maker(derived, exported, &whole)?;
+        let maker = self.lateral_source(derived, exported, &input_shape)?;
 
         // Repeating an array for each of its elements would take quadratic time and memory.
         let mut shape = Shape::default();
         let mut passed = Vec::new();
-        for (at, (source, ty)) in whole.columns().enumerate().take(width) {
+        for (at, (source, ty)) in input_shape.columns().enumerate().take(width) {
             if !only_arguments.contains(&source) {
                 shape.push(source, ty);
                 passed.push(at);
@@ -84,33 +84,41 @@ impl Builder<'_> {
         push_columns(derived, exported, &mut shape);
         let types = shape.types().iter().skip(left_types.len()).copied().collect();
         let conditions = self.conditions(conditions, &shape)?;
-        let parts =
-            LateralParts { input, maker, passed, left_types, types, conditions, keeps_unmatched };
+        let parts = LateralParts {
+            input,
+            source: maker,
+            passed,
+            left_types,
+            types,
+            conditions,
+            keeps_unmatched,
+        };
         Ok((Box::new(LateralJoin::new(parts, Memory::new(&self.inputs.memory))), shape))
     }
 
-    fn maker(
+    fn lateral_source(
         &self,
         derived: &Derived,
         exported: &[Source],
         shape: &Shape,
     ) -> Result<LateralSource> {
         match &derived.rows {
-            Rows::Calls { of, counted } => {
-                let types = of.iter().flat_map(|call| &call.types).copied();
+            Rows::Calls { of: target, counted } => {
+                let types = target.iter().flat_map(|call| &call.types).copied();
                 let types = types.chain(counted.then_some(TypeId::INT8));
-                if of.is_empty() || !types.eq(derived.types.iter().copied()) {
+                if target.is_empty() || !types.eq(derived.types.iter().copied()) {
                     return Err(Error::internal(
                         "functions in FROM return unexpected column types",
                     ));
                 }
-                let calls = of.iter().map(|call| self.set_call(call, shape));
+                let calls = target.iter().map(|call| self.set_call(call, shape));
                 Ok(LateralSource::Calls { of: calls.collect::<Result<_>>()?, counted: *counted })
             }
             Rows::Query(nested) => {
                 let outer = nested.outer.iter().map(|outer| &outer.value);
                 let query = parameterized(nested, self.inputs.parameters.len())?;
-                let types: Vec<TypeId> = query.visible_targets().map(|of| of.expr.ty).collect();
+                let types: Vec<TypeId> =
+                    query.visible_targets().map(|target| target.expr.ty).collect();
                 if !types.iter().zip(&derived.types).all(|(a, b)| same_form(*a, *b)) {
                     return Err(Error::internal(
                         "lateral subquery returns unexpected column types",
@@ -135,10 +143,10 @@ impl Builder<'_> {
             if row.oid == catalog::PACKED_ROWS {
                 return call.arguments.len() == 1;
             }
-            let given: Vec<TypeId> = call.arguments.iter().map(|of| of.ty).collect();
-            let Some(meaning) = ResolvedTypes::of(row.args, &given) else { return false };
+            let given: Vec<TypeId> = call.arguments.iter().map(|argument| argument.ty).collect();
+            let Some(resolved_types) = ResolvedTypes::of(row.args, &given) else { return false };
             let fits = |(wanted, given): (&TypeId, TypeId)| {
-                meaning.type_of(*wanted).is_some_and(|wanted| same_form(wanted, given))
+                resolved_types.type_of(*wanted).is_some_and(|wanted| same_form(wanted, given))
             };
             let columns = row.columns.iter().map(|(_, ty)| ty);
             let defined = if row.columns.is_empty() { call.types.as_slice() } else { &[] };
@@ -176,13 +184,14 @@ pub(super) fn push_columns(derived: &Derived, exported: &[Source], shape: &mut S
     }
 }
 
-/// Splits the rows of sets with an end row if the statement has a LIMIT. That cannot move below the query that discards the end
-/// rows, so a batch would draw too many values from a sequence.
+/// Passes rows on one by one if the query calls set-returning functions with an end row (see
+/// `SetCall::end_row`) and the statement has a LIMIT. The LIMIT cannot move below the query that discards the
+/// end rows, so a whole batch would allocate too many values from a sequence.
 pub(super) fn on_demand(builder: &Builder<'_>, (input, shape): Built) -> Built {
     let has_end_row = builder
         .query
         .derived()
-        .any(|it| matches!(&it.rows, Rows::Calls { of, .. } if of.iter().any(SetCall::is_end_row)));
+        .any(|derived| matches!(&derived.rows, Rows::Calls { of, .. } if of.iter().any(SetCall::is_end_row)));
     if has_end_row && has_limit(&builder.inputs.statement) {
         return (Box::new(RowByRow::new(input)), shape);
     }

@@ -1,4 +1,4 @@
-//! Builds a statement's FROM and WHERE from its kept plan.
+//! Builds a statement's FROM and WHERE from its kept plan: a generic plan that is cached between executions.
 
 use std::sync::OnceLock;
 
@@ -22,7 +22,8 @@ pub(crate) struct GenericPlans {
     nested: Mutex<Vec<NestedPlan>>,
 }
 
-/// The plan of a subquery. Executions build copies of it, so it is found by its contents.
+/// The plan of a subquery. Each execution builds its own copy of the subquery, so the plan is looked up by
+/// comparing queries.
 struct NestedPlan {
     query: Query,
     parameters: usize,
@@ -34,10 +35,10 @@ impl GenericPlans {
     /// Whether any query has a plan.
     pub fn has_any(&self) -> bool {
         matches!(self.outermost.get(), Some(Some(_)))
-            || self.nested.lock().iter().any(|it| it.plan.is_some())
+            || self.nested.lock().iter().any(|nested| nested.plan.is_some())
     }
 
-    fn of(
+    fn get_or_make(
         &self,
         builder: &Builder<'_>,
         needed: impl FnOnce() -> Set<Source>,
@@ -62,11 +63,10 @@ impl GenericPlans {
         let needed = needed();
         let parameters = inputs.parameters.len();
         let mut nested = self.nested.lock();
-        if let Some(known) = nested
-            .iter()
-            .find(|it| it.parameters == parameters && it.needed == needed && it.query == *query)
-        {
-            return known.plan.clone();
+        if let Some(cached) = nested.iter().find(|entry| {
+            entry.parameters == parameters && entry.needed == needed && entry.query == *query
+        }) {
+            return cached.plan.clone();
         }
         if nested.len() == NESTED_MAX {
             return None;
@@ -81,7 +81,7 @@ impl GenericPlans {
 #[derive(Clone)]
 pub(crate) struct KeptUse {
     pub plans: Arc<GenericPlans>,
-    /// The rows and look-ups after which they fail.
+    /// How many more rows and look-ups the plans may read before they fail.
     pub reads_left: Arc<AtomicU32>,
     /// Whether the statement is a single write, whose writer may be kept too.
     pub keeps_writer: bool,
@@ -95,10 +95,10 @@ pub(super) fn rows(
 ) -> Option<(Built, bool)> {
     let inputs = builder.inputs;
     let kept = inputs.kept.as_ref()?;
-    let plan = kept.plans.of(builder, needed)?;
+    let plan = kept.plans.get_or_make(builder, needed)?;
     let wanted = match plan.stop {
         Stop::End => None,
-        Stop::Limit => bound.and_then(|it| usize::try_from(it).ok()),
+        Stop::Limit => bound.and_then(|rows| usize::try_from(rows).ok()),
         Stop::FirstRow => Some(1),
     };
     let loops = Loops::new(

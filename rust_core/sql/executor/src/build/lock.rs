@@ -44,8 +44,9 @@ pub(super) fn identity_type(source: Source) -> TypeId {
     if matches!(source, Source::Key(_)) { TypeId::BYTEA } else { TypeId::INT8 }
 }
 
-/// The treatment of a query's locks if it waits for the fetches of a cursor, which it does above all locks. A
-/// volatile call after the locks already pauses it for each row.
+/// The cursor's way of locking, if this query is the one that pauses for the cursor's fetches: the query that
+/// contains all of the statement's locks. A query with a volatile call after its locks is exempt, since that
+/// call already pauses it for each row.
 fn fetched_locks(Builder { query, inputs, .. }: &Builder<'_>) -> Option<CursorLocks> {
     inputs.statement.cursor_locks().filter(|locks| {
         *locks != CursorLocks::InSubqueries
@@ -60,7 +61,8 @@ fn limits_fetches(builder: &Builder<'_>) -> bool {
     fetched_locks(builder).is_some() && !query.with_ties && !query.has_volatile_call()
 }
 
-/// The most rows that a query with locks needs for a bound, with those that may replace the skipped rows of a cursor.
+/// The most rows that a locking query reads for a LIMIT of `bound`, including spare rows to replace those
+/// that a cursor skips.
 pub(super) fn with_replacements(builder: &Builder<'_>, bound: u64) -> u64 {
     if bound > 0 && limits_fetches(builder) {
         bound.saturating_mul(2).saturating_add(1_000)
@@ -78,10 +80,11 @@ fn is_watched(Builder { query, inputs, .. }: &Builder<'_>) -> bool {
 
 /// Whether a query has a join, or an order that an index may supply. Its plan then decides when its calls are made.
 fn may_call_later(query: &Query, tables: &[Arc<Table>]) -> bool {
-    let mut is_indexed = |it: &Expr| {
-        let ExprKind::Column { relation, attnum } = it.kind else { return false };
+    let mut is_indexed = |expr: &Expr| {
+        let ExprKind::Column { relation, attnum } = expr.kind else { return false };
         tables.get(usize::from(relation)).is_none_or(|table| {
             let mut keys = table.indexes.iter().flat_map(|index| &index.keys);
+            // Column 0 stands for an expression key, which may read any column.
             table.primary_key.contains(&attnum) || keys.any(|key| [0, attnum].contains(&key.column))
         })
     };
@@ -91,15 +94,17 @@ fn may_call_later(query: &Query, tables: &[Arc<Table>]) -> bool {
     }
 
     // PostgreSQL may plan IN as a join.
-    let mut is_join = |it: &Expr| {
-        matches!(&it.kind, ExprKind::Subquery(of)
+    let mut is_join = |expr: &Expr| {
+        matches!(&expr.kind, ExprKind::Subquery(of)
             if matches!(of.kind, SubqueryKind::Any) && of.nested.query.has_volatile_call())
     };
-    let mut found = query.has_join()
+    let mut may_be_later = query.has_join()
         || !query.sort.is_empty()
         || query.filter.iter().any(|filter| filter.any(&mut is_join));
-    query.for_each_query(&mut |inside| found = found || may_call_later(inside, tables));
-    found
+    query.for_each_query(&mut |inside| {
+        may_be_later = may_be_later || may_call_later(inside, tables);
+    });
+    may_be_later
 }
 
 /// Whether a query's filter gives a sort key the same value in all rows, so that PostgreSQL does not sort by it.
@@ -118,8 +123,10 @@ fn is_fixed(query: &Query, key: &Expr) -> bool {
 
 /// Makes a statement wait for its fetches, if it is a cursor in which only subqueries lock rows.
 pub(crate) fn watching_subqueries(inputs: &Inputs, input: Box<dyn Operator>) -> Box<dyn Operator> {
-    let session =
-        inputs.session.as_ref().filter(|it| it.calls.cursor == Some(CursorLocks::InSubqueries));
+    let session = inputs
+        .session
+        .as_ref()
+        .filter(|session| session.calls.cursor == Some(CursorLocks::InSubqueries));
     let Some(session) = session else { return input };
     Box::new(FetchRows::new(FetchParts {
         input,
@@ -138,7 +145,7 @@ pub(crate) fn watching_subqueries(inputs: &Inputs, input: Box<dyn Operator>) -> 
 }
 
 fn skips_locked(query: &Query) -> bool {
-    query.locks.iter().any(|lock| lock.taken == WaitPolicy::Skip)
+    query.locks.iter().any(|lock| lock.wait_policy == WaitPolicy::Skip)
 }
 
 impl Builder<'_> {
@@ -164,8 +171,8 @@ impl Builder<'_> {
                 .compile(&Expr::constant(Datum::Int8(table.into()), TypeId::INT8), shape),
             _ => shape.find(source).map(|(at, ty)| Program::column(at, ty)),
         };
-        let own = self.identities().filter(|_| self.takes_locks(exported));
-        exported.iter().copied().chain(own).map(shown).collect()
+        let own_identities = self.identities().filter(|_| self.takes_locks(exported));
+        exported.iter().copied().chain(own_identities).map(shown).collect()
     }
 
     /// Whether the query locks rows, and does not leave that to the reader of their identities.
@@ -174,7 +181,7 @@ impl Builder<'_> {
     }
 
     /// Locates the identity columns of each locked relation. `place` maps a source to its column.
-    pub(super) fn locked(
+    pub(super) fn locked_columns(
         &self,
         place: impl Fn(Source) -> Result<usize>,
     ) -> Result<Vec<LockedColumns>> {
@@ -192,22 +199,22 @@ impl Builder<'_> {
     }
 
     /// Adds the filter for SKIP LOCKED, if the query has that clause.
-    pub(super) fn without_taken(&self, (input, shape): Built) -> Result<Built> {
+    pub(super) fn with_skip_locked(&self, (input, shape): Built) -> Result<Built> {
         let only_lists = self.inputs.statement.cursor_locks() == Some(CursorLocks::AtFetch);
         if only_lists || !skips_locked(self.query) {
             return Ok((input, shape));
         }
-        let rows = self.locked(|source| shape.find(source).map(|(at, _)| at))?;
+        let rows = self.locked_columns(|source| shape.find(source).map(|(at, _)| at))?;
         Ok((Box::new(SkipLocked::new(input, rows)), shape))
     }
 
     /// Locks the rows before the select list is computed, if that has effects.
     pub(super) fn locked_before_effects(&self, (input, shape): Built) -> Result<Built> {
         let query = self.query;
-        if !query.targets.iter().any(|it| it.expr.has_volatile_call()) {
+        if !query.targets.iter().any(|target| target.expr.has_volatile_call()) {
             return Ok((input, shape));
         }
-        let rows = self.locked(|source| shape.find(source).map(|(at, _)| at))?;
+        let rows = self.locked_columns(|source| shape.find(source).map(|(at, _)| at))?;
         let lock =
             |input| LockRows::new(input, rows, shape.types().len(), self.inputs.locked.clone());
         let operator = if self.locks_on_demand() {
@@ -241,7 +248,7 @@ impl Builder<'_> {
             let at = self.identities().position(|identity| identity == source);
             at.map(|at| width + at).ok_or_else(|| Error::internal("row lock lacks a row identity"))
         };
-        let rows = self.locked(place)?;
+        let rows = self.locked_columns(place)?;
 
         if let Some((locks, session)) = fetched_locks(self).zip(self.inputs.session.as_ref()) {
             let mut input = input;
@@ -263,8 +270,12 @@ impl Builder<'_> {
                 reads_ahead,
                 batch_rows: if self.inputs.statement.has_volatile_call() { 1 } else { usize::MAX },
                 limit,
-                skips_locked: self.query.locks.iter().all(|lock| lock.taken == WaitPolicy::Skip),
-                cut_after: bound.map(|it| with_replacements(self, it)),
+                skips_locked: self
+                    .query
+                    .locks
+                    .iter()
+                    .all(|lock| lock.wait_policy == WaitPolicy::Skip),
+                cut_after: bound.map(|rows| with_replacements(self, rows)),
                 may_call_later: may_call_later(self.query, &self.inputs.tables),
             })));
         }

@@ -23,11 +23,11 @@ pub(crate) struct MergeInput {
 impl MergeInput {
     /// Whether a write is an INSERT whose RETURNING reads the source.
     pub(super) fn is_returned_by(&self, write: &Query) -> bool {
-        let read = Source::of_all(write.targets.iter().map(|it| &it.expr));
+        let read = Source::of_all(write.targets.iter().map(|target| &target.expr));
         matches!(write.command, Command::Insert(_))
             && read
                 .iter()
-                .any(|it| matches!(it, Source::Column(of, _) if *of == self.join.relation))
+                .any(|source| matches!(source, Source::Column(of, _) if *of == self.join.relation))
     }
 
     /// Appends the join's columns to the rows that such a write has inserted.
@@ -73,20 +73,21 @@ pub(super) fn merge(
     earlier: &EarlierWrites,
 ) -> Result<Merge> {
     // The join exports the identity of the target's rows, which their writers lock.
-    let of_join = Builder { query: &join.query, ..*builder };
-    let identity: Vec<Source> = of_join.identities().collect();
+    let join_builder = Builder { query: &join.query, ..*builder };
+    let identity: Vec<Source> = join_builder.identities().collect();
     let missing = || Error::internal("the join of MERGE has no target");
     let place = |source| {
-        let at = identity.iter().position(|it| *it == source);
+        let at = identity.iter().position(|column| *column == source);
         at.map(|at| join.query.targets.len() + at).ok_or_else(missing)
     };
-    let target = of_join.locked(place)?.pop().ok_or_else(missing)?;
+    let target = join_builder.locked_columns(place)?.pop().ok_or_else(missing)?;
 
     let rows = ActionRows::default();
-    let columns = Arc::new(join.query.targets.iter().map(|it| it.name.clone()).zip(0..).collect());
+    let columns =
+        Arc::new(join.query.targets.iter().map(|target| target.name.clone()).zip(0..).collect());
     let with = builder.query.with.as_slice();
     let mut actions = Map::new();
-    for action in with.iter().filter(|it| it.is_merge_action()) {
+    for action in with.iter().filter(|cte| cte.is_merge_action()) {
         let write = Arc::new(action.query.clone());
         let join = write
             .derived()
@@ -97,14 +98,14 @@ pub(super) fn merge(
             join: Arc::new(join.clone()),
             columns: Arc::clone(&columns),
         });
-        let inputs = Inputs { merge, ..Builder { query: &write, ..*builder }.with_common()? };
-        let of_action = Builder { query: &write, inputs: &inputs, eval: builder.eval };
-        let writer = of_action.any_write(&write, keys, earlier)?;
+        let inputs = Inputs { merge, ..Builder { query: &write, ..*builder }.with_ctes()? };
+        let action_builder = Builder { query: &write, inputs: &inputs, eval: builder.eval };
+        let writer = action_builder.any_write(&write, keys, earlier)?;
 
         actions.insert(action.number.into(), writer);
     }
 
-    let join = of_join.subquery_rows(&identity)?;
+    let join = join_builder.subquery_rows(&identity)?;
     Ok(Merge::new(MergeParts {
         join,
         target,

@@ -27,7 +27,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_catalog::Table;
 use phantom_catalog::equality::same_form;
-use phantom_catalog::statistics::Known;
+use phantom_catalog::statistics::TableEstimate;
 use phantom_functions::aggregates::{Phase, States};
 use phantom_functions::catalog::ResolvedTypes;
 use phantom_ir::bound::{
@@ -75,8 +75,9 @@ pub(crate) struct Inputs {
     /// The statement's memory limit.
     pub memory: QueryMemory,
     /// The rows of queries of WITH, and the types of their columns.
-    pub common: Map<u16, (Arc<CteRows>, Vec<TypeId>)>,
-    /// The errors of subqueries in expressions.
+    pub ctes: Map<u16, (Arc<CteRows>, Vec<TypeId>)>,
+    /// The errors of subqueries in expressions, which are raised only if an expression reads the subquery's
+    /// value.
     pub failures: Failures,
     /// The rows that its queries lock.
     pub locked: LockedRows,
@@ -85,12 +86,12 @@ pub(crate) struct Inputs {
     /// The measurements, under EXPLAIN ANALYZE.
     pub counts: Option<Counts>,
     /// The size estimates of the tables.
-    pub known: Arc<[Option<Known>]>,
+    pub statistics: Arc<[Option<TableEstimate>]>,
     /// The position of the first parameter that is an outer reference, if any. The plan is the same
     /// for all their values.
     pub first_outer: Option<usize>,
     /// The values of the last parameters for all runs of the current batch of outer rows.
-    pub upcoming: Option<Arc<[Column]>>,
+    pub outer_batch: Option<Arc<[Column]>>,
     /// Indexes that the runs of its subqueries share.
     pub transient: TransientIndexes,
     /// The results that those runs share. Empty unless an enclosing operator has called `Invariants::open`.
@@ -133,23 +134,24 @@ impl Inputs {
     pub fn with_values(&self, values: Vec<Datum>) -> Self {
         let first_outer = self.first_outer.or((!values.is_empty()).then(|| self.parameters.len()));
         let parameters = self.parameters.iter().cloned().chain(values).collect();
-        Self { parameters, first_outer, upcoming: None, ..self.clone() }
+        Self { parameters, first_outer, outer_batch: None, ..self.clone() }
     }
 
     /// A copy whose further parameters are one row of outer values.
     pub fn with_row(&self, outer: &Arc<[Column]>, row: usize) -> Self {
         let values = outer.iter().map(|column| column.datum(row)).collect();
-        Self { upcoming: Some(Arc::clone(outer)), ..self.with_values(values) }
+        Self { outer_batch: Some(Arc::clone(outer)), ..self.with_values(values) }
     }
 
     /// See `SessionCalls::follows_settings`.
     fn follows_settings(&self) -> bool {
-        self.session.as_ref().is_some_and(|it| it.calls.follows_settings)
+        self.session.as_ref().is_some_and(|session| session.calls.follows_settings)
     }
 
     /// The estimator of row counts.
     fn estimator<'a>(&'a self, eval: &'a EvalContext) -> Estimator<'a> {
-        let Self { tables, known, formulas, parameters, failures, first_outer, .. } = self;
+        let Self { tables, statistics: known, formulas, parameters, failures, first_outer, .. } =
+            self;
         let compiler = Compiler { parameters, eval, failures: Some(failures) };
         let has_values = first_outer.is_none();
         Estimator {
@@ -165,6 +167,7 @@ impl Inputs {
     }
 }
 
+/// An operator, and the layout of its output columns.
 type Built = (Box<dyn Operator>, Shape);
 
 /// The order of the rows of FROM and WHERE.
@@ -209,7 +212,7 @@ impl Builder<'_> {
         if self.query.with.is_empty() {
             return self.select_rows(exported);
         }
-        let inputs = self.with_common()?;
+        let inputs = self.with_ctes()?;
         Builder { inputs: &inputs, ..*self }.select_rows(exported)
     }
 
@@ -241,12 +244,12 @@ impl Builder<'_> {
             && limit != Some(0)
             && (self.takes_locks(exported) || !is_ordered && query.may_be_volatile());
         let (skipped, limit) = if skips_late { (0, bound) } else { (offset, limit) };
-        let limit = limit.map(|it| {
-            if self.takes_locks(exported) { lock::with_replacements(self, it) } else { it }
+        let limit = limit.map(|rows| {
+            if self.takes_locks(exported) { lock::with_replacements(self, rows) } else { rows }
         });
 
-        let (built, order) = self.found_rows(exported, bound)?;
-        let mut built = self.without_taken(built)?;
+        let (built, order) = self.filtered_from(exported, bound)?;
+        let mut built = self.with_skip_locked(built)?;
 
         // Add grouping and windows. Presorted input can stop after the first groups.
         let has_on = !query.distinct_on.is_empty();
@@ -254,7 +257,8 @@ impl Builder<'_> {
         if let Some(wanted) =
             sorted.take_if(|_| query.grouping.is_some() || query.distinct && !has_on)
         {
-            let keys = self.compiler().compile_all(wanted.order.iter().map(|it| it.0), &built.1)?;
+            let keys =
+                self.compiler().compile_all(wanted.order.iter().map(|key| key.0), &built.1)?;
             let groups = bound.unwrap_or(u64::MAX);
             built.0 = Box::new(FirstGroups::new(built.0, keys, wanted.presorted, groups));
         }
@@ -287,8 +291,9 @@ impl Builder<'_> {
             operator = self.counted(Role::Distinct, operator);
         }
         if is_ordered && !is_final {
-            let bound =
-                limit.filter(|_| !has_on && !query.with_ties).map(|it| it.saturating_add(skipped));
+            let bound = limit
+                .filter(|_| !has_on && !query.with_ties)
+                .map(|rows| rows.saturating_add(skipped));
             operator = self.sorted((operator, &types), bound, sorted)?;
         }
         if has_on {
@@ -307,7 +312,11 @@ impl Builder<'_> {
     }
 
     /// Plans and builds the FROM and WHERE of a SELECT.
-    fn found_rows(&self, exported: &[Source], bound: Option<u64>) -> Result<(Built, RowOrder<'_>)> {
+    fn filtered_from(
+        &self,
+        exported: &[Source],
+        bound: Option<u64>,
+    ) -> Result<(Built, RowOrder<'_>)> {
         let needed = || {
             let mut needed = self.needed();
             needed.extend(self.identities().chain(exported.iter().copied()));
@@ -341,12 +350,14 @@ impl Builder<'_> {
         wanted: Option<RowGoal<'_>>,
     ) -> Result<Box<dyn Operator>> {
         let (keys, bound) =
-            (self.query.sort.clone(), bound.and_then(|it| usize::try_from(it).ok()));
+            (self.query.sort.clone(), bound.and_then(|rows| usize::try_from(rows).ok()));
         if keys.iter().any(|key| usize::from(key.target) >= self.query.targets.len()) {
             return Err(Error::internal("sort key is not in the target list"));
         }
         let sort: Box<dyn Operator> = match wanted {
-            Some(it) => Box::new(IncrementalSort::new(input, types, keys, (bound, it.presorted))),
+            Some(goal) => {
+                Box::new(IncrementalSort::new(input, types, keys, (bound, goal.presorted)))
+            }
             None => Box::new(Sort::new(input, types, keys, bound)),
         };
         Ok(self.counted(Role::Sort, sort))
@@ -378,7 +389,9 @@ impl Builder<'_> {
                 let targets = self.query.targets.iter().map(|target| &target.expr);
                 Source::of_all(targets.chain(windows))
             }
-            Some(grouping) => Source::of_all(grouped(grouping).map(|(it, _)| it)),
+            Some(grouping) => {
+                Source::of_all(grouping_operands(grouping).map(|(operand, _)| operand))
+            }
         }
     }
 
@@ -392,7 +405,11 @@ impl Builder<'_> {
         match plan {
             Plan::OneRow => Ok((Box::new(OneRow::default()), Shape::default())),
             Plan::Scan(scan)
-                if self.inputs.session.as_ref().is_some_and(|it| it.allows_brief_steps) =>
+                if self
+                    .inputs
+                    .session
+                    .as_ref()
+                    .is_some_and(|session| session.allows_brief_steps) =>
             {
                 let (operator, shape) = self.scan(scan, needed)?;
                 Ok((Box::new(OnWorker(operator)), shape))
@@ -401,7 +418,7 @@ impl Builder<'_> {
             Plan::Extremes(arms) => self.extremes(arms, needed),
             Plan::Derived(derived) => self.derived(derived, needed),
             Plan::Each { keeps_unmatched, input, derived, conditions } => {
-                self.each((input, derived), (conditions, *keeps_unmatched), needed)
+                self.lateral_join((input, derived), (conditions, *keeps_unmatched), needed)
             }
             Plan::Filter { input, conditions } => {
                 let mut below = Source::of_all(conditions.iter().copied());
@@ -418,24 +435,25 @@ impl Builder<'_> {
         let (mut inputs, mut shape) = (Vec::<Box<dyn Operator>>::new(), Shape::default());
         for arm in arms {
             let wanted = arm.as_scan().and_then(|scan| scan.wanted.as_ref());
-            let presorted = wanted.map_or_default(|it| it.presorted.clone());
-            let (input, own) = self.rows(arm, needed)?;
+            let presorted = wanted.map_or_default(|goal| goal.presorted.clone());
+            let (input, arm_shape) = self.rows(arm, needed)?;
             inputs.push(Box::new(FirstRow { input: Some(input), presorted }));
-            shape = own;
+            shape = arm_shape;
         }
         Ok((Box::new(Append::new(inputs, shape.types().to_vec())), shape))
     }
 
-    /// Like `filtered`, but gates decide before the input runs.
+    /// Like `filtered`, but the conditions that are gates (one-time filters) are evaluated before the input
+    /// runs.
     fn gated(&self, (input, shape): Built, conditions: &[&Expr]) -> Result<Built> {
         let (mut gates, others): (Vec<&Expr>, Vec<&Expr>) =
-            conditions.iter().partition(|it| is_gate(it, self.query));
+            conditions.iter().partition(|condition| is_gate(condition, self.query));
         if gates.is_empty() {
             return self.filtered((input, shape), conditions);
         }
         // A gate that only starts a query of WITH comes last, so that the others can prevent its effects.
         gates.sort_by_key(
-            |gate| matches!(&gate.kind, ExprKind::Subquery(it) if it.nested.query.reads_common()),
+            |gate| matches!(&gate.kind, ExprKind::Subquery(subquery) if subquery.nested.query.reads_cte()),
         );
         let (check, _) = self.filtered((Box::new(OneRow::default()), Shape::default()), &gates)?;
         self.filtered((Box::new(Gate::new(check, input)), shape), &others)
@@ -463,12 +481,15 @@ impl Builder<'_> {
 
     fn join(&self, join: &Join<'_>, needed: &Set<Source>) -> Result<Built> {
         let Join { left, right, keys, residual, .. } = join;
-        let of_pairs = Source::of_all(residual.iter().copied());
+        let residual_sources = Source::of_all(residual.iter().copied());
         let mut below = Source::of_all(keys.iter().flat_map(|(left, right)| [*left, *right]));
-        below.extend(&of_pairs);
+        below.extend(&residual_sources);
         below.extend(needed);
-        let feeds: Map<_, _> =
-            join.feeds.iter().filter_map(|it| Some((it.partition?, Arc::clone(it)))).collect();
+        let feeds: Map<_, _> = join
+            .feeds
+            .iter()
+            .filter_map(|feed| Some((feed.partition?, Arc::clone(feed))))
+            .collect();
         let with_feeds = (!feeds.is_empty())
             .then(|| Inputs { partition_feeds: feeds.into(), ..self.inputs.clone() });
         let (left, left_shape) =
@@ -476,8 +497,8 @@ impl Builder<'_> {
                 .rows(left, &below)?;
         let (right, right_shape) = self.rows(right, &below)?;
         let sides = Sides { left: &left_shape, right: &right_shape };
-        let (residual_shape, residual_columns) = sides.of(&of_pairs);
-        let (shape, output) = sides.of(needed);
+        let (residual_shape, residual_columns) = sides.locate(&residual_sources);
+        let (shape, output) = sides.locate(needed);
         let (nested, residual): (Vec<&Expr>, Vec<&Expr>) =
             residual.iter().copied().partition(|condition| condition.has_subquery());
         let (subqueries, nested_shape) = self.subquery_values(&nested, residual_shape.clone())?;
@@ -510,7 +531,7 @@ impl Builder<'_> {
     }
 
     fn group(&self, grouping: &Grouping, built: Built) -> Result<Built> {
-        let (input, shape) = self.with_filtered_subqueries(grouped(grouping), built)?;
+        let (input, shape) = self.with_filtered_subqueries(grouping_operands(grouping), built)?;
         let shape = &shape;
         let keys = self.compiler().compile_all(&grouping.keys, shape)?;
         let mut groups = Shape::default();
@@ -549,7 +570,7 @@ impl Builder<'_> {
         };
         let rounds = matches!(aggregate.ty, TypeId::FLOAT4 | TypeId::FLOAT8)
             && aggregate.phase == phantom_functions::aggregates::Phase::Whole;
-        let sort = taken_order(aggregate, row.function.shows_order() || rounds);
+        let sort = aggregate_input_order(aggregate, row.function.shows_order() || rounds);
         if sort.iter().any(|key| usize::from(key.target) >= operands.len()) {
             return Err(Error::internal("aggregate sort key is out of range"));
         }
@@ -593,9 +614,9 @@ fn aggregate_row(
     let row = row.filter(|row| {
         let takes =
             |(wanted, given): (&TypeId, &Expr)| wanted.is_pseudo() || same_form(*wanted, given.ty);
-        let given: Vec<TypeId> = arguments.iter().map(|of| of.ty).collect();
-        let returned =
-            ResolvedTypes::of(row.args, &given).and_then(|meaning| meaning.type_of(row.ret));
+        let given: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
+        let returned = ResolvedTypes::of(row.args, &given)
+            .and_then(|resolved_types| resolved_types.type_of(row.ret));
         row.args.len() == arguments.len()
             && row.args.iter().zip(arguments).all(takes)
             && returned.is_some_and(|returned| same_form(returned, ty))
@@ -605,7 +626,7 @@ fn aggregate_row(
 
 /// The sort keys of an aggregate's input; empty if the order does not matter. As in PostgreSQL,
 /// DISTINCT also sorts by the arguments, after the keys of ORDER BY.
-fn taken_order(aggregate: &Aggregate, shows_order: bool) -> Vec<SortKey> {
+fn aggregate_input_order(aggregate: &Aggregate, shows_order: bool) -> Vec<SortKey> {
     let mut sort = aggregate.sort.clone();
     if aggregate.distinct && shows_order {
         for target in (0..).take(aggregate.arguments.len()) {
@@ -617,12 +638,11 @@ fn taken_order(aggregate: &Aggregate, shows_order: bool) -> Vec<SortKey> {
     sort
 }
 
-/// The expressions that a grouping evaluates, each with the filter that its rows have passed.
-fn grouped(grouping: &Grouping) -> impl Iterator<Item = (&Expr, Option<&Expr>)> {
-    let of_aggregates = grouping
-        .aggregates
-        .iter()
-        .flat_map(|of| behind_filter(of.filter.as_ref(), of.arguments.iter().chain(&of.keys)));
+/// The expressions that a grouping evaluates, each with the FILTER that its rows have passed.
+fn grouping_operands(grouping: &Grouping) -> impl Iterator<Item = (&Expr, Option<&Expr>)> {
+    let of_aggregates = grouping.aggregates.iter().flat_map(|aggregate| {
+        behind_filter(aggregate.filter.as_ref(), aggregate.arguments.iter().chain(&aggregate.keys))
+    });
     behind_filter(None, &grouping.keys).chain(of_aggregates)
 }
 
@@ -631,8 +651,8 @@ fn behind_filter<'e>(
     filter: Option<&'e Expr>,
     operands: impl IntoIterator<Item = &'e Expr>,
 ) -> impl Iterator<Item = (&'e Expr, Option<&'e Expr>)> {
-    let operands = operands.into_iter().map(move |it| (it, filter));
-    filter.map(|it| (it, None)).into_iter().chain(operands)
+    let operands = operands.into_iter().map(move |operand| (operand, filter));
+    filter.map(|condition| (condition, None)).into_iter().chain(operands)
 }
 
 #[derive(Clone, Copy)]
@@ -650,7 +670,7 @@ struct Sides<'a> {
 impl Sides<'_> {
     /// Finds each source in one of the sides. Missing ones are skipped, and the compiler rejects
     /// them later.
-    fn of(&self, wanted: &Set<Source>) -> (Shape, Vec<Side>) {
+    fn locate(&self, wanted: &Set<Source>) -> (Shape, Vec<Side>) {
         let (mut shape, mut columns) = (Shape::default(), Vec::new());
         for source in wanted {
             if let Ok((at, ty)) = self.left.find(*source) {

@@ -21,13 +21,13 @@ use crate::op::{Append, MergeAppend, PartitionWriter, RowQueue};
 use crate::operator::{Operator, Progress, StepContext};
 use crate::statement_writes::EarlierWrites;
 
-/// Whether the gate of a partition's query is false.
+/// Whether the gate (one-time filter) of a partition's query is false, so that the partition is pruned.
 pub(super) fn is_ruled_out(query: &Query, compiler: Compiler<'_>) -> bool {
     let is_gate = |condition: &&Expr| {
-        condition.any(&mut |it| matches!(it.kind, ExprKind::Call(PARTITION_MATCHES, _)))
+        condition.any(&mut |node| matches!(node.kind, ExprKind::Call(PARTITION_MATCHES, _)))
     };
     let mut gates = query.filter.iter().flat_map(Expr::conjuncts).filter(is_gate);
-    gates.any(|gate| compiler.constant(gate).is_some_and(|it| it.as_bool() == Some(false)))
+    gates.any(|gate| compiler.constant(gate).is_some_and(|value| value.as_bool() == Some(false)))
 }
 
 /// The sort keys of the partitions that are a query's whole FROM, if it only takes their first rows in that order.
@@ -124,7 +124,7 @@ fn sorted_runs<'q>(
 ) -> Vec<Vec<&'q Query>> {
     let parents: Map<u32, _> = tables
         .iter()
-        .filter_map(|it| Some((it.oid, (it, PartitionMap::of_some(it, &[])?))))
+        .filter_map(|table| Some((table.oid, (table, PartitionMap::of_some(table, &[])?))))
         .collect();
     let range_of = |arm: &Query| {
         let partition = tables.get(usize::from(arm.only_table()?))?.partition.as_ref()?;
@@ -177,7 +177,8 @@ impl Operator for LazyScan {
         }
 
         let inputs = Inputs { merged_partition: Some((self.relation, *runs)), ..inputs.clone() };
-        let identity: Vec<_> = exported.iter().map(|it| identity_in(self.relation, *it)).collect();
+        let identity: Vec<_> =
+            exported.iter().map(|source| identity_in(self.relation, *source)).collect();
         let scan = Builder { query: &self.query, inputs: &inputs, eval: cx.eval }
             .subquery_rows(&identity)?;
         self.scan.insert(scan).step(cx)
@@ -209,7 +210,7 @@ impl PartitionWriters {
             // The updater computes RETURNING from the row that the new partition's triggers have left.
             let columns = (1..).zip(&partition.columns);
             write.targets = columns
-                .map(|(attnum, it)| Target::of(Expr::column(write.target, attnum, it.ty)))
+                .map(|(attnum, column)| Target::of(Expr::column(write.target, attnum, column.ty)))
                 .collect();
         }
 
@@ -220,7 +221,7 @@ impl PartitionWriters {
         let writer = Builder { query: &write, inputs, eval }.one_write(&write, keys, context)?;
         let (from, to) =
             if inserts { (&self.table, &partition) } else { (&partition, &self.table) };
-        let columns = to.columns.iter().map(|it| from.attnum(&it.name)).collect();
+        let columns = to.columns.iter().map(|column| from.attnum(&column.name)).collect();
         Ok(PartitionWriter { partition, writer, queue, columns })
     }
 }

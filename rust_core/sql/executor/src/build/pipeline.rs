@@ -38,17 +38,17 @@ impl Pipeline<'_> {
 
     /// Whether the rows of an event must be locked although they may not be written.
     pub fn needs_lock(&self, event: Event) -> bool {
-        self.builder.is_incremental() || self.pure_triggers(event).any(|it| it.may_skip())
+        self.builder.is_incremental() || self.pure_triggers(event).any(|trigger| trigger.may_skip())
     }
 
     fn pure_triggers(&self, event: Event) -> impl Iterator<Item = &Arc<PureTrigger>> {
         let all = self.builder.inputs.statement.triggers.iter();
-        all.filter(move |it| it.table == self.table.oid && it.event == event)
+        all.filter(move |trigger| trigger.table == self.table.oid && trigger.event == event)
     }
 
     /// The checks that are left to the writer.
     pub fn plain_checks(&self) -> Vec<Checked> {
-        self.builder.query.checks.iter().filter(|it| it.is_plain()).cloned().collect()
+        self.builder.query.checks.iter().filter(|check| check.is_plain()).cloned().collect()
     }
 
     /// The steps of INSERT, over rows with the table's columns. Those stay the first columns.
@@ -70,15 +70,15 @@ impl Pipeline<'_> {
         let target = LockedColumns {
             tables: inputs.tables.clone(),
             partition: None,
-            lock: RowLock { relation: query.target, strength, taken: WaitPolicy::Wait },
+            lock: RowLock { relation: query.target, strength, wait_policy: WaitPolicy::Wait },
             key: shape.find(Source::Key(query.target))?.0,
             version: shape.find(Source::Version(query.target))?.0,
         };
-        // PostgreSQL words its error for an update if a trigger's row has been changed.
-        let has_triggers = inputs
-            .session
-            .as_ref()
-            .is_some_and(|it| it.calls.before_rows.contains_key(&(self.table.oid, Event::Delete)));
+        // If the table has BEFORE DELETE triggers, PostgreSQL words the error for a changed row as for an
+        // update.
+        let has_triggers = inputs.session.as_ref().is_some_and(|session| {
+            session.calls.before_rows.contains_key(&(self.table.oid, Event::Delete))
+        });
         let rule = ClaimRule { is_delete: rule.is_delete && !has_triggers, ..rule.clone() };
         let unchanged =
             |input| Box::new(SkipChanged { input, target: target.clone(), rule: rule.clone() });
@@ -125,8 +125,9 @@ impl Pipeline<'_> {
         self.add_new_row(&mut shape);
 
         // The policies on a row that leaves are checked by its new partition.
-        let bound = query.checks.iter().find(|it| may_leave && it.is_partition_bound());
-        let leaves = bound.map(|it| over_relation(it.condition.clone(), NEW_ROW).is(Test::False));
+        let bound = query.checks.iter().find(|check| may_leave && check.is_partition_bound());
+        let leaves =
+            bound.map(|check| over_relation(check.condition.clone(), NEW_ROW).is(Test::False));
         let mut built =
             self.triggers((Box::new(Project::new(input, columns)), shape), Event::Update, None)?;
         built = self.generated(built)?;
@@ -148,7 +149,7 @@ impl Pipeline<'_> {
         // Append the old row, whose values are the hidden targets.
         let mut needed = Set::new();
         query.for_each_expr(&mut |expr| needed.extend(Source::of_all([expr])));
-        let old = || query.targets.iter().filter(|it| it.hidden).map(|it| &it.expr);
+        let old = || query.targets.iter().filter(|target| target.hidden).map(|target| &target.expr);
         let (input, mut shape) = builder.with_subqueries(old(), builder.source_rows(&needed)?)?;
         let mut columns = all_columns(&shape);
         columns.extend(builder.compiler().compile_all(old(), &shape)?);
@@ -168,9 +169,9 @@ impl Pipeline<'_> {
     /// Checks written rows, which the target's columns hold, against the conditions of views.
     pub fn check_options(&self, built: Built) -> Result<Built> {
         let Builder { query, .. } = self.builder;
-        let checks = query.checks.iter().filter(|it| it.is_of_view());
+        let checks = query.checks.iter().filter(|check| check.is_of_view());
         let conditions: Vec<_> =
-            checks.map(|it| over_relation(it.condition.clone(), query.target)).collect();
+            checks.map(|check| over_relation(check.condition.clone(), query.target)).collect();
         if conditions.is_empty() {
             return Ok(built);
         }
@@ -193,7 +194,7 @@ impl Pipeline<'_> {
     }
 
     fn policies(&self, event: Event) -> impl Iterator<Item = &Checked> {
-        self.builder.query.checks.iter().filter(move |it| it.event() == Some(event))
+        self.builder.query.checks.iter().filter(move |check| check.event() == Some(event))
     }
 
     /// Fires the BEFORE ROW triggers of an event, for the rows that meet `condition`.
@@ -204,7 +205,8 @@ impl Pipeline<'_> {
         condition: Option<&Expr>,
     ) -> Result<Built> {
         let session = self.builder.inputs.session.as_ref();
-        let number = session.and_then(|it| it.calls.before_rows.get(&(self.table.oid, event)));
+        let number =
+            session.and_then(|session| session.calls.before_rows.get(&(self.table.oid, event)));
         let triggers: Vec<_> = self.pure_triggers(event).cloned().collect();
         if number.is_none() && triggers.is_empty() {
             return Ok((input, shape));
@@ -237,7 +239,7 @@ impl Pipeline<'_> {
     /// Checks the new row of a view against the domains of its columns. For a table, the writer does.
     fn within_domains(&self, built: Built) -> Result<Built> {
         let checks = self.builder.query.checks.iter();
-        checks.filter(|it| self.table.is_view() && !it.is_of_statement()).try_fold(
+        checks.filter(|check| self.table.is_view() && !check.is_of_statement()).try_fold(
             built,
             |built, check| {
                 self.builder.filtered(built, &[&over_relation(check.condition.clone(), NEW_ROW)])
@@ -273,8 +275,9 @@ impl Pipeline<'_> {
     }
 }
 
-/// Passes on a query's locked rows one by one. All are locked first, so that a wait repeats no effect, unless a call
-/// that finds them must see the effects of the earlier ones. An action of MERGE gets its rows in turn with the others.
+/// Passes on a query's locked rows one by one. All rows are locked first, so that a wait for a lock repeats
+/// no effect. There are two exceptions: a volatile call in FROM or WHERE must see the effects of the earlier
+/// rows, and an action of MERGE gets its rows in turn with the other actions.
 pub(super) fn one_by_one(query: &Query, locked: LockRows) -> Box<dyn Operator> {
     let search =
         Query { filter: query.filter.clone(), ..Query::select(query.from.clone(), Vec::new()) };

@@ -55,8 +55,12 @@ impl Builder<'_> {
         }
 
         let conditions = self.scan_conditions(relation, &plan.conditions)?;
-        let parts =
-            ScanParts { table: table.clone(), conditions, output: places(&columns), with_identity };
+        let parts = ScanParts {
+            table: table.clone(),
+            conditions,
+            output: positions(&columns),
+            with_identity,
+        };
 
         // Conditions that depend on subqueries delay the scan until those have run.
         if !plan.late.is_empty() {
@@ -81,7 +85,7 @@ impl Builder<'_> {
         let compared = self.correlation(plan, self.compiler());
         let is_unindexed = |(columns, _): &(Vec<u16>, _)| {
             !access.first().is_by_key()
-                && columns.iter().any(|it| !access.first().columns.contains(it))
+                && columns.iter().any(|attnum| !access.first().columns.contains(attnum))
         };
         let Some((columns, value)) =
             compared.filter(is_unindexed).filter(|_| plan.feeds.is_empty())
@@ -89,9 +93,9 @@ impl Builder<'_> {
             return Ok((open(parts, access, first, &plan.feeds), shape));
         };
         let run = Correlated {
-            name: (relation, places(&columns)),
+            name: (relation, positions(&columns)),
             value,
-            all_rows: &|| self.of_all_runs(table, plan),
+            all_rows: &|| self.shared_access(table, plan),
             upcoming: &|| self.upcoming_values(plan),
         };
         let scan = (PathScan::of(parts, access, first), plan.access.first());
@@ -125,7 +129,7 @@ impl Builder<'_> {
         let compile = |same: &[&Expr]| {
             let columns = same.first().map_or_default(|first| read(first));
             let programs = self.conditions(same, &self.scan_shape(relation, &columns)?)?;
-            Ok(ScanConditions { columns: places(&columns), programs })
+            Ok(ScanConditions { columns: positions(&columns), programs })
         };
         conditions.chunk_by(|a, b| read(a) == read(b)).map(compile).collect()
     }
@@ -133,7 +137,9 @@ impl Builder<'_> {
     /// Whether an expression reads a value of an outer row.
     fn reads_outer(&self, expr: &Expr) -> bool {
         self.inputs.first_outer.is_some_and(|first| {
-            expr.any(&mut |it| matches!(it.kind, ExprKind::Param(at) if usize::from(at) >= first))
+            expr.any(
+                &mut |node| matches!(node.kind, ExprKind::Param(at) if usize::from(at) >= first),
+            )
         })
     }
 
@@ -164,19 +170,20 @@ impl Builder<'_> {
     }
 
     /// The paths of the conditions that all runs of a correlated scan share.
-    fn of_all_runs(&self, table: &Arc<Table>, plan: &ScanPlan<'_>) -> Access {
-        let shared = plan.conditions.iter().copied().filter(|it| !self.reads_outer(it));
-        let (conditions, with) = (&shared.collect::<Vec<_>>(), &self.estimator());
-        Finder { table, relation: plan.relation, conditions, with }.choose(None, false).0
+    fn shared_access(&self, table: &Arc<Table>, plan: &ScanPlan<'_>) -> Access {
+        let shared =
+            plan.conditions.iter().copied().filter(|condition| !self.reads_outer(condition));
+        let (conditions, estimator) = (&shared.collect::<Vec<_>>(), &self.estimator());
+        Finder { table, relation: plan.relation, conditions, estimator }.choose(None, false).0
     }
 
     /// The results of `correlation` for all rows of the current batch of outer rows.
     fn upcoming_values(&self, plan: &ScanPlan<'_>) -> Vec<Vec<u8>> {
-        let outer = self.inputs.upcoming.as_deref().unwrap_or_default();
+        let outer = self.inputs.outer_batch.as_deref().unwrap_or_default();
         let same = self.inputs.parameters.iter().take(self.inputs.parameters.len() - outer.len());
         let of_row = |row| {
-            let own = outer.iter().map(|column| column.datum(row));
-            let parameters = &same.clone().cloned().chain(own).collect::<Vec<_>>();
+            let outer_values = outer.iter().map(|column| column.datum(row));
+            let parameters = &same.clone().cloned().chain(outer_values).collect::<Vec<_>>();
             Some(self.correlation(plan, Compiler { parameters, ..self.compiler() })?.1)
         };
         (0..outer.first().map_or(0, Column::len)).filter_map(of_row).collect()
@@ -184,7 +191,7 @@ impl Builder<'_> {
 }
 
 /// Converts column numbers to 0-based positions.
-fn places(columns: &[u16]) -> Vec<usize> {
+fn positions(columns: &[u16]) -> Vec<usize> {
     columns.iter().map(|attnum| usize::from(*attnum) - 1).collect()
 }
 

@@ -10,12 +10,13 @@ use super::Builder;
 use super::merge::merge;
 use super::partitions::{PartitionWriters, is_ruled_out};
 use super::rerun::Invariants;
-use crate::op::{Part, PartitionedParts, PartitionedWrite, SeveralWrites, Watch};
+use crate::op::{PartitionedParts, PartitionedWrite, SeveralWrites, StatementPart, Watch};
 use crate::operator::Writer;
 use crate::statement_writes::EarlierWrites;
 
 impl Builder<'_> {
-    /// The inputs already have the rows of the WITH. `hidden_keys` are those of all `Query::writes`, in order.
+    /// Builds the writes. `self.inputs` must already have the rows of the WITH queries. `hidden_keys` are the
+    /// row IDs for all `Query::writes`, in order.
     pub(super) fn several_writes(
         &self,
         query: &Arc<Query>,
@@ -23,7 +24,7 @@ impl Builder<'_> {
     ) -> Result<Box<dyn Writer>> {
         let mut all_keys = hidden_keys.into_iter();
         let mut keys_of = |write: &Query| {
-            let wanted = write.hidden_keys_wanted(&self.inputs.tables);
+            let wanted = write.row_ids_wanted(&self.inputs.tables);
             (write.target, all_keys.by_ref().take(wanted).collect::<Vec<_>>())
         };
         let mut keys: Map<u16, _> = query.writes().map(&mut keys_of).collect();
@@ -33,7 +34,7 @@ impl Builder<'_> {
         let join = query.merge_join();
         if order == [None]
             && join.is_none()
-            && !(updates && query.writes().any(|it| matches!(it.command, Command::Insert(_))))
+            && !(updates && query.writes().any(|write| matches!(write.command, Command::Insert(_))))
         {
             return self.any_write(query, &mut keys, &self.inputs.earlier);
         }
@@ -46,25 +47,25 @@ impl Builder<'_> {
             EarlierWrites::shared()
         };
         for position in order {
-            let Some(common) = position.and_then(|at| query.with.get(at)) else {
+            let Some(cte) = position.and_then(|at| query.with.get(at)) else {
                 parts.push(match (&query.command, join) {
                     (_, Some(join)) => {
-                        Part::Write(Box::new(merge(self, join, &mut keys, &earlier)?))
+                        StatementPart::Write(Box::new(merge(self, join, &mut keys, &earlier)?))
                     }
-                    (Command::Select, _) => Part::Select(self.select_rows(&[])?),
-                    _ => Part::Write(self.any_write(query, &mut keys, &earlier)?),
+                    (Command::Select, _) => StatementPart::Select(self.select_rows(&[])?),
+                    _ => StatementPart::Write(self.any_write(query, &mut keys, &earlier)?),
                 });
                 continue;
             };
-            let write = Arc::new(common.query.clone());
-            let rows = self.inputs.common.get(&common.number).map(|(rows, _)| Arc::clone(rows));
+            let write = Arc::new(cte.query.clone());
+            let rows = self.inputs.ctes.get(&cte.number).map(|(rows, _)| Arc::clone(rows));
             let rows = rows.filter(|_| !write.has_writes_in_with());
             let rows = rows.ok_or_else(|| Error::internal("nested WITH contains a write"))?;
-            let inputs = Builder { query: &write, ..*self }.with_common()?;
+            let inputs = Builder { query: &write, ..*self }.with_ctes()?;
             let builder = Builder { query: &write, inputs: &inputs, eval: self.eval };
             let writer = builder.any_write(&write, &mut keys, &earlier)?;
             let watch = inputs.counts.map(|counts| Watch::new((write.number, Role::Write), counts));
-            parts.push(Part::Cte(writer, rows, watch));
+            parts.push(StatementPart::Cte(writer, rows, watch));
         }
         Ok(Box::new(SeveralWrites::new(parts, earlier)))
     }
@@ -78,8 +79,9 @@ impl Builder<'_> {
     ) -> Result<Box<dyn Writer>> {
         let table = self.target()?;
         let with = self.inputs.statement.with.iter().enumerate();
-        let mut copies =
-            with.filter(|(_, it)| it.number == Cte::FIRST_OF_PARTITIONS + query.target).peekable();
+        let mut copies = with
+            .filter(|(_, cte)| cte.number == Cte::FIRST_OF_PARTITIONS + query.target)
+            .peekable();
         if table.partitioning.is_none() && copies.peek().is_none() {
             return self.one_write(
                 query,
@@ -89,7 +91,7 @@ impl Builder<'_> {
         }
 
         // List the writers of the partitions. An UPDATE may move rows between them.
-        let route = query.checks.iter().find(|it| it.is_partition_bound());
+        let route = query.checks.iter().find(|check| check.is_partition_bound());
         let moves = route.is_some() && matches!(query.command, Command::Update { .. });
         let mut inputs = self.inputs.clone();
         let mut writers = PartitionWriters {
@@ -118,23 +120,23 @@ impl Builder<'_> {
                 .inputs
                 .tables
                 .iter()
-                .filter(|it| it.partitioning.is_some())
+                .filter(|table| table.partitioning.is_some())
                 .cloned()
                 .collect(),
             referenced: self
                 .inputs
                 .tables
                 .iter()
-                .flat_map(|it| it.declared_keys())
-                .map(|it| it.parent)
+                .flat_map(|table| table.declared_keys())
+                .map(|key| key.parent)
                 .collect(),
-            route: route.map_or_else(|| Expr::null(TypeId::OID), |it| it.condition.clone()),
+            route: route.map_or_else(|| Expr::null(TypeId::OID), |check| check.condition.clone()),
             source: self.inserted_rows(query)?,
             shared: (moves && !inserters.is_empty()).then(|| earlier.clone()),
             modifiers,
             inserters,
             open: Box::new(move |number, eval| writers.open(number, eval)),
-            merged: self.inputs.merge.as_ref().map(|it| it.rows.clone()),
+            merged: self.inputs.merge.as_ref().map(|merge| merge.rows.clone()),
         })))
     }
 }

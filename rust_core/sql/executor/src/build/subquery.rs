@@ -10,7 +10,7 @@ use phantom_types::{Datum, TypeId};
 
 use super::derived::parameterized;
 use super::{Builder, Built};
-use crate::build::rerun::{Place, SubqueryColumn, SubqueryParts};
+use crate::build::rerun::{QueryLocation, SubqueryColumn, SubqueryParts};
 use crate::op::{CallColumn, Guarded, MemberColumn, MemberSet, RowByRow, SubqueryValues};
 use crate::pause::CallQueue;
 
@@ -21,24 +21,25 @@ impl Builder<'_> {
         exprs: impl IntoIterator<Item = &'e Expr>,
         built: Built,
     ) -> Result<Built> {
-        self.with_filtered_subqueries(exprs.into_iter().map(|it| (it, None)), built)
+        self.with_filtered_subqueries(exprs.into_iter().map(|expr| (expr, None)), built)
     }
 
-    /// Like `with_subqueries`, for expressions that may each have the FILTER of an aggregate. That comes earlier in the list.
+    /// Like `with_subqueries`, for expressions that may each have the FILTER of an aggregate. A FILTER
+    /// precedes the expressions that it guards in the list.
     pub(super) fn with_filtered_subqueries<'e>(
         &self,
         exprs: impl IntoIterator<Item = (&'e Expr, Option<&'e Expr>)>,
         mut built: Built,
     ) -> Result<Built> {
-        let exprs: Vec<_> = exprs.into_iter().filter(|(it, _)| it.has_subquery()).collect();
+        let exprs: Vec<_> = exprs.into_iter().filter(|(expr, _)| expr.has_subquery()).collect();
         if let Some(session) = &self.inputs.session
-            && exprs.iter().any(|(it, _)| {
+            && exprs.iter().any(|(expr, _)| {
                 // A cursor must know which of its rows depend on each locked row.
-                session.calls.cursor.is_some() && it.has_locking_subquery()
+                session.calls.cursor.is_some() && expr.has_locking_subquery()
                     || if session.may_stop_early || session.calls.follows_settings {
-                        it.has_call()
+                        expr.has_call()
                     } else {
-                        it.has_volatile_call()
+                        expr.has_volatile_call()
                     }
             })
         {
@@ -67,7 +68,7 @@ impl Builder<'_> {
         // A subquery defers its own errors, but neither its effects nor the errors of its outer values.
         let has_call = self.inputs.session.is_some() && expr.has_call();
         let tracks_guards = expr.branching() != Branching::None
-            && (has_call || expr.any(&mut |it| self.must_wait(it)));
+            && (has_call || expr.any(&mut |node| self.must_wait(node)));
         let outer_guards = guards.len();
         let mut lasting_guards = outer_guards;
         for (position, operand) in expr.operands().into_iter().enumerate() {
@@ -90,9 +91,10 @@ impl Builder<'_> {
         } else if !guards.is_empty() && self.must_wait(expr) {
             let mut places = around.iter().copied().chain([(expr, outer_guards)]);
             let reads = self.reads_of(subquery);
-            // Its copies share one column, so only the guards of an expression with all of them apply.
-            let shared = places.rfind(|(it, _)| reads_in(it, subquery) == reads);
-            repeatable(guards.split_at(shared.map_or(0, |it| it.1)).0, &built.1)
+            // All copies of the subquery share one column, so only the guards of an expression that contains
+            // every copy apply.
+            let shared = places.rfind(|(enclosing, _)| reads_in(enclosing, subquery) == reads);
+            repeatable(guards.split_at(shared.map_or(0, |enclosing| enclosing.1)).0, &built.1)
         } else {
             &[]
         };
@@ -107,10 +109,10 @@ impl Builder<'_> {
     fn must_wait(&self, expr: &Expr) -> bool {
         let ExprKind::Subquery(subquery) = &expr.kind else { return false };
         let Nested { query, outer } = &subquery.nested;
-        outer.iter().any(|it| Source::of(&it.value).is_none())
+        outer.iter().any(|reference| Source::of(&reference.value).is_none())
             || query.is_volatile()
             || query.has_locks()
-            || self.inputs.has_effects_in_with && query.reads_common()
+            || self.inputs.has_effects_in_with && query.reads_cte()
     }
 
     /// The number of places in the query that read a subquery's column.
@@ -137,7 +139,7 @@ impl Builder<'_> {
 
     /// The queue for the statement's calls.
     pub(super) fn call_queue(&self) -> Result<CallQueue> {
-        let queue = self.inputs.session.as_ref().map(|it| it.queue.clone());
+        let queue = self.inputs.session.as_ref().map(|session| session.queue.clone());
         queue.ok_or_else(|| Error::internal("a query without a session calls a routine"))
     }
 
@@ -165,7 +167,9 @@ impl Builder<'_> {
             Ok(MemberSet::new(rows, inputs.failures.clone(), &inputs.memory))
         };
         match inputs.invariants.upgrade() {
-            Some(it) => it.sets.get_or_make(Place::Subquery(number), &[query], inputs, make),
+            Some(invariants) => {
+                invariants.sets.get_or_make(QueryLocation::Subquery(number), &[query], inputs, make)
+            }
             None => make(),
         }
     }
@@ -191,10 +195,12 @@ impl Builder<'_> {
         let fits = match subquery.kind {
             SubqueryKind::Call(_) => true,
             SubqueryKind::Exists => ty == TypeId::BOOL,
-            SubqueryKind::Scalar => nested.query.targets.first().is_some_and(|of| of.expr.ty == ty),
+            SubqueryKind::Scalar => {
+                nested.query.targets.first().is_some_and(|target| target.expr.ty == ty)
+            }
             SubqueryKind::Any | SubqueryKind::All => {
-                let of = nested.query.targets.first();
-                ty == TypeId::BOOL && of.is_some_and(|of| of.expr.ty == TypeId::BOOL)
+                let target = nested.query.targets.first();
+                ty == TypeId::BOOL && target.is_some_and(|target| target.expr.ty == TypeId::BOOL)
             }
         };
         if !fits {

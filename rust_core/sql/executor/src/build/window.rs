@@ -15,9 +15,11 @@ impl Builder<'_> {
     /// Appends the values of a window's calls to its input.
     pub(super) fn window(&self, window: &Window, built: Built) -> Result<Built> {
         let keys = behind_filter(None, window.partition.iter().chain(&window.order));
-        let of_calls =
-            window.calls.iter().flat_map(|it| behind_filter(it.filter.as_ref(), &it.arguments));
-        let (input, mut shape) = self.with_filtered_subqueries(keys.chain(of_calls), built)?;
+        let call_operands = window
+            .calls
+            .iter()
+            .flat_map(|call| behind_filter(call.filter.as_ref(), &call.arguments));
+        let (input, mut shape) = self.with_filtered_subqueries(keys.chain(call_operands), built)?;
         let width = shape.types().len();
 
         // The partition and sort keys become extra columns after the input's own.
@@ -50,7 +52,12 @@ impl Builder<'_> {
                 filter = Some(first(programs.len()));
                 programs.push(self.compiler().condition(condition, &shape)?);
             }
-            calls.push(WindowComputation { over: over(call)?, arguments, filter, ty: call.ty });
+            calls.push(WindowComputation {
+                over: resolve_call(call)?,
+                arguments,
+                filter,
+                ty: call.ty,
+            });
         }
         if first(programs.len()) > usize::from(u16::MAX) {
             return Err(Error::internal("window has too many input columns"));
@@ -58,8 +65,8 @@ impl Builder<'_> {
 
         // The output has the input's columns and one for each call.
         let frame = self.row_frame(window)?;
-        let own = programs.iter().map(Program::ty);
-        let types: Vec<TypeId> = shape.types().iter().copied().chain(own).collect();
+        let added_types = programs.iter().map(Program::ty);
+        let types: Vec<TypeId> = shape.types().iter().copied().chain(added_types).collect();
         for (attnum, call) in (1..).zip(&window.calls) {
             shape.push(Source::Column(window.relation, attnum), call.ty);
         }
@@ -114,7 +121,7 @@ fn guarded_arguments(call: &WindowCall) -> Vec<Expr> {
 }
 
 /// Resolves a window call, and checks its types.
-fn over(call: &WindowCall) -> Result<Over> {
+fn resolve_call(call: &WindowCall) -> Result<Over> {
     if phantom_functions::aggregates::aggregate(call.procedure).is_some() {
         let row = aggregate_row(call.procedure, &call.arguments, call.ty)?;
         return Ok(Over::Rows(States::new(row, call.ty, Phase::Whole)));

@@ -36,7 +36,7 @@ impl Builder<'_> {
     /// # Errors
     /// `XX000` for a query that the binder would not produce.
     pub fn write(&self, query: &Arc<Query>, hidden_keys: Vec<[u8; 12]>) -> Result<Box<dyn Writer>> {
-        let inputs = self.with_common()?;
+        let inputs = self.with_ctes()?;
         let builder = Builder { inputs: &inputs, ..*self };
         let Inputs { tables, formulas, locked, defers, .. } = self.inputs;
         let writer = match &query.command {
@@ -60,19 +60,21 @@ impl Builder<'_> {
 
     /// See `KeptUse::keeps_writer`.
     pub fn keeps_writer(&self) -> bool {
-        self.inputs.kept.as_ref().is_some_and(|it| it.keeps_writer)
+        self.inputs.kept.as_ref().is_some_and(|kept| kept.keeps_writer)
     }
 
-    /// Compiles an expression of the writer. Compiling evaluates parameters and stable calls, which do not last.
+    /// Compiles an expression of the writer. Compiling evaluates parameters and stable calls, whose values
+    /// are valid for one execution only.
     fn writer_program(&self, expr: &Expr, shape: &Shape) -> Result<Program> {
-        let held = self.eval.meter.held();
+        let metered_bytes = self.eval.meter.held();
         let program = self.compiler().compile(expr, shape)?;
-        let mut may_change = |it: &Expr| {
-            matches!(it.kind, ExprKind::Param(_) | ExprKind::CastByText(_)) || it.is_mutable_node()
+        let mut may_change = |node: &Expr| {
+            matches!(node.kind, ExprKind::Param(_) | ExprKind::CastByText(_))
+                || node.is_mutable_node()
         };
         // No account would cover the computed constants of an idle writer.
-        let is_transient =
-            self.keeps_writer() && (self.eval.meter.held() > held || expr.any(&mut may_change));
+        let is_transient = self.keeps_writer()
+            && (self.eval.meter.held() > metered_bytes || expr.any(&mut may_change));
         Ok(if is_transient { program.transient(expr, shape) } else { program })
     }
 
@@ -100,8 +102,11 @@ impl Builder<'_> {
         let fits = |table: &&Arc<Table>| {
             table.is_view() || query.targets.iter().all(|target| !target.hidden)
         };
-        let table =
-            self.inputs.tables.get(usize::from(query.target)).filter(|it| is_plain && fits(it));
+        let table = self
+            .inputs
+            .tables
+            .get(usize::from(query.target))
+            .filter(|table| is_plain && fits(table));
         table.ok_or_else(|| Error::internal("invalid plan for a write"))
     }
 
@@ -132,7 +137,8 @@ impl Builder<'_> {
         let slot = SubqueryValues::slot();
         let mut checked =
             Pipeline { builder: self, table }.check_options((Box::new(slot.clone()), shape))?;
-        if let Some(merge) = self.inputs.merge.as_ref().filter(|it| it.is_returned_by(query)) {
+        if let Some(merge) = self.inputs.merge.as_ref().filter(|merge| merge.is_returned_by(query))
+        {
             checked = merge.append_to(checked);
         }
         let targets = || query.visible_targets().map(|target| &target.expr);
@@ -179,7 +185,7 @@ impl Builder<'_> {
         let (Command::Insert(insert), table) = (&query.command, self.target()?) else {
             return Ok(None);
         };
-        let types = table.columns.iter().map(|it| it.ty).collect();
+        let types = table.columns.iter().map(|column| column.ty).collect();
         Ok(Some(match self.new_rows(table, insert, query)? {
             NewRows::Loaded(rows) => Box::new(LoadedBatches(rows, types)),
             NewRows::Found { input, row } => Box::new(Project::new(input, row)),
@@ -213,12 +219,12 @@ impl Builder<'_> {
         };
 
         // Compile ON CONFLICT and RETURNING over all columns.
-        let taken = match &insert.update {
+        let on_conflict = match &insert.update {
             None if insert.skip_conflicts => ConflictAction::Skip,
             None => ConflictAction::Refuse,
             Some(update) => self.upsert(table, update, &all)?,
         };
-        let marks_updates = query.targets.iter().any(|it| it.expr.reads_is_updated());
+        let marks_updates = query.targets.iter().any(|target| target.expr.reads_is_updated());
         if marks_updates {
             shape.push(Source::Column(query.target, phantom_ir::bound::IS_UPDATED), TypeId::BOOL);
         }
@@ -233,7 +239,7 @@ impl Builder<'_> {
             table,
             indexes,
             rows,
-            taken,
+            on_conflict,
             arbiters,
             marks_updates,
             hidden_keys,
@@ -260,7 +266,7 @@ impl Builder<'_> {
 
         // Subqueries and calls run only for a row that the policies and WHERE accept.
         let pipeline = Pipeline { builder: self, table };
-        if pipeline.is_needed(Event::Update) || exprs.iter().any(|it| it.has_subquery()) {
+        if pipeline.is_needed(Event::Update) || exprs.iter().any(|expr| expr.has_subquery()) {
             let slot = SubqueryValues::slot();
             let mut assignments = update.assignments.clone();
             let accepted = self.filtered((Box::new(slot.clone()), shape), &filter)?;
@@ -272,7 +278,7 @@ impl Builder<'_> {
             });
         }
 
-        if filter.iter().any(|it| !same_form(it.ty, TypeId::BOOL)) {
+        if filter.iter().any(|condition| !same_form(condition.ty, TypeId::BOOL)) {
             return Err(Error::internal("the condition of DO UPDATE is not boolean"));
         }
         Ok(ConflictAction::Update {
@@ -317,11 +323,11 @@ impl Builder<'_> {
         if pipeline.needs_lock(event) {
             built = pipeline.lock(built, &rule)?;
         }
-        let mut final_values = assignments.map(|it| Cow::Borrowed(it.as_slice()));
+        let mut final_values = assignments.map(|list| Cow::Borrowed(list.as_slice()));
         let (input, shape) = match &mut final_values {
             None => pipeline.delete(built)?,
-            Some(of) if pipeline.is_needed(Event::Update) => {
-                pipeline.update(built, of.to_mut(), queue.is_some())?
+            Some(new_values) if pipeline.is_needed(Event::Update) => {
+                pipeline.update(built, new_values.to_mut(), queue.is_some())?
             }
             Some(_) => self.with_subqueries(values(), built)?,
         };
@@ -329,14 +335,15 @@ impl Builder<'_> {
         // Compile the assignments, and find the indexes that they affect.
         let place = |source| shape.find(source).map(|(at, _)| at);
         let formulas = &self.inputs.formulas;
-        let is_assigned = |attnum| assignments.into_iter().flatten().any(|it| it.0 == attnum);
+        let is_assigned =
+            |attnum| assignments.into_iter().flatten().any(|assignment| assignment.0 == attnum);
         let generated = query.generated.iter().filter(|(attnum, _)| is_assigned(*attnum));
         let generated: Vec<_> =
             generated.map(|(at, value)| (*at, over_relation(value.clone(), target))).collect();
         let (change, indexes) = match &final_values {
             None => (Change::Delete, Indexes::of(table, formulas, |_| true)),
-            Some(of) => {
-                let change = Change::Update(self.assignments(table, of, &shape)?);
+            Some(new_values) => {
+                let change = Change::Update(self.assignments(table, new_values, &shape)?);
                 // A row that leaves its partition loses all its entries there.
                 let indexes = match queue {
                     Some(_) => Indexes::of(table, formulas, |_| true),
@@ -346,16 +353,14 @@ impl Builder<'_> {
             }
         };
 
+        let columns = all.iter().map(|attnum| place(Source::Column(target, *attnum)));
         let writer = Modify::new(ModifyParts {
             table: table.clone(),
             indexes,
             input,
             key: place(Source::Key(target))?,
             version: place(Source::Version(target))?,
-            columns: all
-                .iter()
-                .map(|at| place(Source::Column(target, *at)))
-                .collect::<Result<_>>()?,
+            columns: columns.collect::<Result<_>>()?,
             change,
             is_watched,
             is_kept: self.keeps_writer() && !pipeline.is_needed(event),
@@ -376,11 +381,12 @@ impl Builder<'_> {
             table.declared_keys().filter(|key| rules.contains(&key.oid)).cloned().collect();
         let tables = ConnectedTables::new(&self.inputs.tables);
         let detached: Vec<_> =
-            tables.iter().filter(|it| rules.contains(&it.oid)).cloned().collect();
+            tables.iter().filter(|other| rules.contains(&other.oid)).cloned().collect();
         if indexes.iter().count() + foreign_keys.len() + detached.len() != rules.len() {
             return Err(Error::internal("constraint to validate is not on the table"));
         }
-        let mut read: Set<u16> = indexes.iter().flat_map(|kept| kept.index.reads()).collect();
+        let mut read: Set<u16> =
+            indexes.iter().flat_map(|maintained| maintained.index.reads()).collect();
         read.extend(foreign_keys.iter().flat_map(|key| &key.columns));
         let mut needed: Set<Source> = [Source::Key(0), Source::Version(0)].into();
         needed.extend(read.iter().map(|attnum| Source::Column(0, *attnum)));
@@ -431,9 +437,9 @@ impl Builder<'_> {
 
 /// Whether written rows pass operators after their writer.
 fn has_later_steps(Builder { query: write, inputs, .. }: &Builder<'_>) -> bool {
-    write.visible_targets().any(|it| it.expr.has_subquery())
+    write.visible_targets().any(|target| target.expr.has_subquery())
         || write.checks.iter().any(Checked::is_of_view)
-        || inputs.merge.as_ref().is_some_and(|it| it.is_returned_by(write))
+        || inputs.merge.as_ref().is_some_and(|merge| merge.is_returned_by(write))
 }
 
 fn check_row(table: &Table, row: &[Expr]) -> Result<()> {

@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Nanos, Result};
 use phantom_catalog::Table;
-use phantom_catalog::statistics::Known;
+use phantom_catalog::statistics::TableEstimate;
 use phantom_ir::bound::{Analysis, AnalysisMode, Query};
 use phantom_optimizer::plan::Role;
 use phantom_types::{Batch, Column, Datum, EvalContext};
@@ -15,7 +15,7 @@ use crate::report::PlanReport;
 use crate::storage::Exchange;
 
 /// The tables of a statement, and their size estimates.
-type KnownTables = (Arc<[Arc<Table>]>, Arc<[Option<Known>]>);
+type KnownTables = (Arc<[Arc<Table>]>, Arc<[Option<TableEstimate>]>);
 
 /// The state of a query that runs under EXPLAIN ANALYZE.
 pub(crate) struct Analyzed {
@@ -23,7 +23,7 @@ pub(crate) struct Analyzed {
     pub query: Arc<Query>,
     pub counts: Counts,
     tables: Arc<[Arc<Table>]>,
-    known: Arc<[Option<Known>]>,
+    statistics: Arc<[Option<TableEstimate>]>,
     parameters: Arc<[Datum]>,
     /// Measures the root operator.
     watch: Watch,
@@ -51,7 +51,7 @@ impl Analyzed {
             query,
             counts,
             tables,
-            known,
+            statistics: known,
             parameters,
             watch,
             began_ns,
@@ -113,7 +113,7 @@ impl Analyzed {
             eval,
             outer: &[],
             names: &analysis.names,
-            known: &self.known,
+            statistics: &self.statistics,
             are_samples: false,
             has_effects_in_with: self.query.has_effects_in_with(),
             shows_rows: analysis.has_costs,
@@ -143,7 +143,7 @@ impl Analyzed {
         };
         let mut column = Column::new(analysis.ty());
         for line in &lines {
-            let line = eval.format.names.named(line);
+            let line = eval.format.names.with_object_names(line);
             let is_json = analysis.is_json;
             column.push(&if is_json { Datum::Json(line.into()) } else { Datum::Text(line.into()) });
         }

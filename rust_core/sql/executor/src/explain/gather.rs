@@ -20,7 +20,8 @@ impl Explainer<'_> {
     /// The name of a column. A gathered one is named by the expression that the fragment computes.
     pub(super) fn column_name(&self, relation: u16, attnum: u16) -> String {
         let gathered = || {
-            let query = &self.report.fragments.iter().find(|it| it.relation == relation)?.query;
+            let query =
+                &self.report.fragments.iter().find(|fragment| fragment.relation == relation)?.query;
             let target = query.targets.get(usize::from(attnum).checked_sub(1)?)?;
             Some(self.shown(query, &target.expr))
         };

@@ -12,7 +12,7 @@ pub(crate) use analyzed::Analyzed;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_catalog::Table;
-use phantom_catalog::statistics::Known;
+use phantom_catalog::statistics::TableEstimate;
 use phantom_functions::aggregates::Phase;
 use phantom_ir::bound::{
     Command, Derived, Expr, ExprKind, IndexFormulas, Insert, JoinKind, Nested, Query,
@@ -37,7 +37,7 @@ pub struct PlainExplain<'a> {
     /// The tables of the statement.
     pub tables: &'a [Arc<Table>],
     /// The size estimates of those tables.
-    pub known: &'a [Option<Known>],
+    pub known: &'a [Option<TableEstimate>],
     /// The names of the statement's relations.
     pub names: &'a RelationNames,
     /// The parameter types. The plan is made for a sample value of each.
@@ -73,7 +73,7 @@ impl PlainExplain<'_> {
             are_samples: true,
             shows_keys: false,
             has_effects_in_with: query.has_effects_in_with(),
-            known,
+            statistics: known,
             shows_rows,
             report: &PlanReport::unplanned(query, tables, self.is_by_key),
         };
@@ -100,7 +100,7 @@ pub(crate) struct Explainer<'a> {
     /// The measurements, if it has run.
     pub counts: Option<&'a Counts>,
     /// The size estimates of the tables.
-    pub known: &'a [Option<Known>],
+    pub statistics: &'a [Option<TableEstimate>],
     /// See `Query::has_effects_in_with`.
     pub has_effects_in_with: bool,
     /// Whether the values of the statement's parameters are only samples.
@@ -118,7 +118,7 @@ impl Explainer<'_> {
     /// # Errors
     /// Errors from planning.
     pub fn statement(&self, query: &Query) -> Result<Step> {
-        let mut step = self.done(query)?;
+        let mut step = self.command_step(query)?;
         if let Some(placement) = &self.report.gateway {
             let count = step.count.map(|count| Count { removed: 0, ..count });
             step = Step { placement: Some(placement.clone()), count, ..Step::over("Span", step) };
@@ -130,16 +130,17 @@ impl Explainer<'_> {
         Ok(step)
     }
 
-    fn done(&self, query: &Query) -> Result<Step> {
+    fn command_step(&self, query: &Query) -> Result<Step> {
         if let Some(join) = query.merge_join() {
             let relation = query
                 .with
                 .iter()
-                .find(|it| it.is_merge_action())
-                .and_then(|it| self.table(it.query.target));
+                .find(|cte| cte.is_merge_action())
+                .and_then(|cte| self.table(cte.query.target));
             let count = self.count(query, Role::Write);
-            let merged = Step { relation, count, ..Step::over("Merge", self.found(&join.query)?) };
-            let with = query.with.iter().filter(|it| !it.query.is_merge()).cloned().collect();
+            let merged =
+                Step { relation, count, ..Step::over("Merge", self.source_step(&join.query)?) };
+            let with = query.with.iter().filter(|cte| !cte.query.is_merge()).cloned().collect();
             return self
                 .with_queries(&Query { with, ..Query::select(Vec::new(), Vec::new()) }, merged);
         }
@@ -156,7 +157,7 @@ impl Explainer<'_> {
                 let rows = if insert.rows.len() > 1 { "Values Scan" } else { "Result" };
                 Step::new(rows)
             }
-            _ => self.found(query)?,
+            _ => self.source_step(query)?,
         };
         let count = self.count(query, Role::Write);
         let written = Step { relation: self.table(query.target), count, ..Step::over(verb, rows) };
@@ -168,14 +169,14 @@ impl Explainer<'_> {
     }
 
     fn on_conflict(&self, query: &Query, insert: &Insert, step: Step) -> Result<Step> {
-        let how = match &insert.update {
+        let resolution = match &insert.update {
             Some(_) => "UPDATE",
             None if insert.skip_conflicts => "NOTHING",
             None => return Ok(step),
         };
-        let mut step = step.detail("Conflict Resolution", how.to_owned());
+        let mut step = step.detail("Conflict Resolution", resolution.to_owned());
         if let Some(filter) = insert.update.as_ref().and_then(|update| update.filter.as_ref()) {
-            let filter = self.all_of(query, [filter], &mut step)?;
+            let filter = self.conjunction_text(query, [filter], &mut step)?;
             step = step.detail("Conflict Filter", filter);
         }
         Ok(step)
@@ -193,7 +194,7 @@ impl Explainer<'_> {
     }
 
     fn estimator(&self) -> Estimator<'_> {
-        let Self { parameters, eval, tables, known, formulas, .. } = *self;
+        let Self { parameters, eval, tables, statistics: known, formulas, .. } = *self;
         let compiler = Compiler { parameters, eval, failures: None };
         // Outer references are always samples.
         let are_samples = self.are_samples || !self.outer.is_empty();
@@ -215,33 +216,34 @@ impl Explainer<'_> {
     }
 
     fn with_queries(&self, query: &Query, mut step: Step) -> Result<Step> {
-        for common in &query.with {
-            let mut made = self.done(&common.query)?;
-            if let Some(recursion) = &common.recursion {
-                let again = self.query(&recursion.query)?;
-                made = Step { inputs: vec![made, again], ..Step::new("Recursive Union") };
+        for cte in &query.with {
+            let mut cte_step = self.command_step(&cte.query)?;
+            if let Some(recursion) = &cte.recursion {
+                let recursive_step = self.query(&recursion.query)?;
+                cte_step =
+                    Step { inputs: vec![cte_step, recursive_step], ..Step::new("Recursive Union") };
             }
-            step.queries.push((format!("CTE {}", common.number + 1), made));
+            step.queries.push((format!("CTE {}", cte.number + 1), cte_step));
         }
         Ok(step)
     }
 
     /// FROM and WHERE.
-    fn found(&self, query: &Query) -> Result<Step> {
-        let with = &self.estimator();
-        self.rows(query, &plan(query, RowGoal::of(query, with).as_ref(), with)?)
+    fn source_step(&self, query: &Query) -> Result<Step> {
+        let estimator = &self.estimator();
+        self.rows(query, &plan(query, RowGoal::of(query, estimator).as_ref(), estimator)?)
     }
 
     fn query(&self, query: &Query) -> Result<Step> {
-        let mut step = self.found(query)?;
+        let mut step = self.source_step(query)?;
         let target = |at: usize| query.targets.get(at).map(|target| &target.expr);
         let first = query.sort.get(..step.presorted).unwrap_or_default();
-        let mut first = self.sorted(query, first, target, &mut Step::default())?;
+        let mut first = self.sort_keys_text(query, first, target, &mut Step::default())?;
 
         // Add the nodes that run before the targets are computed.
         if let Some(grouping) = &query.grouping {
             let node = if grouping.keys.is_empty() { "Aggregate" } else { "HashAggregate" };
-            let node = &match grouping.aggregates.first().map(|it| it.phase) {
+            let node = &match grouping.aggregates.first().map(|aggregate| aggregate.phase) {
                 Some(Phase::Partial) => format!("Partial {node}"),
                 Some(Phase::Final) => format!("Finalize {node}"),
                 Some(Phase::Whole) | None => node.to_owned(),
@@ -249,16 +251,17 @@ impl Explainer<'_> {
             let rows = self.estimator().groups(step.rows, &grouping.keys);
             step = self.over(query, (node, Role::Groups), step);
             step.rows = rows.filter(|_| grouping.having.is_none());
-            step.keep(self.count(query, Role::KeptGroups));
+            step.absorb_filter(self.count(query, Role::KeptGroups));
             let keys = self.list(query, &grouping.keys, &mut step)?;
-            let having = self.all_of(query, &grouping.having, &mut step)?;
+            let having = self.conjunction_text(query, &grouping.having, &mut step)?;
             step = step.detail("Group Key", keys).detail("Filter", having);
             step = step.detail("Presorted Key", std::mem::take(&mut first));
         }
         for (at, window) in query.windows.iter().enumerate() {
             step = self.over(query, ("WindowAgg", Role::Window(at)), step);
             let partition = self.list(query, &window.partition, &mut step)?;
-            let order = self.sorted(query, &window.sort, |at| window.order.get(at), &mut step)?;
+            let order =
+                self.sort_keys_text(query, &window.sort, |at| window.order.get(at), &mut step)?;
             step = step.detail("Partition Key", partition).detail("Sort Key", order);
         }
         for target in &query.targets {
@@ -276,7 +279,7 @@ impl Explainer<'_> {
         }
         if !query.sort.is_empty() {
             let node = if first.is_empty() { "Sort" } else { "Incremental Sort" };
-            let keys = self.sorted(query, &query.sort, target, &mut Step::default())?;
+            let keys = self.sort_keys_text(query, &query.sort, target, &mut Step::default())?;
             step = self.over(query, (node, Role::Sort), step);
             step = step.detail("Sort Key", keys).detail("Presorted Key", first);
         }
@@ -298,7 +301,10 @@ impl Explainer<'_> {
     fn nested(&self, nested: &Nested, query: &Query) -> Result<Step> {
         let values = nested.outer.iter().map(|outer| sample(outer.value.ty, self.eval));
         let parameters: Vec<Datum> = self.parameters.iter().cloned().chain(values).collect();
-        let names = nested.outer.iter().map(|of| self.names.column(of.relation, of.attnum));
+        let names = nested
+            .outer
+            .iter()
+            .map(|reference| self.names.column(reference.relation, reference.attnum));
         let outer: Vec<String> = self.outer.iter().cloned().chain(names).collect();
         Explainer { parameters: &parameters, outer: &outer, ..*self }.query(query)
     }
@@ -307,7 +313,7 @@ impl Explainer<'_> {
         let mut step = self.rows_of(query, plan)?;
         let count = self.count(query, plan.role());
         match plan {
-            Plan::Filter { .. } => step.keep(count),
+            Plan::Filter { .. } => step.absorb_filter(count),
             _ => step.count = count,
         }
         Ok(step)
@@ -332,8 +338,9 @@ impl Explainer<'_> {
                 step.rows = None;
                 // The scan shows those that name its keys.
                 let late = input.as_scan().map_or(&[][..], |scan| &scan.late);
-                let others = conditions.iter().copied().filter(|it| !late.contains(it));
-                let filter = self.all_of(query, others, &mut step)?;
+                let others =
+                    conditions.iter().copied().filter(|condition| !late.contains(condition));
+                let filter = self.conjunction_text(query, others, &mut step)?;
                 step.detail("Filter", filter)
             }
             Plan::Each { keeps_unmatched, input, derived, conditions } => {
@@ -341,7 +348,7 @@ impl Explainer<'_> {
                 let inputs = vec![self.rows(query, input)?, self.derived(query, derived)?];
                 let presorted = inputs.first().map_or(0, |input| input.presorted);
                 let mut step = Step { presorted, inputs, ..Step::new(node) };
-                let filter = self.all_of(query, conditions.iter().copied(), &mut step)?;
+                let filter = self.conjunction_text(query, conditions.iter().copied(), &mut step)?;
                 step.detail("Join Filter", filter)
             }
             Plan::Join(join) => self.join(query, join, self.count(query, plan.role()))?,
@@ -353,7 +360,7 @@ impl Explainer<'_> {
         let (left, mut right) = (self.rows(query, &join.left)?, self.rows(query, &join.right)?);
 
         // Name the node as PostgreSQL does, with a Hash node over the build side.
-        let way = match kind {
+        let join_type = match kind {
             JoinKind::Inner => "",
             JoinKind::Left if *is_swapped => " Right",
             JoinKind::Semi if *is_swapped => " Right Semi",
@@ -365,11 +372,11 @@ impl Explainer<'_> {
         };
         let node = match (keys.is_empty() || join.lookup.is_some(), kind) {
             (true, JoinKind::Inner) => "Nested Loop".to_owned(),
-            (true, _) => format!("Nested Loop{way} Join"),
+            (true, _) => format!("Nested Loop{join_type} Join"),
             (false, _) => {
                 let count = right.count.map(|count| Count { removed: 0, ..count });
                 right = Step { count, rows: right.rows, ..Step::over("Hash", right) };
-                format!("Hash{way} Join")
+                format!("Hash{join_type} Join")
             }
         };
         let presorted = left.presorted;
@@ -383,9 +390,10 @@ impl Explainer<'_> {
                 (self.text(query, left, &mut step)?, self.text(query, right, &mut step)?);
             equal.push(format!("({left} = {right})"));
         }
-        let filter = self.all_of(query, residual.iter().copied(), &mut step)?;
+        let filter = self.conjunction_text(query, residual.iter().copied(), &mut step)?;
         let name = if join.lookup.is_some() { "Lookup Cond" } else { "Hash Cond" };
-        let switched = if count.is_some_and(|it| it.key_use.has_hashed) { "Hash Join" } else { "" };
+        let switched =
+            if count.is_some_and(|count| count.key_use.has_hashed) { "Hash Join" } else { "" };
         step = step.detail(name, joined(&equal)).detail("Join Filter", filter);
         Ok(step.detail("Switched To", switched.to_owned()))
     }
@@ -422,7 +430,7 @@ impl Explainer<'_> {
     }
 
     /// The text of a conjunction.
-    fn all_of<'e>(
+    fn conjunction_text<'e>(
         &self,
         query: &Query,
         conditions: impl IntoIterator<Item = &'e Expr>,
@@ -445,16 +453,16 @@ impl Explainer<'_> {
         Ok(texts.collect::<Result<Vec<_>>>()?.join(", "))
     }
 
-    fn sorted<'e>(
+    fn sort_keys_text<'e>(
         &self,
         query: &Query,
         sort: &[SortKey],
-        of: impl Fn(usize) -> Option<&'e Expr>,
+        key_expr: impl Fn(usize) -> Option<&'e Expr>,
         step: &mut Step,
     ) -> Result<String> {
         let mut keys = Vec::with_capacity(sort.len());
         for key in sort {
-            let Some(expr) = of(usize::from(key.target)) else { continue };
+            let Some(expr) = key_expr(usize::from(key.target)) else { continue };
             let mut text = self.text(query, expr, step)?;
             text += if key.descending { " DESC" } else { "" };
             text += match (key.descending, key.nulls_first) {
@@ -469,21 +477,21 @@ impl Explainer<'_> {
 
     /// The text of an expression. The plans of its subqueries are attached to `step`.
     fn text(&self, query: &Query, expr: &Expr, step: &mut Step) -> Result<String> {
-        let mut found = Ok(());
+        let mut outcome = Ok(());
         expr.any(&mut |expr| {
             if let ExprKind::Subquery(subquery) = &expr.kind
                 && !matches!(subquery.kind, SubqueryKind::Call(_))
             {
                 let name = plan_name(subquery.number);
-                if found.is_ok() && step.queries.iter().all(|(known, _)| *known != name) {
+                if outcome.is_ok() && step.queries.iter().all(|(attached, _)| *attached != name) {
                     let query = query_of(subquery, self.parameters.len());
                     let plan = query.and_then(|query| self.nested(&subquery.nested, &query));
-                    found = plan.map(|plan| step.queries.push((name, plan)));
+                    outcome = plan.map(|plan| step.queries.push((name, plan)));
                 }
             }
             false
         });
-        found?;
+        outcome?;
         Ok(self.shown(query, expr))
     }
 
@@ -491,8 +499,10 @@ impl Explainer<'_> {
         let grouping = query.grouping.as_ref();
         shown(expr, false, &|expr| match &expr.kind {
             ExprKind::Param(index) => {
-                let own = self.parameters.len() - self.outer.len();
-                let outer = usize::from(*index).checked_sub(own).and_then(|at| self.outer.get(at));
+                let statement_parameters = self.parameters.len() - self.outer.len();
+                let outer = usize::from(*index)
+                    .checked_sub(statement_parameters)
+                    .and_then(|at| self.outer.get(at));
                 outer.cloned().unwrap_or_else(|| format!("${}", index + 1))
             }
             ExprKind::Column { relation, attnum } => self.column_name(*relation, *attnum),
@@ -501,23 +511,32 @@ impl Explainer<'_> {
                 key.map_or_default(|key| self.shown(query, key))
             }
             ExprKind::AggregateRef(at) => {
-                let of = grouping.and_then(|grouping| grouping.aggregates.get(usize::from(*at)));
-                of.map_or_default(|of| {
-                    let arguments = of.arguments.iter().map(|of| self.shown(query, of));
+                let aggregate =
+                    grouping.and_then(|grouping| grouping.aggregates.get(usize::from(*at)));
+                aggregate.map_or_default(|aggregate| {
+                    let arguments =
+                        aggregate.arguments.iter().map(|aggregate| self.shown(query, aggregate));
                     let arguments = arguments.collect::<Vec<_>>().join(", ");
-                    if of.phase == Phase::Final {
+                    if aggregate.phase == Phase::Final {
                         return arguments;
                     }
-                    let name = phantom_functions::aggregates::aggregate(of.procedure)
+                    let name = phantom_functions::aggregates::aggregate(aggregate.procedure)
                         .map_or("", |row| row.name);
                     let arguments = if arguments.is_empty() { "*" } else { &arguments };
-                    format!("{name}({}{arguments})", if of.distinct { "DISTINCT " } else { "" })
+                    format!(
+                        "{name}({}{arguments})",
+                        if aggregate.distinct { "DISTINCT " } else { "" }
+                    )
                 })
             }
             ExprKind::Subquery(call) if matches!(call.kind, SubqueryKind::Call(_)) => {
-                let name = call.nested.query.targets.first().map_or("", |it| &it.name);
-                let arguments: Vec<_> =
-                    call.nested.outer.iter().map(|it| self.shown(query, &it.value)).collect();
+                let name = call.nested.query.targets.first().map_or("", |target| &target.name);
+                let arguments: Vec<_> = call
+                    .nested
+                    .outer
+                    .iter()
+                    .map(|argument| self.shown(query, &argument.value))
+                    .collect();
                 format!("{name}({})", arguments.join(", "))
             }
             ExprKind::Subquery(subquery) => format!("({})", plan_name(subquery.number)),

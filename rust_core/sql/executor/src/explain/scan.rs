@@ -25,8 +25,9 @@ impl ScanStep<'_> {
         if path.ranges.iter().all(|ranges| ranges.places.is_empty()) {
             return Ok(Step::new("Result").detail("One-Time Filter", "false".to_owned()));
         }
-        let mut step = self.of_path(path);
-        step.has_policy = plan.conditions.iter().chain(&plan.late).any(|it| it.is_policy());
+        let mut step = self.path_step(path);
+        step.has_policy =
+            plan.conditions.iter().chain(&plan.late).any(|condition| condition.is_policy());
         step.relation = self.explainer.table(plan.relation);
         step.rows = self.explainer.estimator().scan(plan.relation, &plan.conditions);
         if let Some(nearest) = plan.nearest {
@@ -40,8 +41,8 @@ impl ScanStep<'_> {
             step = step.detail("Narrowed By", other);
         }
         let (keys, others) = self.conditions(path);
-        let keys = self.explainer.all_of(self.query, keys, &mut step)?;
-        let others = self.explainer.all_of(self.query, others, &mut step)?;
+        let keys = self.explainer.conjunction_text(self.query, keys, &mut step)?;
+        let others = self.explainer.conjunction_text(self.query, others, &mut step)?;
         let spans: usize = path.ranges.iter().map(|ranges| ranges.places.len()).sum();
         let spans =
             if spans > 1 && plan.late.is_empty() { spans.to_string() } else { String::new() };
@@ -58,10 +59,10 @@ impl ScanStep<'_> {
         self.index(oid).map_or(&self.table.primary_key_name, |index| &index.name).clone()
     }
 
-    fn of_path(&self, path: &Path) -> Step {
+    fn path_step(&self, path: &Path) -> Step {
         let [ranges] = path.ranges.as_slice() else {
             let names: Vec<_> =
-                path.ranges.iter().map(|it| self.key_name(it.relation.oid)).collect();
+                path.ranges.iter().map(|ranges| self.key_name(ranges.relation.oid)).collect();
             return Step::new("Index Union Scan").detail("Indexes", names.join(", "));
         };
         let (node, groups) = match ranges.direction {
@@ -76,21 +77,23 @@ impl ScanStep<'_> {
         let (index, presorted) = (Some(self.key_name(ranges.relation.oid)), path.presorted);
         let inverted = self.index(ranges.relation.oid).and_then(|index| index.method.inverted());
         Step { index, presorted, ..Step::new(node) }
-            .detail("Index Method", inverted.map_or("", |it| it.kind.name()).to_owned())
+            .detail("Index Method", inverted.map_or("", |method| method.kind.name()).to_owned())
             .detail("Within Groups", groups.to_owned())
     }
 
     /// The conditions on the columns of a path's keys, and the others that the scan checks.
     fn conditions(&self, path: &Path) -> (Vec<&Expr>, Vec<&Expr>) {
-        let is_scan = |it: &Ranges| it.is_whole() && it.direction == Direction::Any;
-        let columns =
-            |oid| self.index(oid).map_or_else(|| self.table.primary_key.clone(), Index::looked_up);
-        let used = path.ranges.iter().filter(|it| !is_scan(it));
+        let is_scan = |ranges: &Ranges| ranges.is_whole() && ranges.direction == Direction::Any;
+        let columns = |oid| {
+            self.index(oid).map_or_else(|| self.table.primary_key.clone(), Index::key_input_columns)
+        };
+        let used = path.ranges.iter().filter(|ranges| !is_scan(ranges));
         let columns: Vec<u16> = used.flat_map(|ranges| columns(ranges.relation.oid)).collect();
         let is_of_index = |condition: &&Expr| {
             let mut read = Source::of_all([*condition]);
             read.retain(|source| matches!(source, Source::Column(..)));
-            let is_key = |it: &Source| matches!(it, Source::Column(_, at) if columns.contains(at));
+            let is_key =
+                |source: &Source| matches!(source, Source::Column(_, at) if columns.contains(at));
             !read.is_empty() && read.iter().all(is_key)
         };
         self.plan.conditions.iter().chain(&self.plan.late).copied().partition(is_of_index)
@@ -117,7 +120,8 @@ impl ScanStep<'_> {
         let used = used.unwrap_or_default();
         let next = |oid| self.index(oid).map_or(&self.table.name, |index| &index.name).clone();
         let shown = |count: u64| if count > 0 { count.to_string() } else { String::new() };
-        let read = self.count.filter(|_| self.explainer.shows_keys).map_or(0, |it| it.keys_read);
+        let read =
+            self.count.filter(|_| self.explainer.shows_keys).map_or(0, |count| count.keys_read);
         step.detail("Search", used.search.to_owned())
             .detail("Switched To", used.switched_to.map_or_default(next))
             .detail("Keys Looked Up", shown(used.keys))

@@ -44,14 +44,14 @@ pub(crate) struct Total {
 }
 
 /// The average number of rows per run, rounded.
-fn each(rows: u64, loops: u64) -> u64 {
+fn rows_per_loop(rows: u64, loops: u64) -> u64 {
     let loops = loops.max(1);
     (rows + loops / 2) / loops
 }
 
 impl Step {
     /// Merges into this step the measurements of a filter directly above it.
-    pub fn keep(&mut self, kept: Option<Count>) {
+    pub fn absorb_filter(&mut self, kept: Option<Count>) {
         if let (Some(count), Some(kept)) = (&mut self.count, kept) {
             let removed = count.removed + count.rows.saturating_sub(kept.rows);
             *count = Count { removed, ..kept };
@@ -124,7 +124,10 @@ impl Step {
         let mut lines: Vec<String> = [title].into_iter().chain(details).collect();
         lines.extend(self.placement.iter().flat_map(|placement| placement.lines(has_times)));
         if let Some(count) = self.count.filter(|count| count.removed > 0 && !self.has_policy) {
-            lines.push(format!("  Rows Removed by Filter: {}", each(count.removed, count.loops)));
+            lines.push(format!(
+                "  Rows Removed by Filter: {}",
+                rows_per_loop(count.removed, count.loops)
+            ));
         }
         for (name, query) in &self.queries {
             lines.push(format!("  {name}"));
@@ -149,7 +152,7 @@ impl Step {
         }
         let times = format!("time={}..{} ", ms(first_ns, loops), ms(total_ns, loops));
         let times = if has_times { times.as_str() } else { "" };
-        format!(" (actual {times}rows={} loops={loops})", each(rows, loops))
+        format!(" (actual {times}rows={} loops={loops})", rows_per_loop(rows, loops))
     }
 
     /// The measurements as JSON fields.
@@ -162,12 +165,12 @@ impl Step {
             fields.push(format!("\"Actual Startup Time\": {}", ms(first_ns, loops)));
             fields.push(format!("\"Actual Total Time\": {}", ms(total_ns, loops)));
         }
-        fields.push(format!("\"Actual Rows\": {}", each(rows, loops)));
+        fields.push(format!("\"Actual Rows\": {}", rows_per_loop(rows, loops)));
         fields.push(format!("\"Actual Loops\": {loops}"));
         if !self.has_policy
             && (removed > 0 || self.details.iter().any(|(name, _)| *name == "Filter"))
         {
-            fields.push(format!("\"Rows Removed by Filter\": {}", each(removed, loops)));
+            fields.push(format!("\"Rows Removed by Filter\": {}", rows_per_loop(removed, loops)));
         }
         fields
     }

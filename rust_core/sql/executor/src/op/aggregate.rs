@@ -109,10 +109,10 @@ impl Aggregator {
         }
         // If no row is selected, the empty `groups` is a valid list.
         let is_one = groups.is_empty() && !selection.is_empty();
-        let of = if is_one { Groups::One(0) } else { Groups::Each(groups) };
+        let target_groups = if is_one { Groups::One(0) } else { Groups::Each(groups) };
         let arguments =
             batch.columns().get(..self.arguments).expect("the leading columns are the arguments");
-        self.states.accumulate(of, arguments, selection, &cx.eval.format)
+        self.states.accumulate(target_groups, arguments, selection, &cx.eval.format)
     }
 
     /// Accumulates the rows that were spilled or buffered for sorting, after the input has ended.
@@ -162,8 +162,8 @@ impl Aggregator {
     }
 }
 
-fn selection_of(kept: Option<&[u32]>, of: usize) -> Selection<'_> {
-    kept.map_or(Selection::All(of), |rows| Selection::Rows { rows, of })
+fn selection_of(kept: Option<&[u32]>, batch_rows: usize) -> Selection<'_> {
+    kept.map_or(Selection::All(batch_rows), |rows| Selection::Rows { rows, of: batch_rows })
 }
 
 /// The group of each row as a column; without `groups` all are of group 0.
@@ -185,13 +185,13 @@ pub(crate) struct HashAggregate {
     /// The number of aggregates that have received all their rows.
     fed: usize,
     emitted: usize,
-    is_read: bool,
+    is_input_exhausted: bool,
     /// The rows of other groups, once no more fit. Their keys follow their columns.
     overflow: Option<Partitions>,
     /// The level at which the input would be partitioned; above 0 it is a partition itself.
     level: u32,
     pending: Vec<(Run, u32)>,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl HashAggregate {
@@ -216,11 +216,11 @@ impl HashAggregate {
             groups,
             fed: 0,
             emitted: 0,
-            is_read: false,
+            is_input_exhausted: false,
             overflow: None,
             level: 0,
             pending: Vec::new(),
-            held: Reservation::new("HashAggregate"),
+            reservation: Reservation::new("HashAggregate"),
         }
     }
 
@@ -228,7 +228,11 @@ impl HashAggregate {
         let (mut batch, keys) = self.with_keys(batch, cx)?;
         let mut groups = Vec::new();
         if self.overflow.is_none() {
-            match self.groups_of(&keys, batch.rows(), cx.memory.bytes_before_spilling(&self.held)) {
+            match self.groups_of(
+                &keys,
+                batch.rows(),
+                cx.memory.bytes_before_spilling(&self.reservation),
+            ) {
                 Some(all) => groups = all,
                 None => self.overflow = Some(Partitions::new(self.level)),
             }
@@ -245,10 +249,10 @@ impl HashAggregate {
         }
         let bytes = self.size_bytes();
         let may_spill = self.overflow.is_none() && !self.keys.is_empty();
-        if may_spill && !cx.memory.try_resize(&mut self.held, bytes)? {
+        if may_spill && !cx.memory.try_resize(&mut self.reservation, bytes)? {
             self.overflow = Some(Partitions::new(self.level));
         }
-        cx.memory.resize(&mut self.held, bytes)
+        cx.memory.resize(&mut self.reservation, bytes)
     }
 
     /// A batch of the input, and its keys.
@@ -300,9 +304,9 @@ impl HashAggregate {
             self.pending.extend(overflow.into_runs(cx.memory)?);
         }
         self.drop_groups();
-        cx.memory.resize(&mut self.held, 0)?;
+        cx.memory.resize(&mut self.reservation, 0)?;
         let Some((run, level)) = self.pending.pop() else { return Ok(false) };
-        (self.input, self.level, self.is_read) = (Box::new(run), level, false);
+        (self.input, self.level, self.is_input_exhausted) = (Box::new(run), level, false);
         Ok(true)
     }
 
@@ -318,7 +322,7 @@ impl HashAggregate {
                 FeedProgress::Nothing => return Ok(false),
                 FeedProgress::Some => {
                     let bytes = self.size_bytes();
-                    cx.memory.resize(&mut self.held, bytes)?;
+                    cx.memory.resize(&mut self.reservation, bytes)?;
                 }
                 FeedProgress::All => self.fed += 1,
             }
@@ -377,14 +381,18 @@ impl HashAggregate {
 
 impl Operator for HashAggregate {
     fn rewind(&mut self) -> Option<&mut dyn RewoundSource> {
-        if self.aggregates.iter().any(|it| it.seen.is_some() || it.ordered.is_some()) {
+        if self
+            .aggregates
+            .iter()
+            .any(|aggregate| aggregate.seen.is_some() || aggregate.ordered.is_some())
+        {
             return None;
         }
-        if std::mem::take(&mut self.is_read) {
+        if std::mem::take(&mut self.is_input_exhausted) {
             self.drop_groups();
             self.groups = usize::from(self.keys.is_empty());
-            self.aggregates.iter_mut().for_each(|it| it.states.grow(self.groups));
-            self.held.forget();
+            self.aggregates.iter_mut().for_each(|aggregate| aggregate.states.grow(self.groups));
+            self.reservation.forget();
         }
         self.input.rewind().filter(|_| self.overflow.is_none())
     }
@@ -402,13 +410,13 @@ impl Operator for HashAggregate {
 impl HashAggregate {
     /// Returns the groups of the current input that fit in memory.
     fn aggregate_input(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
-        while !self.is_read {
-            cx.eval.meter.settle(held);
+        let metered_bytes = cx.eval.meter.held();
+        while !self.is_input_exhausted {
+            cx.eval.meter.settle(metered_bytes);
             match self.input.step(cx)? {
                 Progress::Batch(batch) => self.absorb(batch, cx)?,
                 Progress::Yield => return Ok(Progress::Yield),
-                Progress::Done => self.is_read = true,
+                Progress::Done => self.is_input_exhausted = true,
             }
         }
         if !self.feed(cx)? {

@@ -1,4 +1,4 @@
-//! Reads the places of a table or an index, one after the other.
+//! Reads the places (single keys and key spans) of a table or an index, one after the other.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, Timestamp};
@@ -14,18 +14,19 @@ const SEEK_ROWS: usize = 8;
 /// The number of places that are announced to storage at a time.
 const PREFETCHED: usize = 256;
 /// In a mixed order, a group with more keys or bytes gets a scan of its own instead of a buffer.
-const SMALL_GROUP: (usize, usize) = (16, 64 << 10);
+const SMALL_GROUP_KEYS: usize = 16;
+const SMALL_GROUP_BYTES: usize = 64 << 10;
 
 /// The rows that earlier paths of a scan have read.
 #[derive(Clone, Default)]
-pub(crate) struct Returned {
+pub(crate) struct ReturnedKeys {
     keys: Set<Vec<u8>>,
     bytes: usize,
     /// The last key of a scan of the table in key order, and whether that ran backward.
     reached: Option<(Vec<u8>, bool)>,
 }
 
-impl Returned {
+impl ReturnedKeys {
     pub fn add(&mut self, keys: &[Vec<u8>]) {
         self.bytes += keys.iter().map(|key| key.len() + 2 * size_of::<Vec<u8>>()).sum::<usize>();
         self.keys.extend(keys.iter().cloned());
@@ -60,7 +61,7 @@ pub(crate) struct Cursor {
     source: Option<Box<dyn RowSource>>,
     groups: Option<Box<Groups>>,
     /// The rows to leave out.
-    returned: Option<Returned>,
+    returned: Option<ReturnedKeys>,
     /// The rows and lookups so far, and the number after which it stops.
     rows: usize,
     rows_max: usize,
@@ -88,7 +89,7 @@ impl Cursor {
     }
 
     /// Leaves out the rows that were returned before.
-    pub fn without(self, returned: Returned) -> Self {
+    pub fn without(self, returned: ReturnedKeys) -> Self {
         let is_needed = returned.reached.is_some() || returned.len() > 0;
         Self { returned: is_needed.then_some(returned), ..self }
     }
@@ -99,9 +100,9 @@ impl Cursor {
     }
 
     /// The rows that were returned before and by this cursor, if it has stopped before its end.
-    pub fn take_returned(&mut self) -> Option<Returned> {
+    pub fn take_returned(&mut self) -> Option<ReturnedKeys> {
         let reached = Some((self.stopped_at.take()?, self.direction == Direction::Backward));
-        Some(Returned { reached, ..self.returned.take().unwrap_or_default() })
+        Some(ReturnedKeys { reached, ..self.returned.take().unwrap_or_default() })
     }
 
     pub fn is_done(&self) -> bool {
@@ -133,7 +134,8 @@ impl Cursor {
         // Scan the open span, skipping rows that were already returned.
         let Some(source) = &mut self.source else { return Ok(()) };
         let has_ended = source.visit(&mut |row| {
-            let is_returned = self.returned.as_ref().is_some_and(|it| it.contains(row.key));
+            let is_returned =
+                self.returned.as_ref().is_some_and(|returned| returned.contains(row.key));
             let has_room = is_returned || take(row);
             self.rows += 1;
             if self.rows >= self.rows_max {
@@ -180,10 +182,10 @@ impl Cursor {
             (Some(Place::Span(span)), Direction::AnyOne) => {
                 cx.take(SEEK_ROWS);
                 let mut source = cx.storage.scan_some(&self.relation, span.bounds())?;
-                let row = source.next()?.map(|it| Row {
-                    key: it.key.to_vec(),
-                    bytes: it.bytes.to_vec(),
-                    version: it.version,
+                let row = source.next()?.map(|first| Row {
+                    key: first.key.to_vec(),
+                    bytes: first.bytes.to_vec(),
+                    version: first.version,
                 });
                 self.rows += 1;
                 self.skipped += source.skipped();
@@ -280,7 +282,7 @@ impl Groups {
             self.ready = std::mem::take(&mut self.current);
         }
         let bytes = self.current.iter().map(|row| row.bytes.len()).sum::<usize>();
-        if self.current.len() < SMALL_GROUP.0 && bytes < SMALL_GROUP.1 {
+        if self.current.len() < SMALL_GROUP_KEYS && bytes < SMALL_GROUP_BYTES {
             let (key, bytes) = (row.key.to_vec(), row.bytes.to_vec());
             self.current.push(Row { key, bytes, version: row.version });
             return Ok(None);

@@ -45,9 +45,9 @@ impl Distinct {
 
 impl Operator for Distinct {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         while let Some(input) = &mut self.input {
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
             match input.step(cx)? {
                 Progress::Batch(mut batch) => {
                     let kept =
@@ -83,9 +83,9 @@ struct Unique {
 
 impl Operator for Unique {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         loop {
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
             let mut batch = match self.input.step(cx)? {
                 Progress::Batch(batch) => batch,
                 other => return Ok(other),
@@ -94,7 +94,8 @@ impl Operator for Unique {
             let kept: Vec<u32> =
                 (0..).zip(first).filter_map(|(row, is_first)| is_first.then_some(row)).collect();
             if let Some(last) = kept.last() {
-                self.last = Some(batch.columns().iter().map(|it| it.gather(&[*last])).collect());
+                self.last =
+                    Some(batch.columns().iter().map(|column| column.gather(&[*last])).collect());
                 batch.select(kept);
                 return Ok(Progress::Batch(batch.compact()));
             }

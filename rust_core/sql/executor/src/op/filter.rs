@@ -33,10 +33,10 @@ impl Operator for Filter {
         if self.conditions.iter().any(is_never) {
             return Ok(Progress::Done);
         }
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         loop {
             self.error.raise()?;
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
             let mut batch = match self.input.step(cx)? {
                 Progress::Batch(batch) => batch,
                 other => return Ok(other),
@@ -53,9 +53,9 @@ impl Operator for Filter {
     }
 }
 
-/// Conditions that read no column.
+/// A one-time filter: conditions that read no column.
 pub(crate) struct Gate {
-    /// It has a row if they hold. `None` once it has returned that.
+    /// An operator that has a row if the conditions hold. `None` once it has returned that row.
     check: Option<Box<dyn Operator>>,
     input: Box<dyn Operator>,
 }
@@ -91,7 +91,7 @@ pub(crate) struct Project {
 impl Project {
     /// A column for each program.
     pub fn new(input: Box<dyn Operator>, exprs: Vec<Program>) -> Self {
-        let is_prefix = exprs.iter().enumerate().all(|(at, it)| it.is_column(at));
+        let is_prefix = exprs.iter().enumerate().all(|(at, program)| program.is_column(at));
         Self { input, exprs, is_prefix, error: LaterError::default() }
     }
 }
@@ -104,7 +104,7 @@ impl Operator for Project {
 
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         self.error.raise()?;
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         let batch = match self.input.step(cx)? {
             Progress::Batch(batch) => batch,
             other => return Ok(other),
@@ -122,7 +122,7 @@ impl Operator for Project {
         if rows == 0 {
             self.error.raise()?;
         }
-        cx.eval.meter.settle(held + cx.eval.meter.held() - with_input);
+        cx.eval.meter.settle(metered_bytes + cx.eval.meter.held() - with_input);
         Ok(Progress::Batch(Batch::new(columns, rows)))
     }
 }

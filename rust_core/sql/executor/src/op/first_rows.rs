@@ -43,7 +43,7 @@ struct RunState {
     /// The last row of the current run, while its group may go on.
     last: Option<Vec<Column>>,
     is_cut: bool,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl IncrementalSort {
@@ -54,9 +54,16 @@ impl IncrementalSort {
         keys: Vec<SortKey>,
         (bound, presorted): (Option<usize>, Presorted),
     ) -> Self {
-        let (input, held) = (Some(input), Reservation::new("Incremental Sort"));
-        let state =
-            RunState { input, keys, presorted, pending: None, last: None, is_cut: false, held };
+        let (input, reservation) = (Some(input), Reservation::new("Incremental Sort"));
+        let state = RunState {
+            input,
+            keys,
+            presorted,
+            pending: None,
+            last: None,
+            is_cut: false,
+            reservation,
+        };
         Self {
             runs: Runs(Arc::new(JobMutex::new(state))),
             sort: None,
@@ -69,7 +76,7 @@ impl IncrementalSort {
 impl RunState {
     fn next_batch(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         if let Some(batch) = self.pending.take() {
-            cx.memory.resize(&mut self.held, 0)?;
+            cx.memory.resize(&mut self.reservation, 0)?;
             return Ok(Progress::Batch(batch));
         }
         let Some(input) = &mut self.input else { return Ok(Progress::Done) };
@@ -83,7 +90,7 @@ impl RunState {
     }
 
     fn keep(&mut self, batch: Batch, cx: &mut StepContext<'_>) -> Result<()> {
-        cx.memory.resize(&mut self.held, batch.size_bytes())?;
+        cx.memory.resize(&mut self.reservation, batch.size_bytes())?;
         self.pending = Some(batch);
         Ok(())
     }
@@ -187,17 +194,19 @@ impl Operator for FirstGroups {
             Progress::Batch(batch) if self.presorted.keys() > 0 => batch,
             other => return Ok(other),
         };
-        let (count, rows, held) = (self.presorted.keys(), batch.rows(), cx.eval.meter.held());
+        let (count, rows, metered_bytes) =
+            (self.presorted.keys(), batch.rows(), cx.eval.meter.held());
         let run = |program: &mut Program| program.run(batch.columns(), batch.selection(), cx.eval);
         let values = self.programs.iter_mut().take(count).map(run).collect::<Result<Vec<_>>>()?;
-        cx.eval.meter.settle(held);
+        cx.eval.meter.settle(metered_bytes);
         let keys = self.keys.get(..values.len()).unwrap_or_default();
         for row in 0..rows {
             let before = match row.checked_sub(1) {
                 Some(before) => Some((values.as_slice(), before)),
                 None => self.last.as_deref().map(|last| (last, 0)),
             };
-            let is_new = before.is_some_and(|it| compare_across(keys, it, (&values, row)).is_ne());
+            let is_new = before
+                .is_some_and(|previous| compare_across(keys, previous, (&values, row)).is_ne());
             self.left -= u64::from(is_new);
             if self.left == 0 {
                 self.input = None;

@@ -7,8 +7,8 @@
 //!
 //! In a left or full join, unmatched left rows follow the pairs of their batch, padded with NULLs,
 //! unless their order matters. In a full join, unmatched right rows come at the end. A semi or anti join returns only left
-//! rows. A *turned* join preserves the right side instead of the left, and returns those rows at
-//! the end, when their matches are known.
+//! rows. A *swapped* join preserves the right side instead of the left, and returns those rows at the end,
+//! when their matches are known.
 //!
 //! As in PostgreSQL, an error of the right side does not count if an empty left side leaves no result.
 //!
@@ -121,15 +121,15 @@ pub(crate) struct HashJoin {
     is_built: bool,
     /// The error of the right side, until the left side has a row.
     right_error: Option<Error>,
-    /// For a full or turned join: which right rows have matched, and how many have been examined
+    /// For a full or swapped join: which right rows have matched, and how many have been examined
     /// since the left side ended.
-    partnered: Vec<bool>,
-    looked_at: usize,
+    right_matched: Vec<bool>,
+    right_examined: usize,
     is_left_done: bool,
     probe: Option<Probe>,
-    held: Reservation,
+    reservation: Reservation,
     /// The reservation for the probe batch, which outlives a step.
-    probing: Reservation,
+    probe_reservation: Reservation,
 }
 
 impl HashJoin {
@@ -148,12 +148,12 @@ impl HashJoin {
             next: Vec::new(),
             is_built: false,
             right_error: None,
-            partnered: Vec::new(),
-            looked_at: 0,
+            right_matched: Vec::new(),
+            right_examined: 0,
             is_left_done: false,
             probe: None,
-            held: Reservation::new("HashJoin"),
-            probing: Reservation::new("HashJoin"),
+            reservation: Reservation::new("HashJoin"),
+            probe_reservation: Reservation::new("HashJoin"),
         }
     }
 
@@ -192,12 +192,12 @@ impl HashJoin {
         let links = self.next.len() * (size_of::<u32>() + 1) + self.chains.len() * 8;
         let bytes = self.built.size_bytes() + self.table.size_bytes() + links;
         let fed: usize = self.fed.iter().map(|(_, fed)| fed.size_bytes()).sum();
-        if cx.memory.try_resize(&mut self.held, bytes + fed)? {
+        if cx.memory.try_resize(&mut self.reservation, bytes + fed)? {
             return Ok(());
         }
         self.fed.clear();
         if !self.parts.can_spill {
-            return cx.memory.resize(&mut self.held, bytes);
+            return cx.memory.resize(&mut self.reservation, bytes);
         }
         self.parts.order.iter().for_each(Presorted::withdraw);
         let [left, right] = [self.level; 2].map(Partitions::new);
@@ -208,9 +208,9 @@ impl HashJoin {
     /// Moves the built rows, then the rest of both sides, to partitions. Returns whether that is
     /// complete.
     fn partition(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         while let Some(spill) = &mut self.spill {
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
 
             // Take the next batch. `is_built` is set once the right side is exhausted.
             let progress = if self.is_built {
@@ -261,10 +261,10 @@ impl HashJoin {
     /// Drops the built rows.
     fn clear(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
         (self.built, self.table) = (RowStore::new(&self.parts.right_types), KeyTable::default());
-        (self.chains, self.next, self.partnered) = (Vec::new(), Vec::new(), Vec::new());
-        (self.is_built, self.is_left_done, self.looked_at) = (false, false, 0);
-        cx.memory.resize(&mut self.probing, 0)?;
-        cx.memory.resize(&mut self.held, 0)
+        (self.chains, self.next, self.right_matched) = (Vec::new(), Vec::new(), Vec::new());
+        (self.is_built, self.is_left_done, self.right_examined) = (false, false, 0);
+        cx.memory.resize(&mut self.probe_reservation, 0)?;
+        cx.memory.resize(&mut self.reservation, 0)
     }
 
     /// Makes the next pair of partitions the sides; false if there is none.
@@ -283,8 +283,8 @@ impl HashJoin {
 
     /// Begins a batch of the left side.
     fn begin(&mut self, batch: Batch, cx: &mut StepContext<'_>) -> Result<()> {
-        let beside = batch.rows() * (size_of::<u32>() + size_of::<bool>());
-        cx.memory.resize(&mut self.probing, batch.size_bytes() + beside)?;
+        let per_row_bytes = batch.rows() * (size_of::<u32>() + size_of::<bool>());
+        cx.memory.resize(&mut self.probe_reservation, batch.size_bytes() + per_row_bytes)?;
         let keys = run_all(&mut self.parts.left_keys, &batch, cx)?;
         let mut key = Vec::with_capacity(64);
         let mut heads = Vec::with_capacity(batch.rows());
@@ -319,10 +319,12 @@ impl HashJoin {
             let Some(mut probe) = self.probe.take() else { return Ok(None) };
             probe.skip_rows_without_candidates();
             if probe.row >= probe.heads.len() && probe.waiting.is_none() {
-                let rest = self.of_left_rows(&probe);
+                let rest = self.remaining_left_rows(&probe);
                 return Ok(rest.map(Progress::Batch));
             }
-            let batch = self.next_pairs(&mut probe, cx)?.map(|pairs| self.keep(&mut probe, &pairs));
+            let batch = self
+                .next_pairs(&mut probe, cx)?
+                .map(|pairs| self.record_matches(&mut probe, &pairs));
             self.probe = Some(probe);
             match batch {
                 None => return Ok(Some(Progress::Yield)),
@@ -342,9 +344,9 @@ impl HashJoin {
             let needs_all = self.keeps_pairs() || self.parts.is_swapped;
             let mut pairs = probe.list(wanted, &self.next, needs_all);
             cx.give_back(wanted - pairs.0.len());
-            let (of, built) = (&self.parts.residual_columns, &self.built);
+            let (sides, built) = (&self.parts.residual_columns, &self.built);
             let columns =
-                |(lefts, rights): &Pairs| pair_columns(of, &probe.batch, built, lefts, rights);
+                |(lefts, rights): &Pairs| pair_columns(sides, &probe.batch, built, lefts, rights);
             if !self.parts.residual.is_empty() {
                 pairs = narrowed(&mut self.parts.residual, &columns(&pairs), pairs, cx)?;
             }
@@ -363,13 +365,13 @@ impl HashJoin {
     }
 
     /// Marks the rows of these pairs as matched, and returns the pairs if the join outputs them.
-    fn keep(&mut self, probe: &mut Probe, (lefts, rights): &Pairs) -> Batch {
+    fn record_matches(&mut self, probe: &mut Probe, (lefts, rights): &Pairs) -> Batch {
         for left in lefts {
             *probe.matched.get_mut(*left as usize).expect("each row has a flag") = true;
         }
         if self.marks_right_rows() {
             for right in rights {
-                *self.partnered.get_mut(*right as usize).expect("each row has a flag") = true;
+                *self.right_matched.get_mut(*right as usize).expect("each row has a flag") = true;
             }
         }
         if !self.keeps_pairs() {
@@ -396,7 +398,7 @@ impl HashJoin {
         self.is_built = true;
         self.fed.drain(..).for_each(|(feed, keys)| _ = feed.publish(keys));
         if self.marks_right_rows() {
-            self.partnered = vec![false; self.built.len()];
+            self.right_matched = vec![false; self.built.len()];
         }
         if self.pads_in_order() {
             let nulls =
@@ -416,7 +418,7 @@ impl HashJoin {
     }
 
     /// The left rows to output once all pairs of their batch are known.
-    fn of_left_rows(&self, probe: &Probe) -> Option<Batch> {
+    fn remaining_left_rows(&self, probe: &Probe) -> Option<Batch> {
         let wanted = match self.parts.kind {
             JoinKind::Inner => return None,
             _ if self.parts.is_swapped => return None,
@@ -438,18 +440,19 @@ impl HashJoin {
         Some(Batch::new(columns.collect(), rows.len()))
     }
 
-    /// The next unmatched right rows, at the end. For a turned semi join, the matched ones.
-    fn of_right_rows(&mut self, cx: &mut StepContext<'_>) -> Progress {
+    /// The next unmatched right rows, at the end. For a swapped semi join, the matched ones.
+    fn remaining_right_rows(&mut self, cx: &mut StepContext<'_>) -> Progress {
         let wanted_flag = self.parts.kind == JoinKind::Semi;
-        while self.looked_at < self.partnered.len() {
-            let wanted = cx.take((self.partnered.len() - self.looked_at).min(BATCH_ROWS));
+        while self.right_examined < self.right_matched.len() {
+            let wanted = cx.take((self.right_matched.len() - self.right_examined).min(BATCH_ROWS));
             if wanted == 0 {
                 return Progress::Yield;
             }
-            let start = self.looked_at;
-            self.looked_at += wanted;
-            let of = self.partnered.get(start..start + wanted).expect("each row has a match flag");
-            let rows = rows_with(of, start, wanted_flag);
+            let start = self.right_examined;
+            self.right_examined += wanted;
+            let flags =
+                self.right_matched.get(start..start + wanted).expect("each row has a match flag");
+            let rows = rows_with(flags, start, wanted_flag);
             if rows.is_empty() {
                 continue;
             }
@@ -496,11 +499,11 @@ impl Operator for HashJoin {
 impl HashJoin {
     /// Joins the current sides, or partitions them.
     fn join_sides(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
 
         // Build the hash table from the right side, until it ends, fails or spills.
         while !self.is_built && self.spill.is_none() && self.right_error.is_none() {
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
             match self.parts.right.step(cx) {
                 Ok(Progress::Batch(batch)) => self.build(&batch, cx)?,
                 Ok(Progress::Yield) => return Ok(Progress::Yield),
@@ -531,12 +534,12 @@ impl HashJoin {
 
         // Probe with the left side, one batch at a time.
         loop {
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
             if let Some(progress) = self.pairs(cx)? {
                 return Ok(progress);
             }
             if self.is_left_done {
-                return Ok(self.of_right_rows(cx));
+                return Ok(self.remaining_right_rows(cx));
             }
             match self.parts.left.step(cx)? {
                 Progress::Batch(batch) => self.begin(batch, cx)?,

@@ -34,7 +34,8 @@ impl Limit {
     /// The end of the rows to return, given that those from `start` to `end` are within the limit.
     fn end_of_ties(&mut self, batch: &Batch, start: usize, mut end: usize) -> usize {
         if end > start {
-            self.last = Some(batch.columns().iter().map(|it| it.slice(end - 1..end)).collect());
+            self.last =
+                Some(batch.columns().iter().map(|column| column.slice(end - 1..end)).collect());
         }
         let Some(last) = &self.last else { return end };
         let is_tie = |row| compare_across(&self.ties, (batch.columns(), row), (last, 0)).is_eq();
@@ -57,9 +58,9 @@ impl Operator for Limit {
     }
 
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         loop {
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
             if self.left == Some(0) && self.last.is_none() {
                 return Ok(Progress::Done);
             }

@@ -29,7 +29,7 @@ pub(crate) struct LookupJoin {
     feed: Arc<RuntimeFilter>,
     /// The cost of the lookups so far.
     spent: f64,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 /// The inner side, which starts anew after each end (`FedScan`).
@@ -56,7 +56,7 @@ impl LookupJoin {
             keys,
             feed,
             spent: 0.0,
-            held: Reservation::new("Nested Loop"),
+            reservation: Reservation::new("Nested Loop"),
         }
     }
 
@@ -65,9 +65,10 @@ impl LookupJoin {
         let values = self.keys.iter_mut().map(run).collect::<Result<Vec<_>>>()?;
         let mut keys = self.feed.begin();
         self.feed.add(&mut keys, &values, batch.rows());
-        cx.memory.resize(&mut self.held, batch.size_bytes() + keys.size_bytes())?;
+        cx.memory.resize(&mut self.reservation, batch.size_bytes() + keys.size_bytes())?;
         let count = self.feed.publish(keys).map(|count| count as f64);
-        let cost = count.zip(self.feed.lookup.as_ref()).map(|(count, it)| count * it.key_cost);
+        let cost =
+            count.zip(self.feed.lookup.as_ref()).map(|(count, lookup)| count * lookup.key_cost);
         self.spent += cost.unwrap_or(f64::INFINITY);
         let mut outer = Outer { first: Some(batch), rest: None };
         if self.spent > self.feed.scan_cost {
@@ -82,9 +83,9 @@ impl LookupJoin {
 
 impl Operator for LookupJoin {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         loop {
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
             if self.is_joining {
                 match self.join.step(cx)? {
                     Progress::Done => self.is_joining = false,

@@ -25,7 +25,7 @@ pub(crate) struct Loops {
     values: Vec<Datum>,
     /// The positions of the returned values.
     output: std::ops::Range<usize>,
-    found: Batch,
+    result: Batch,
     /// The number of rows after which it stops.
     wanted: usize,
     /// The budget that all loops of the statement share.
@@ -46,7 +46,7 @@ impl Loops {
         let types = plan.shape.types();
         Self {
             output: parameters.len()..parameters.len() + types.len(),
-            found: Batch::default(),
+            result: Batch::default(),
             plan,
             has_run: false,
             formulas,
@@ -57,47 +57,51 @@ impl Loops {
     }
 
     fn has_enough(&self) -> bool {
-        self.found.rows() >= self.wanted
+        self.result.rows() >= self.wanted
     }
 
     /// Runs loops for the current row of those around them.
     fn run(&mut self, loops: &[Loop], cx: &mut StepContext<'_>) -> Result<()> {
-        let Some((own, inner)) = loops.split_first() else {
+        let Some((current, inner)) = loops.split_first() else {
             let row = &self.values[self.output.clone()];
             cx.eval.meter.grow(row.iter().map(Datum::heap_bytes).sum())?;
-            self.found.push_row(row);
+            self.result.push_row(row);
             return Ok(());
         };
 
         let mut cursor =
-            Cursor::new(own.ranges(Scope::new(&self.values, cx.eval), &self.formulas)?);
+            Cursor::new(current.ranges(Scope::new(&self.values, cx.eval), &self.formulas)?);
         let mut has_match = false;
-        while !self.has_enough() && self.next_match(own, &mut cursor, cx)? {
+        while !self.has_enough() && self.next_match(current, &mut cursor, cx)? {
             has_match = true;
-            match own.kind {
+            match current.kind {
                 JoinKind::Anti => break,
-                JoinKind::Semi => return self.descend(own, inner, cx),
-                _ => self.descend(own, inner, cx)?,
+                JoinKind::Semi => return self.descend(current, inner, cx),
+                _ => self.descend(current, inner, cx)?,
             }
         }
-        if has_match || !matches!(own.kind, JoinKind::Left | JoinKind::Anti) {
+        if has_match || !matches!(current.kind, JoinKind::Left | JoinKind::Anti) {
             return Ok(());
         }
 
-        for (_, slot) in &own.loads {
+        for (_, slot) in &current.loads {
             self.values[*slot] = Datum::Null;
         }
-        self.descend(own, inner, cx)
+        self.descend(current, inner, cx)
     }
 
-    fn descend(&mut self, own: &Loop, inner: &[Loop], cx: &mut StepContext<'_>) -> Result<()> {
-        if self.passes(&own.filters, &NoColumns, cx.eval)? { self.run(inner, cx) } else { Ok(()) }
+    fn descend(&mut self, current: &Loop, inner: &[Loop], cx: &mut StepContext<'_>) -> Result<()> {
+        if self.passes(&current.filters, &NoColumns, cx.eval)? {
+            self.run(inner, cx)
+        } else {
+            Ok(())
+        }
     }
 
     /// Fills a loop's slots from its next matching row, and returns whether there is one.
     fn next_match(
         &mut self,
-        own: &Loop,
+        current: &Loop,
         cursor: &mut Cursor,
         cx: &mut StepContext<'_>,
     ) -> Result<bool> {
@@ -108,12 +112,12 @@ impl Loops {
             self.reads_left.store(left, Ordering::Relaxed);
             let mut is_match = None;
             cursor.read(cx, |found| {
-                is_match = Some(if own.only_counts() {
+                is_match = Some(if current.only_counts() {
                     Ok(true)
-                } else if own.keys.is_index() {
-                    self.look_up(own, found.bytes, storage, eval)
+                } else if current.keys.is_index() {
+                    self.look_up(current, found.bytes, storage, eval)
                 } else {
-                    self.load(own, found, eval)
+                    self.load(current, found, eval)
                 });
                 false
             })?;
@@ -128,24 +132,33 @@ impl Loops {
     /// Like `load`, for the row of an index entry.
     fn look_up(
         &mut self,
-        own: &Loop,
+        current: &Loop,
         key: &[u8],
         storage: &dyn Storage,
         eval: &EvalContext,
     ) -> Result<bool> {
         let mut is_match = None;
-        storage.visit(&own.table, key, &mut |row| is_match = Some(self.load(own, row, eval)))?;
+        storage.visit(&current.table, key, &mut |row| {
+            is_match = Some(self.load(current, row, eval));
+        })?;
         is_match.ok_or_else(|| Error::internal("an index entry has no row"))?
     }
 
     /// Fills a loop's slots from a row, if that matches.
-    fn load(&mut self, own: &Loop, stored: &ScannedRow<'_>, eval: &EvalContext) -> Result<bool> {
-        let row =
-            EncodedRow { row: own.layout.open(stored.bytes)?, defaults: own.layout.defaults() };
-        if !own.keys.is_exact() && !self.passes(&own.conditions, &row, eval)? {
+    fn load(
+        &mut self,
+        current: &Loop,
+        stored: &ScannedRow<'_>,
+        eval: &EvalContext,
+    ) -> Result<bool> {
+        let row = EncodedRow {
+            row: current.layout.open(stored.bytes)?,
+            defaults: current.layout.defaults(),
+        };
+        if !current.keys.is_exact() && !self.passes(&current.conditions, &row, eval)? {
             return Ok(false);
         }
-        for (source, slot) in &own.loads {
+        for (source, slot) in &current.loads {
             self.values[*slot] = match *source {
                 Source::Column(relation, attnum) => row.column(relation, attnum)?,
                 Source::Key(_) => Datum::Bytes(stored.key.into()),
@@ -185,16 +198,17 @@ impl Operator for Loops {
             return Ok(Progress::Done);
         }
         let plan = Arc::clone(&self.plan);
-        self.found = Batch::with_room(plan.shape.types(), self.wanted.min(FIRST_ROWS));
-        for own in plan.loops.iter().filter(|it| it.keys.is_index()) {
-            if !cx.storage.is_as_new_as(&own.table)? {
+        self.result = Batch::with_capacity(plan.shape.types(), self.wanted.min(FIRST_ROWS));
+        for index_loop in plan.loops.iter().filter(|candidate| candidate.keys.is_index()) {
+            if !cx.storage.is_as_new_as(&index_loop.table)? {
                 return Err(Error::internal("a snapshot may lack the index of a kept plan"));
             }
         }
         self.run(&plan.loops, cx)?;
-        // Not earlier: a failure may be deferred, and the next reader of a WITH query must meet it too.
+        // This is set only after the loops have succeeded: a failure may be deferred, and the next reader of
+        // a WITH query must meet it too.
         self.has_run = true;
-        let found = std::mem::take(&mut self.found);
+        let found = std::mem::take(&mut self.result);
         Ok(if found.rows() == 0 { Progress::Done } else { Progress::Batch(found) })
     }
 }

@@ -31,16 +31,16 @@ pub(crate) use calls::{BeforeRowTriggers, CallColumn, Guarded, PureTriggers, Tri
 pub(crate) use change::{
     ActionRows, Analyze, Change, CheckOptions, ClaimRule, ConflictAction, Enforce, EnforceParts,
     FetchParts, FetchRows, InsertParts, InsertRows, LockRows, LockedColumns, LockedRows, Merge,
-    MergeParts, Modify, ModifyParts, NewRows, Part, PartitionWriter, PartitionedParts,
-    PartitionedWrite, QueuedRows, References, Returning, RowQueue, SeveralWrites, SkipChanged,
-    SkipLocked, ViewWrite, WithJoinedRow,
+    MergeParts, Modify, ModifyParts, NewRows, PartitionWriter, PartitionedParts, PartitionedWrite,
+    QueuedRows, References, Returning, RowQueue, SeveralWrites, SkipChanged, SkipLocked,
+    StatementPart, ViewWrite, WithJoinedRow,
 };
 pub use change::{Chunk, ChunkRows};
 pub(crate) use change::{LoadedBatches, LoadedRows};
-pub(crate) use cursor::{Cursor, Returned};
+pub(crate) use cursor::{Cursor, ReturnedKeys};
 pub(crate) use derived::GatheredRows;
 pub(crate) use derived::{
-    Append, Combine, CommonReader, CteRows, MemberColumn, MemberSet, MergeAppend, SubqueryValues,
+    Append, Combine, CteReader, CteRows, MemberColumn, MemberSet, MergeAppend, SubqueryValues,
     ValueRows,
 };
 pub(crate) use distinct::Distinct;

@@ -30,13 +30,13 @@ pub(crate) struct Count {
 #[derive(Clone)]
 pub(crate) struct Counts {
     clock: Arc<dyn Clock>,
-    of: Arc<JobMutex<Map<(u32, Role), Count>>>,
+    by_step: Arc<JobMutex<Map<(u32, Role), Count>>>,
 }
 
 impl Counts {
     /// An empty set of measurements.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { clock, of: Arc::default() }
+        Self { clock, by_step: Arc::default() }
     }
 
     /// The monotonic time.
@@ -46,7 +46,7 @@ impl Counts {
 
     /// The measurements of a step; zeros if it never ran.
     pub fn get(&self, query: u32, role: Role) -> Count {
-        self.of.lock().get(&(query, role)).copied().unwrap_or_default()
+        self.by_step.lock().get(&(query, role)).copied().unwrap_or_default()
     }
 }
 
@@ -91,7 +91,7 @@ impl Watch {
 
         // The operator's counters are cumulative, so add only their growth.
         let removed = operator.removed();
-        let mut counts = self.counts.of.lock();
+        let mut counts = self.counts.by_step.lock();
         let count = counts.entry(self.step).or_default();
         count.loops += u64::from(!self.has_begun);
         count.total_ns += took;

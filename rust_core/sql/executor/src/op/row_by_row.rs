@@ -1,4 +1,5 @@
-//! Splits batches into single rows, so that the operators above lock a row or make its calls only on demand.
+//! Splits batches into single rows, so that the operators above lock a row, or call routines for it, only
+//! when that row is requested.
 
 use std::collections::VecDeque;
 
@@ -13,28 +14,28 @@ pub(crate) struct RowByRow {
     input: Box<dyn Operator>,
     /// Whether it reads the whole input before it returns a row.
     reads_ahead: bool,
-    is_read: bool,
+    is_input_exhausted: bool,
     /// The number of rows that may still be returned in larger batches.
     unsplit: usize,
     batches: VecDeque<Batch>,
     bytes: usize,
     /// The next row of the first batch.
     row: usize,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl RowByRow {
     pub fn new(input: Box<dyn Operator>) -> Self {
-        let held = Reservation::new("Row buffer");
+        let reservation = Reservation::new("Row buffer");
         Self {
             input,
             reads_ahead: false,
-            is_read: false,
+            is_input_exhausted: false,
             unsplit: 0,
             batches: VecDeque::new(),
             bytes: 0,
             row: 0,
-            held,
+            reservation,
         }
     }
 
@@ -51,23 +52,26 @@ impl RowByRow {
 
 impl Operator for RowByRow {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
-        while !self.is_read && (self.reads_ahead || self.batches.is_empty()) {
+        let metered_bytes = cx.eval.meter.held();
+        while !self.is_input_exhausted && (self.reads_ahead || self.batches.is_empty()) {
             match self.input.step(cx)? {
                 Progress::Batch(batch)
                     if self.reads_ahead || self.unsplit > 0 || batch.rows() > 1 =>
                 {
                     self.bytes += batch.size_bytes();
                     self.batches.push_back(batch);
-                    cx.memory.resize(&mut self.held, self.bytes)?;
-                    cx.eval.meter.settle(held);
+                    cx.memory.resize(&mut self.reservation, self.bytes)?;
+                    // The reservation now covers the batch, so release it from the meter of expression
+                    // values.
+                    cx.eval.meter.settle(metered_bytes);
                 }
-                Progress::Done if self.reads_ahead => self.is_read = true,
+                Progress::Done if self.reads_ahead => self.is_input_exhausted = true,
                 other => return Ok(other),
             }
         }
 
         let Some(batch) = self.batches.front() else { return Ok(Progress::Done) };
+        // Each buffered row uses one row of the step's budget. Yield once that is spent.
         if self.reads_ahead && cx.take(1) == 0 {
             return Ok(Progress::Yield);
         }
@@ -80,7 +84,7 @@ impl Operator for RowByRow {
             self.row = 0;
             self.bytes -= batch.size_bytes();
             self.batches.pop_front();
-            cx.memory.resize(&mut self.held, self.bytes)?;
+            cx.memory.resize(&mut self.reservation, self.bytes)?;
         }
         Ok(Progress::Batch(Batch::new(columns, count)))
     }

@@ -64,7 +64,7 @@ pub(crate) struct Scan {
     error: LaterError,
     removed: u64,
     usage: KeyUse,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl Scan {
@@ -80,12 +80,12 @@ impl Scan {
             error: LaterError::default(),
             removed: 0,
             usage: KeyUse::default(),
-            held: Reservation::new("Scan"),
+            reservation: Reservation::new("Scan"),
         }
     }
 
     fn reserve(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
-        cx.memory.resize(&mut self.held, self.raw.size_bytes())
+        cx.memory.resize(&mut self.reservation, self.raw.size_bytes())
     }
 
     /// Whether a condition is never true.
@@ -93,7 +93,7 @@ impl Scan {
         let is_never = |condition: &Program| {
             condition.constant().is_some_and(|value| value.as_bool() != Some(true))
         };
-        self.parts.conditions.iter().flat_map(|it| &it.programs).any(is_never)
+        self.parts.conditions.iter().flat_map(|group| &group.programs).any(is_never)
     }
 
     /// Goes on with other rows of the table.
@@ -213,10 +213,10 @@ impl Operator for Scan {
 }
 
 /// The keys as `bytea`, the versions as the bits of a `bigint`.
-fn identity_columns(of: &[Identity]) -> [Column; 2] {
-    let keys = of.iter().map(|identity| identity.key.clone()).collect();
-    let versions = of.iter().map(|identity| identity.version.0.cast_signed()).collect();
-    let nulls = Nulls::none(of.len());
+fn identity_columns(identities: &[Identity]) -> [Column; 2] {
+    let keys = identities.iter().map(|identity| identity.key.clone()).collect();
+    let versions = identities.iter().map(|identity| identity.version.0.cast_signed()).collect();
+    let nulls = Nulls::none(identities.len());
     [
         Column::from_parts(TypeId::BYTEA, Values::Bytes(keys), nulls.clone()),
         Column::from_parts(TypeId::INT8, Values::Int8(versions), nulls),

@@ -30,7 +30,7 @@ pub(crate) struct Sort {
     rows: RowStore,
     /// The row at position `bound`, once there are that many. Later rows must sort before it.
     last: Option<usize>,
-    is_read: bool,
+    is_input_exhausted: bool,
     /// The sort in progress.
     sorting: Option<MergeSort>,
     /// The numbers of the rows in order, while they are returned or written as a run.
@@ -39,7 +39,7 @@ pub(crate) struct Sort {
     /// Whether the rows have exceeded the memory, and must be written as a run.
     is_full: bool,
     runs: Option<SortedRuns>,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl Sort {
@@ -54,20 +54,20 @@ impl Sort {
             keys.iter().all(|key| usize::from(key.target) < types.len()),
             "sort key is out of range"
         );
-        let held = Reservation::new(if bound.is_some() { "TopN" } else { "Sort" });
+        let reservation = Reservation::new(if bound.is_some() { "TopN" } else { "Sort" });
         Self {
             input,
             keys,
             bound,
             rows: RowStore::new(types),
             last: None,
-            is_read: false,
+            is_input_exhausted: false,
             sorting: None,
             order: None,
             emitted: 0,
             is_full: false,
             runs: None,
-            held,
+            reservation,
         }
     }
 
@@ -101,7 +101,7 @@ impl Sort {
         }
         let mut order = self.sorting.take().map_or_default(MergeSort::into_order);
         order.truncate(self.bound.unwrap_or(usize::MAX));
-        if self.is_read || self.is_full {
+        if self.is_input_exhausted || self.is_full {
             self.order = Some(order);
         } else {
             self.rows.retain(&order);
@@ -112,7 +112,7 @@ impl Sort {
 
     /// Continues reading and sorting, and returns whether sorted rows are ready.
     fn read(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         while self.sort(cx) {
             if self.order.is_some() {
                 return Ok(true);
@@ -121,16 +121,16 @@ impl Sort {
                 Progress::Batch(batch) => {
                     self.take(batch);
                     let bytes = self.rows.size_bytes() + self.rows.len() * MergeSort::BYTES;
-                    self.is_full = !cx.memory.try_resize(&mut self.held, bytes)?;
-                    cx.eval.meter.settle(held);
+                    self.is_full = !cx.memory.try_resize(&mut self.reservation, bytes)?;
+                    cx.eval.meter.settle(metered_bytes);
                 }
                 Progress::Yield => break,
-                Progress::Done => self.is_read = true,
+                Progress::Done => self.is_input_exhausted = true,
             }
             if self.is_full && self.runs.is_none() {
                 self.runs = Some(SortedRuns::new(self.rows.types(), cx.memory)?);
             }
-            if self.is_read || self.is_full || self.has_too_many() {
+            if self.is_input_exhausted || self.is_full || self.has_too_many() {
                 self.sorting = Some(MergeSort::new(self.rows.len()));
             }
         }
@@ -144,7 +144,7 @@ impl Sort {
         if left.is_empty() {
             self.rows = RowStore::new(&self.rows.types());
             (self.order, self.emitted, self.last, self.is_full) = (None, 0, None, false);
-            cx.memory.resize(&mut self.held, 0)?;
+            cx.memory.resize(&mut self.reservation, 0)?;
             return Ok(Progress::Done);
         }
         let rows = cx.take(left.len().min(rows_max));
@@ -162,11 +162,11 @@ impl Operator for Sort {
             self.rows = RowStore::new(&self.rows.types());
         }
         self.last = None;
-        self.is_read = false;
+        self.is_input_exhausted = false;
         self.sorting = None;
         self.order = None;
         self.emitted = 0;
-        self.held.forget();
+        self.reservation.forget();
         self.input.rewind().filter(|_| self.runs.is_none())
     }
 
@@ -175,8 +175,9 @@ impl Operator for Sort {
             return Ok(Progress::Yield);
         }
         loop {
-            let is_written = self.is_read && self.sorting.is_none() && self.order.is_none();
-            if let Some(runs) = self.runs.as_mut().filter(|_| is_written) {
+            let is_plain_values =
+                self.is_input_exhausted && self.sorting.is_none() && self.order.is_none();
+            if let Some(runs) = self.runs.as_mut().filter(|_| is_plain_values) {
                 return runs.step(&self.keys, cx);
             }
             if !self.read(cx)? {

@@ -26,9 +26,9 @@ fn is_plain(query: &Query, tables: &[Arc<Table>]) -> bool {
         && !query.pauses()
         && !query.has_event_checks()
         && query.triggers.is_empty()
-        && tables
-            .first()
-            .is_none_or(|it| it.partitioning.is_none() && !(it.is_view() && query.is_write()))
+        && tables.first().is_none_or(|table| {
+            table.partitioning.is_none() && !(table.is_view() && query.is_write())
+        })
 }
 
 /// The point plan of a query over the tables of its range table; `None` if it is not one.
@@ -41,19 +41,18 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         return None;
     }
     // The foreign key checks for existing rows are unknown until those rows are read.
-    let concerns = tables.first().map(|table| ForeignKeyChecks::of(table, &query.command));
-    let concerns = concerns.unwrap_or_default();
-    if concerns.children || concerns.duplicates || concerns.parents && !is_insert {
+    let checks = tables.first().map(|table| ForeignKeyChecks::of(table, &query.command));
+    let checks = checks.unwrap_or_default();
+    if checks.children || checks.duplicates || checks.parents && !is_insert {
         return None;
     }
     // The number of entries that a row has in an inverted index is unbounded.
-    let is_inverted = |table| written(query, table).iter().any(|it| !it.index.method.is_ordered());
-    if tables.first().is_some_and(|table| table.has_inverted() && is_inverted(table)) {
+    if tables.first().is_some_and(|table| writes_inverted_index(query, table)) {
         return None;
     }
     let parents = if is_insert { parents(query, tables)? } else { Vec::new() };
     let is_required = || calls(query, LOCK_TOKEN) || calls(query, ROW_VERSION);
-    let made = |table: Option<&Arc<Table>>, keys| PointPlan {
+    let make_plan = |table: Option<&Arc<Table>>, keys| PointPlan {
         parents: parents.clone(),
         query: query.clone(),
         table: table.cloned(),
@@ -62,7 +61,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         is_key_list: false,
         watches_locks: table.is_some() && watches_locks(query),
         is_required: is_required(),
-        indexes: table.map_or_else(Indexes::default, |table| written(query, table)),
+        indexes: table.map_or_else(Indexes::default, |table| written_indexes(query, table)),
         layout: table.map_or_else(|| RowLayout::new(&[]), |table| layout_of(table)),
     };
 
@@ -75,10 +74,10 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
                 && insert.update.as_ref().is_none_or(|update| update.keeps_key(table))
                 && (insert.update.is_none()
                     || table.indexes.is_empty() && table.foreign_keys.is_empty());
-            fits.then(|| made(Some(table), Vec::new()))
+            fits.then(|| make_plan(Some(table), Vec::new()))
         }
         Command::Select if query.from.is_empty() => {
-            query.sort.is_empty().then(|| made(None, Vec::new()))
+            query.sort.is_empty().then(|| make_plan(None, Vec::new()))
         }
         Command::Enforce(_) | Command::Settle(_) | Command::Analyze(_) => None,
         Command::Select | Command::Update { .. } | Command::Delete => {
@@ -87,8 +86,9 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
             if changes_key(query, table) {
                 return None;
             }
-            let mut key_columns = table.primary_key.iter().filter_map(|it| table.column(*it));
-            if key_columns.any(|it| has_several_keys(it.ty)) && !is_required() {
+            let mut key_columns =
+                table.primary_key.iter().filter_map(|attnum| table.column(*attnum));
+            if key_columns.any(|column| has_several_keys(column.ty)) && !is_required() {
                 return None;
             }
             let filter = query.filter.as_ref()?;
@@ -97,19 +97,26 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
             // With several keys, only the rows that pass the filter may be locked, so the keys must
             // decide that. SKIP LOCKED depends on the locks at run time.
             let is_plain = query.sort.is_empty() && query.locks.is_empty() || keys.len() == 1;
-            let mut is_other = |it: &Expr| matches!(it.kind, ExprKind::Column { attnum, .. } if !table.primary_key.contains(&attnum));
+            let mut is_other = |expr: &Expr| matches!(expr.kind, ExprKind::Column { attnum, .. } if !table.primary_key.contains(&attnum));
             let is_listed = is_in_key_order(query, table, &keys)
                 && (query.locks.is_empty() || !filter.any(&mut is_other));
-            let skips = query.locks.iter().any(|lock| lock.taken == WaitPolicy::Skip);
+            let skips = query.locks.iter().any(|lock| lock.wait_policy == WaitPolicy::Skip);
             let is_key_list = is_composite || !is_plain;
             let fits_limit = query.limit.is_none() || keys.len() == 1 && !query.with_ties;
             ((is_plain || is_listed) && !skips && fits_limit).then(|| PointPlan {
                 is_exact,
                 is_key_list,
-                ..made(Some(table), keys)
+                ..make_plan(Some(table), keys)
             })
         }
     }
+}
+
+fn writes_inverted_index(query: &Query, table: &Arc<Table>) -> bool {
+    table.has_inverted()
+        && written_indexes(query, table)
+            .iter()
+            .any(|maintained| !maintained.index.method.is_ordered())
 }
 
 /// Whether a statement may change a row's primary key, or its entry in a unique index or an exclusion constraint. That is
@@ -117,7 +124,9 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
 fn changes_key(query: &Query, table: &Arc<Table>) -> bool {
     matches!(&query.command, Command::Update { assignments }
         if assignments.iter().any(|(attnum, _)| table.primary_key.contains(attnum)))
-        || written(query, table).iter().any(|it| it.index.is_unique || it.index.exclusion.is_some())
+        || written_indexes(query, table)
+            .iter()
+            .any(|maintained| maintained.index.is_unique || maintained.index.exclusion.is_some())
 }
 
 /// See `PointPlan::watches_locks`.
@@ -126,7 +135,7 @@ fn watches_locks(query: &Query) -> bool {
 }
 
 fn calls(query: &Query, procedure: u32) -> bool {
-    let mut is_call = |it: &Expr| matches!(it.kind, ExprKind::Call(oid, _) if oid == procedure);
+    let mut is_call = |expr: &Expr| matches!(expr.kind, ExprKind::Call(oid, _) if oid == procedure);
     let mut is_found = false;
     query.for_each_expr(&mut |expr| is_found = is_found || expr.any(&mut is_call));
     is_found
@@ -142,15 +151,15 @@ fn parents(query: &Query, tables: &[Arc<Table>]) -> Option<Vec<Parent>> {
             .iter()
             .find(|table| table.oid == key.parent && table.partitioning.is_none())?
             .clone();
-        let place = ParentKey::of(key, &table).filter(|it| it.is_direct(&tables[0]))?;
+        let place = ParentKey::of(key, &table).filter(|lookup| lookup.is_direct(&tables[0]))?;
         let is_deferred = is_deferred(key.oid, key.deferral, &query.switched);
-        Some(Parent { foreign_key, table, place, is_deferred })
+        Some(Parent { foreign_key, table, lookup: place, is_deferred })
     };
     keys.map(parent).collect()
 }
 
 /// The indexes whose entries a statement may write.
-pub(super) fn written(query: &Query, table: &Table) -> Indexes {
+pub(super) fn written_indexes(query: &Query, table: &Table) -> Indexes {
     match &query.command {
         Command::Select => Indexes::default(),
         Command::Update { assignments } => Indexes::changed_by(table, &query.indexes, |attnum| {
@@ -166,8 +175,9 @@ pub(super) fn written(query: &Query, table: &Table) -> Indexes {
 
 /// Whether ascending keys have the order that a query asks for.
 fn is_in_key_order(query: &Query, table: &Table, keys: &[Vec<Expr>]) -> bool {
-    let varies =
-        |at: &usize| keys.iter().any(|key| key.get(*at) != keys.first().and_then(|it| it.get(*at)));
+    let varies = |at: &usize| {
+        keys.iter().any(|key| key.get(*at) != keys.first().and_then(|first| first.get(*at)))
+    };
     let mut columns =
         (0..table.primary_key.len()).filter(varies).filter_map(|at| table.primary_key.get(at));
     query.sort.iter().all(|key| {
@@ -196,8 +206,10 @@ fn keys(table: &Table, filter: &Expr) -> Option<FilterKeys> {
         return Some(FilterKeys { keys, is_composite: false, is_whole_filter });
     }
 
-    // Equalities may name the whole key.
-    let value_in = |of: &[Expr], attnum: u16| of.iter().find_map(|it| equal_to(table, attnum, it));
+    // Equalities may give a value to every column of the key.
+    let value_in = |conjuncts: &[Expr], attnum: u16| {
+        conjuncts.iter().find_map(|conjunct| equal_to(table, attnum, conjunct))
+    };
     let fixed: Vec<Option<Expr>> = columns.iter().map(|attnum| value_in(all, *attnum)).collect();
     let key = |missing: &dyn Fn(u16) -> Option<Expr>| {
         let values = columns.iter().zip(&fixed);
@@ -234,7 +246,10 @@ fn keys(table: &Table, filter: &Expr) -> Option<FilterKeys> {
 /// Whether equal primary keys imply equal values. Keys of other types may be equal where the values are not.
 fn has_exact_keys(table: &Table) -> bool {
     let is_exact = |ty: TypeId| ty.is_integer() || is_text(ty) || ty == TypeId::UUID;
-    table.primary_key.iter().all(|attnum| table.column(*attnum).is_some_and(|it| is_exact(it.ty)))
+    table
+        .primary_key
+        .iter()
+        .all(|attnum| table.column(*attnum).is_some_and(|column| is_exact(column.ty)))
 }
 
 /// The value that `column = value` gives a column.
@@ -263,7 +278,7 @@ fn one_of(table: &Table, attnum: u16, conjunct: &Expr) -> Option<Vec<Expr>> {
 fn is_column(expr: &Expr, wanted: u16) -> bool {
     match &expr.kind {
         ExprKind::Column { relation: 0, attnum } => *attnum == wanted,
-        ExprKind::Relabel(of) => is_column(of, wanted),
+        ExprKind::Relabel(operand) => is_column(operand, wanted),
         _ => false,
     }
 }
@@ -286,8 +301,8 @@ fn is_text(ty: TypeId) -> bool {
 fn reads_system_columns(query: &Query) -> bool {
     let mut is_read = false;
     query.for_each_expr(&mut |expr| {
-        is_read |= expr.any(&mut |it| {
-            matches!(it.kind, ExprKind::Column { attnum: ROW_KEY | IS_UPDATED, .. })
+        is_read |= expr.any(&mut |node| {
+            matches!(node.kind, ExprKind::Column { attnum: ROW_KEY | IS_UPDATED, .. })
         });
     });
     is_read

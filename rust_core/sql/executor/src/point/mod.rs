@@ -2,7 +2,7 @@
 //!
 //! `classify` decides at bind time. For each set of parameters, `PointPlan` computes the keys
 //! before any read, and then the effect on each row found. The supported forms are SELECT, UPDATE
-//! and DELETE by a whole key or a list of them, INSERT of up to `ROWS_MAX` rows,
+//! and DELETE by a complete primary key or a list of them, INSERT of up to `ROWS_MAX` rows,
 //! and SELECT without FROM. An INSERT's keys include its unique index entries and its parent rows.
 //! A statement that changes contended index entries of an existing row does not qualify: those keys
 //! are unknown until the row is read.
@@ -35,7 +35,7 @@ pub(crate) struct Parent {
     /// The position of the foreign key among those of the table.
     pub foreign_key: usize,
     pub table: Arc<Table>,
-    pub place: ParentKey,
+    pub lookup: ParentKey,
     /// Whether the check is deferred to the commit, in a transaction of several statements.
     pub is_deferred: bool,
 }

@@ -11,10 +11,10 @@ use phantom_ir::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, codec};
 
 use super::KEYS_MAX;
-use super::classify::{equal_to, written};
+use super::classify::{equal_to, written_indexes};
 use crate::foreign::ForeignKeyChecks;
 
-/// The values of leading key columns, for each alternative of a filter. None is empty.
+/// The values of leading key columns, for each alternative of a filter. No prefix is empty.
 #[derive(Clone, Debug)]
 pub struct KeyPrefixes(Vec<Vec<Expr>>);
 
@@ -30,7 +30,9 @@ impl KeyPrefixes {
             Command::Select | Command::Delete => false,
             Command::Update { assignments } => {
                 assignments.iter().any(|(attnum, _)| table.primary_key.contains(attnum))
-                    || written(query, table).iter().any(|kept| kept.index.is_unique)
+                    || written_indexes(query, table)
+                        .iter()
+                        .any(|maintained| maintained.index.is_unique)
             }
             _ => true,
         };
@@ -47,7 +49,7 @@ impl KeyPrefixes {
         let prefix = |arm: &[Expr]| -> Vec<Expr> {
             let value = |attnum: &u16| {
                 let mut values =
-                    all.iter().chain(arm).filter_map(|it| equal_to(table, *attnum, it));
+                    all.iter().chain(arm).filter_map(|conjunct| equal_to(table, *attnum, conjunct));
                 values.find(|value| !value.may_be_volatile() && !has_several_keys(value.ty))
             };
             table.primary_key.iter().map_while(value).collect()
@@ -88,7 +90,7 @@ pub fn only_key(query: &Query, table: &Table, parameters: &[Datum]) -> Option<Ve
     }
     let conjuncts = query.filter.as_ref()?.conjuncts();
     let value = |attnum: &u16| {
-        let values = conjuncts.iter().filter_map(|it| equal_to(table, *attnum, it));
+        let values = conjuncts.iter().filter_map(|conjunct| equal_to(table, *attnum, conjunct));
         let mut values = values.filter(|value| !has_several_keys(value.ty));
         values.find_map(|value| value.known_value(parameters).cloned())
     };

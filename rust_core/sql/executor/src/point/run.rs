@@ -56,8 +56,11 @@ struct NewRow {
 
 impl NewRow {
     /// Its contended entries, each with the position of its index.
-    fn compared(&self) -> impl Iterator<Item = (usize, &Vec<u8>)> {
-        self.entries.iter().filter(|it| it.is_contended).map(|it| (it.index, &it.key))
+    fn contended_entries(&self) -> impl Iterator<Item = (usize, &Vec<u8>)> {
+        self.entries
+            .iter()
+            .filter(|entry| entry.is_contended)
+            .map(|entry| (entry.index, &entry.key))
     }
 }
 
@@ -94,10 +97,10 @@ pub struct Effect {
     /// Its writes, each with the state that was read.
     pub writes: Vec<RowWrite>,
     /// Whether it depends on rows that it does not write.
-    pub refers: bool,
+    pub has_read_dependencies: bool,
     /// The positions among its keys of the rows that SELECT, UPDATE or DELETE has found, if it has
     /// several.
-    pub found: Vec<usize>,
+    pub found_positions: Vec<usize>,
     /// The changed rows, if the query watches its table.
     pub events: Vec<RowEvent>,
 }
@@ -122,11 +125,11 @@ impl PointPlan {
         let rows = self
             .table
             .iter()
-            .flat_map(|table| touched.keys.iter().map(move |it| (table, it, false)));
+            .flat_map(|table| touched.keys.iter().map(move |key| (table, key, false)));
         let entries = touched.entries.iter();
         let parents = touched.parents.iter();
         let parent = |at: usize| {
-            &self.parents.get(at).expect("the plan has the referenced table").place.relation
+            &self.parents.get(at).expect("the plan has the referenced table").lookup.relation
         };
         rows.chain(entries.map(|(at, key)| (&self.indexes.get(*at).relation, key, false)))
             .chain(parents.map(move |(at, key)| (parent(*at), key, true)))
@@ -150,8 +153,9 @@ impl PointRun<'_> {
         keys.dedup();
 
         // The index entries on which new rows may conflict.
-        let compared =
-            |row: &NewRow| row.compared().map(|(at, key)| (at, key.clone())).collect::<Vec<_>>();
+        let compared = |row: &NewRow| {
+            row.contended_entries().map(|(at, key)| (at, key.clone())).collect::<Vec<_>>()
+        };
         let mut entries: Vec<(usize, Vec<u8>)> = rows.iter().flat_map(compared).collect();
         entries.sort_unstable();
         entries.dedup();
@@ -159,8 +163,9 @@ impl PointRun<'_> {
         // The parent keys that new rows reference.
         let referred = |row: &NewRow| {
             let parents = self.plan.parents.iter().enumerate();
-            let parents = parents.filter(|(_, of)| !(defers && of.is_deferred));
-            let keys = parents.filter_map(|(at, of)| Some((at, of.place.key(&row.values)?)));
+            let parents = parents.filter(|(_, parent)| !(defers && parent.is_deferred));
+            let keys =
+                parents.filter_map(|(at, parent)| Some((at, parent.lookup.key(&row.values)?)));
             keys.collect::<Vec<_>>()
         };
         let mut parents: Vec<(usize, Vec<u8>)> = rows.iter().flat_map(referred).collect();
@@ -173,7 +178,7 @@ impl PointRun<'_> {
             parents,
             defers,
             rows,
-            side_effects: self.eval.draws.side_effects(),
+            side_effects: self.eval.volatile_state.side_effects(),
         })
     }
 
@@ -218,11 +223,11 @@ impl PointRun<'_> {
         let types: Vec<TypeId> =
             self.plan.query.visible_targets().map(|target| target.expr.ty).collect();
         let mut effect = Effect {
-            rows: Batch::with_room(&types, touched.keys.len().max(1)),
+            rows: Batch::with_capacity(&types, touched.keys.len().max(1)),
             count: 0,
             writes: Vec::new(),
-            refers: !touched.parents.is_empty(),
-            found: Vec::new(),
+            has_read_dependencies: !touched.parents.is_empty(),
+            found_positions: Vec::new(),
             events: Vec::new(),
         };
 
@@ -253,7 +258,9 @@ impl PointRun<'_> {
                         (Command::Select, Some(stored)) => self.select_row(stored, &mut effect)?,
                         (_, Some(stored)) => self.change_row(key, stored, &mut effect)?,
                     }
-                    effect.found.extend((effect.count > before && found.len() > 1).then_some(at));
+                    effect
+                        .found_positions
+                        .extend((effect.count > before && found.len() > 1).then_some(at));
                 }
             }
         }
@@ -269,30 +276,33 @@ impl PointRun<'_> {
         found: &[Option<StoredRow>],
         effect: &Effect,
     ) -> Result<()> {
-        for parent in self.plan.parents.iter().filter(|of| !(touched.defers && of.is_deferred)) {
+        for parent in
+            self.plan.parents.iter().filter(|candidate| !(touched.defers && candidate.is_deferred))
+        {
             let table = self.table();
             let key = table.foreign_keys.get(parent.foreign_key);
             let key = key.expect("the plan belongs to this table");
-            let is_written = |row: &&NewRow| effect.writes.iter().any(|write| write.key == row.key);
+            let is_plain_values =
+                |row: &&NewRow| effect.writes.iter().any(|write| write.key == row.key);
             let mut rows = touched.rows.iter().filter(|row| key.refuses_nulls(&row.values));
-            if rows.any(|row| is_written(&row)) {
+            if rows.any(|row| is_plain_values(&row)) {
                 return Err(mixed_nulls(table, key));
             }
         }
         let stored = found.iter().skip(touched.keys.len() + touched.entries.len());
         for ((at, key), found) in touched.parents.iter().zip(stored) {
             let parent = self.plan.parents.get(*at).expect("the plan has the referenced table");
-            let relation = parent.place.relation.oid;
-            let is_it = |write: &RowWrite| write.table.oid == relation && write.key == *key;
-            if found.is_some() || effect.writes.iter().any(is_it) {
+            let relation = parent.lookup.relation.oid;
+            let is_parent = |write: &RowWrite| write.table.oid == relation && write.key == *key;
+            if found.is_some() || effect.writes.iter().any(is_parent) {
                 continue;
             }
             // A skipped row references nothing.
-            let is_written = |row: &&NewRow| {
-                parent.place.key(&row.values).as_ref() == Some(key)
+            let is_plain_values = |row: &&NewRow| {
+                parent.lookup.key(&row.values).as_ref() == Some(key)
                     && effect.writes.iter().any(|write| write.key == row.key)
             };
-            if let Some(row) = touched.rows.iter().find(is_written) {
+            if let Some(row) = touched.rows.iter().find(is_plain_values) {
                 let table = self.table();
                 let foreign_key = table.foreign_keys.get(parent.foreign_key);
                 let foreign_key = foreign_key.expect("the plan belongs to this table");
@@ -323,7 +333,7 @@ impl PointRun<'_> {
     /// Whether a row that was found under one of the keys passes the filter.
     fn passes<C: Columns + ?Sized>(&self, row: &C) -> Result<bool> {
         let filter = self.plan.query.filter.as_ref().filter(|_| !self.plan.is_exact);
-        filter.map_or(Ok(true), |it| self.scope().is_true(it, row))
+        filter.map_or(Ok(true), |condition| self.scope().is_true(condition, row))
     }
 
     fn select_row(&self, stored: &StoredRow, effect: &mut Effect) -> Result<()> {
@@ -332,9 +342,9 @@ impl PointRun<'_> {
             return Ok(());
         }
         effect.count += 1;
-        self.eval.draws.set_row_version(Some(stored.version.0));
+        self.eval.volatile_state.set_row_version(Some(stored.version.0));
         let returned = self.return_row(&row, effect);
-        self.eval.draws.set_row_version(None);
+        self.eval.volatile_state.set_row_version(None);
         returned
     }
 
@@ -349,7 +359,7 @@ impl PointRun<'_> {
         let seen = Seen::Version(stored.version);
         match &self.plan.query.command {
             Command::Delete => {
-                self.leave(&old, key, None, effect)?;
+                self.replace_entries(&old, key, None, effect)?;
                 let (table, key) = (table.clone(), key.to_vec());
                 effect.writes.push(RowWrite { table, key, row: None, seen });
                 self.report(Some(&old), None, effect)?;
@@ -359,7 +369,7 @@ impl PointRun<'_> {
                 let new = self.completed(updated((&old, old.as_slice()), assignments, scope)?)?;
                 let key = key.to_vec();
                 assert_eq!(key_of(table, &new)?, key, "a point plan changed the row's key");
-                self.leave(&old, &key, Some(&new), effect)?;
+                self.replace_entries(&old, &key, Some(&new), effect)?;
                 effect.writes.push(self.write(key, &new, seen)?);
                 self.report(Some(&old), Some(&new), effect)?;
                 self.return_row(new.as_slice(), effect)
@@ -375,7 +385,7 @@ impl PointRun<'_> {
     }
 
     /// Deletes the entries of a row that its new values change.
-    fn leave(
+    fn replace_entries(
         &self,
         old: &[Datum],
         key: &[u8],
@@ -410,7 +420,7 @@ impl PointRun<'_> {
                 let hidden = hidden_keys.get(at).ok_or_else(|| {
                     Error::internal("a table without a key needs a hidden key for each row")
                 })?;
-                table.hidden_key(hidden.to_vec(), &values)
+                table.row_id_key(hidden.to_vec(), &values)
             } else {
                 key_of(table, &values)?
             };
@@ -471,7 +481,7 @@ impl PointRun<'_> {
         let mut taken: Vec<bool> = found.iter().map(Option::is_some).collect();
         for row in &touched.rows {
             // Fail on the first conflict, unless DO NOTHING covers any of the row's conflicts.
-            let wanted: Vec<_> = self.wanted(touched, row).collect();
+            let wanted: Vec<_> = self.unique_keys(touched, row).collect();
             let (mut find_conflict, mut is_passed_over) = (None, false);
             for (place, index) in &wanted {
                 if taken.get(*place) == Some(&false) {
@@ -515,18 +525,19 @@ impl PointRun<'_> {
 
     /// The keys that must be unique for a new row: the position of each among the lookups, and its
     /// index.
-    fn wanted<'t>(
+    fn unique_keys<'t>(
         &'t self,
         touched: &'t TouchedKeys,
         row: &'t NewRow,
     ) -> impl Iterator<Item = (usize, Option<&'t MaintainedIndex>)> {
-        let own = touched.keys.binary_search(&row.key).expect("each row's key is listed");
-        let entries = row.compared().map(|(at, entry)| {
-            let place = touched.entries.binary_search_by(|(of, key)| (of, key).cmp(&(&at, entry)));
+        let key_position = touched.keys.binary_search(&row.key).expect("each row's key is listed");
+        let entries = row.contended_entries().map(|(at, entry)| {
+            let place =
+                touched.entries.binary_search_by(|(index, key)| (index, key).cmp(&(&at, entry)));
             let place = place.expect("each index entry is listed");
             (touched.keys.len() + place, Some(self.plan.indexes.get(at)))
         });
-        std::iter::once((own, None)).chain(entries)
+        std::iter::once((key_position, None)).chain(entries)
     }
 
     /// Applies ON CONFLICT DO UPDATE to a row; `None` if it stays unchanged.
@@ -564,7 +575,7 @@ impl PointRun<'_> {
     }
 
     fn write(&self, key: Vec<u8>, values: &[Datum], seen: Seen) -> Result<RowWrite> {
-        self.copies(values)?;
+        self.charge_copy(values)?;
         let mut bytes = Vec::new();
         self.plan.layout.encode(values, &mut bytes)?;
         Ok(RowWrite { table: self.table().clone(), key, row: Some(bytes), seen })
@@ -572,7 +583,7 @@ impl PointRun<'_> {
 
     /// Charges the meter for copying values into a row. Until then, a large value can be shared at
     /// no cost.
-    fn copies(&self, values: &[Datum]) -> Result<()> {
+    fn charge_copy(&self, values: &[Datum]) -> Result<()> {
         let bytes: usize = values.iter().map(Datum::heap_bytes).sum();
         self.eval.meter.spend(bytes / BYTES_A_STEP)?;
         self.eval.meter.grow(bytes)
@@ -584,7 +595,7 @@ impl PointRun<'_> {
         for target in self.plan.query.visible_targets() {
             values.push(scope.value(&target.expr, row)?);
         }
-        self.copies(&values)?;
+        self.charge_copy(&values)?;
         if !values.is_empty() || !self.plan.is_write() {
             effect.rows.push_row(&values);
         }

@@ -33,7 +33,7 @@ pub(crate) struct SortedRuns {
     heads: Vec<Box<Head>>,
     /// The largest average size of rows that were written, in bytes.
     row_bytes: usize,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 /// A run and its next row.
@@ -56,7 +56,7 @@ impl SortedRuns {
             writer: None,
             heads: Vec::new(),
             row_bytes: 1,
-            held: Reservation::new("Sort"),
+            reservation: Reservation::new("Sort"),
         })
     }
 
@@ -101,7 +101,7 @@ impl SortedRuns {
 
     /// Opens the next runs; false if there are none.
     fn begin_merge(&mut self, keys: &[SortKey], memory: &mut Memory) -> Result<bool> {
-        memory.resize(&mut self.held, 0)?;
+        memory.resize(&mut self.reservation, 0)?;
         if self.runs.is_empty() && !self.merged.is_empty() {
             self.runs = std::mem::take(&mut self.merged).into();
             // The file of the previous pass disappears with its runs.
@@ -109,18 +109,18 @@ impl SortedRuns {
         }
         let block_bytes = 2 * BLOCK_BYTES + self.row_bytes;
         let count = (memory.spare_bytes() / block_bytes).clamp(2, FAN_IN_MAX).min(self.runs.len());
-        memory.resize(&mut self.held, count * block_bytes)?;
+        memory.resize(&mut self.reservation, count * block_bytes)?;
         for position in 0..count {
             let mut run = self.runs.pop_front().expect("a run remains");
             let block = run.next_block()?.expect("a run has rows");
-            self.place(Box::new(Head { position, run, block, row: 0 }), keys);
+            self.insert_head(Box::new(Head { position, run, block, row: 0 }), keys);
         }
         Ok(count > 0)
     }
 
-    fn place(&mut self, head: Box<Head>, keys: &[SortKey]) {
+    fn insert_head(&mut self, head: Box<Head>, keys: &[SortKey]) {
         let comes_later = |other: &Head| {
-            let rows = [other, &head].map(|it| (it.block.columns(), it.row));
+            let rows = [other, &head].map(|candidate| (candidate.block.columns(), candidate.row));
             compare_across(keys, rows[0], rows[1]).then(other.position.cmp(&head.position)).is_gt()
         };
         self.heads.insert(self.heads.partition_point(|other| comes_later(other)), head);
@@ -141,7 +141,7 @@ impl SortedRuns {
                 let Some(block) = head.run.next_block()? else { continue };
                 (head.block, head.row) = (block, 0);
             }
-            self.place(head, keys);
+            self.insert_head(head, keys);
         }
         Ok(Batch::new(columns, rows))
     }

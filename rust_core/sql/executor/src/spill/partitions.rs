@@ -55,7 +55,9 @@ impl Partitions {
             let hash = mix(hashes.get(row as usize).copied().unwrap_or(0), self.level.into());
             lists.get_mut(hash as usize % COUNT).expect("the partition exists").push(row);
         }
-        for (writer, rows) in self.writers.iter_mut().zip(lists).filter(|(_, it)| !it.is_empty()) {
+        for (writer, rows) in
+            self.writers.iter_mut().zip(lists).filter(|(_, list)| !list.is_empty())
+        {
             let columns = columns.iter().map(|column| column.gather(&rows)).collect();
             writer.push(&Batch::new(columns, rows.len()), memory)?;
         }
@@ -79,6 +81,9 @@ impl Partitions {
         self,
         memory: &mut Memory,
     ) -> Result<impl Iterator<Item = (Run, u32)> + use<>> {
-        Ok(self.finish(memory)?.into_iter().filter_map(|it| Some((it.run?, it.level))))
+        Ok(self
+            .finish(memory)?
+            .into_iter()
+            .filter_map(|partition| Some((partition.run?, partition.level))))
     }
 }

@@ -20,14 +20,14 @@ pub(crate) struct SeenRows {
     /// The partition that is being read, and its level.
     current: Option<(Run, u32)>,
     pending: Vec<(Run, u32)>,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl SeenRows {
     /// Once it spills, first rows can come out of order.
     pub fn new(over: Vec<usize>) -> Self {
-        let (keys, held) = (KeyTable::default(), Reservation::new("Distinct"));
-        Self { over, keys, overflow: None, current: None, pending: Vec::new(), held }
+        let (keys, reservation) = (KeyTable::default(), Reservation::new("Distinct"));
+        Self { over, keys, overflow: None, current: None, pending: Vec::new(), reservation }
     }
 
     /// The selected rows that are the first of their keys, except those that are left to `rest`.
@@ -38,7 +38,7 @@ impl SeenRows {
         memory: &mut Memory,
     ) -> Result<Vec<u32>> {
         let keys: Vec<&Column> = self.over.iter().filter_map(|at| columns.get(*at)).collect();
-        let bytes_max = memory.bytes_before_spilling(&self.held);
+        let bytes_max = memory.bytes_before_spilling(&self.reservation);
         let (mut first, mut spilled, mut key) = (Vec::new(), Vec::new(), Vec::with_capacity(32));
         for row in selection.iter() {
             row_key(keys.iter().copied(), row, &mut key);
@@ -53,7 +53,7 @@ impl SeenRows {
                 }
             }
         }
-        memory.resize(&mut self.held, self.keys.size_bytes())?;
+        memory.resize(&mut self.reservation, self.keys.size_bytes())?;
         if let Some(overflow) = self.overflow.as_mut().filter(|_| !spilled.is_empty()) {
             let keys: Vec<Column> = keys.into_iter().cloned().collect();
             overflow.push((columns, &keys), spilled, memory)?;
@@ -84,7 +84,7 @@ impl SeenRows {
                         self.pending.extend(overflow.into_runs(cx.memory)?);
                     }
                     self.keys = KeyTable::default();
-                    cx.memory.resize(&mut self.held, 0)?;
+                    cx.memory.resize(&mut self.reservation, 0)?;
                     self.current = self.pending.pop();
                     if self.current.is_none() {
                         return Ok(Progress::Done);

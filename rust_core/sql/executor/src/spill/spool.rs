@@ -44,7 +44,7 @@ pub(crate) struct Spool {
     file: Option<Arc<dyn SpillFile>>,
     /// The most recently used page is first.
     cached: VecDeque<Page>,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl Spool {
@@ -58,7 +58,7 @@ impl Spool {
             written: Map::new(),
             file: None,
             cached: VecDeque::new(),
-            held: Reservation::new(operator),
+            reservation: Reservation::new(operator),
         }
     }
 
@@ -87,7 +87,7 @@ impl Spool {
 
         loop {
             let cache_bytes = if self.file.is_some() { CACHED_PAGES * BLOCK_BYTES } else { 0 };
-            if memory.try_resize(&mut self.held, self.resident_bytes + cache_bytes)?
+            if memory.try_resize(&mut self.reservation, self.resident_bytes + cache_bytes)?
                 || self.resident_bytes == 0
             {
                 return Ok(());
@@ -118,11 +118,14 @@ impl Spool {
 
     /// Drops the pages whose rows all precede a position.
     pub fn forget_before(&mut self, position: usize) {
-        while let Some(page) = self.resident.front().filter(|it| it.positions().end <= position) {
+        while let Some(page) =
+            self.resident.front().filter(|first| first.positions().end <= position)
+        {
             self.resident_bytes -= page.rows.size_bytes();
             self.resident.pop_front();
         }
-        while let Some(block) = self.written.first_entry().filter(|it| *it.key() <= position) {
+        while let Some(block) = self.written.first_entry().filter(|entry| *entry.key() <= position)
+        {
             block.remove();
         }
         if self.written.is_empty() {
@@ -134,7 +137,7 @@ impl Spool {
     /// Drops all rows, and releases their memory.
     pub fn release(&mut self, memory: &mut Memory) -> Result<()> {
         self.forget_before(self.len);
-        memory.resize(&mut self.held, 0)
+        memory.resize(&mut self.reservation, 0)
     }
 
     /// The columns of the page in which some positions begin, and the rows of those positions that it has.
@@ -151,11 +154,11 @@ impl Spool {
     }
 
     fn page(&mut self, position: usize) -> Result<&Page> {
-        let at = self.resident.partition_point(|it| it.positions().end <= position);
-        if self.resident.get(at).is_some_and(|it| it.start <= position) {
+        let at = self.resident.partition_point(|page| page.positions().end <= position);
+        if self.resident.get(at).is_some_and(|page| page.start <= position) {
             return Ok(&self.resident[at]);
         }
-        let cached = self.cached.iter().position(|it| it.positions().contains(&position));
+        let cached = self.cached.iter().position(|page| page.positions().contains(&position));
         let page = match cached.and_then(|at| self.cached.remove(at)) {
             Some(page) => page,
             None => self.load(position)?,

@@ -79,7 +79,9 @@ impl PendingScan {
                 generated.contains_key(scan)
             }
         };
-        for restriction in self.waiting.extract_if(.., |it| it.sources.iter().all(is_known)) {
+        for restriction in
+            self.waiting.extract_if(.., |restriction| restriction.sources.iter().all(is_known))
+        {
             let Some(keys) = keys_of(restriction.sources, generated, compiler) else { continue };
             match self.filters.iter_mut().find(|filter| filter.column == restriction.column) {
                 Some(filter) => filter.keys.retain(|key| keys.contains(key)),

@@ -57,7 +57,7 @@ impl SystemRows {
     }
 
     /// Layers these rows over the stored ones.
-    pub(crate) fn before<'a>(&'a self, stored: &'a dyn Storage) -> SystemStorage<'a> {
+    pub(crate) fn layered_over<'a>(&'a self, stored: &'a dyn Storage) -> SystemStorage<'a> {
         SystemStorage { system: self, stored }
     }
 }

@@ -103,29 +103,34 @@ struct Finder<'a> {
 
 impl Finder<'_> {
     fn is_system(&self, relation: u16) -> bool {
-        self.tables.get(usize::from(relation)).is_some_and(|it| it.colocation == NO_COLOCATION)
+        self.tables
+            .get(usize::from(relation))
+            .is_some_and(|table| table.colocation == NO_COLOCATION)
     }
 
     /// Visits a query on whose result columns the enclosing query has these restrictions.
-    fn visit_query(&mut self, level: &Level<'_>, of_result: &[Restriction]) {
+    fn visit_query(&mut self, level: &Level<'_>, result_restrictions: &[Restriction]) {
         let query = level.query;
         let mut conditions = self.conditions(query.filter.as_ref(), level);
-        for Restriction { column, sources } in of_result {
-            let output = level.output(*column).filter(|it| is_filterable_by(query, it));
-            conditions.extend(output.and_then(|it| condition(it, || Some(sources.clone()))));
+        for Restriction { column, sources } in result_restrictions {
+            let output = level.output(*column).filter(|expr| is_filterable_by(query, expr));
+            conditions.extend(output.and_then(|expr| condition(expr, || Some(sources.clone()))));
         }
         self.visit_from(level, conditions);
 
-        for common in &query.with {
-            let recursive = common.recursion.as_ref().map(|it| &it.query);
-            for part in [&common.query].into_iter().chain(recursive) {
+        for cte in &query.with {
+            let recursive = cte.recursion.as_ref().map(|recursion| &recursion.query);
+            for part in [&cte.query].into_iter().chain(recursive) {
                 self.visit_query(&level.inner(part, &[]), &[]);
             }
         }
         query.for_each_expr(&mut |expr| {
             expr.any(&mut |part| {
-                if let ExprKind::Subquery(it) = &part.kind {
-                    self.visit_query(&level.inner(&it.nested.query, &it.nested.outer), &[]);
+                if let ExprKind::Subquery(subquery) = &part.kind {
+                    self.visit_query(
+                        &level.inner(&subquery.nested.query, &subquery.nested.outer),
+                        &[],
+                    );
                 }
                 false
             });
@@ -137,21 +142,28 @@ impl Finder<'_> {
         let mut pending: Vec<&JoinTree> = level.query.from.iter().collect();
         while let Some(tree) = pending.pop() {
             let restrictions_on = |relation: u16| -> Vec<Restriction> {
-                let own = conditions.iter().filter(|(of, _)| *of == relation);
-                own.take(CONDITIONS_MAX).map(|(_, restriction)| restriction.clone()).collect()
+                let applicable = conditions.iter().filter(|(number, _)| *number == relation);
+                applicable
+                    .take(CONDITIONS_MAX)
+                    .map(|(_, restriction)| restriction.clone())
+                    .collect()
             };
             match tree {
                 JoinTree::Relation(scan) if self.is_system(*scan) => {
                     // Copies of a subquery share their scans, which must then serve them all.
-                    let own = restrictions_on(*scan);
+                    let applicable = restrictions_on(*scan);
                     let entry = self.scans.entry(*scan);
-                    entry.and_modify(|shared| shared.retain(|it| own.contains(it))).or_insert(own);
+                    entry
+                        .and_modify(|shared| {
+                            shared.retain(|restriction| applicable.contains(restriction));
+                        })
+                        .or_insert(applicable);
                 }
                 JoinTree::Relation(_) => {}
                 JoinTree::Derived(derived) => {
-                    let own = restrictions_on(derived.relation);
+                    let applicable = restrictions_on(derived.relation);
                     for input in level.inputs(&derived.rows).unwrap_or_default() {
-                        self.visit_query(&input, &own);
+                        self.visit_query(&input, &applicable);
                     }
                 }
                 JoinTree::Join { kind, left, right, on } => {
@@ -162,8 +174,8 @@ impl Finder<'_> {
                         JoinKind::Left | JoinKind::Anti => right.relations(),
                         JoinKind::Full => continue,
                     };
-                    let own = self.conditions(on.as_ref(), level).into_iter();
-                    conditions.extend(own.filter(|(of, _)| restricted.contains(of)));
+                    let applicable = self.conditions(on.as_ref(), level).into_iter();
+                    conditions.extend(applicable.filter(|(number, _)| restricted.contains(number)));
                 }
             }
         }
@@ -231,8 +243,8 @@ impl Finder<'_> {
             ExprKind::Coalesce(values) => {
                 union(values.iter().map(|value| self.sources(value, level, traced)))
             }
-            ExprKind::Subquery(it) if it.kind == SubqueryKind::Scalar => {
-                let inner = level.inner(&it.nested.query, &it.nested.outer);
+            ExprKind::Subquery(subquery) if subquery.kind == SubqueryKind::Scalar => {
+                let inner = level.inner(&subquery.nested.query, &subquery.nested.outer);
                 self.sources(inner.output(0)?, &inner, traced)
             }
             _ if expr.reads_columns() => self.computed_source(expr, level, traced),
@@ -278,16 +290,22 @@ impl Finder<'_> {
     ) -> Option<Vec<Source>> {
         let column = usize::from(attnum).checked_sub(1)?;
         for level in std::iter::successors(Some(level), |level| level.parent) {
-            if let Some(derived) = level.query.derived().find(|it| it.relation == relation) {
+            if let Some(derived) =
+                level.query.derived().find(|derived| derived.relation == relation)
+            {
                 let mut inputs = level.inputs(&derived.rows)?;
                 inputs.retain(|Level { query, .. }| {
                     query.grouping.is_some()
-                        || !query.filter.as_ref().is_some_and(|it| self.is_false(it))
+                        || !query.filter.as_ref().is_some_and(|filter| self.is_false(filter))
                 });
-                return union(inputs.iter().map(|it| self.sources(it.output(column)?, it, traced)));
+                return union(
+                    inputs.iter().map(|input| self.sources(input.output(column)?, input, traced)),
+                );
             }
-            if let Some(outer) =
-                level.outer.iter().find(|it| (it.relation, it.attnum) == (relation, attnum))
+            if let Some(outer) = level
+                .outer
+                .iter()
+                .find(|reference| (reference.relation, reference.attnum) == (relation, attnum))
             {
                 return self.sources(&outer.value, level.parent?, traced);
             }
@@ -308,7 +326,7 @@ fn uncast(expr: &Expr) -> &Expr {
         ExprKind::Call(function, operands) if NAME_CASTS.contains(function) => operands.first(),
         _ => None,
     };
-    operand.filter(|it| is_key_type(it.ty) && is_key_type(expr.ty)).map_or(expr, uncast)
+    operand.filter(|inner| is_key_type(inner.ty) && is_key_type(expr.ty)).map_or(expr, uncast)
 }
 
 /// The condition that an expression has a value from some sources, if it is a column.

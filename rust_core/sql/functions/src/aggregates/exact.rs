@@ -60,17 +60,17 @@ impl ExactSum {
 
         // A normal number has an implicit leading bit, which a subnormal one lacks.
         self.flags |= OTHER;
-        let (whole, shift) = match exponent {
+        let (significand, shift) = match exponent {
             0 => (mantissa, 0),
             _ => (mantissa | 1 << MANTISSA_BITS, exponent - 1),
         };
 
         // The shifted mantissa spans at most three limbs.
-        let (limb, wide) = (shift / LIMB_BITS, u128::from(whole) << (shift % LIMB_BITS));
-        self.reach(limb, limb + 3);
+        let (limb, shifted) = (shift / LIMB_BITS, u128::from(significand) << (shift % LIMB_BITS));
+        self.allocate_limbs(limb, limb + 3);
         let at = limb - self.first;
         for (slot, part) in self.limbs[at..at + 3].iter_mut().zip([0, 32, 64]) {
-            let part = (wide >> part) as i64 & LIMB_MASK;
+            let part = (shifted >> part) as i64 & LIMB_MASK;
             *slot += if negative { -part } else { part };
         }
         self.count_addition(1);
@@ -82,10 +82,10 @@ impl ExactSum {
         if other.limbs.is_empty() {
             return;
         }
-        self.pass_carries();
+        self.propagate_carries();
         let mut other = other.clone();
-        other.pass_carries();
-        self.reach(other.first, other.first + other.limbs.len());
+        other.propagate_carries();
+        self.allocate_limbs(other.first, other.first + other.limbs.len());
         for (at, limb) in other.limbs.iter().enumerate() {
             self.limbs[other.first + at - self.first] += limb;
         }
@@ -101,17 +101,17 @@ impl ExactSum {
             NEGATIVE_INFINITY => return f64::NEG_INFINITY,
             _ => return f64::NAN,
         }
-        let mut whole = self.clone();
-        whole.pass_carries();
+        let mut normalized = self.clone();
+        normalized.propagate_carries();
         // After carry propagation, only the last limb can be negative.
-        let negative = whole.limbs.last().is_some_and(|&limb| limb < 0);
+        let negative = normalized.limbs.last().is_some_and(|&limb| limb < 0);
         if negative {
-            for limb in &mut whole.limbs {
+            for limb in &mut normalized.limbs {
                 *limb = -*limb;
             }
-            whole.pass_carries();
+            normalized.propagate_carries();
         }
-        let magnitude = whole.round_magnitude();
+        let magnitude = normalized.round_magnitude();
         if negative || magnitude == 0.0 && self.flags & OTHER == 0 { -magnitude } else { magnitude }
     }
 
@@ -132,20 +132,23 @@ impl ExactSum {
         let Some(top) = self.limbs.iter().rposition(|&limb| limb != 0) else { return 0.0 };
         let top_bits = 64 - (self.limbs[top] as u64).leading_zeros() as usize;
         let len = (self.first + top) * LIMB_BITS + top_bits;
+        // Keep the 53 leading bits, and round the dropped ones half to even.
         let dropped = len.saturating_sub(MANTISSA_BITS + 1);
         let kept = (dropped..len).rev().fold(0_u64, |bits, place| bits << 1 | bit_of(place));
-        let half = dropped > 0 && bit_of(dropped - 1) == 1;
-        let up = half && (kept & 1 == 1 || (0..dropped - 1).any(|place| bit_of(place) == 1));
+        let round_bit = dropped > 0 && bit_of(dropped - 1) == 1;
+        let rounds_up =
+            round_bit && (kept & 1 == 1 || (0..dropped - 1).any(|place| bit_of(place) == 1));
+        // The exponent field will be `dropped + 1`, and 2046 is the largest of a finite float.
         if dropped > 2045 {
             return f64::INFINITY;
         }
         // The mantissa's leading one increments the exponent field, as does a carry from rounding.
-        let bits = ((dropped as u64) << MANTISSA_BITS) + kept + u64::from(up);
+        let bits = ((dropped as u64) << MANTISSA_BITS) + kept + u64::from(rounds_up);
         f64::from_bits(bits)
     }
 
     /// Allocates the limbs `from..to`.
-    fn reach(&mut self, from: usize, to: usize) {
+    fn allocate_limbs(&mut self, from: usize, to: usize) {
         if self.limbs.is_empty() {
             self.first = from;
         }
@@ -161,12 +164,12 @@ impl ExactSum {
     fn count_addition(&mut self, count: u32) {
         self.additions += count;
         if self.additions >= ADDITIONS_MAX {
-            self.pass_carries();
+            self.propagate_carries();
         }
     }
 
     /// Brings every limb but the last into `0..2^32`, and the last within 33 bits.
-    fn pass_carries(&mut self) {
+    fn propagate_carries(&mut self) {
         self.additions = 0;
         let mut carry = 0;
         let last = self.limbs.len().saturating_sub(1);
@@ -197,19 +200,19 @@ impl ExactSum {
 
     /// The index of the first limb, and the limbs with carries propagated, for serialization.
     pub(crate) fn parts(&self) -> (u8, Vec<i64>) {
-        let mut whole = self.clone();
-        whole.pass_carries();
-        (whole.first as u8, whole.limbs)
+        let mut normalized = self.clone();
+        normalized.propagate_carries();
+        (normalized.first as u8, normalized.limbs)
     }
 
     /// Rebuilds a sum; `None` unless `parts` could have returned these values.
     pub(crate) fn from_parts(first: u8, limbs: Vec<i64>) -> Option<Self> {
         let first = usize::from(first);
         let Some((last, rest)) = limbs.split_last() else { return Some(Self::default()) };
-        let sound = first + limbs.len() <= LIMBS_MAX - 2 // Leaves limbs for carries.
+        let is_valid = first + limbs.len() <= LIMBS_MAX - 2 // Leaves limbs for carries.
             && rest.iter().all(|limb| (0..=LIMB_MASK).contains(limb))
             && (-1..=LIMB_MASK).contains(last);
-        sound.then(|| Self { first, limbs, ..Self::default() })
+        is_valid.then(|| Self { first, limbs, ..Self::default() })
     }
 }
 

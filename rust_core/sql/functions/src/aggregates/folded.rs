@@ -28,7 +28,9 @@ impl Folded {
             return Ok(());
         }
         let mut value = fold.of_one(ty, value)?;
-        while let Some(last) = self.0.pop_if(|it| it.heap_bytes() <= 2 * value.heap_bytes()) {
+        while let Some(last) =
+            self.0.pop_if(|partial| partial.heap_bytes() <= 2 * value.heap_bytes())
+        {
             *heap_bytes -= size_of::<Datum>() + last.heap_bytes();
             value = fold.of_two(ty, &[last, value])?;
         }

@@ -33,7 +33,7 @@ impl List {
         if !values.ty().is_array() {
             return Ok(Datum::Array(Array::list(ty, values.clone()).into()));
         }
-        let wrong = |message| Err(Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message));
+        let subscript_error = |message| Err(Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message));
         let mut elements = Column::new(ty.element().expect("an array type has an element type"));
         let mut shape: Option<Vec<Dimension>> = None;
         for row in 0..values.len() {
@@ -42,11 +42,11 @@ impl List {
                 return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
             };
             if part.is_empty() {
-                return wrong("cannot accumulate empty arrays");
+                return subscript_error("cannot accumulate empty arrays");
             }
             let shape = shape.get_or_insert_with(|| part.dimensions().to_vec());
             if shape != part.dimensions() {
-                return wrong("cannot accumulate arrays of different dimensionality");
+                return subscript_error("cannot accumulate arrays of different dimensionality");
             }
             elements.append(part.elements());
         }

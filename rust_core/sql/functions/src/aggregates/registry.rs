@@ -65,7 +65,7 @@ pub enum Function {
     Joined,
     /// The JSON array of all values.
     JsonArray,
-    /// The same for objects that stand for rows, each of which has a line of its own.
+    /// Like `JsonArray`, for objects that represent rows. Each object is printed on its own line.
     JsonRows,
     /// The JSON object of all names and values.
     JsonObject,
@@ -148,9 +148,11 @@ pub static AGGREGATES: LazyLock<Vec<Aggregate>> = LazyLock::new(|| {
     rows
 });
 
-/// PostgreSQL's aggregates of a name, for the types whose records have an operator class.
+/// PostgreSQL's overloads of the aggregate `name`, for the types that have an operator class.
 fn for_ordered_types(name: &'static str, function: Function) -> impl Iterator<Item = Aggregate> {
-    let ordered = postgres_overloads(name).iter().filter(|it| it.ret.operator_class().is_some());
+    let ordered = postgres_overloads(name)
+        .iter()
+        .filter(|signature| signature.ret.operator_class().is_some());
     ordered.map(move |signature| Aggregate { signature: *signature, function })
 }
 

@@ -17,9 +17,9 @@ impl Pairs {
     /// Adds a pair, and returns the bytes that it allocated.
     pub fn add(&mut self, y: f64, x: f64) -> usize {
         let before = self.heap_bytes();
-        let [of_x, of_y, xx, yy, xy] = &mut self.0;
-        of_x.add(x);
-        of_y.add(y);
+        let [sum_x, sum_y, xx, yy, xy] = &mut self.0;
+        sum_x.add(x);
+        sum_y.add(y);
         add_product(&mut xx.sum, x, x);
         add_product(&mut yy.sum, y, y);
         add_product(&mut xy.sum, x, y);
@@ -38,32 +38,33 @@ impl Pairs {
 
     /// Bytes of memory beyond the struct.
     fn heap_bytes(&self) -> usize {
-        self.0.iter().map(|it| it.sum.heap_bytes()).sum()
+        self.0.iter().map(|total| total.sum.heap_bytes()).sum()
     }
 
     /// The result; NULL where it is undefined. Fails with 22003 if it overflows.
     pub fn finish(&self, function: Function) -> Result<Datum> {
         let [x, y, xx, yy, xy] = &self.0;
         let n = x.count as f64;
-        let sum = |of: &FloatSum| match of.sum.round() {
-            sum if sum.is_infinite() && of.sum.is_finite() => {
+        let sum = |total: &FloatSum| match total.sum.round() {
+            sum if sum.is_infinite() && total.sum.is_finite() => {
                 Err(out_of_range("value out of range: overflow"))
             }
             sum => Ok(sum + 0.0),
         };
         // Squares below the smallest float are not exact, and may leave a little less than 0.
-        let squares = |of, squares: &FloatSum| {
-            scaled_comoment((of, of), &squares.sum).map(|it| if it < 0.0 { 0.0 } else { it / n })
+        let squares = |total, squares: &FloatSum| {
+            scaled_comoment((total, total), &squares.sum)
+                .map(|moment| if moment < 0.0 { 0.0 } else { moment / n })
         };
         let moments = Moments {
             count: x.count,
             sums: [sum(x), sum(y)],
             squares: [squares(x, xx), squares(y, yy)],
-            products: scaled_comoment((x, y), &xy.sum).map(|it| it / n),
+            products: scaled_comoment((x, y), &xy.sum).map(|moment| moment / n),
         };
         Ok(match (moments.finish(function)?, function) {
-            (Datum::Float8(it), Function::Regression(Regression::Correlation)) => {
-                Datum::Float8(it.clamp(-1.0, 1.0))
+            (Datum::Float8(correlation), Function::Regression(Regression::Correlation)) => {
+                Datum::Float8(correlation.clamp(-1.0, 1.0))
             }
             (value, _) => value,
         })
@@ -89,8 +90,8 @@ impl Pairs {
     }
 }
 
-/// The sums of x and y, and the sums of the squares and products of their deviations. One that has overflowed fails
-/// only the results that need it.
+/// The sums of x and y, and the sums of the squares and products of their deviations. Each array is `[x, y]`.
+/// A sum that has overflowed fails only the results that need it.
 pub(crate) struct Moments {
     pub count: i64,
     pub sums: [Result<f64>; 2],
@@ -101,12 +102,12 @@ pub(crate) struct Moments {
 impl Moments {
     /// The result of an aggregate; NULL where it is undefined.
     pub fn finish(self, function: Function) -> Result<Datum> {
-        let Function::Regression(of) = function else {
+        let Function::Regression(statistic) = function else {
             unreachable!("{function:?} is not a regression aggregate")
         };
         let Self { count, sums: [sx, sy], squares: [sxx, syy], products: sxy } = self;
         let n = count as f64;
-        Ok(Datum::Float8(match of {
+        Ok(Datum::Float8(match statistic {
             Regression::Count => return Ok(Datum::Int8(count)),
             _ if count == 0 => return Ok(Datum::Null),
             Regression::AverageOfX => sx? / n,
@@ -119,7 +120,7 @@ impl Moments {
             Regression::SampleCovariance => sxy? / (n - 1.0),
             _ => {
                 let (sxx, syy, sxy) = (sxx?, syy?, sxy?);
-                match of {
+                match statistic {
                     _ if sxx == 0.0 => return Ok(Datum::Null),
                     Regression::Slope => sxy / sxx,
                     Regression::Intercept => (sy? - sx? * sxy / sxx) / n,

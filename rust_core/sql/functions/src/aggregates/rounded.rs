@@ -33,7 +33,7 @@ pub(crate) struct Series {
 
 /// Fails with 22003 if finite operands have given an infinite result.
 fn check_overflow(result: f64, operands: &[f64]) -> Result<f64> {
-    if result.is_infinite() && operands.iter().all(|it| it.is_finite()) {
+    if result.is_infinite() && operands.iter().all(|operand| operand.is_finite()) {
         return Err(out_of_range("value out of range: overflow"));
     }
     Ok(result)
@@ -42,7 +42,7 @@ fn check_overflow(result: f64, operands: &[f64]) -> Result<f64> {
 /// Adds a term to a co-moment, which is NaN once one of the `sums` of its values is not finite.
 fn add_term(moment: &mut f64, term: f64, sums: &[f64]) -> Result<()> {
     let sum = check_overflow(*moment + term, sums)?;
-    *moment = if sums.iter().all(|it| it.is_finite()) { sum } else { f64::NAN };
+    *moment = if sums.iter().all(|total| total.is_finite()) { sum } else { f64::NAN };
     Ok(())
 }
 
@@ -54,17 +54,18 @@ impl Series {
         Ok(value * self.count - self.sum)
     }
 
-    /// The divisor of the newest term of a co-moment. The first term is 0 whatever it is.
+    /// The divisor of the newest term of a co-moment. For the first value the term is 0, so the divisor only
+    /// has to be nonzero.
     fn divisor(&self) -> f64 {
         (self.count * (self.count - 1.0)).max(1.0)
     }
 
     fn spread(&self, Spread { is_sample, is_root }: Spread) -> Datum {
-        let freedom = self.count - f64::from(u8::from(is_sample));
-        if freedom <= 0.0 {
+        let degrees_of_freedom = self.count - f64::from(u8::from(is_sample));
+        if degrees_of_freedom <= 0.0 {
             return Datum::Null;
         }
-        let variance = self.squares / freedom;
+        let variance = self.squares / degrees_of_freedom;
         Datum::Float8(if is_root { variance.sqrt() } else { variance })
     }
 }
@@ -77,7 +78,9 @@ impl Rounded {
             Function::AverageFloats | Function::Spread(_) if ty == TypeId::FLOAT8 => {
                 Self::Series(Series::default())
             }
-            Function::Regression(of) if of != Regression::Count => Self::Pairs(Box::default()),
+            Function::Regression(statistic) if statistic != Regression::Count => {
+                Self::Pairs(Box::default())
+            }
             Function::SumVectors | Function::AverageVectors => Self::Vectors(0.0, Box::default()),
             _ => return None,
         })
@@ -102,7 +105,7 @@ impl Rounded {
     ) -> Result<usize> {
         let mut allocated = 0;
         for (at, row) in selection.iter().enumerate() {
-            if arguments.iter().any(|it| it.is_null(row)) {
+            if arguments.iter().any(|column| column.is_null(row)) {
                 continue;
             }
             let value = arguments[0].value(row);
@@ -150,7 +153,7 @@ impl Rounded {
             }
             (Self::Vectors(count, sums), _) => {
                 let divisor = if function == Function::AverageVectors { *count } else { 1.0 };
-                let elements = vector::computed(sums.iter().map(|it| (it / divisor) as f32))?;
+                let elements = vector::computed(sums.iter().map(|sum| (sum / divisor) as f32))?;
                 if ty == TypeId::HALFVEC {
                     half::computed(&elements)?
                 } else {
@@ -179,13 +182,17 @@ fn sum_of(sum: Option<f64>, value: ValueRef<'_>) -> Result<f64> {
     check_overflow(result, &[sum, float_of(value)])
 }
 
-fn add_pair(([of_x, of_y], products): &mut ([Series; 2], f64), x: f64, y: f64) -> Result<()> {
-    let (x, y) = (of_x.advance(x)?, of_y.advance(y)?);
-    // Multiplying by the reciprocal rounds otherwise than the division of a single series.
-    let scale = of_x.divisor().recip();
-    add_term(&mut of_x.squares, x * x * scale, &[of_x.sum])?;
-    add_term(&mut of_y.squares, y * y * scale, &[of_y.sum])?;
-    add_term(products, x * y * scale, &[of_x.sum, of_y.sum])
+fn add_pair(
+    ([series_x, series_y], products): &mut ([Series; 2], f64),
+    x: f64,
+    y: f64,
+) -> Result<()> {
+    let (x, y) = (series_x.advance(x)?, series_y.advance(y)?);
+    // Pairs multiply by the reciprocal, whereas a single series divides. The two round differently.
+    let scale = series_x.divisor().recip();
+    add_term(&mut series_x.squares, x * x * scale, &[series_x.sum])?;
+    add_term(&mut series_y.squares, y * y * scale, &[series_y.sum])?;
+    add_term(products, x * y * scale, &[series_x.sum, series_y.sum])
 }
 
 /// Adds a vector. pgvector sums in the precision of the type, and averages in double precision.
@@ -205,17 +212,18 @@ fn add_vector(sums: &mut Box<[f64]>, value: ValueRef<'_>, is_average: bool) -> R
     }
     if is_average {
         vector::check_typmod(elements.len(), sums.len() as i32)?;
-        sums.iter_mut().zip(elements).for_each(|(sum, it)| *sum += f64::from(*it));
+        sums.iter_mut().zip(elements).for_each(|(sum, element)| *sum += f64::from(*element));
         return Ok(());
     }
 
     vector::check_same(sums.len(), elements.len())?;
-    let mut added = vector::computed(sums.iter().zip(elements).map(|(sum, it)| *sum as f32 + it))?;
+    let mut added =
+        vector::computed(sums.iter().zip(elements).map(|(sum, element)| *sum as f32 + element))?;
     if matches!(value, ValueRef::Packed(..))
         && let ValueRef::Packed(_, packed) = ValueRef::from(&half::computed(&added)?)
     {
         added = half::unpack(packed);
     }
-    sums.iter_mut().zip(added.iter()).for_each(|(sum, it)| *sum = f64::from(*it));
+    sums.iter_mut().zip(added.iter()).for_each(|(sum, element)| *sum = f64::from(*element));
     Ok(())
 }

@@ -15,13 +15,13 @@ pub(crate) fn keep_extreme(
         return;
     }
     let order = || value.compare(ValueRef::from(&*state));
-    let stays = !state.is_null()
+    let keeps_state = !state.is_null()
         && match function {
             Function::Max => order().is_lt(),
             Function::Min => order().is_gt(),
             _ => true,
         };
-    if stays {
+    if keeps_state {
         return;
     }
     *heap_bytes = *heap_bytes - text_bytes(ValueRef::from(&*state)) + text_bytes(value);
@@ -37,10 +37,10 @@ fn text_bytes(value: ValueRef<'_>) -> usize {
     }
 }
 
-pub(crate) fn add_boolean(state: &mut Option<bool>, value: bool, all: bool) {
+pub(crate) fn add_boolean(state: &mut Option<bool>, value: bool, is_and: bool) {
     *state = Some(match *state {
         None => value,
-        Some(before) if all => before && value,
+        Some(before) if is_and => before && value,
         Some(before) => before || value,
     });
 }

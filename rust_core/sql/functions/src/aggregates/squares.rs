@@ -37,8 +37,8 @@ impl Squares {
             (Self::Numerics([values, squares]), value) => {
                 let value = match value {
                     Datum::Numeric(value) => value,
-                    whole => {
-                        Numeric::from(whole.as_i64().expect("the other arguments are integers"))
+                    integer => {
+                        Numeric::from(integer.as_i64().expect("the other arguments are integers"))
                     }
                 };
                 values.add(&value)?;
@@ -78,8 +78,8 @@ impl Squares {
     /// Bytes of memory beyond the struct.
     pub fn heap_bytes(&self) -> usize {
         match self {
-            Self::Numerics(sums) => sums.iter().map(|it| it.sum.size_bytes()).sum(),
-            Self::Floats(sums) => sums.iter().map(|it| it.sum.heap_bytes()).sum(),
+            Self::Numerics(sums) => sums.iter().map(|total| total.sum.size_bytes()).sum(),
+            Self::Floats(sums) => sums.iter().map(|total| total.sum.heap_bytes()).sum(),
         }
     }
 
@@ -142,7 +142,7 @@ pub(crate) fn add_product(sum: &mut ExactSum, a: f64, b: f64) {
     sum.add(a.mul_add(b, -product));
 }
 
-/// Floats whose sum is exactly this one; `None` if it is not finite.
+/// Splits an exact sum into floats that add up to it exactly; `None` if it is not finite.
 fn terms(sum: &ExactSum) -> Option<Vec<f64>> {
     let (mut rest, mut terms) = (sum.clone(), Vec::new());
     loop {
@@ -166,13 +166,13 @@ pub(crate) fn scaled_comoment((x, y): (&FloatSum, &FloatSum), products: &ExactSu
     for product in terms_of(products)? {
         add_product(&mut numerator, x.count as f64, product);
     }
-    let of_y = terms_of(&y.sum)?;
+    let y_terms = terms_of(&y.sum)?;
     for a in terms_of(&x.sum)? {
-        for b in &of_y {
+        for b in &y_terms {
             add_product(&mut numerator, -a, *b);
         }
     }
-    Some(numerator.round() + 0.0).filter(|it| it.is_finite()).ok_or_else(overflow)
+    Some(numerator.round() + 0.0).filter(|moment| moment.is_finite()).ok_or_else(overflow)
 }
 
 fn float_variance(values: &FloatSum, squares: &ExactSum, freedom: i64) -> Result<f64> {

@@ -17,7 +17,7 @@ use crate::aggregates::regression::Pairs;
 use crate::aggregates::rounded::Rounded;
 use crate::aggregates::single::{add_bits, add_boolean, keep_extreme};
 use crate::aggregates::squares::Squares;
-use crate::aggregates::sums::{FloatSum, IntegerSum, LengthSum, NumericSum};
+use crate::aggregates::sums::{FloatSum, IntegerSum, IntervalSum, NumericSum};
 use crate::aggregates::vectors::VectorSum;
 
 /// The format version of serialized states, stored in their first byte.
@@ -43,17 +43,18 @@ pub enum Phase {
     Final = 2,
 }
 
+/// The states of all groups, in a `Vec` of the type that the aggregate needs.
 #[derive(Clone, Debug)]
 enum Vectors {
     Counts(Vec<i64>),
     Integers(Vec<IntegerSum>),
     Numerics(Vec<NumericSum>),
     Floats(Vec<FloatSum>),
-    Lengths(Vec<LengthSum>),
+    Lengths(Vec<IntervalSum>),
     Dimensions(Vec<VectorSum>),
     Squares(Vec<Squares>),
     Pairs(Vec<Pairs>),
-    /// The state of no rows, and those of the groups.
+    /// The empty state, which each new group copies, and the states of the groups.
     Rounded(Rounded, Vec<Rounded>),
     Extremes(Vec<Datum>),
     Booleans(Vec<Option<bool>>),
@@ -119,7 +120,7 @@ impl States {
         self.aggregate
     }
 
-    /// The type of its values.
+    /// The type of the values that `finish` returns.
     pub fn ty(&self) -> TypeId {
         if self.phase == Phase::Partial { TypeId::BYTEA } else { self.ty }
     }
@@ -155,7 +156,7 @@ impl States {
                 states.resize(groups, NumericSum { count: 0, sum: Numeric::ZERO });
             }
             Vectors::Floats(states) => states.resize(groups, FloatSum::default()),
-            Vectors::Lengths(states) => states.resize(groups, LengthSum::default()),
+            Vectors::Lengths(states) => states.resize(groups, IntervalSum::default()),
             Vectors::Dimensions(states) => states.resize(groups, VectorSum::default()),
             Vectors::Squares(states) => states.resize(groups, Squares::new(self.ty)),
             Vectors::Pairs(states) => states.resize(groups, Pairs::default()),
@@ -224,8 +225,8 @@ impl States {
         if let Vectors::Squares(states) = &mut self.vectors {
             let mut rows = selection.iter().enumerate().filter(|(_, row)| !column.is_null(*row));
             return rows.try_for_each(|(at, row)| {
-                resizing(&mut states[groups.at(at)], &mut self.heap_bytes, |it| {
-                    it.add(column.value(row))
+                update_squares(&mut states[groups.at(at)], &mut self.heap_bytes, |squares| {
+                    squares.add(column.value(row))
                 })
             });
         }
@@ -240,7 +241,7 @@ impl States {
         selection: Selection<'_>,
     ) -> Result<()> {
         let function = self.aggregate.function;
-        let all = function == Function::All;
+        let is_and = function == Function::All;
         let heap_bytes = &mut self.heap_bytes;
         match (&mut self.vectors, column.values()) {
             (Vectors::Counts(states), _) => {
@@ -275,7 +276,7 @@ impl States {
             }
             (Vectors::Booleans(states), Values::Bool(values)) => {
                 each_row(groups, column, selection, |group, row| {
-                    add_boolean(&mut states[group], values[row], all);
+                    add_boolean(&mut states[group], values[row], is_and);
                 });
             }
             (Vectors::Numerics(states), Values::Numeric(values)) => {
@@ -308,7 +309,8 @@ impl States {
         selection: Selection<'_>,
         format: &SessionFormat,
     ) -> Result<()> {
-        let value = |at: usize, row| arguments.get(at).map_or(ValueRef::Null, |of| of.value(row));
+        let value =
+            |at: usize, row| arguments.get(at).map_or(ValueRef::Null, |column| column.value(row));
         for (at, row) in selection.iter().enumerate() {
             let group = groups.at(at);
             self.heap_bytes += match &mut self.vectors {
@@ -327,7 +329,7 @@ impl States {
     pub fn combine(&mut self, group: usize, other: &Self, other_group: usize) -> Result<()> {
         assert_eq!(self.aggregate, other.aggregate, "merged states of different aggregates");
 
-        let all = self.aggregate.function == Function::All;
+        let is_and = self.aggregate.function == Function::All;
         match (&mut self.vectors, &other.vectors) {
             (Vectors::Counts(to), Vectors::Counts(from)) => {
                 to[group] = add_counts(to[group], from[other_group])?;
@@ -364,7 +366,9 @@ impl States {
                 self.heap_bytes += to[group].merge(&from[other_group])?;
             }
             (Vectors::Squares(to), Vectors::Squares(from)) => {
-                resizing(&mut to[group], &mut self.heap_bytes, |it| it.merge(&from[other_group]))?;
+                update_squares(&mut to[group], &mut self.heap_bytes, |squares| {
+                    squares.merge(&from[other_group])
+                })?;
             }
             (Vectors::Extremes(to), Vectors::Extremes(from)) => {
                 let from = (&from[other_group]).into();
@@ -372,7 +376,7 @@ impl States {
             }
             (Vectors::Booleans(to), Vectors::Booleans(from)) => {
                 if let Some(value) = from[other_group] {
-                    add_boolean(&mut to[group], value, all);
+                    add_boolean(&mut to[group], value, is_and);
                 }
             }
             (Vectors::Bits(to), Vectors::Bits(from)) => {
@@ -435,10 +439,10 @@ impl States {
     /// Merges a serialized state of the same aggregate into a group. Fails with XX001 for malformed
     /// bytes, and with 22003 on overflow.
     pub fn combine_bytes(&mut self, group: usize, bytes: &[u8]) -> Result<()> {
-        let mut one = Self::new(self.aggregate, self.ty, Phase::Final);
-        one.grow(1);
-        one.read(bytes)?;
-        self.combine(group, &one, 0)
+        let mut decoded = Self::new(self.aggregate, self.ty, Phase::Final);
+        decoded.grow(1);
+        decoded.read(bytes)?;
+        self.combine(group, &decoded, 0)
     }
 
     /// Adds a column of serialized states.
@@ -461,7 +465,7 @@ impl States {
             self.serialize(group, &mut state)?;
             return Ok(Datum::Bytes(state.into()));
         }
-        let average = matches!(
+        let is_average = matches!(
             self.aggregate.function,
             Function::AverageIntegers
                 | Function::AverageNumerics
@@ -471,11 +475,11 @@ impl States {
         );
         match &self.vectors {
             Vectors::Counts(states) => Ok(Datum::Int8(states[group])),
-            Vectors::Integers(states) => states[group].finish(average, self.ty),
-            Vectors::Numerics(states) => states[group].finish(average),
-            Vectors::Floats(states) => states[group].finish(average, self.ty),
-            Vectors::Lengths(states) => states[group].finish(average),
-            Vectors::Dimensions(states) => states[group].finish(average, self.ty),
+            Vectors::Integers(states) => states[group].finish(is_average, self.ty),
+            Vectors::Numerics(states) => states[group].finish(is_average),
+            Vectors::Floats(states) => states[group].finish(is_average, self.ty),
+            Vectors::Lengths(states) => states[group].finish(is_average),
+            Vectors::Dimensions(states) => states[group].finish(is_average, self.ty),
             Vectors::Rounded(_, states) => states[group].finish(self.aggregate.function, self.ty),
             Vectors::Pairs(states) => states[group].finish(self.aggregate.function),
             Vectors::Squares(states) => match self.aggregate.function {
@@ -502,7 +506,7 @@ impl States {
             Vectors::Integers(_) => size_of::<IntegerSum>(),
             Vectors::Numerics(_) => size_of::<NumericSum>(),
             Vectors::Floats(_) => size_of::<FloatSum>(),
-            Vectors::Lengths(_) => size_of::<LengthSum>(),
+            Vectors::Lengths(_) => size_of::<IntervalSum>(),
             Vectors::Dimensions(_) => size_of::<VectorSum>(),
             Vectors::Squares(_) => size_of::<Squares>(),
             Vectors::Rounded(empty, _) => size_of::<Rounded>() + empty.heap_bytes(),
@@ -551,7 +555,7 @@ impl States {
             Vectors::Floats(states) => states[0] = FloatSum::read(&mut reader)?,
             Vectors::Dimensions(states) => states[0] = VectorSum::read(&mut reader)?,
             Vectors::Lengths(states) => {
-                states[0] = LengthSum {
+                states[0] = IntervalSum {
                     count: reader.i64().map_err(short)?,
                     months: reader.i64().map_err(short)?,
                     days: reader.i64().map_err(short)?,
@@ -587,7 +591,7 @@ impl States {
 }
 
 /// Changes the sums of a group, and adds their growth to `heap_bytes`.
-fn resizing(
+fn update_squares(
     state: &mut Squares,
     heap_bytes: &mut usize,
     change: impl FnOnce(&mut Squares) -> Result<()>,

@@ -27,7 +27,7 @@ pub(crate) struct FloatSum {
 
 /// A sum of intervals: months, days and microseconds, each exact.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct LengthSum {
+pub(crate) struct IntervalSum {
     pub count: i64,
     pub months: i64,
     pub days: i64,
@@ -42,18 +42,18 @@ impl IntegerSum {
         self.sum += i128::from(value);
     }
 
-    pub fn finish(&self, average: bool, ret: TypeId) -> Result<Datum> {
+    pub fn finish(&self, is_average: bool, result_type: TypeId) -> Result<Datum> {
         if self.count == 0 {
             return Ok(Datum::Null);
         }
-        if ret == TypeId::MONEY {
+        if result_type == TypeId::MONEY {
             return Money::new(self.sum).map(Money::pack);
         }
         let sum = Numeric::from_i128(self.sum, 0);
-        if average {
+        if is_average {
             return Ok(Datum::Numeric(sum.divide(&Numeric::from(self.count))?));
         }
-        if ret == TypeId::NUMERIC {
+        if result_type == TypeId::NUMERIC {
             return Ok(Datum::Numeric(sum));
         }
         i64::try_from(self.sum).map(Datum::Int8).map_err(|_| out_of_range("bigint out of range"))
@@ -68,12 +68,15 @@ impl NumericSum {
         Ok(())
     }
 
-    pub fn finish(&self, average: bool) -> Result<Datum> {
+    pub fn finish(&self, is_average: bool) -> Result<Datum> {
         if self.count == 0 {
             return Ok(Datum::Null);
         }
-        let value =
-            if average { self.sum.divide(&Numeric::from(self.count))? } else { self.sum.clone() };
+        let value = if is_average {
+            self.sum.divide(&Numeric::from(self.count))?
+        } else {
+            self.sum.clone()
+        };
         Ok(Datum::Numeric(value))
     }
 
@@ -98,12 +101,12 @@ impl FloatSum {
         self.sum.heap_bytes() - before
     }
 
-    pub fn finish(&self, average: bool, ret: TypeId) -> Result<Datum> {
+    pub fn finish(&self, is_average: bool, result_type: TypeId) -> Result<Datum> {
         if self.count == 0 {
             return Ok(Datum::Null);
         }
         let sum = self.sum.round();
-        let is_single = ret == TypeId::FLOAT4;
+        let is_single = result_type == TypeId::FLOAT4;
         if (sum.is_infinite() || is_single && (sum as f32).is_infinite()) && self.sum.is_finite() {
             return Err(out_of_range("value out of range: overflow"));
         }
@@ -111,7 +114,7 @@ impl FloatSum {
             return Ok(Datum::Float4(sum as f32));
         }
         // PostgreSQL's average starts from 0, so adding -0 never gives -0.
-        Ok(Datum::Float8(if average { (sum + 0.0) / self.count as f64 } else { sum }))
+        Ok(Datum::Float8(if is_average { (sum + 0.0) / self.count as f64 } else { sum }))
     }
 
     pub fn write(&self, out: &mut Vec<u8>) {
@@ -139,7 +142,7 @@ impl FloatSum {
     }
 }
 
-impl LengthSum {
+impl IntervalSum {
     pub fn add(&mut self, value: Interval) {
         self.count += 1;
         self.months += i64::from(value.months);
@@ -147,7 +150,7 @@ impl LengthSum {
         self.micros += i128::from(value.micros);
     }
 
-    pub fn finish(&self, average: bool) -> Result<Datum> {
+    pub fn finish(&self, is_average: bool) -> Result<Datum> {
         if self.count == 0 {
             return Ok(Datum::Null);
         }
@@ -157,7 +160,7 @@ impl LengthSum {
             days: self.days.try_into().map_err(|_| too_long())?,
             micros: self.micros.try_into().map_err(|_| too_long())?,
         };
-        let value = if average { sum.divide(self.count as f64)? } else { sum };
+        let value = if is_average { sum.divide(self.count as f64)? } else { sum };
         Ok(Datum::Interval(value))
     }
 }

@@ -56,14 +56,15 @@ impl VectorSum {
     }
 
     fn heap_bytes(&self) -> usize {
-        self.0.iter().map(|it| size_of::<FloatSum>() + it.sum.heap_bytes()).sum()
+        self.0.iter().map(|total| size_of::<FloatSum>() + total.sum.heap_bytes()).sum()
     }
 
     /// The sum or the average, of type `ty`; NULL for no vectors. 22003 on overflow.
     pub fn finish(&self, is_average: bool, ty: TypeId) -> Result<Datum> {
         let Some(first) = self.0.first() else { return Ok(Datum::Null) };
         let divisor = if is_average { first.count as f64 } else { 1.0 };
-        let elements = vector::computed(self.0.iter().map(|it| (it.sum.round() / divisor) as f32))?;
+        let elements =
+            vector::computed(self.0.iter().map(|total| (total.sum.round() / divisor) as f32))?;
         if ty == TypeId::HALFVEC { half::computed(&elements) } else { Ok(Datum::Vector(elements)) }
     }
 

@@ -48,10 +48,10 @@ by_row! {
         Ok(0)
     };
     BYTEAGETBYTE(Bytes, Int4) -> Int4 = |bytes, at| {
-        Ok(bytes[place(at.into(), bytes.len())?].into())
+        Ok(bytes[checked_index(at.into(), bytes.len())?].into())
     };
     BYTEAGETBIT(Bytes, Int8) -> Int4 = |bytes, at| {
-        let at = place(at, bytes.len() * 8)?;
+        let at = checked_index(at, bytes.len() * 8)?;
         Ok((bytes[at / 8] >> (at % 8) & 1).into())
     };
     BYTEATRIM(Bytes, Bytes) -> Bytes = |bytes, set| Ok(trim(bytes, set, true, true).into());
@@ -60,11 +60,11 @@ by_row! {
     BINARY_ENCODE(Bytes, Text) -> Text = |bytes, form| encode(bytes, form);
     BINARY_DECODE(Text, Text) -> Bytes = |text, form| decode(text, form).map(Arc::from);
     PG_CONVERT_FROM(Bytes, Text) -> Text = |bytes, encoding| {
-        utf8("source", encoding)?;
+        check_utf8("source", encoding)?;
         format::validate_utf8(bytes).map(str::to_owned)
     };
     PG_CONVERT_TO(Text, Text) -> Bytes = |text, encoding| {
-        utf8("destination", encoding)?;
+        check_utf8("destination", encoding)?;
         Ok(text.as_bytes().into())
     };
 }
@@ -77,14 +77,14 @@ const BYTEA_SUBSTR: Kernel = Kernel::scalar(|arguments, _| {
 
 const BYTEASETBYTE: Kernel = Kernel::scalar(|arguments, _| {
     let mut bytes = Bytes::of(&arguments[0]).to_vec();
-    let at = place(Int4::of(&arguments[1]).into(), bytes.len())?;
+    let at = checked_index(Int4::of(&arguments[1]).into(), bytes.len())?;
     bytes[at] = Int4::of(&arguments[2]) as u8;
     Ok(Datum::Bytes(bytes.into()))
 });
 
 const BYTEASETBIT: Kernel = Kernel::scalar(|arguments, _| {
     let mut bytes = Bytes::of(&arguments[0]).to_vec();
-    let at = place(Int8::of(&arguments[1]), bytes.len() * 8)?;
+    let at = checked_index(Int8::of(&arguments[1]), bytes.len() * 8)?;
     let bit = match Int4::of(&arguments[2]) {
         0 => 0,
         1 => 1 << (at % 8),
@@ -130,7 +130,7 @@ fn overlay(arguments: &[Datum], len: i64) -> Result<Datum> {
     Ok(Datum::Bytes([head, other, tail].concat().into()))
 }
 
-fn place(at: i64, count: usize) -> Result<usize> {
+fn checked_index(at: i64, count: usize) -> Result<usize> {
     usize::try_from(at).ok().filter(|&at| at < count).ok_or_else(|| {
         Error::new(
             sqlstate::ARRAY_SUBSCRIPT_ERROR,
@@ -188,9 +188,9 @@ fn write_base64(bytes: &[u8], out: &mut String) {
     let mut in_line = 0;
     for group in bytes.chunks(3) {
         let byte = |at: usize| u32::from(group.get(at).copied().unwrap_or(0));
-        let whole = byte(0) << 16 | byte(1) << 8 | byte(2);
+        let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
         for at in 0..4 {
-            let digit = BASE64[(whole >> (18 - 6 * at) & 0x3F) as usize];
+            let digit = BASE64[(bits >> (18 - 6 * at) & 0x3F) as usize];
             out.push(if at <= group.len() { char::from(digit) } else { '=' });
         }
         in_line += 4;
@@ -203,14 +203,14 @@ fn write_base64(bytes: &[u8], out: &mut String) {
 
 fn read_base64(text: &str) -> Result<Vec<u8>> {
     let mut out = Vec::with_capacity(text.len() / 4 * 3);
-    let (mut whole, mut digits, mut ends) = (0_u32, 0, 0);
+    let (mut bits, mut digits, mut padded_group_bytes) = (0_u32, 0, 0);
     for c in text.chars().filter(|c| !matches!(c, ' ' | '\t' | '\n' | '\r')) {
         // The position of the first `=` gives the number of bytes in its group.
         let digit = if c == '=' {
-            if ends == 0 {
+            if padded_group_bytes == 0 {
                 match digits {
-                    2 => ends = 1,
-                    3 => ends = 2,
+                    2 => padded_group_bytes = 1,
+                    3 => padded_group_bytes = 2,
                     _ => {
                         let message = "unexpected \"=\" while decoding base64 sequence";
                         return Err(invalid(message));
@@ -225,12 +225,12 @@ fn read_base64(text: &str) -> Result<Vec<u8>> {
         };
 
         // Four digits of six bits make up to three bytes.
-        whole = whole << 6 | digit as u32;
+        bits = bits << 6 | digit as u32;
         digits += 1;
         if digits == 4 {
-            let kept = if ends == 0 { 3 } else { ends };
-            out.extend_from_slice(&whole.to_be_bytes()[1..=kept]);
-            (whole, digits) = (0, 0);
+            let kept = if padded_group_bytes == 0 { 3 } else { padded_group_bytes };
+            out.extend_from_slice(&bits.to_be_bytes()[1..=kept]);
+            (bits, digits) = (0, 0);
         }
     }
 
@@ -242,7 +242,7 @@ fn read_base64(text: &str) -> Result<Vec<u8>> {
 }
 
 /// Checks that `encoding` names UTF-8, the only supported encoding.
-fn utf8(side: &str, encoding: &str) -> Result<()> {
+fn check_utf8(side: &str, encoding: &str) -> Result<()> {
     let word: String = encoding.chars().filter(char::is_ascii_alphanumeric).collect();
     match word.to_ascii_lowercase().as_str() {
         "utf8" | "unicode" => Ok(()),
@@ -266,7 +266,7 @@ by_row! {
     LIKE_ESCAPE(Bytes, Bytes) -> Bytes = |pattern, escape| {
         let widened = |bytes: &[u8]| bytes.iter().copied().map(char::from).collect::<String>();
         let escaped = super::like::with_backslashes(&widened(pattern), &widened(escape))?;
-        Ok(escaped.chars().map(|it| it as u8).collect())
+        Ok(escaped.chars().map(|character| character as u8).collect())
     };
 }
 

@@ -1,4 +1,4 @@
-//! The functions of the `phantom` schema, on which the Redis protocol's statements rest.
+//! The functions of the `phantom` schema that the SQL statements behind Redis commands call.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::Datum;
@@ -50,13 +50,13 @@ by_row! {
 /// `phantom.clock()`. Falls back on the wall clock if no cluster clock is set, as while a gateway
 /// only routes.
 const CLOCK: Kernel = Kernel::scalar(|_, cx| {
-    Ok(Datum::Int8(cx.draws.clock_ms.unwrap_or(cx.statement_time / 1_000 + EPOCH_MS)))
+    Ok(Datum::Int8(cx.volatile_state.clock_ms.unwrap_or(cx.statement_time / 1_000 + EPOCH_MS)))
 });
 
 /// `phantom.row_version()`
 const ROW_VERSION: Kernel =
     Kernel::scalar(|_, cx| {
-        cx.draws.row_version.get().map(Datum::Int8).ok_or_else(|| {
+        cx.volatile_state.row_version.get().map(Datum::Int8).ok_or_else(|| {
             Error::unsupported("phantom.row_version() outside a SELECT by primary key")
         })
     });
@@ -64,7 +64,7 @@ const ROW_VERSION: Kernel =
 /// `phantom.lock_token()`
 pub(crate) const LOCK_TOKEN: Kernel = Kernel::scalar(|_, cx| {
     let what = "phantom.lock_token() outside a plain SELECT by primary key at the leader";
-    cx.draws.lock_token.map(Datum::Int8).ok_or_else(|| Error::unsupported(what))
+    cx.volatile_state.lock_token.map(Datum::Int8).ok_or_else(|| Error::unsupported(what))
 });
 
 #[rustfmt::skip] // A line a function.

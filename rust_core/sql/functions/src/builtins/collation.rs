@@ -82,10 +82,11 @@ impl Conversion<'_> {
         match (value.view(), self) {
             (View::String(text), _) => string(text),
             (View::Array(items), _) => {
-                json::array(&items.iter().map(|it| self.json(it)).collect::<Vec<_>>())
+                json::array(&items.iter().map(|item| self.json(item)).collect::<Vec<_>>())
             }
-            // Members are compared in their stored order, which other names would change. So names and values
-            // both become values, under their positions.
+            // Members are compared in their stored order, which depends on their names. Replacing the names
+            // with sort keys would change that order, so names and values both become values, named by their
+            // positions.
             (View::Object(members), Self::ToKey(_)) => {
                 let parts =
                     members.iter().flat_map(|(name, value)| [string(name), self.json(value)]);
@@ -109,15 +110,15 @@ fn text(value: &Datum) -> &str {
 }
 
 kernels! {
-    TO_KEY = |it, cx| {
-        cx.meter.spend(it[0].heap_bytes())?;
-        cx.meter.afford(4 * it[0].heap_bytes())?;
-        Ok(Conversion::ToKey(Collator::of(text(&it[1]))?).value(&it[0]))
+    TO_KEY = |arguments, cx| {
+        cx.meter.spend(arguments[0].heap_bytes())?;
+        cx.meter.afford(4 * arguments[0].heap_bytes())?;
+        Ok(Conversion::ToKey(Collator::of(text(&arguments[1]))?).value(&arguments[0]))
     };
-    FROM_KEY = |it, _| Ok(Conversion::FromKey.value(&it[0]));
-    MARK = |it, _| Ok(Conversion::Mark(text(&it[1])).value(&it[0]));
-    LOWER = |it, _| Ok(Datum::text(&Collator::of(text(&it[1]))?.lower(text(&it[0]))));
-    UPPER = |it, _| Ok(Datum::text(&Collator::of(text(&it[1]))?.upper(text(&it[0]))));
+    FROM_KEY = |arguments, _| Ok(Conversion::FromKey.value(&arguments[0]));
+    MARK = |arguments, _| Ok(Conversion::Mark(text(&arguments[1])).value(&arguments[0]));
+    LOWER = |arguments, _| Ok(Datum::text(&Collator::of(text(&arguments[1]))?.lower(text(&arguments[0]))));
+    UPPER = |arguments, _| Ok(Datum::text(&Collator::of(text(&arguments[1]))?.upper(text(&arguments[0]))));
 }
 
 #[rustfmt::skip] // A line a function.

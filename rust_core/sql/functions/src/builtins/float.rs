@@ -114,6 +114,7 @@ fn ratio(value: f64) -> Result<f64> {
     if value.abs() > 1.0 { Err(input_out_of_range()) } else { Ok(value) }
 }
 
+/// Fails if finite operands gave an infinite result.
 fn overflowing<T: Into<f64> + Copy>(result: T, operands_finite: bool) -> Result<T> {
     if result.into().is_infinite() && operands_finite {
         return Err(Error::new(
@@ -124,8 +125,9 @@ fn overflowing<T: Into<f64> + Copy>(result: T, operands_finite: bool) -> Result<
     Ok(result)
 }
 
-fn vanishing<T: Into<f64> + Copy>(result: T, operands_present: bool) -> Result<T> {
-    if result.into() == 0.0 && operands_present {
+/// Fails if the result underflowed to zero.
+fn vanishing<T: Into<f64> + Copy>(result: T, operands_nonzero: bool) -> Result<T> {
+    if result.into() == 0.0 && operands_nonzero {
         return Err(Error::new(
             sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
             "value out of range: underflow",

@@ -19,25 +19,26 @@ const LACKS_BOUND: [u8; 2] = [0x09, 0x11];
 pub(super) fn hash(value: &Datum, seed: u64) -> Result<u64> {
     Ok(match value {
         Datum::Null => 0,
-        Datum::Bool(it) => of_integer((*it).into(), seed),
-        Datum::Char(it) => of_integer(it.cast_signed().into(), seed),
-        Datum::Int2(it) => of_integer((*it).into(), seed),
-        Datum::Int4(it) | Datum::Date(it) => of_integer((*it).into(), seed),
-        Datum::Oid(it) => of_integer((*it).into(), seed),
-        Datum::Lsn(it) => of_integer(it.cast_signed(), seed),
-        Datum::Int8(it) | Datum::Time(it) | Datum::Timestamp(it) | Datum::TimestampTz(it) => {
-            of_integer(*it, seed)
+        Datum::Bool(flag) => of_integer((*flag).into(), seed),
+        Datum::Char(byte) => of_integer(byte.cast_signed().into(), seed),
+        Datum::Int2(number) => of_integer((*number).into(), seed),
+        Datum::Int4(number) | Datum::Date(number) => of_integer((*number).into(), seed),
+        Datum::Oid(oid) => of_integer((*oid).into(), seed),
+        Datum::Lsn(lsn) => of_integer(lsn.cast_signed(), seed),
+        Datum::Int8(number)
+        | Datum::Time(number)
+        | Datum::Timestamp(number)
+        | Datum::TimestampTz(number) => of_integer(*number, seed),
+        Datum::Interval(interval) => {
+            let days = i64::from(interval.months) * 30 + i64::from(interval.days);
+            of_integer(days.wrapping_mul(MICROS_IN_DAY).wrapping_add(interval.micros), seed)
         }
-        Datum::Interval(it) => {
-            let days = i64::from(it.months) * 30 + i64::from(it.days);
-            of_integer(days.wrapping_mul(MICROS_IN_DAY).wrapping_add(it.micros), seed)
-        }
-        Datum::Float4(it) => of_float((*it).into(), seed),
-        Datum::Float8(it) => of_float(*it, seed),
-        Datum::Text(it) => lookup3(it.as_bytes(), seed),
-        Datum::Padded(it) => lookup3(it.trim_end_matches(' ').as_bytes(), seed),
-        Datum::Bytes(it) => lookup3(it, seed),
-        Datum::Uuid(it) => lookup3(it, seed),
+        Datum::Float4(number) => of_float((*number).into(), seed),
+        Datum::Float8(number) => of_float(*number, seed),
+        Datum::Text(text) => lookup3(text.as_bytes(), seed),
+        Datum::Padded(text) => lookup3(text.trim_end_matches(' ').as_bytes(), seed),
+        Datum::Bytes(bytes) => lookup3(bytes, seed),
+        Datum::Uuid(uuid) => lookup3(uuid, seed),
         Datum::Numeric(_) => of_numeric(&binary(value), seed),
         Datum::Array(array) if array.ty() == TypeId::OIDVECTOR => {
             let oids = (0..array.len()).map(|at| binary(&array.elements().datum(at)));
@@ -80,6 +81,8 @@ fn of_float(value: f64, seed: u64) -> u64 {
     }
 }
 
+/// Hashes a numeric's binary format, whose 16-bit words are the digit count, the weight, the sign, the scale
+/// and the digits. A sign other than 0 or 0x4000 marks NaN or an infinity.
 fn of_numeric(binary: &[u8], seed: u64) -> u64 {
     match binary.as_chunks::<2>().0 {
         [_, _, [0 | 0x40, 0], _] => seed.wrapping_sub(1),
@@ -93,7 +96,7 @@ fn of_numeric(binary: &[u8], seed: u64) -> u64 {
 
 fn of_packed(ty: TypeId, binary: &[u8], seed: u64) -> Result<u64> {
     if let Some(range) = ty.member_range() {
-        return combined(1, parts(&binary[4..]).map(|it| of_packed(range, it, seed)));
+        return combined(1, parts(&binary[4..]).map(|member| of_packed(range, member, seed)));
     }
     if let Some(subtype) = ty.subtype() {
         return of_range(subtype, binary, seed);
@@ -121,7 +124,7 @@ fn of_range(subtype: TypeId, binary: &[u8], seed: u64) -> Result<u64> {
     let mut bounds = parts(&binary[1..]);
     let [lower, upper] = LACKS_BOUND.map(|mask| {
         let bound = if flags & mask == 0 { bounds.next() } else { None };
-        bound.map_or(Ok(0), |it| of_binary(subtype, it, seed))
+        bound.map_or(Ok(0), |bytes| of_binary(subtype, bytes, seed))
     });
 
     let start = of_integer(flags.into(), seed) ^ lower?;
@@ -139,8 +142,8 @@ fn parts(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 kernels! {
-    SHORT = |it, _| Ok(Datum::Int4((hash(&it[0], 0)? as u32).cast_signed()));
-    SEEDED = |it, _| Ok(Datum::Int8(hash(&it[0], Int8::of(&it[1]).cast_unsigned())?.cast_signed()));
+    SHORT = |arguments, _| Ok(Datum::Int4((hash(&arguments[0], 0)? as u32).cast_signed()));
+    SEEDED = |arguments, _| Ok(Datum::Int8(hash(&arguments[0], Int8::of(&arguments[1]).cast_unsigned())?.cast_signed()));
 }
 
 #[rustfmt::skip] // A line a function.

@@ -35,11 +35,13 @@ pub(crate) trait Kind {
     fn lane(values: &Values) -> Self::Lane<'_>;
     fn at(lane: Self::Lane<'_>, row: usize) -> Self::Ref<'_>;
     fn datum(value: Self::Owned) -> Datum;
+    /// Creates an empty vector of results, with capacity for `rows` values.
     fn made(rows: usize) -> Self::Results;
     fn put(made: &mut Self::Results, value: Self::Owned);
     /// Appends placeholder values for skipped rows, until the length is `rows`.
     fn pad(made: &mut Self::Results, rows: usize);
     fn values(made: Self::Results) -> Values;
+    /// The size of a result, for the meter; 0 if the type has a fixed size.
     fn bytes(_value: &Self::Owned) -> usize {
         0
     }
@@ -308,16 +310,16 @@ fn run<R: Kind>(
     f: impl Fn(usize) -> Result<R::Owned>,
 ) -> Result<Column> {
     assert_eq!(nulls.len(), selection.of(), "the column is as long as the batch");
-    let mut made = R::made(selection.of());
+    let mut results = R::made(selection.of());
 
     // Charge variable-size results to the meter in chunks.
-    let mut grown = 0;
+    let mut uncharged_bytes = 0;
     let mut measured = |value: R::Owned| -> Result<R::Owned> {
         if R::VARIES {
-            grown += R::bytes(&value);
-            if grown >= GROWN_BYTES {
-                meter.spend(grown)?;
-                meter.grow(std::mem::take(&mut grown))?;
+            uncharged_bytes += R::bytes(&value);
+            if uncharged_bytes >= GROWN_BYTES {
+                meter.spend(uncharged_bytes)?;
+                meter.grow(std::mem::take(&mut uncharged_bytes))?;
             }
         }
         Ok(value)
@@ -327,27 +329,27 @@ fn run<R: Kind>(
     match selection {
         Selection::All(rows) if !nulls.any() => {
             for row in 0..rows {
-                R::put(&mut made, measured(f(row)?)?);
+                R::put(&mut results, measured(f(row)?)?);
             }
         }
         _ => {
             for row in selection.iter().filter(|&row| !nulls.get(row)) {
-                R::pad(&mut made, row);
-                R::put(&mut made, measured(f(row)?)?);
+                R::pad(&mut results, row);
+                R::put(&mut results, measured(f(row)?)?);
             }
-            R::pad(&mut made, selection.of());
+            R::pad(&mut results, selection.of());
         }
     }
 
-    meter.grow(grown)?;
-    Ok(Column::from_parts(R::TYPE, R::values(made), nulls))
+    meter.grow(uncharged_bytes)?;
+    Ok(Column::from_parts(R::TYPE, R::values(results), nulls))
 }
 
 fn all_null<R: Kind>(selection: Selection<'_>) -> Column {
     let rows = selection.of();
-    let mut made = R::made(rows);
-    R::pad(&mut made, rows);
-    Column::from_parts(R::TYPE, R::values(made), Nulls::all(rows))
+    let mut results = R::made(rows);
+    R::pad(&mut results, rows);
+    Column::from_parts(R::TYPE, R::values(results), Nulls::all(rows))
 }
 
 /// Defines kernels of one argument: `NAME(Kind) -> Kind = |a| expression;`, or `|a, meter|` if the

@@ -50,10 +50,10 @@ by_row! {
 }
 
 kernels! {
-    ILIKE_ASCII = |it, cx| folded(it, str::to_ascii_lowercase, false, cx);
-    NOT_ILIKE_ASCII = |it, cx| folded(it, str::to_ascii_lowercase, true, cx);
-    ILIKE_ICU = |it, cx| folded(it, full_lowercase, false, cx);
-    NOT_ILIKE_ICU = |it, cx| folded(it, full_lowercase, true, cx);
+    ILIKE_ASCII = |arguments, cx| folded(arguments, str::to_ascii_lowercase, false, cx);
+    NOT_ILIKE_ASCII = |arguments, cx| folded(arguments, str::to_ascii_lowercase, true, cx);
+    ILIKE_ICU = |arguments, cx| folded(arguments, full_lowercase, false, cx);
+    NOT_ILIKE_ICU = |arguments, cx| folded(arguments, full_lowercase, true, cx);
 }
 
 /// ILIKE of a text or a `character`, under a case mapping.
@@ -96,7 +96,8 @@ enum Shape<'a> {
     Prefix(&'a str),
     Suffix(&'a str),
     Contains(&'a str),
-    /// A pattern of several parts, and its longest one, which rules out most texts.
+    /// A pattern with several literal parts, and the longest part. A search for that part rules out most
+    /// texts.
     Parts(&'a str, &'a str),
     Other(&'a str),
 }

@@ -6,10 +6,10 @@ use phantom_types::Numeric;
 use crate::builtins::definition::{Function, function};
 use crate::builtins::lanes::{Decimal, Lsn, by_row};
 
-/// Adds a number of bytes. `of_nan` describes the operation in the error for NaN.
-fn moved(start: u64, bytes: &Numeric, of_nan: &str) -> Result<u64> {
+/// Adds a number of bytes to an LSN. `nan_operation` describes the operation in the error for NaN.
+fn moved(start: u64, bytes: &Numeric, nan_operation: &str) -> Result<u64> {
     if !bytes.is_finite() {
-        let operation = if bytes.is_nan() { of_nan } else { "convert infinity to" };
+        let operation = if bytes.is_nan() { nan_operation } else { "convert infinity to" };
         return Err(Error::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
             format!("cannot {operation} pg_lsn"),

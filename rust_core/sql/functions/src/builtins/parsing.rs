@@ -7,7 +7,7 @@ use phantom_types::{Array, Batch, Column, Datum, EvalContext, NO_TYPMOD, Numeric
 
 use super::definition::{Function, function, set_function};
 use super::lanes::{Bool, Int8, Kind, Oid, Text, by_row};
-use super::sets::{RowsFn, Whole};
+use super::sets::{MaterializedRows, RowsFn};
 use crate::Kernel;
 
 fn invalid(message: String) -> Error {
@@ -35,7 +35,7 @@ const PARSE_IDENT: Kernel = Kernel::scalar(|arguments, _| {
     let malformed = || invalid(format!("string is not a valid identifier: \"{text}\""));
     let mut names = Column::new(TypeId::TEXT);
     let mut next = Some(text);
-    while let Some(start) = next.map(|it| it.trim_matches(is_space)) {
+    while let Some(start) = next.map(|remainder| remainder.trim_matches(is_space)) {
         let (name, rest) = identifier(start).ok_or_else(|| {
             malformed().with_detail(match start.as_bytes() {
                 [b'"', b'"', ..] => "Quoted identifier must not be empty.",
@@ -62,8 +62,8 @@ fn code_point(rest: &mut &str) -> Result<u32> {
         Some('U') => (1, 8),
         _ => (0, 4),
     };
-    let digits = rest.get(prefix..prefix + length).filter(|it| !it.starts_with('+'));
-    let code = digits.and_then(|it| u32::from_str_radix(it, 16).ok()).ok_or_else(|| {
+    let digits = rest.get(prefix..prefix + length).filter(|hex| !hex.starts_with('+'));
+    let code = digits.and_then(|hex| u32::from_str_radix(hex, 16).ok()).ok_or_else(|| {
         Error::new(sqlstate::SYNTAX_ERROR, "invalid Unicode escape")
             .with_hint(r"Write \XXXX, \+XXXXXX, \uXXXX or \UXXXXXXXX.")
     })?;
@@ -101,7 +101,7 @@ fn size_bytes(text: &str) -> Result<i64> {
     let number = Numeric::parse(number).map_err(|error| {
         if error.sqlstate == sqlstate::INVALID_TEXT_REPRESENTATION { malformed() } else { error }
     })?;
-    let power = UNITS.iter().position(|it| unit.is_empty() || it.eq_ignore_ascii_case(unit));
+    let power = UNITS.iter().position(|name| unit.is_empty() || name.eq_ignore_ascii_case(unit));
     let power =
         power.ok_or_else(|| malformed().with_detail(format!("Invalid size unit: \"{unit}\".")))?;
     number.multiply(&Numeric::from_i128(1 << (10 * power), 0))?.to_i64("bigint")
@@ -111,13 +111,15 @@ fn size_bytes(text: &str) -> Result<i64> {
 fn type_named(name: &str, cx: &EvalContext) -> Result<(TypeId, i32)> {
     let unsupported = || Error::unsupported(format!("checking the input of type {name}"));
     let oid = Oid::of(&read_text(TypeId::REGTYPE, NO_TYPMOD, name, cx)?);
-    let ty = TypeId::from_oid(oid).filter(|it| !it.is_pseudo()).ok_or_else(unsupported)?;
+    let ty =
+        TypeId::from_oid(oid).filter(|candidate| !candidate.is_pseudo()).ok_or_else(unsupported)?;
     let element = ty.element().unwrap_or(ty);
 
     let lowered = name.to_ascii_lowercase();
     let list = name.split(['(', ')']).nth(1).unwrap_or("");
-    let modifiers =
-        list.split_terminator(',').map(|it| it.trim().parse().map_err(|_| unsupported()));
+    let modifiers = list
+        .split_terminator(',')
+        .map(|modifier| modifier.trim().parse().map_err(|_| unsupported()));
     let mut modifiers: Vec<i32> = modifiers.collect::<Result<_>>()?;
     match element {
         // The grammar gives these names a meaning of its own.
@@ -134,7 +136,8 @@ fn type_named(name: &str, cx: &EvalContext) -> Result<(TypeId, i32)> {
     Ok((ty, ty.pack_typmod(&modifiers)?))
 }
 
-/// The error for a text that is no value of a type. Failures of the server itself are raised.
+/// The error from reading `text` as a value of a type, or `None` if it is valid. Errors that are not about
+/// the input are raised.
 fn input_error(text: &str, type_name: &str, cx: &EvalContext) -> Result<Option<Error>> {
     let (ty, typmod) = type_named(type_name, cx)?;
     let Err(error) = read_text(ty, typmod, text, cx) else { return Ok(None) };
@@ -148,8 +151,8 @@ by_row! {
     INPUT_IS_VALID(Text, Text) -> Bool = |text, ty; cx| Ok(input_error(text, ty, cx)?.is_none());
 }
 
-const INPUT_ERROR_INFO: RowsFn = |types, it, cx| {
-    let fields = input_error(Text::of(&it[0]), Text::of(&it[1]), cx)?.map(|error| {
+const INPUT_ERROR_INFO: RowsFn = |types, arguments, cx| {
+    let fields = input_error(Text::of(&arguments[0]), Text::of(&arguments[1]), cx)?.map(|error| {
         [
             error.message.clone(),
             error.detail.clone(),
@@ -160,7 +163,7 @@ const INPUT_ERROR_INFO: RowsFn = |types, it, cx| {
     let datum = |text: String| if text.is_empty() { Datum::Null } else { Datum::text(&text) };
     let mut rows = Batch::with_types(types);
     rows.push_row(&fields.unwrap_or_default().map(datum));
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 #[rustfmt::skip] // A line a function.

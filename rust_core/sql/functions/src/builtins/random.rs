@@ -12,9 +12,9 @@ use crate::builtins::lanes::{Decimal, Float8, Int4, Int8, by_row};
 /// A uniform number from 0 to `most`.
 pub(super) fn up_to(most: u64, cx: &EvalContext) -> u64 {
     loop {
-        let drawn = cx.draws.next_u64().checked_shr(most.leading_zeros()).unwrap_or(0);
-        if drawn <= most {
-            return drawn;
+        let candidate = cx.volatile_state.next_u64().checked_shr(most.leading_zeros()).unwrap_or(0);
+        if candidate <= most {
+            return candidate;
         }
     }
 }
@@ -33,7 +33,7 @@ fn integer(least: i64, most: i64, cx: &EvalContext) -> Result<i64> {
 
 fn decimal(least: &Numeric, most: &Numeric, cx: &EvalContext) -> Result<Numeric> {
     if let Some((side, bound)) =
-        [("lower", least), ("upper", most)].iter().find(|it| !it.1.is_finite())
+        [("lower", least), ("upper", most)].iter().find(|(_, bound)| !bound.is_finite())
     {
         let kind = if bound.is_nan() { "NaN" } else { "infinity" };
         return Err(Error::new(
@@ -46,23 +46,24 @@ fn decimal(least: &Numeric, most: &Numeric, cx: &EvalContext) -> Result<Numeric>
         return Err(reversed_bounds());
     }
 
-    // Draw each digit. The first significant one is bounded, so that over half of the draws fit.
+    // Pick each digit at random. The first significant digit is bounded, so that over half of the candidates
+    // are within the range.
     let limit = width.to_string();
     loop {
         cx.meter.spend(limit.len() * 50)?;
-        let mut drawn = String::new();
+        let mut candidate = String::new();
         let mut is_leading = true;
         for letter in limit.chars() {
             let Some(digit) = letter.to_digit(10) else {
-                drawn.push(letter);
+                candidate.push(letter);
                 continue;
             };
-            write!(drawn, "{}", up_to(if is_leading { digit.into() } else { 9 }, cx))
+            write!(candidate, "{}", up_to(if is_leading { digit.into() } else { 9 }, cx))
                 .expect(TO_STRING);
             is_leading &= digit == 0;
         }
-        if drawn <= limit {
-            return least.add(&Numeric::parse(&drawn)?);
+        if candidate <= limit {
+            return least.add(&Numeric::parse(&candidate)?);
         }
     }
 }
@@ -73,7 +74,7 @@ by_row! {
     NUMERIC(Decimal, Decimal) -> Decimal = |least, most; cx| decimal(least, most, cx);
     // The Box-Muller transform.
     NORMAL(Float8, Float8) -> Float8 = |mean, deviation; cx| {
-        let uniform = || (cx.draws.next_u64() as f64 + 1.0) / u64::MAX as f64;
+        let uniform = || (cx.volatile_state.next_u64() as f64 + 1.0) / u64::MAX as f64;
         let radius = (-2.0 * uniform().ln()).sqrt();
         Ok(mean + deviation * radius * (std::f64::consts::TAU * uniform()).sin())
     };

@@ -1,7 +1,7 @@
-//! The last step of `rank(..) WITHIN GROUP` and its kin.
+//! The last step of the hypothetical-set aggregates, such as `rank(..) WITHIN GROUP`.
 //!
-//! The arguments are the number of rows before the hypothetical one, the number of all rows, and
-//! the hypothetical row. That is passed only so that the binder checks it against GROUP BY.
+//! The arguments are the number of rows before the hypothetical one, the number of all rows, and the
+//! hypothetical row. That row is passed only so that the binder checks it against GROUP BY.
 
 use phantom_types::Datum;
 
@@ -14,9 +14,9 @@ fn count(value: &Datum) -> f64 {
 }
 
 kernels! {
-    RANK = |it, _| Ok(Int8::datum(it[0].as_i64().unwrap_or(0).saturating_add(1)));
-    PERCENT_RANK = |it, _| Ok(Datum::Float8(count(&it[0]) / count(&it[1]).max(1.0)));
-    CUME_DIST = |it, _| Ok(Datum::Float8((count(&it[0]) + 1.0) / (count(&it[1]) + 1.0)));
+    RANK = |arguments, _| Ok(Int8::datum(arguments[0].as_i64().unwrap_or(0).saturating_add(1)));
+    PERCENT_RANK = |arguments, _| Ok(Datum::Float8(count(&arguments[0]) / count(&arguments[1]).max(1.0)));
+    CUME_DIST = |arguments, _| Ok(Datum::Float8((count(&arguments[0]) + 1.0) / (count(&arguments[1]) + 1.0)));
 }
 
 #[rustfmt::skip] // A line a function.

@@ -24,7 +24,8 @@ fn elements(array: &Datum) -> Vec<Datum> {
 
 /// `ROW(..)`: the types of the fields, their names or NULL, and then their values.
 const MAKE: Kernel = Kernel::typed(|ty, arguments, _| {
-    let types: Vec<TypeId> = elements(&arguments[0]).iter().map(|it| TypeId(Oid::of(it))).collect();
+    let types: Vec<TypeId> =
+        elements(&arguments[0]).iter().map(|oid| TypeId(Oid::of(oid))).collect();
     let names = elements(&arguments[1]);
     pack(ty, &types, &arguments[2..], &names.iter().map(Text::of).collect::<Vec<_>>())
 });
@@ -108,7 +109,7 @@ fn compare_images(arguments: &[Datum], cx: &EvalContext) -> Result<Ordering> {
     let Some([(ty, own), (_, other)]) = first_difference(arguments, cx)? else {
         return Ok(Ordering::Equal);
     };
-    let is_word = phantom_types::postgres::type_row(ty).is_some_and(|it| it.storage.by_value);
+    let is_word = phantom_types::postgres::type_row(ty).is_some_and(|row| row.storage.by_value);
     let is_string = ty.is_text() || matches!(ty, TypeId::BPCHAR | TypeId::BYTEA | TypeId::UUID);
     match own.zip(other) {
         None => Ok(own.is_none().cmp(&other.is_none())),
@@ -121,12 +122,12 @@ fn compare_images(arguments: &[Datum], cx: &EvalContext) -> Result<Ordering> {
 }
 
 kernels! {
-    IMAGE_EQ = |it, cx| Ok(Datum::Bool(first_difference(it, cx)?.is_none()));
-    IMAGE_NE = |it, cx| Ok(Datum::Bool(first_difference(it, cx)?.is_some()));
-    IMAGE_LT = |it, cx| Ok(Datum::Bool(compare_images(it, cx)?.is_lt()));
-    IMAGE_GT = |it, cx| Ok(Datum::Bool(compare_images(it, cx)?.is_gt()));
-    IMAGE_LE = |it, cx| Ok(Datum::Bool(compare_images(it, cx)?.is_le()));
-    IMAGE_GE = |it, cx| Ok(Datum::Bool(compare_images(it, cx)?.is_ge()));
+    IMAGE_EQ = |arguments, cx| Ok(Datum::Bool(first_difference(arguments, cx)?.is_none()));
+    IMAGE_NE = |arguments, cx| Ok(Datum::Bool(first_difference(arguments, cx)?.is_some()));
+    IMAGE_LT = |arguments, cx| Ok(Datum::Bool(compare_images(arguments, cx)?.is_lt()));
+    IMAGE_GT = |arguments, cx| Ok(Datum::Bool(compare_images(arguments, cx)?.is_gt()));
+    IMAGE_LE = |arguments, cx| Ok(Datum::Bool(compare_images(arguments, cx)?.is_le()));
+    IMAGE_GE = |arguments, cx| Ok(Datum::Bool(compare_images(arguments, cx)?.is_ge()));
 }
 
 macro_rules! comparisons {
@@ -147,15 +148,16 @@ comparisons! {
 
 /// `(text, count, position)`: the text of one field in the text of a row.
 const FIELD_TEXT: Kernel = Kernel::scalar(|arguments, _| {
-    let [count, at] = [1, 2].map(|it| arguments[it].as_i64().unwrap_or(0) as usize);
+    let [count, at] = [1, 2].map(|index| arguments[index].as_i64().unwrap_or(0) as usize);
     let text = arguments[0].as_str().unwrap_or_default();
     let fields =
-        phantom_types::record::forms::read_fields(text, count, &|_, it| Ok(Datum::text(it)))?;
+        phantom_types::record::forms::read_fields(text, count, &|_, field| Ok(Datum::text(field)))?;
     Ok(fields.into_iter().nth(at).unwrap_or(Datum::Null))
 });
 
-/// `(values, position, field, sample)`: an argument of a user's aggregate, in the type of the sample. The array has
-/// the values of its only argument, or else records.
+/// `(values, position, field, sample)`: extracts an argument of a user-defined aggregate, with the type of
+/// `sample`. If the aggregate has one argument, the array holds its values. Otherwise it holds a record for
+/// each row.
 const AGGREGATED: Kernel = Kernel::typed(|ty, arguments, _| {
     let found = || {
         let [Datum::Array(values), Datum::Int4(position), Datum::Int4(field), _] = arguments else {

@@ -62,7 +62,8 @@ pub(crate) const UNPACK: Kernel = Kernel::typed(|ty, arguments, _| {
     for _ in 0..*position {
         next_value(&mut rest)?;
     }
-    next_value(&mut rest)?.map_or(Ok(Datum::Null), |it| format::read_binary(ty, NO_TYPMOD, it, 1))
+    next_value(&mut rest)?
+        .map_or(Ok(Datum::Null), |bytes| format::read_binary(ty, NO_TYPMOD, bytes, 1))
 });
 
 fn next_value<'r>(rest: &mut &'r [u8]) -> Result<Option<&'r [u8]>> {

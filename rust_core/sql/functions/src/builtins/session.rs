@@ -11,19 +11,21 @@ const STATEMENT_TIMESTAMP: Kernel =
     Kernel::scalar(|_, cx| Ok(Datum::TimestampTz(cx.statement_time)));
 /// `clock_timestamp()`. The clock of the node that evaluates it may lag behind the gateway's.
 const CLOCK_TIMESTAMP: Kernel = Kernel::scalar(|_, cx| {
-    Ok(Datum::TimestampTz(cx.draws.wall_time().unwrap_or(i64::MIN).max(cx.statement_time)))
+    Ok(Datum::TimestampTz(cx.volatile_state.wall_time().unwrap_or(i64::MIN).max(cx.statement_time)))
 });
 const CURRENT_DATABASE: Kernel = Kernel::scalar(|_, cx| Ok(Datum::Text(cx.database.clone())));
 const PGSQL_VERSION: Kernel = Kernel::scalar(|_, cx| Ok(Datum::Text(cx.server_version.clone())));
 /// `pg_notify(channel, payload)`. The session sends it when its transaction commits.
 const PG_NOTIFY: Kernel = Kernel::scalar(|args, cx| {
     let text = |at: usize| if let Datum::Text(text) = &args[at] { text } else { "" };
-    cx.draws.sequences.notify(Notification::new(text(0), text(1))?)?;
+    cx.volatile_state.sequences.notify(Notification::new(text(0), text(1))?)?;
     Ok(Datum::text(""))
 });
 /// `nextval(regclass)`
 const NEXTVAL: Kernel = Kernel::scalar(|args, cx| match args {
-    [Datum::Registered(_, sequence)] => cx.draws.sequences.next_value(*sequence).map(Datum::Int8),
+    [Datum::Registered(_, sequence)] => {
+        cx.volatile_state.sequences.next_value(*sequence).map(Datum::Int8)
+    }
     other => unreachable!("unexpected nextval argument {other:?}"),
 });
 /// The fallback for `currval` and `lastval` if the session has not rewritten the call.
@@ -32,7 +34,7 @@ const CURRVAL: Kernel = Kernel::scalar(|_, _| {
 });
 /// The rewritten form of `currval` and `lastval`. Arguments: the sequence (NULL for any), the
 /// session's last value or NULL, and the error message to use if there is no value.
-const DRAWN: Kernel = Kernel::scalar(|args, cx| {
+const CURRVAL_REWRITTEN: Kernel = Kernel::scalar(|args, cx| {
     let [sequence, known, Datum::Text(why)] = args else {
         unreachable!("unexpected currval arguments {args:?}")
     };
@@ -40,7 +42,7 @@ const DRAWN: Kernel = Kernel::scalar(|args, cx| {
         Datum::Registered(_, sequence) => Some(*sequence),
         _ => None,
     };
-    match (cx.draws.sequences.last_drawn(sequence), known) {
+    match (cx.volatile_state.sequences.last_allocated(sequence), known) {
         (Some(value), _) => Ok(Datum::Int8(value)),
         (None, Datum::Null) => Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, &**why)),
         (None, known) => Ok(known.clone()),
@@ -58,7 +60,7 @@ const SETVAL: Kernel = Kernel::scalar(|args, cx| match args {
             return Err(Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message));
         }
         let is_called = rest.first().is_none_or(|is_called| is_called.as_bool() == Some(true));
-        cx.draws.sequences.set(*oid, *value, is_called);
+        cx.volatile_state.sequences.set(*oid, *value, is_called);
         Ok(Datum::Int8(*value))
     }
     other => unreachable!("unexpected setval arguments {other:?}"),
@@ -72,19 +74,21 @@ const SEQUENCE_LAST_VALUE: Kernel = Kernel::scalar(|args, cx| {
     Ok(if is_called { Datum::Int8(value) } else { Datum::Null })
 });
 
+/// The `last_value` and `is_called` of a sequence.
 fn state(args: &[Datum], cx: &EvalContext) -> Result<(i64, bool)> {
     match args {
-        [Datum::Registered(_, sequence)] => cx.draws.sequences.state(*sequence),
+        [Datum::Registered(_, sequence)] => cx.volatile_state.sequences.state(*sequence),
         other => unreachable!("expected a sequence, got {other:?}"),
     }
 }
 
 /// `random()`: a number in 0..1 with 53 random bits.
 const DRANDOM: Kernel = Kernel::scalar(|_, cx| {
-    Ok(Datum::Float8((cx.draws.next_u64() >> 11) as f64 / (1_u64 << 53) as f64))
+    Ok(Datum::Float8((cx.volatile_state.next_u64() >> 11) as f64 / (1_u64 << 53) as f64))
 });
 
-/// Checks UPDATE on a sequence, which a row or a parameter may have named.
+/// Checks the UPDATE privilege on a sequence. The check runs here because a row or a parameter may name the
+/// sequence.
 fn check_may_set(cx: &EvalContext, oid: u32) -> Result<()> {
     if cx.format.names.has_right(Securable::Relation(oid), Right::Update) {
         return Ok(());
@@ -127,5 +131,5 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_sequence_last_value(regclass)", SEQUENCE_LAST_VALUE),
     function("(regclass) -> int8 volatile", LAST_VALUE).oid(9060),
     function("(regclass) -> bool volatile", IS_CALLED).oid(9061),
-    function("(regclass, int8, text) -> int8 volatile nonstrict", DRAWN).oid(9062),
+    function("(regclass, int8, text) -> int8 volatile nonstrict", CURRVAL_REWRITTEN).oid(9062),
 ];

@@ -45,26 +45,26 @@ fn accumulate(state: &Datum, value: f64) -> Result<Datum> {
 }
 
 kernels! {
-    ACCUMULATE = |it, _| accumulate(&it[0], Float8::of(&it[1]));
-    AVERAGE = |it, _| {
-        let [count, sum, _] = moments(&it[0])?;
+    ACCUMULATE = |arguments, _| accumulate(&arguments[0], Float8::of(&arguments[1]));
+    AVERAGE = |arguments, _| {
+        let [count, sum, _] = moments(&arguments[0])?;
         Ok(if count == 0.0 { Datum::Null } else { Datum::Float8(sum / count) })
     };
-    // The size in the binary format, and that of a length before a value that needs one.
-    COLUMN_SIZE = |it, _| {
-        let has_length = match &it[0] {
+    // The size in the binary format, plus four bytes of header for a type of variable length.
+    COLUMN_SIZE = |arguments, _| {
+        let has_length = match &arguments[0] {
             Datum::Packed(ty, _) => ty.length() < 0,
             Datum::Text(_) | Datum::Padded(_) | Datum::Bytes(_) | Datum::Numeric(_)
             | Datum::Array(_) | Datum::Json(_) | Datum::Jsonb(_) | Datum::Vector(_) => true,
             _ => false,
         };
         let mut out = Vec::new();
-        format::write_binary(&it[0], &mut out);
+        format::write_binary(&arguments[0], &mut out);
         Ok(Datum::Int4(out.len() as i32 + 4 * i32::from(has_length)))
     };
-    SEND = |it, _| {
+    SEND = |arguments, _| {
         let mut out = Vec::new();
-        format::write_binary(&it[0], &mut out);
+        format::write_binary(&arguments[0], &mut out);
         Ok(Datum::Bytes(out.into()))
     };
 }

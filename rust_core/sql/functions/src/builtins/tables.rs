@@ -10,7 +10,7 @@ use phantom_types::{Batch, Column, Datum, Definition, EvalContext, TypeId, codec
 use super::definition::{Function, function, set_function};
 use super::hashes::hash;
 use super::names::oid_of;
-use super::sets::{RowsFn, Whole};
+use super::sets::{MaterializedRows, RowsFn};
 use crate::{Kernel, oids};
 
 /// The seed with which PostgreSQL hashes partition keys.
@@ -25,7 +25,7 @@ pub(crate) const REQUIRE: Kernel = Kernel::scalar(|arguments, _| match arguments
     [_, Datum::Text(code), Datum::Text(message), ..] => {
         let code = code.as_bytes().try_into().map_err(|_| malformed())?;
         let error = Error::new(SqlState(code), &**message);
-        // The binder requires with this code only where it cannot follow PostgreSQL.
+        // The binder passes this SQLSTATE only where it cannot behave as PostgreSQL does.
         let is_refusal = error.sqlstate == phantom_base::sqlstate::FEATURE_NOT_SUPPORTED;
         Err(if is_refusal { error.into_refusal() } else { error })
     }
@@ -116,14 +116,14 @@ pub(crate) const PARTITION_HASH: Kernel = Kernel::scalar(|arguments, _| {
 /// # Errors
 /// `42883` or `0A000` for a type that has no hash.
 pub fn partition_hash(modulus: u64, values: &[Datum]) -> Result<Datum> {
-    let mut all = 0_u64;
-    for value in values.iter().filter(|it| !it.is_null()) {
-        all ^= hash(value, SEED)?
+    let mut combined = 0_u64;
+    for value in values.iter().filter(|value| !value.is_null()) {
+        combined ^= hash(value, SEED)?
             .wrapping_add(0x49A0_F4DD_15E5_A8E3)
-            .wrapping_add(all << 54)
-            .wrapping_add(all >> 7);
+            .wrapping_add(combined << 54)
+            .wrapping_add(combined >> 7);
     }
-    Ok(Datum::Int8((all % modulus).cast_signed()))
+    Ok(Datum::Int8((combined % modulus).cast_signed()))
 }
 
 /// `row_security_active`, by OID or name.
@@ -160,8 +160,8 @@ fn regclass(oid: Option<u32>) -> Datum {
 fn ancestors(table: &Datum, cx: &EvalContext) -> Result<Vec<u32>> {
     let facts = |oid: &u32| cx.format.names.table_facts(*oid);
     let first = Some(oid_of(table)?)
-        .filter(|it| facts(it).parent.is_some() || facts(it).partitions.is_some());
-    Ok(std::iter::successors(first, |it| facts(it).parent).collect())
+        .filter(|oid| facts(oid).parent.is_some() || facts(oid).partitions.is_some());
+    Ok(std::iter::successors(first, |oid| facts(oid).parent).collect())
 }
 
 /// `pg_partition_root(regclass)`
@@ -174,7 +174,7 @@ const ANCESTORS: RowsFn = |types, arguments, cx| {
     for oid in ancestors(&arguments[0], cx)? {
         rows.push_row(&[regclass(Some(oid))]);
     }
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 /// `pg_partition_tree(regclass)`
@@ -186,9 +186,10 @@ const TREE: RowsFn = |types, arguments, cx| {
         let facts = cx.format.names.table_facts(oid);
         let is_leaf = Datum::Bool(facts.partitions.is_none());
         rows.push_row(&[regclass(Some(oid)), regclass(facts.parent), is_leaf, Datum::Int4(level)]);
-        pending.extend(facts.partitions.into_iter().flatten().map(|it| (it, level + 1)));
+        pending
+            .extend(facts.partitions.into_iter().flatten().map(|partition| (partition, level + 1)));
     }
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 /// `pg_get_replica_identity_index(regclass)`
@@ -206,7 +207,7 @@ const PUBLISHED: RowsFn = |types, arguments, cx| {
     for oid in tables {
         rows.push_row(&[Datum::Oid(oid), Datum::Null, Datum::Null]);
     }
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 #[rustfmt::skip] // A line a function.

@@ -187,8 +187,9 @@ fn pad(arguments: &[Datum], left: bool, cx: &EvalContext) -> Result<Datum> {
     if width * CHARACTER_BYTES_MAX + 4 > TEXT_BYTES_MAX {
         return Err(too_large());
     }
-    let (wanted, each) = (width - len, length(fill));
-    let (times, rest) = (wanted / each, &fill[..offset(fill, (wanted % each) as i64)]);
+    let (missing, fill_length) = (width - len, length(fill));
+    let (times, rest) =
+        (missing / fill_length, &fill[..offset(fill, (missing % fill_length) as i64)]);
     let bytes = text.len() + times * fill.len() + rest.len();
     cx.meter.afford(bytes)?;
     cx.meter.spend(bytes)?;

@@ -83,7 +83,8 @@ fn on_date(time: ZonedTime, date: i32) -> Result<i64> {
     if !is_finite_instant(midnight) {
         return Ok(midnight);
     }
-    let instant = midnight.checked_add(time.utc_micros()).filter(|it| instant_in_range(*it));
+    let instant =
+        midnight.checked_add(time.utc_micros()).filter(|micros| instant_in_range(*micros));
     instant.ok_or_else(|| overflow("date out of range for timestamp"))
 }
 

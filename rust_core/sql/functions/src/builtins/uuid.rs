@@ -14,7 +14,7 @@ use crate::builtins::definition::{Function, function};
 /// The epochs of versions 7 and 1, in microseconds before 2000.
 const UNIX_EPOCH_US: i64 = 946_684_800_000_000;
 const GREGORIAN_EPOCH_US: i64 = 13_165_977_600_000_000;
-/// Twelve bits after the milliseconds divide them further.
+/// The twelve bits after the milliseconds hold a fraction of a millisecond, in ticks.
 const TICKS_PER_MS: i128 = 1 << 12;
 
 fn ticks(instant: i64) -> i128 {
@@ -22,9 +22,9 @@ fn ticks(instant: i64) -> i128 {
 }
 
 fn version_7(offset: Interval, cx: &EvalContext) -> Result<Datum> {
-    let now = cx.draws.wall_time().unwrap_or(i64::MIN).max(cx.statement_time);
-    let ascending = (ticks(now) as i64).max(cx.draws.uuid_ticks.get() + 1);
-    cx.draws.uuid_ticks.set(ascending);
+    let now = cx.volatile_state.wall_time().unwrap_or(i64::MIN).max(cx.statement_time);
+    let ascending = (ticks(now) as i64).max(cx.volatile_state.uuid_ticks.get() + 1);
+    cx.volatile_state.uuid_ticks.set(ascending);
 
     let offset_us = i128::from(shift(now, offset, Some(&cx.format.time_zone))?) - i128::from(now);
     let time = i128::from(ascending) + offset_us * TICKS_PER_MS / 1000;
@@ -53,7 +53,8 @@ fn timestamp(uuid: [u8; 16]) -> Option<i64> {
     }
 }
 
-const V7: Kernel = Kernel::scalar(|it, cx| version_7(it.first().map_or_default(Span::of), cx));
+const V7: Kernel =
+    Kernel::scalar(|arguments, cx| version_7(arguments.first().map_or_default(Span::of), cx));
 
 by_row! {
     VERSION(Uuid) -> Option<Int2> = |uuid| Ok(version(uuid));

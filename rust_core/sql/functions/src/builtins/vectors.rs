@@ -103,8 +103,9 @@ pub(super) fn part(whole: &[f32], start: i32, count: i32) -> Result<Arc<[f32]>> 
     check_dimensions(part.len()).map(|()| part.into())
 }
 
-pub(crate) const SUBVECTOR: Kernel = Kernel::scalar(|it, _| {
-    part(Vector::of(&it[0]), Int4::of(&it[1]), Int4::of(&it[2])).map(Datum::Vector)
+pub(crate) const SUBVECTOR: Kernel = Kernel::scalar(|arguments, _| {
+    part(Vector::of(&arguments[0]), Int4::of(&arguments[1]), Int4::of(&arguments[2]))
+        .map(Datum::Vector)
 });
 
 /// The casts from an array of numbers, and to `real[]`.

@@ -4,13 +4,13 @@
 use std::sync::LazyLock;
 
 use phantom_types::postgres::CastContext::{Assignment, Explicit, Implicit};
-use phantom_types::postgres::CastHow::{Binary, Function};
-use phantom_types::postgres::{CastContext, CastHow, CastRow};
+use phantom_types::postgres::CastMethod::{Binary, Function};
+use phantom_types::postgres::{CastContext, CastMethod, CastRow};
 use phantom_types::{TypeId as T, postgres};
 
 use super::procedure;
 
-const fn cast(source: T, target: T, context: CastContext, how: CastHow) -> CastRow {
+const fn cast(source: T, target: T, context: CastContext, how: CastMethod) -> CastRow {
     CastRow { source, target, context, how }
 }
 
@@ -24,14 +24,14 @@ pub static CASTS: LazyLock<Vec<CastRow>> = LazyLock::new(|| {
         };
         has_method
             && types.iter().all(|ty| T::ALL.contains(ty))
-            && !OWN.iter().any(|own| [own.source, own.target] == types)
+            && !PHANTOM_CASTS.iter().any(|own| [own.source, own.target] == types)
     };
-    postgres::CASTS.iter().filter(is_supported).chain(OWN).copied().collect()
+    postgres::CASTS.iter().filter(is_supported).chain(PHANTOM_CASTS).copied().collect()
 });
 
-/// The casts of extensions, and those between types whose values have one form only in PostgreSQL.
+/// The casts of extensions, and those between types that share a representation in PostgreSQL but not here.
 #[rustfmt::skip] // A line a row.
-const OWN: &[CastRow] = &[
+const PHANTOM_CASTS: &[CastRow] = &[
     cast(T::BOOL, T::BPCHAR, Assignment, Function(9010)),
     cast(T::INT2, T::OID, Implicit, Function(9008)),
     cast(T::INT4, T::OID, Implicit, Function(9006)),

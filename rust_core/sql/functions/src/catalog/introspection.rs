@@ -9,7 +9,7 @@ use crate::Kernel;
 use crate::builtins::definition::{Function, function};
 use crate::builtins::lanes::{Int4, Kind};
 use crate::builtins::names::oid_of;
-use crate::builtins::names::system::known;
+use crate::builtins::names::system::true_or_null;
 
 const FUNCTION_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     let (oid, names) = (oid_of(&arguments[0])?, &cx.format.names);
@@ -60,13 +60,13 @@ fn part_of(oid: &Datum, part: RoutinePart, format: &SessionFormat) -> Result<Dat
             let (head, body) = text.split_at(end.unwrap_or(text.len()));
             show_stored(head, format) + body
         }),
-        (Some(it), RoutinePart::Parameters) => Some(parameters(&it, names, true)),
-        (Some(it), RoutinePart::Identity) => Some(parameters(&it, names, false)),
+        (Some(routine), RoutinePart::Parameters) => Some(parameters(&routine, names, true)),
+        (Some(routine), RoutinePart::Identity) => Some(parameters(&routine, names, false)),
         (Some(_), RoutinePart::Default(number)) => super::signature(oid).and_then(|signature| {
             let at = usize::try_from(number).ok()?.checked_sub(1)?;
             signature.parameters.get(at)?.default.map(str::to_owned)
         }),
-        (Some(it), RoutinePart::Result) => Some(result(&it, names)),
+        (Some(routine), RoutinePart::Result) => Some(result(&routine, names)),
         (Some(_), _) => None,
     };
     Ok(text.map_or(Datum::Null, |text| Datum::text(&text)))
@@ -120,13 +120,14 @@ const FUNCTION_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
         result(&routine, names),
         phantom_types::postgres::SOURCES
             .get(&oid)
-            .filter(|it| !it.is_empty())
+            .filter(|source| !source.is_empty())
             .unwrap_or(&routine.name),
     )))
 });
 
-const OPERATOR_IS_VISIBLE: Kernel =
-    Kernel::scalar(|arguments, _| Ok(known(super::operator(oid_of(&arguments[0])?).is_some())));
+const OPERATOR_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, _| {
+    Ok(true_or_null(super::operator(oid_of(&arguments[0])?).is_some()))
+});
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[

@@ -88,7 +88,7 @@ mod tests {
     fn casts_are_procedures_from_source_to_target() {
         for row in CASTS.iter() {
             assert!(cast(row.source, row.target).is_some());
-            if let phantom_types::postgres::CastHow::Function(oid) = row.how {
+            if let phantom_types::postgres::CastMethod::Function(oid) = row.how {
                 let code = procedure(oid).unwrap();
                 // A function of text takes varchar too.
                 let taken = code.args[0];

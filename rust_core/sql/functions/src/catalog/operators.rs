@@ -13,7 +13,7 @@ pub static OPERATORS: LazyLock<Vec<Operator>> = LazyLock::new(|| {
     all.retain(|row| procedure(row.procedure).is_some());
     all.sort_by_key(|row| row.oid);
 
-    // Drop the links to absent operators.
+    // Clear the commutators and negators that name absent operators. 0 means none, as in `pg_operator`.
     let oids: Vec<u32> = all.iter().map(|row| row.oid).collect();
     for link in all.iter_mut().flat_map(|row| [&mut row.commutator, &mut row.negator]) {
         if oids.binary_search(link).is_err() {
@@ -23,6 +23,8 @@ pub static OPERATORS: LazyLock<Vec<Operator>> = LazyLock::new(|| {
     all
 });
 
+/// The operators of extensions. A row has the operator's OID, its types and name, its procedure's OID, and
+/// the OIDs of its commutator and negator (0 for none).
 #[rustfmt::skip] // A line a row.
 const OF_EXTENSIONS: &[Operator] = &[
     // ltree

@@ -12,7 +12,8 @@ pub fn is_polymorphic(ty: TypeId) -> bool {
     ty.polymorphic_family().is_some()
 }
 
-/// The resolved polymorphic types of a call: the element type of each family.
+/// The resolved polymorphic types of a call: the element type of the `anyelement` family, then that of the
+/// `anycompatible` family.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResolvedTypes([Option<TypeId>; 2]);
 
@@ -20,19 +21,19 @@ impl ResolvedTypes {
     /// Resolves the declared types `wanted` against the actual types `given`; `None` if they
     /// conflict. Arguments of unknown type are ignored.
     pub fn of(wanted: &[TypeId], given: &[TypeId]) -> Option<Self> {
-        let mut meaning = Self::default();
+        let mut resolved = Self::default();
         for (wanted, given) in wanted.iter().zip(given) {
             let Some((family, _)) = wanted.polymorphic_family() else { continue };
             if *given == TypeId::UNKNOWN {
                 continue;
             }
             let element = wanted.element_in(*given)?;
-            if meaning.0[family].replace(element).is_some_and(|other| other != element) {
+            if resolved.0[family].replace(element).is_some_and(|other| other != element) {
                 return None;
             }
         }
-        let is_enum = meaning.0[0].is_some_and(TypeId::is_enum);
-        (is_enum || !wanted.contains(&TypeId::ANYENUM)).then_some(meaning)
+        let is_enum = resolved.0[0].is_some_and(TypeId::is_enum);
+        (is_enum || !wanted.contains(&TypeId::ANYENUM)).then_some(resolved)
     }
 
     /// Overrides the type that `anycompatible` resolves to.

@@ -83,7 +83,8 @@ pub static PROCEDURES: LazyLock<Vec<Procedure>> = LazyLock::new(|| {
 /// The procedure with this OID.
 #[inline]
 pub fn procedure(oid: u32) -> Option<&'static Procedure> {
-    // Evaluation for one row looks up every call, so a search would cost more than most kernels.
+    // Row-by-row evaluation looks up the procedure on every call, and a binary search would cost more than
+    // most kernels.
     static BY_OID: LazyLock<Vec<Option<&Procedure>>> = LazyLock::new(|| {
         let mut by_oid = vec![None; FIRST_USER_OID as usize];
         for row in PROCEDURES.iter() {

@@ -16,7 +16,11 @@ fn spread(returns: TypeId, arguments: &[Datum], cx: &EvalContext) -> Result<Datu
     let invalid = || Error::internal("invalid call with a VARIADIC array");
     let [Datum::Oid(oid), fixed @ .., array] = arguments else { return Err(invalid()) };
     let procedure = super::procedure(*oid)
-        .filter(|it| it.repeats_last() && it.args.len() == fixed.len() + 1 && it.ret == returns)
+        .filter(|candidate| {
+            candidate.repeats_last()
+                && candidate.args.len() == fixed.len() + 1
+                && candidate.ret == returns
+        })
         .ok_or_else(invalid)?;
 
     let mut values = fixed.to_vec();

@@ -37,7 +37,9 @@ pub(super) fn keys_and_scalars(document: Json<'_>) -> Vec<Vec<u8>> {
     let (mut items, mut pending) = (Vec::new(), vec![(document, false)]);
     while let Some((value, is_member)) = pending.pop() {
         match value.view() {
-            View::Array(elements) => pending.extend(elements.iter().map(|it| (it, false))),
+            View::Array(elements) => {
+                pending.extend(elements.iter().map(|element| (element, false)));
+            }
             View::Object(members) => {
                 items.extend(members.iter().map(|(name, _)| key(name)));
                 pending.extend(members.iter().map(|(_, value)| (value, true)));
@@ -54,7 +56,7 @@ pub(super) fn paths(document: Json<'_>) -> Vec<Vec<u8>> {
     let (mut items, mut pending) = (Vec::new(), vec![(document, 0)]);
     while let Some((value, path)) = pending.pop() {
         match value.view() {
-            View::Array(elements) => pending.extend(elements.iter().map(|it| (it, path))),
+            View::Array(elements) => pending.extend(elements.iter().map(|element| (element, path))),
             View::Object(members) => {
                 let below = |name: &str| xxh3_64_with_seed(name.as_bytes(), path);
                 pending.extend(members.iter().map(|(name, value)| (value, below(name))));

@@ -108,6 +108,7 @@ impl Class {
     /// The test that an operator's procedure makes, if this class serves it. `is_left` says which
     /// argument is the indexed value.
     pub fn test(self, procedure: u32, is_left: bool) -> Option<Test> {
+        // The numbers are the OIDs of the operators' procedures in `pg_proc`.
         let strategy = match (self, procedure, is_left) {
             (Self::Jsonb | Self::JsonbPath, 4046 | 9631, true)
             | (Self::Jsonb | Self::JsonbPath, 4050 | 9635, false)
@@ -149,7 +150,7 @@ impl Class {
 impl Test {
     /// The items that a value must have to pass the test with this operand.
     pub fn search(self, operand: &Datum, cx: &EvalContext) -> Result<Search> {
-        let own = || Ok(self.class.items(operand, cx)?.into_iter().map(Search::Item));
+        let operand_items = || Ok(self.class.items(operand, cx)?.into_iter().map(Search::Item));
         Ok(match (self.strategy, operand) {
             (_, Datum::Null) => Search::NOTHING,
             (Strategy::Contains, _) if self.class == Class::Path => paths::above(operand),
@@ -162,9 +163,11 @@ impl Test {
                 Datum::Packed(_, of),
             ) if self.class == Class::Network => networks(Address::of(of), self.strategy),
             (Strategy::Contains, Datum::Array(array)) if array.is_empty() => Search::EVERYTHING,
-            (Strategy::Contains | Strategy::Equals, _) => Search::all(own()?),
-            (Strategy::IsContained, _) => Search::any(own()?.chain([Search::Item(EMPTY)])),
-            (Strategy::Overlaps, _) => Search::any(own()?),
+            (Strategy::Contains | Strategy::Equals, _) => Search::all(operand_items()?),
+            (Strategy::IsContained, _) => {
+                Search::any(operand_items()?.chain([Search::Item(EMPTY)]))
+            }
+            (Strategy::Overlaps, _) => Search::any(operand_items()?),
             (Strategy::HasKey, Datum::Text(key)) => Search::item(documents::key(key)),
             (Strategy::HasAnyKey, Datum::Array(keys)) => Search::any(searches_of_keys(keys)),
             (Strategy::HasAllKeys, Datum::Array(keys)) => Search::all(searches_of_keys(keys)),
@@ -172,7 +175,9 @@ impl Test {
                 let items = of_trigrams(trigram::of_pattern(&lower(pattern)));
                 Search::all(items.into_iter().map(Search::Item))
             }
-            (Strategy::IsSimilar(measure), _) => similar(own()?.collect(), measure.threshold(cx)),
+            (Strategy::IsSimilar(measure), _) => {
+                similar(operand_items()?.collect(), measure.threshold(cx))
+            }
             _ => panic!("{self:?} does not take {operand:?}"),
         })
     }
@@ -192,20 +197,21 @@ fn of_query(node: &Node<'_>) -> Search {
     }
 }
 
-/// The networks around an address, those inside its own, or both.
-fn networks(of: Address, strategy: Strategy) -> Search {
-    let masks = (0..=of.mask).filter(|_| strategy != Strategy::IsContained);
-    let around = masks.map(|mask| Search::Item(Address { mask, ..of }.network_key()));
-    let last = Address { mask: of.width, ..of.broadcast() };
-    let inside = Search::Span(of.network_key(), after_prefix(&last.network_key()));
-    Search::any(around.chain((strategy != Strategy::Contains).then_some(inside)))
+/// The search for the networks that contain an address, those that it contains, or both.
+fn networks(address: Address, strategy: Strategy) -> Search {
+    let masks = (0..=address.mask).filter(|_| strategy != Strategy::IsContained);
+    let supernets = masks.map(|mask| Search::Item(Address { mask, ..address }.network_key()));
+    let last = Address { mask: address.width, ..address.broadcast() };
+    let subnets = Search::Span(address.network_key(), after_prefix(&last.network_key()));
+    Search::any(supernets.chain((strategy != Strategy::Contains).then_some(subnets)))
 }
 
-/// No similarity exceeds the share of the operand's trigrams that a text has.
+/// The search for texts that may reach a similarity threshold. A text's similarity is at most the fraction of
+/// the operand's trigrams that it has, which gives a minimum number of shared trigrams.
 fn similar(trigrams: Vec<Search>, threshold: f64) -> Search {
-    let all = trigrams.len();
-    let is_enough = |count: &usize| f64::from(*count as f32 / all.max(1) as f32) >= threshold;
-    Search::at_least((0..=all).find(is_enough).unwrap_or(all + 1), trigrams)
+    let total = trigrams.len();
+    let is_enough = |count: &usize| f64::from(*count as f32 / total.max(1) as f32) >= threshold;
+    Search::at_least((0..=total).find(is_enough).unwrap_or(total + 1), trigrams)
 }
 
 fn key_of<'a>(value: impl Into<ValueRef<'a>>) -> Vec<u8> {

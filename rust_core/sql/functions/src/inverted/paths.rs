@@ -10,7 +10,7 @@ use super::{ITEM_BYTES_MAX, Search};
 /// A path and its ancestors, without the empty one. Long ancestors are cut to the path's own item anyway.
 fn ancestors(path: &str) -> impl Iterator<Item = &str> {
     let proper = path.match_indices('.').map(|(at, _)| &path[..at]);
-    proper.take_while(|it| it.len() < ITEM_BYTES_MAX).chain([path])
+    proper.take_while(|ancestor| ancestor.len() < ITEM_BYTES_MAX).chain([path])
 }
 
 fn exact(path: &str) -> Vec<u8> {
@@ -23,7 +23,7 @@ pub(super) fn items(path: &Datum) -> Vec<Vec<u8>> {
 
 /// The search for the ancestors of a path.
 pub(super) fn above(path: &Datum) -> Search {
-    Search::any(ancestors(text_of(path)).chain([""]).map(|it| Search::item(exact(it))))
+    Search::any(ancestors(text_of(path)).chain([""]).map(|ancestor| Search::item(exact(ancestor))))
 }
 
 /// The search for the descendants of a path, or for the matches of an `lquery`.

@@ -19,13 +19,14 @@ impl Search {
     /// The search that no value passes.
     pub const NOTHING: Self = Self::AtLeast(1, Vec::new());
 
-    /// The search for an item that has not been cut yet.
+    /// The search for an item, which is first truncated to `ITEM_BYTES_MAX`.
     pub fn item(mut item: Vec<u8>) -> Self {
         item.truncate(ITEM_BYTES_MAX);
         Self::Item(item)
     }
 
-    /// The search for a span of items that have not been cut yet. Long bounds are widened.
+    /// The search for a span of items. Bounds longer than `ITEM_BYTES_MAX` are truncated, which widens the
+    /// span.
     pub fn span(mut start: Vec<u8>, mut end: Option<Vec<u8>>) -> Self {
         start.truncate(ITEM_BYTES_MAX);
         if let Some(end) = end.as_mut().filter(|end| end.len() > ITEM_BYTES_MAX) {
@@ -49,8 +50,8 @@ impl Search {
     /// The search that `count` of the parts must pass. Parts with a known result are folded away.
     pub fn at_least(count: usize, mut parts: Vec<Self>) -> Self {
         let count =
-            count.saturating_sub(parts.iter().filter(|it| **it == Self::EVERYTHING).count());
-        parts.retain(|it| *it != Self::EVERYTHING && *it != Self::NOTHING);
+            count.saturating_sub(parts.iter().filter(|part| **part == Self::EVERYTHING).count());
+        parts.retain(|part| *part != Self::EVERYTHING && *part != Self::NOTHING);
         match (count, parts.len()) {
             (0, _) => Self::EVERYTHING,
             (count, all) if count > all => Self::NOTHING,
@@ -76,7 +77,9 @@ fn flattened(
     let mut all = Vec::new();
     for part in parts {
         match part {
-            Search::AtLeast(count, own) if is_same(count, own.len()) => all.extend(own),
+            Search::AtLeast(count, children) if is_same(count, children.len()) => {
+                all.extend(children);
+            }
             other => all.push(other),
         }
     }

@@ -33,7 +33,7 @@ fn in_phase(aggregate: &'static Aggregate, phase: Phase) -> States {
 fn merged_value_of(oid: u32, rows: &[Datum]) -> Result<Datum, String> {
     let aggregate = aggregate(oid).unwrap();
     let [mut partial, mut merged] =
-        [Phase::Partial, Phase::Final].map(|it| in_phase(aggregate, it));
+        [Phase::Partial, Phase::Final].map(|phase| in_phase(aggregate, phase));
     partial.grow(1);
     merged.grow(1);
     accumulate(&mut partial, Groups::One(0), aggregate, rows)?;
@@ -114,13 +114,14 @@ fn values_and_their_scales_are_those_of_postgresql_15() {
 
 #[test]
 fn a_merged_correlation_stays_within_its_range() {
-    let corr = AGGREGATES.iter().find(|it| it.name == "corr").unwrap();
+    let corr = AGGREGATES.iter().find(|aggregate| aggregate.name == "corr").unwrap();
     for tenths in 2..200 {
-        let [mut partial, mut merged] = [Phase::Partial, Phase::Final].map(|it| in_phase(corr, it));
+        let [mut partial, mut merged] =
+            [Phase::Partial, Phase::Final].map(|phase| in_phase(corr, phase));
         partial.grow(1);
         merged.grow(1);
         let values = [[0.1, f64::from(tenths) / 10.0], [0.3, 0.9]];
-        let columns = values.map(|it| Column::from_datums(TypeId::FLOAT8, &floats(&it)));
+        let columns = values.map(|pair| Column::from_datums(TypeId::FLOAT8, &floats(&pair)));
         partial.accumulate(Groups::One(0), &columns, Selection::All(2), &default_format()).unwrap();
         merged.combine(0, &partial, 0).unwrap();
         assert!(matches!(merged.finish(0), Ok(Datum::Float8(0.99..=1.0))));
@@ -179,9 +180,9 @@ fn row(ty: TypeId) -> BoxedStrategy<Datum> {
             })
             .boxed(),
         TypeId::OID => any::<u32>().prop_map(Datum::Oid).boxed(),
-        TypeId::VECTOR => [-1e6..1e6_f32, -1.0..1.0].prop_map(|it| Datum::Vector(it.into())).boxed(),
+        TypeId::VECTOR => [-1e6..1e6_f32, -1.0..1.0].prop_map(|elements| Datum::Vector(elements.into())).boxed(),
         TypeId::HALFVEC => [-1e4..1e4_f32, -1.0..1.0]
-            .prop_map(|it| phantom_types::vector::half::computed(&it).unwrap())
+            .prop_map(|elements| phantom_types::vector::half::computed(&elements).unwrap())
             .boxed(),
         TypeId::TIMETZ => (0..86_400_000_000_i64, -50_000..50_000_i32)
             .prop_map(move |(micros, west)| {
@@ -190,8 +191,8 @@ fn row(ty: TypeId) -> BoxedStrategy<Datum> {
             })
             .boxed(),
         TypeId::INET => any::<u32>()
-            .prop_map(move |it| {
-                let bytes = [[2, 32, 0, 4], it.to_be_bytes()].concat();
+            .prop_map(move |address| {
+                let bytes = [[2, 32, 0, 4], address.to_be_bytes()].concat();
                 phantom_types::format::read_binary(ty, -1, &bytes, 1).unwrap()
             })
             .boxed(),

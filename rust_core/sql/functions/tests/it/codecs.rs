@@ -323,7 +323,7 @@ let mut rest = bytes.as_slice();
     }
 }
 
-/// Values of a packed type other than a vector, drawn by their text.
+/// Random values of a packed type other than a vector, generated from their text form.
 fn packed(ty: TypeId) -> BoxedStrategy<Datum> {
     let pattern = match ty {
         TypeId::TSVECTOR => "([ab]{1,2}(:[1-3][AB]?)? ){0,3}",

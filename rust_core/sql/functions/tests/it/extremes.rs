@@ -168,9 +168,9 @@ fn choices(types: &[TypeId]) -> Vec<Vec<Datum>> {
 /// All procedures but those whose arguments of type `any` must be rows, which the binder ensures.
 fn procedures() -> impl Iterator<Item = &'static Procedure> {
     use catalog::{MAKE_ROW, ROW_FIELD, ROW_NULL_TEST, ROW_TO_RECORD};
-    PROCEDURES
-        .iter()
-        .filter(|it| ![MAKE_ROW, ROW_FIELD, ROW_NULL_TEST, ROW_TO_RECORD].contains(&it.oid))
+    PROCEDURES.iter().filter(|procedure| {
+        ![MAKE_ROW, ROW_FIELD, ROW_NULL_TEST, ROW_TO_RECORD].contains(&procedure.oid)
+    })
 }
 
 /// Describes a call that panics, or whose batch and scalar results differ.
@@ -215,8 +215,11 @@ fn call(procedure: &Procedure, arguments: &[Datum]) {
 fn no_procedure_ends_the_process_at_the_ends_of_its_arguments() {
     let mut broken = Vec::new();
     for procedure in procedures() {
-        broken
-            .extend(choices(procedure.args).into_iter().find_map(|it| broken_call(procedure, &it)));
+        broken.extend(
+            choices(procedure.args)
+                .into_iter()
+                .find_map(|arguments| broken_call(procedure, &arguments)),
+        );
     }
     assert!(broken.is_empty(), "{broken:#?}");
 }
@@ -304,7 +307,7 @@ const PIECES: &[&str] = &[
     "\n",
 ];
 
-fn drawn_text(random: &mut SeededRandom) -> String {
+fn random_text(random: &mut SeededRandom) -> String {
     (0..random.below(7)).map(|_| PIECES[random.below(PIECES.len() as u64) as usize]).collect()
 }
 
@@ -316,14 +319,14 @@ fn no_text_ends_the_process() {
     let mut broken = Vec::new();
     for procedure in procedures().filter(|procedure| procedure.args.iter().any(is_text)) {
         for _ in 0..2_000 {
-            let drawn = |ty: &TypeId| {
+            let random_argument = |ty: &TypeId| {
                 if is_text(ty) {
-                    return Datum::text(&drawn_text(&mut random));
+                    return Datum::text(&random_text(&mut random));
                 }
                 let all = extremes(concrete(*ty));
                 all[random.below(all.len() as u64) as usize].clone()
             };
-            let arguments: Vec<Datum> = procedure.args.iter().map(drawn).collect();
+            let arguments: Vec<Datum> = procedure.args.iter().map(random_argument).collect();
             if let Some(call) = broken_call(procedure, &arguments) {
                 broken.push(call);
                 break;

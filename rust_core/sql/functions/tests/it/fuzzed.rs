@@ -110,9 +110,10 @@ fn fuzzed_templates_are_applied_or_refused() {
     ];
     let cx = context();
     let is_templated = |name| ["to_char", "to_date", "to_timestamp", "to_number"].contains(&name);
-    for procedure in PROCEDURES.iter().filter(|it| is_templated(it.name) && it.args.len() == 2) {
+    for procedure in PROCEDURES.iter().filter(|row| is_templated(row.name) && row.args.len() == 2) {
         let ty = procedure.args[0];
-        let literal = ["2024-02-29 11:30", "-1234"].map(|it| read_text(ty, NO_TYPMOD, it, &cx));
+        let literal =
+            ["2024-02-29 11:30", "-1234"].map(|input| read_text(ty, NO_TYPMOD, input, &cx));
         let value = literal.into_iter().flatten().next().unwrap();
         fuzz::run(samples, |input| {
             let input = String::from_utf8_lossy(input);

@@ -24,7 +24,7 @@ pub(crate) fn context() -> EvalContext {
         database: Arc::from("postgres"),
         server_version: Arc::from("PostgreSQL 15"),
         meter: phantom_memory::Meter::default(),
-        draws: phantom_types::VolatileState::default(),
+        volatile_state: phantom_types::VolatileState::default(),
     }
 }
 

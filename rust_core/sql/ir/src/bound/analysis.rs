@@ -28,14 +28,14 @@ pub struct Analysis {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum AnalysisMode {
-    /// It runs, and returns its plan with measurements.
+    /// The query runs, and returns its plan with measurements.
     #[default]
     #[n(0)]
     Run = 0,
-    /// It returns its plan without running.
+    /// The query returns its plan without running.
     #[n(1)]
     PlanOnly = 1,
-    /// It is a task of a fragment: it returns its rows, and hands its plan to the exchange.
+    /// The query is a task of a fragment: it returns its rows, and hands its plan to the exchange.
     #[n(2)]
     Task = 2,
 }

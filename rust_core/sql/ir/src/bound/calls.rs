@@ -20,7 +20,7 @@ pub(super) const ROUTINE_COST: usize = 100;
 pub(super) const ROW_COST: usize = 4;
 /// PostgreSQL's cost of a lookup in an index, in the unit of a routine's COST.
 pub const LOOKUP_COST: u16 = 3_300;
-/// Set in the number of a session's call whose routine declares a higher COST than that.
+/// Set in the number of a session's call whose routine declares a higher COST than `ROUTINE_COST`.
 pub const COSTLY_CALL: u32 = 1 << 29;
 /// The number of a call that returns its argument. The executor stores a volatile condition with it, so that an
 /// expression and the guards of its calls agree on the value.
@@ -28,8 +28,8 @@ pub const EVALUATE_ONCE: u32 = u32::MAX;
 /// The number of a call that waits for a cursor's next fetch. It returns the number of rows wanted, or NULL for all.
 /// Its argument is the number of volatile calls that the query has made for rows which are not fetched yet.
 pub const NEXT_FETCH: u32 = u32::MAX - 1;
-/// The number of a call that takes the locks of its pause, unless a row is locked. Its argument and its
-/// result tell whether it has.
+/// The number of a call that takes the locks of its pause, unless a row is locked. The call's argument and
+/// its result tell whether the locks have been taken.
 pub const TRY_LOCKS: u32 = u32::MAX - 2;
 
 /// The treatment of the locking clause in a cursor's query.
@@ -37,7 +37,7 @@ pub const TRY_LOCKS: u32 = u32::MAX - 2;
 pub enum CursorLocks {
     /// The query locks all its rows when it starts.
     AtStart,
-    /// The query only lists its rows. Another statement locks those of each fetch.
+    /// The query only lists its rows. Another statement locks the rows of each fetch.
     AtFetch,
     /// Only its subqueries lock rows, all when it starts. It cannot skip such a row that its transaction changes.
     InSubqueries,
@@ -76,7 +76,8 @@ pub struct SessionCalls {
     /// Whether a call may have effects. The statement then hands over its writes at each pause, and cannot simply
     /// run again.
     pub has_effects: bool,
-    /// Whether one call may change a setting that a stable one reads. Those must not run ahead of their rows then.
+    /// Whether one call may change a setting that a stable call reads. Stable calls must then not run ahead
+    /// of their rows.
     pub follows_settings: bool,
     /// Set if the query has a locking clause, and pauses between its fetches.
     pub cursor: Option<CursorLocks>,
@@ -91,7 +92,7 @@ impl SetCall {
         Self { procedure: catalog::PACKED_ROWS, arguments, types: vec![TypeId::BOOL] }
     }
 
-    /// Whether it is that call.
+    /// Whether this is the call that `end_row` makes.
     pub fn is_end_row(&self) -> bool {
         self.procedure == catalog::PACKED_ROWS && *self == Self::end_row()
     }
@@ -103,7 +104,7 @@ impl Expr {
         self.has_call_from(FIRST_SESSION_CALL)
     }
 
-    /// Whether such a call may have effects.
+    /// Whether the expression has a call that the session runs and that may have effects.
     pub fn has_volatile_call(&self) -> bool {
         self.has_call_from(FIRST_VOLATILE_CALL)
     }
@@ -124,23 +125,24 @@ impl Expr {
         self.any(&mut Self::is_volatile_node)
     }
 
-    /// Whether it is itself such a call, whatever its operands are.
+    /// Whether this node itself calls a volatile function or routine, whatever its operands are.
     pub fn is_volatile_node(&self) -> bool {
         match &self.kind {
             ExprKind::Call(FIRST_VOLATILE_CALL.., _) => true,
-            ExprKind::Call(oid, _) => {
-                catalog::procedure(*oid).is_some_and(|it| it.volatility == Volatility::Volatile)
-            }
+            ExprKind::Call(oid, _) => catalog::procedure(*oid)
+                .is_some_and(|procedure| procedure.volatility == Volatility::Volatile),
             ExprKind::Pure(pure, _) => pure.volatility == Volatility::Volatile,
-            ExprKind::Subquery(it) => matches!(it.kind, SubqueryKind::Call(FIRST_VOLATILE_CALL..)),
+            ExprKind::Subquery(subquery) => {
+                matches!(subquery.kind, SubqueryKind::Call(FIRST_VOLATILE_CALL..))
+            }
             _ => false,
         }
     }
 
     /// Whether one of its subqueries reads a query of WITH.
-    pub fn reads_common(&self) -> bool {
+    pub fn reads_cte(&self) -> bool {
         self.any(
-            &mut |node| matches!(&node.kind, ExprKind::Subquery(of) if of.nested.query.reads_common()),
+            &mut |node| matches!(&node.kind, ExprKind::Subquery(of) if of.nested.query.reads_cte()),
         )
     }
 
@@ -176,7 +178,7 @@ impl Expr {
 /// The rule by which an expression skips operands.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Branching {
-    /// It evaluates all of them.
+    /// The expression evaluates all its operands.
     None,
     /// AND and OR stop at the first operand that passes a test.
     Until(Test),
@@ -219,7 +221,7 @@ impl Query {
         self.has_call_from(FIRST_SESSION_CALL)
     }
 
-    /// Whether such a call may have effects.
+    /// Whether the query has a call that the session runs and that may have effects.
     pub fn has_volatile_call(&self) -> bool {
         self.has_call_from(FIRST_VOLATILE_CALL)
     }
@@ -227,14 +229,15 @@ impl Query {
     /// Whether it may call a routine or a volatile function, also through an outer query of WITH. Its conditions
     /// without columns then decide before FROM is read.
     pub fn may_call(&self) -> bool {
-        self.has_call() || self.is_volatile() || self.reads_common()
+        self.has_call() || self.is_volatile() || self.reads_cte()
     }
 
     /// Whether reading one of its WITH queries, at any depth, may have effects, or call a routine, whose error cannot be deferred.
     /// A write runs even without a reader.
     pub fn has_effects_in_with(&self) -> bool {
-        let mut found = self.with.iter().filter(|common| !common.query.is_write()).any(|common| {
-            let mut parts = common.recursion.iter().map(|it| &it.query).chain([&common.query]);
+        let mut found = self.with.iter().filter(|cte| !cte.query.is_write()).any(|cte| {
+            let mut parts =
+                cte.recursion.iter().map(|recursion| &recursion.query).chain([&cte.query]);
             parts.any(|part| part.is_volatile() || part.has_locks() || part.has_call())
         });
         self.for_each_query(&mut |inside| found = found || inside.has_effects_in_with());
@@ -242,9 +245,9 @@ impl Query {
     }
 
     /// Whether it reads a query of WITH, at any depth.
-    pub fn reads_common(&self) -> bool {
-        let mut found = self.derived().any(|it| matches!(it.rows, Rows::Cte(_)));
-        self.for_each_query(&mut |query| found = found || query.reads_common());
+    pub fn reads_cte(&self) -> bool {
+        let mut found = self.derived().any(|derived| matches!(derived.rows, Rows::Cte(_)));
+        self.for_each_query(&mut |query| found = found || query.reads_cte());
         found
     }
 
@@ -252,7 +255,7 @@ impl Query {
         let mut found = self.has_set_call_from(lowest)
             || self
                 .derived()
-                .any(|it| matches!(&it.rows, Rows::Query(it) if it.query.has_call_from(lowest)));
+                .any(|derived| matches!(&derived.rows, Rows::Query(nested) if nested.query.has_call_from(lowest)));
         self.for_each_expr(&mut |expr| found = found || expr.has_call_from(lowest));
         self.for_each_part(&mut |part| found = found || part.has_call_from(lowest));
         found

@@ -14,7 +14,7 @@ pub struct RowLock {
     /// The lock mode.
     pub strength: LockStrength,
     /// The action for a row that another transaction has locked.
-    pub taken: WaitPolicy,
+    pub wait_policy: WaitPolicy,
 }
 
 /// The mode of a row lock. Each mode includes the ones before it.
@@ -82,7 +82,7 @@ impl Expr {
     /// Whether one of its subqueries locks rows.
     pub fn has_locking_subquery(&self) -> bool {
         self.any(
-            &mut |it| matches!(&it.kind, ExprKind::Subquery(it) if it.nested.query.has_locks()),
+            &mut |part| matches!(&part.kind, ExprKind::Subquery(subquery) if subquery.nested.query.has_locks()),
         )
     }
 }
@@ -90,7 +90,7 @@ impl Expr {
 impl Query {
     /// Whether it or a query inside it locks the rows of a UNION ALL of partitions.
     pub fn locks_partitions(&self) -> bool {
-        let mut found = self.locks.iter().any(|it| self.tables_behind(it.relation).len() > 1);
+        let mut found = self.locks.iter().any(|lock| self.tables_behind(lock.relation).len() > 1);
         self.for_each_query(&mut |query| found = found || query.locks_partitions());
         found
     }
@@ -128,7 +128,8 @@ impl Query {
         found
     }
 
-    /// Whether it is a SELECT that can lock all its rows before its first volatile call, since only their columns need one.
+    /// Whether the query is a SELECT that can lock all its rows before its first volatile call, because only
+    /// the returned columns need such calls.
     pub fn locks_before_calls(&self) -> bool {
         let search =
             Self { filter: self.filter.clone(), ..Self::select(self.from.clone(), Vec::new()) };
@@ -142,7 +143,7 @@ impl Query {
                     && (self.sort.is_empty() || !self.has_volatile_call())
             }
             [JoinTree::Derived(derived)] if self.limit.is_none() => {
-                matches!(&derived.rows, Rows::Query(it) if it.query.locks_before_calls())
+                matches!(&derived.rows, Rows::Query(nested) if nested.query.locks_before_calls())
             }
             _ => false,
         }
@@ -153,11 +154,11 @@ impl Query {
         let reads_source_once = !self.may_leave_subquery_unread()
             && match self.from.as_slice() {
                 [JoinTree::Derived(derived)] => match &derived.rows {
-                    Rows::Query(it) => it.query.returns_locked_rows(),
+                    Rows::Query(nested) => nested.query.returns_locked_rows(),
                     Rows::Cte(number) => self
                         .with
                         .iter()
-                        .any(|it| it.number == *number && it.query.returns_locked_rows()),
+                        .any(|cte| cte.number == *number && cte.query.returns_locked_rows()),
                     _ => false,
                 },
                 _ => false,

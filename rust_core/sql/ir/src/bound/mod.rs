@@ -300,8 +300,8 @@ pub struct Aggregate {
 pub fn listing_aggregates() -> impl Iterator<Item = u32> {
     phantom_functions::aggregates::AGGREGATES
         .iter()
-        .filter(|it| it.function.shows_order())
-        .map(|it| it.oid)
+        .filter(|aggregate| aggregate.function.shows_order())
+        .map(|aggregate| aggregate.oid)
 }
 
 /// The OIDs of `min` and `max`, which an index can answer with one row.
@@ -309,8 +309,8 @@ pub fn extreme_aggregates() -> impl Iterator<Item = u32> {
     use phantom_functions::aggregates::Function::{Max, Min};
     phantom_functions::aggregates::AGGREGATES
         .iter()
-        .filter(|it| matches!(it.function, Min | Max))
-        .map(|it| it.oid)
+        .filter(|aggregate| matches!(aggregate.function, Min | Max))
+        .map(|aggregate| aggregate.oid)
 }
 
 /// One output column.
@@ -572,7 +572,8 @@ impl Expr {
         size
     }
 
-    /// The sort key for ordering conditions: first policies and those that read no columns, then the cheapest.
+    /// The sort key for ordering conditions: first policies and conditions that read no columns, then the
+    /// cheapest.
     pub fn rank(&self) -> (bool, usize) {
         if self.is_policy() { (false, 0) } else { (self.reads_columns(), self.calls()) }
     }
@@ -584,16 +585,17 @@ impl Expr {
         let own = match &self.kind {
             ExprKind::Pure(..) => calls::ROUTINE_COST,
             ExprKind::Call(number @ FIRST_SESSION_CALL.., _) => calls::call_cost(*number),
-            ExprKind::Subquery(it) => match it.kind {
+            ExprKind::Subquery(subquery) => match subquery.kind {
                 SubqueryKind::Call(number) if number != EVALUATE_ONCE => calls::call_cost(number),
-                _ if it.nested.outer.is_empty() => 0,
-                // It locks only for the rows that cheaper routines pass.
-                _ if it.nested.query.has_locks() => LOOKUP_COST.into(),
+                _ if subquery.nested.outer.is_empty() => 0,
+                // A locking subquery gets a high cost, so that it locks only for the rows that cheaper
+                // routines pass.
+                _ if subquery.nested.query.has_locks() => LOOKUP_COST.into(),
                 SubqueryKind::Call(_) => 0,
-                _ if membership(it).is_some() => 1,
-                _ if it.nested.query.from.is_empty() => {
+                _ if membership(subquery).is_some() => 1,
+                _ if subquery.nested.query.from.is_empty() => {
                     let mut cost = calls::ROW_COST;
-                    it.nested.query.for_each_expr(&mut |inside| cost += inside.calls());
+                    subquery.nested.query.for_each_expr(&mut |inside| cost += inside.calls());
                     cost
                 }
                 _ => LOOKUP_COST.into(),

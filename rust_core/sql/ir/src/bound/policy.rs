@@ -19,8 +19,8 @@ fn is_comparison(procedure: u32) -> bool {
                 && (!right.is_pseudo() || right == TypeId::ANYENUM)
                 && !right.is_row()
         };
-        all.filter(|it| it.left.is_some_and(|left| is_safe(left, it.right)))
-            .map(|it| it.procedure)
+        all.filter(|operator| operator.left.is_some_and(|left| is_safe(left, operator.right)))
+            .map(|operator| operator.procedure)
             .collect()
     });
     ALL.contains(&procedure)
@@ -34,17 +34,17 @@ impl Expr {
 
     /// Whether it can neither fail nor have an effect in a way that depends on the values of columns.
     pub fn is_leakproof(&self) -> bool {
-        !self.any(&mut |it| match it.kind {
+        !self.any(&mut |expr| match expr.kind {
             ExprKind::Call(oid, _)
             | ExprKind::Distinct(oid, ..)
             | ExprKind::NullIf(oid, ..)
             | ExprKind::In { equal: oid, .. }
-            | ExprKind::AnyOf { procedure: oid, .. } => !is_comparison(oid) && it.reads_columns(),
+            | ExprKind::AnyOf { procedure: oid, .. } => !is_comparison(oid) && expr.reads_columns(),
             ExprKind::Pure(..)
             | ExprKind::CastByText(_)
             | ExprKind::Subquery(_)
             | ExprKind::Steps(_)
-            | ExprKind::Case { .. } => it.reads_columns(),
+            | ExprKind::Case { .. } => expr.reads_columns(),
             _ => false,
         })
     }
@@ -53,7 +53,7 @@ impl Expr {
     #[must_use]
     pub fn or_fail(self, code: SqlState, message: &str, witness: Option<Self>) -> Self {
         let texts = [&*String::from_utf8_lossy(&code.0), message]
-            .map(|it| Self::constant(Datum::text(it), TypeId::TEXT));
+            .map(|text| Self::constant(Datum::text(text), TypeId::TEXT));
         Self::call(REQUIRE, [self].into_iter().chain(texts).chain(witness).collect(), TypeId::BOOL)
     }
 }
@@ -116,8 +116,10 @@ impl Query {
     /// with a subquery or a volatile call, which a scan may not check first.
     pub fn is_security_barrier(&self) -> bool {
         self.is_barrier
-            || self.filter.as_ref().is_some_and(|it| {
-                it.any(&mut |it| it.is_policy() && (it.has_subquery() || it.may_be_volatile()))
+            || self.filter.as_ref().is_some_and(|filter| {
+                filter.any(&mut |expr| {
+                    expr.is_policy() && (expr.has_subquery() || expr.may_be_volatile())
+                })
             })
     }
 }

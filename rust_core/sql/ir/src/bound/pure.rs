@@ -23,8 +23,9 @@ pub struct Pure {
     pub volatility: Volatility,
     /// STRICT: a NULL argument gives NULL without a call.
     pub is_strict: bool,
-    /// Whether it runs under the default formats, and in `zone`. An IMMUTABLE routine may depend on the session's
-    /// in spite of its declaration, and every writer must still compute the same index entries.
+    /// Whether the routine runs under the default formats, and in `zone`. An IMMUTABLE routine may depend on
+    /// the session's formats and time zone in spite of its declaration, and every writer must still compute
+    /// the same index entries.
     pub ignores_session: bool,
     /// The time zone that its body was bound in, if that is not UTC and may change its result.
     pub zone: Option<phantom_types::TimeZone>,
@@ -41,7 +42,8 @@ pub struct PureTrigger {
     pub table: u32,
     /// The change that fires it.
     pub event: Event,
-    /// Its WHEN and its function. It leaves the row to write in the variables of NEW, and returns NULL to skip it.
+    /// The trigger's WHEN and its function. This body leaves the row to write in the variables of NEW, and
+    /// returns NULL to skip the row.
     pub body: Arc<Pure>,
     /// The first of the variables that hold the columns of OLD, and then those of NEW, as far as the event has them.
     pub first_slot: u16,
@@ -84,11 +86,13 @@ pub enum PureOp {
 impl Pure {
     /// The OID that stands for it in an encoded query.
     pub fn oid(&self) -> u32 {
-        OIDS.iter().find(|(it, _)| *it == self.volatility).map_or(0, |(_, oid)| *oid)
+        OIDS.iter()
+            .find(|(volatility, _)| *volatility == self.volatility)
+            .map_or(0, |(_, oid)| *oid)
     }
 
     /// The volatility that such an OID stands for; `None` for any other function.
     pub fn volatility_of(oid: u32) -> Option<Volatility> {
-        OIDS.iter().find(|(_, it)| *it == oid).map(|(volatility, _)| *volatility)
+        OIDS.iter().find(|(_, listed_oid)| *listed_oid == oid).map(|(volatility, _)| *volatility)
     }
 }

@@ -11,24 +11,25 @@ impl Query {
     /// The feature word that its types, functions, aggregates and window functions need.
     pub fn additions(&self) -> u64 {
         let mut bits = 0;
-        for aggregate in self.grouping.iter().flat_map(|it| &it.aggregates) {
+        for aggregate in self.grouping.iter().flat_map(|grouping| &grouping.aggregates) {
             bits |= of_function(aggregate.procedure);
         }
-        for call in self.windows.iter().flat_map(|it| &it.calls) {
+        for call in self.windows.iter().flat_map(|window| &window.calls) {
             bits |= of_function(call.procedure);
         }
         for derived in self.derived() {
             if let Rows::Calls { of, .. } = &derived.rows {
                 bits = of.iter().fold(bits, |bits, call| bits | of_function(call.procedure));
-                bits = derived.types.iter().fold(bits, |bits, ty| bits | ty.additions());
+                bits = derived.types.iter().fold(bits, |bits, ty| bits | ty.required_features());
             }
         }
 
-        for formula in self.indexes.iter().flat_map(|it| it.expressions.iter().chain(&it.condition))
+        for formula in
+            self.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.condition))
         {
             bits |= formula.additions();
         }
-        bits = self.triggers.iter().fold(bits, |bits, it| bits | of_routine(&it.body));
+        bits = self.triggers.iter().fold(bits, |bits, trigger| bits | of_routine(&trigger.body));
         self.for_each_expr(&mut |expr| bits |= expr.additions());
         self.for_each_query(&mut |inside| bits |= inside.additions());
         bits
@@ -57,7 +58,7 @@ impl Expr {
             | ExprKind::AnyOf { procedure: oid, .. } => of_function(*oid),
             _ => 0,
         };
-        of_kind | self.ty.additions()
+        of_kind | self.ty.required_features()
     }
 }
 
@@ -65,8 +66,10 @@ impl Expr {
 fn of_function(oid: u32) -> u64 {
     catalog::signature(oid)
         .or_else(|| phantom_functions::aggregates::aggregate(oid).map(|row| &row.signature))
-        .or_else(|| WINDOW_FUNCTIONS.iter().map(|row| &row.signature).find(|it| it.oid == oid))
-        .map_or(0, Signature::additions)
+        .or_else(|| {
+            WINDOW_FUNCTIONS.iter().map(|row| &row.signature).find(|signature| signature.oid == oid)
+        })
+        .map_or(0, Signature::required_features)
 }
 
 /// The feature word of a routine whose body travels with the query.
@@ -98,9 +101,9 @@ mod tests {
         let released: Set<u32> =
             RELEASED.split_whitespace().map(|oid| oid.parse().unwrap()).collect();
         let allowed: Set<u32> = catalog::signatures()
-            .map(|it| it.oid)
-            .chain(phantom_functions::aggregates::AGGREGATES.iter().map(|it| it.oid))
-            .chain(WINDOW_FUNCTIONS.iter().map(|it| it.oid))
+            .map(|signature| signature.oid)
+            .chain(phantom_functions::aggregates::AGGREGATES.iter().map(|aggregate| aggregate.oid))
+            .chain(WINDOW_FUNCTIONS.iter().map(|function| function.oid))
             .filter(|oid| of_function(*oid) == 0)
             .collect();
         assert_eq!(&allowed - &released, Set::new(), "these functions need a `since`");

@@ -1,7 +1,7 @@
 //! The expressions that an `hnsw` index can have as its key.
 
 use phantom_functions::catalog::cast;
-use phantom_types::postgres::CastHow;
+use phantom_types::postgres::CastMethod;
 use phantom_types::{Datum, TypeId};
 
 use super::{Expr, ExprKind};
@@ -15,6 +15,6 @@ pub fn converted_vector(expr: &Expr, ty: TypeId) -> Option<(&Expr, i32)> {
     let [value, length, ..] = arguments.as_slice() else { return None };
     let ExprKind::Call(conversion, operands) = &value.kind else { return None };
     let ExprKind::Const(Datum::Int4(length)) = &length.kind else { return None };
-    let is_fit = matches!(cast(ty, ty)?.how, CastHow::Function(oid) if oid == *fit);
+    let is_fit = matches!(cast(ty, ty)?.how, CastMethod::Function(oid) if oid == *fit);
     (is_fit && CONVERSIONS.contains(conversion)).then_some((operands.first()?, *length))
 }

@@ -109,7 +109,7 @@ macro_rules! walks {
                             }
                             Rows::Values(rows) => rows.$iter().flatten().for_each(&mut *visit),
                             Rows::Calls { of, .. } => {
-                                of.$iter().flat_map(|it| it.arguments.$iter()).for_each(&mut *visit);
+                                of.$iter().flat_map(|call| call.arguments.$iter()).for_each(&mut *visit);
                             }
                             Rows::Set { .. } | Rows::Cte(_) | Rows::Gathered(_) => {}
                         },
@@ -265,12 +265,15 @@ impl Expr {
 
     /// Whether it reads `IS_UPDATED`.
     pub fn reads_is_updated(&self) -> bool {
-        self.any(&mut |it| matches!(it.kind, ExprKind::Column { attnum: super::IS_UPDATED, .. }))
+        self.any(&mut |expr| {
+            matches!(expr.kind, ExprKind::Column { attnum: super::IS_UPDATED, .. })
+        })
     }
 
     /// Whether it is the condition of TABLESAMPLE REPEATABLE on a table without a primary key.
     pub fn is_sample_by_row_key(&self) -> bool {
-        let is_key = |it: &Self| matches!(it.kind, ExprKind::Column { attnum: super::ROW_KEY, .. });
+        let is_key =
+            |expr: &Self| matches!(expr.kind, ExprKind::Column { attnum: super::ROW_KEY, .. });
         matches!(&self.kind, ExprKind::Call(catalog::IS_SAMPLED, of) if of.iter().any(is_key))
     }
 }

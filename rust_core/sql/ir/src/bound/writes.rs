@@ -32,32 +32,36 @@ impl Query {
         self.checks.push(super::Checked { name: MERGE.to_owned(), condition });
     }
 
-    /// Whether it has that mark. The actions add to the statement's row count, and may change a row only once.
+    /// Whether the query has the mark of `mark_as_merge`. The actions of a MERGE add to the statement's row
+    /// count, and may change a row only once.
     pub fn is_merge(&self) -> bool {
-        self.checks.iter().any(|it| it.is_of_statement() && it.name == MERGE)
+        self.checks.iter().any(|check| check.is_of_statement() && check.name == MERGE)
     }
 
     /// The join of a MERGE. Its first column is the number of the action for the row, and its named columns are
     /// those of the target.
     pub fn merge_join(&self) -> Option<&super::Cte> {
-        self.with.iter().find(|it| it.query.is_merge() && !it.query.is_write())
+        self.with.iter().find(|cte| cte.query.is_merge() && !cte.query.is_write())
     }
 
     /// The OIDs of the tables that the statement names as targets of INSERT, UPDATE and DELETE.
     pub fn target_tables(&self) -> impl Iterator<Item = u32> {
-        let named = self.with.iter().filter(|it| it.number < super::Cte::FIRST_OF_PARTITIONS);
+        let named = self.with.iter().filter(|cte| cte.number < super::Cte::FIRST_OF_PARTITIONS);
         named
-            .map(|it| &it.query)
+            .map(|cte| &cte.query)
             .chain([self])
-            .filter(|it| {
-                matches!(it.command, Command::Insert(_) | Command::Update { .. } | Command::Delete)
+            .filter(|query| {
+                matches!(
+                    query.command,
+                    Command::Insert(_) | Command::Update { .. } | Command::Delete
+                )
             })
             .filter_map(|write| Some(self.relations.get(usize::from(write.target))?.table))
     }
 
     /// Whether the statement's changes leave referencing rows alone, as in the replica role.
     pub fn ignores_children(&self) -> bool {
-        self.relations.iter().any(|it| self.switched.contains(&it.table))
+        self.relations.iter().any(|relation| self.switched.contains(&relation.table))
     }
 
     /// Whether its WITH has an INSERT, UPDATE or DELETE.
@@ -72,9 +76,11 @@ impl Query {
     }
 
     /// The number of row ids that this write needs. `tables` are those of the statement.
-    pub fn hidden_keys_wanted(&self, tables: &[Arc<Table>]) -> usize {
+    pub fn row_ids_wanted(&self, tables: &[Arc<Table>]) -> usize {
         match (&self.command, tables.get(usize::from(self.target))) {
-            (Command::Insert(insert), Some(it)) if it.primary_key.is_empty() => insert.rows.len(),
+            (Command::Insert(insert), Some(table)) if table.primary_key.is_empty() => {
+                insert.rows.len()
+            }
             _ => 0,
         }
     }
@@ -93,7 +99,7 @@ impl Query {
                 continue;
             }
             let needed = self.needed_by(next).into_iter().filter(|at| self.is_write_at(*at));
-            let needed: Vec<_> = needed.map(Some).filter(|it| !order.contains(it)).collect();
+            let needed: Vec<_> = needed.map(Some).filter(|step| !order.contains(step)).collect();
             order.extend(needed);
             order.push(next);
         }
@@ -101,11 +107,11 @@ impl Query {
     }
 
     fn is_write_at(&self, at: usize) -> bool {
-        let is_run_by_another = |it: &super::Cte| {
-            it.number >= super::Cte::FIRST_OF_PARTITIONS
-                || it.is_merge_action() && self.merge_join().is_some()
+        let is_run_by_another = |cte: &super::Cte| {
+            cte.number >= super::Cte::FIRST_OF_PARTITIONS
+                || cte.is_merge_action() && self.merge_join().is_some()
         };
-        self.with.get(at).is_some_and(|it| it.query.is_write() && !is_run_by_another(it))
+        self.with.get(at).is_some_and(|cte| cte.query.is_write() && !is_run_by_another(cte))
     }
 
     /// The positions of the WITH queries that `reader` reads, directly or indirectly. `None` is the
@@ -123,7 +129,10 @@ impl Query {
             {
                 needed.insert(at);
                 common.query.add_read(&mut numbers);
-                common.recursion.iter().for_each(|it| it.query.add_read(&mut numbers));
+                common
+                    .recursion
+                    .iter()
+                    .for_each(|recursion| recursion.query.add_read(&mut numbers));
             }
         }
         needed
@@ -140,9 +149,10 @@ impl Query {
 }
 
 impl super::Upsert {
-    /// Whether it leaves a row under the primary key on which it conflicts.
+    /// Whether the update leaves the conflicting row under its primary key.
     pub fn keeps_key(&self, table: &phantom_catalog::Table) -> bool {
-        let mut of_key = self.assignments.iter().filter(|(it, _)| table.primary_key.contains(it));
+        let mut of_key =
+            self.assignments.iter().filter(|(attnum, _)| table.primary_key.contains(attnum));
         of_key.all(|(column, value)| {
             matches!(value.kind, super::ExprKind::Column { attnum, .. } if attnum == *column)
         })

@@ -59,16 +59,23 @@ impl PartitionMap {
     /// The map of some of a table's partitions. The keys of the others count as unclaimed.
     pub fn of_some(table: &Table, partitions: &[&Arc<Table>]) -> Option<Self> {
         let partitioning = table.partitioning.as_ref()?;
-        let bounds =
-            || partitions.iter().filter_map(|it| Some((it.oid, &it.partition.as_ref()?.bound)));
+        let bounds = || {
+            partitions
+                .iter()
+                .filter_map(|table| Some((table.oid, &table.partition.as_ref()?.bound)))
+        };
         let rest = bounds()
-            .find(|(_, it)| **it == PartitionBound::Default)
+            .find(|(_, bound)| **bound == PartitionBound::Default)
             .map_or(table.oid, |(oid, _)| oid);
-        let moduli = bounds()
-            .map(|(_, it)| if let PartitionBound::Hash(modulus, _) = it { *modulus } else { 1 });
+        let moduli =
+            bounds().map(
+                |(_, bound)| {
+                    if let PartitionBound::Hash(modulus, _) = bound { *modulus } else { 1 }
+                },
+            );
         let mut map = Self {
             strategy: partitioning.strategy,
-            types: partitioning.keys.iter().map(|it| it.ty).collect(),
+            types: partitioning.keys.iter().map(|key| key.ty).collect(),
             modulus: moduli.max().unwrap_or(1),
             owners: [(Vec::new(), rest)].into(),
             rest,
@@ -96,7 +103,7 @@ impl PartitionMap {
             for (value, ty) in values
                 .iter()
                 .zip(&self.types)
-                .take_while(|(it, _)| matches!(it, BoundValue::Binary(_)))
+                .take_while(|(value, _)| matches!(value, BoundValue::Binary(_)))
             {
                 codec::key::encode_column(&value.datum(*ty), &mut edge);
             }
@@ -107,13 +114,13 @@ impl PartitionMap {
         match bound {
             PartitionBound::Default => Vec::new(),
             PartitionBound::List(values) => {
-                values.iter().map(|it| only(it.datum(self.types[0]))).collect()
+                values.iter().map(|value| only(value.datum(self.types[0]))).collect()
             }
             PartitionBound::Range(from, to) => vec![(edge(from), edge(to))],
             PartitionBound::Hash(modulus, remainder) => {
                 let remainders =
                     (remainder % self.modulus..self.modulus).step_by(*modulus as usize);
-                remainders.map(|it| only(Datum::Int8(it.into()))).collect()
+                remainders.map(|remainder| only(Datum::Int8(remainder.into()))).collect()
             }
         }
     }
@@ -151,13 +158,17 @@ impl PartitionMap {
 
     /// The OID of the partition of a key. With `only`, all other partitions count as 0.
     pub fn partition_of(&self, keys: Vec<Expr>, only: Option<u32>) -> Expr {
-        let shown = |oid: u32| Datum::Oid(if only.is_none_or(|it| it == oid) { oid } else { 0 });
+        let shown = |oid: u32| {
+            Datum::Oid(if only.is_none_or(|only_oid| only_oid == oid) { oid } else { 0 })
+        };
         let mut spans: Vec<_> =
             self.owners.iter().map(|(start, oid)| (start, shown(*oid))).collect();
         spans.dedup_by(|next, before| next.1 == before.1);
-        let starts =
-            list(TypeId::BYTEA, spans.iter().map(|(it, _)| Datum::Bytes(it.as_slice().into())));
-        let owners = list(TypeId::OID, spans.into_iter().map(|(_, it)| it));
+        let starts = list(
+            TypeId::BYTEA,
+            spans.iter().map(|(start, _)| Datum::Bytes(start.as_slice().into())),
+        );
+        let owners = list(TypeId::OID, spans.into_iter().map(|(_, owner)| owner));
         let keys = if self.strategy == Strategy::Hash { vec![self.hashed(keys)] } else { keys };
         // No range holds a key with a NULL.
         let if_null = |key: &Expr| {
@@ -190,7 +201,7 @@ impl PartitionMap {
         let mut all: Vec<_> = all.into_iter().collect();
         all.sort_by_key(|(oid, edges)| (*oid == self.rest, edges[0]));
         let constant = |edges: Vec<&[u8]>| {
-            list(TypeId::BYTEA, edges.into_iter().map(|it| Datum::Bytes(it.into())))
+            list(TypeId::BYTEA, edges.into_iter().map(|edge| Datum::Bytes(edge.into())))
         };
         all.into_iter().map(|(oid, edges)| (oid, constant(edges))).collect()
     }
@@ -203,7 +214,7 @@ impl PartitionMap {
         key: &Expr,
         is_fixed: &dyn Fn(&Expr) -> bool,
     ) -> Option<KeyTest> {
-        let is_key = |it: &Expr| without_label(it).kind == without_label(key).kind;
+        let is_key = |expr: &Expr| without_label(expr).kind == without_label(key).kind;
 
         // Only a value that is fixed for the whole scan can prune, and a hash only by equality.
         let test = |operator: &'static str, value: &Expr| {
@@ -223,13 +234,16 @@ impl PartitionMap {
         let any = |of: Option<Vec<KeyTest>>| of.map(KeyTest::Any);
         match &condition.kind {
             ExprKind::And(of) => {
-                let all: Vec<_> = of.iter().filter_map(|it| self.test(it, key, is_fixed)).collect();
+                let all: Vec<_> =
+                    of.iter().filter_map(|operand| self.test(operand, key, is_fixed)).collect();
                 (!all.is_empty()).then_some(KeyTest::All(all))
             }
-            ExprKind::Or(of) => any(of.iter().map(|it| self.test(it, key, is_fixed)).collect()),
+            ExprKind::Or(of) => {
+                any(of.iter().map(|operand| self.test(operand, key, is_fixed)).collect())
+            }
             ExprKind::Is(Test::Null, of) if is_key(of) => test("=", &Expr::null(key.ty)),
             ExprKind::In { equal, needle, list } if is_equality(*equal) && is_key(needle) => {
-                any(list.iter().map(|it| test("=", it)).collect())
+                any(list.iter().map(|value| test("=", value)).collect())
             }
             ExprKind::AnyOf { procedure, all: false, needle, array }
                 if is_equality(*procedure) && is_key(needle) =>
@@ -239,7 +253,7 @@ impl PartitionMap {
             ExprKind::Call(procedure, sides) if sides.len() == 2 && sides.iter().any(is_key) => {
                 const NAMES: [&str; 5] = ["<", "<=", "=", ">=", ">"];
                 let at = NAMES.iter().position(|name| {
-                    catalog::operators_named(name).any(|it| it.procedure == *procedure)
+                    catalog::operators_named(name).any(|operator| operator.procedure == *procedure)
                 })?;
                 if is_key(&sides[0]) {
                     test(NAMES[at], &sides[1])

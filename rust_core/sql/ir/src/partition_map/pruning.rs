@@ -41,7 +41,7 @@ impl KeyTest {
 
     /// A condition that is false if no key of a partition passes. `edges` are from `PartitionMap::edges`.
     pub fn gate(&self, edges: &Expr) -> Expr {
-        let gates = |of: &[Self]| of.iter().map(|it| it.gate(edges)).collect();
+        let gates = |of: &[Self]| of.iter().map(|operand| operand.gate(edges)).collect();
         match self {
             Self::All(of) => Expr::all(gates(of)).unwrap_or(Expr::truth(true)),
             Self::Any(of) => Expr::condition(ExprKind::Or(gates(of))),
@@ -59,12 +59,20 @@ impl KeyTest {
     /// The partitions with keys that may pass; `None` if none is ruled out.
     pub fn partitions(&self, map: &PartitionMap, evaluate: Evaluate<'_>) -> Option<Set<u32>> {
         let spans = self.spans(evaluate)?;
-        Some(spans.iter().filter(|(from, to)| from < to).flat_map(|it| map.owners_of(it)).collect())
+        Some(
+            spans
+                .iter()
+                .filter(|(from, to)| from < to)
+                .flat_map(|span| map.owners_of(span))
+                .collect(),
+        )
     }
 
     fn spans(&self, evaluate: Evaluate<'_>) -> Option<Vec<KeySpan>> {
         match self {
-            Self::All(of) => of.iter().filter_map(|it| it.spans(evaluate)).reduce(intersection),
+            Self::All(of) => {
+                of.iter().filter_map(|operand| operand.spans(evaluate)).reduce(intersection)
+            }
             Self::Any(of) => of.iter().try_fold(Vec::new(), |mut all, test| {
                 all.extend(test.spans(evaluate)?);
                 (all.len() <= SPANS_MAX).then_some(all)
@@ -97,7 +105,7 @@ fn intersection(left: Vec<KeySpan>, right: Vec<KeySpan>) -> Vec<KeySpan> {
 /// Whether the value of an expression is unknown until its statement runs.
 pub fn is_variable(value: &Expr) -> bool {
     !value.is_immutable()
-        || value.any(&mut |it| matches!(it.kind, ExprKind::Param(_) | ExprKind::Column { .. }))
+        || value.any(&mut |expr| matches!(expr.kind, ExprKind::Param(_) | ExprKind::Column { .. }))
 }
 
 /// Selects among the partitions that have rows, at all levels below one table.

@@ -323,7 +323,7 @@ impl Builder<'_> {
         ty: TypeId,
         at: usize,
     ) -> Result<Operand> {
-        let used = of.iter().map(|it| self.expr(it, at)).collect::<Result<Vec<_>>>()?;
+        let used = of.iter().map(|operand| self.expr(operand, at)).collect::<Result<Vec<_>>>()?;
         Ok(self.emit(Op::Pure { pure: pure.clone(), arguments: used.clone(), ty }, at, &used))
     }
 

@@ -45,7 +45,10 @@ impl LaterError {
         eval: &EvalContext,
     ) -> Result<(Vec<Column>, usize)> {
         self.until_failure(programs, batch, eval, |programs, (columns, rows)| {
-            programs.iter_mut().map(|it| it.run(columns, Selection::All(rows), eval)).collect()
+            programs
+                .iter_mut()
+                .map(|program| program.run(columns, Selection::All(rows), eval))
+                .collect()
         })
     }
 
@@ -66,7 +69,7 @@ impl LaterError {
 
         let mut evaluate_part = |part: Range<usize>| {
             eval.meter.settle(held);
-            let columns: Vec<_> = columns.iter().map(|it| it.slice(part.clone())).collect();
+            let columns: Vec<_> = columns.iter().map(|column| column.slice(part.clone())).collect();
             evaluate(programs, (&columns, part.len()))
         };
 

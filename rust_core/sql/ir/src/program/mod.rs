@@ -167,7 +167,8 @@ pub struct Program {
     /// Slots from 1; slot 0 is the caller's.
     selections: Vec<Vec<u32>>,
     truths: Vec<Vec<Truth>>,
-    /// Its source, if each execution of a kept writer must compile it again.
+    /// The expression and shape that the program was compiled from, if each execution of a kept writer must
+    /// compile it again.
     origin: Option<Box<(Expr, Shape)>>,
 }
 
@@ -189,6 +190,7 @@ impl Program {
     }
 
     /// Marks it as valid for one execution only.
+    #[must_use]
     pub fn transient(self, expr: &Expr, shape: &Shape) -> Self {
         Self { origin: Some(Box::new((expr.clone(), shape.clone()))), ..self }
     }
@@ -226,7 +228,7 @@ impl Program {
 
     /// Whether a second run may have another result, or repeat an effect.
     fn is_volatile(&self) -> bool {
-        self.instructions.iter().any(|it| match &it.op {
+        self.instructions.iter().any(|instruction| match &instruction.op {
             Op::Call { procedure, .. } => procedure.volatility == Volatility::Volatile,
             Op::Pure { pure, .. } => pure.volatility == Volatility::Volatile,
             _ => false,

@@ -120,7 +120,8 @@ impl<'a> Frame<'a> {
         Ok(match op {
             Op::Call { procedure, arguments, ty } => self.call(procedure, arguments, *ty, rows)?,
             Op::Pure { pure, arguments, ty } => per_row(*ty, rows, self.eval, |row| {
-                let values = arguments.iter().map(|it| self.argument(*it).datum(row)).collect();
+                let values =
+                    arguments.iter().map(|argument| self.argument(*argument).datum(row)).collect();
                 let held = self.eval.meter.held();
                 crate::scalar::call_pure(pure, values, self.eval)
                     .inspect(|_| self.eval.meter.settle(held))

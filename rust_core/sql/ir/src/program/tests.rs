@@ -146,10 +146,10 @@ impl Maker {
             .iter()
             .filter(|row| {
                 let known = row.args.iter().all(|of| *of == TypeId::ANY || TYPES.contains(of));
-                let draws = row.volatility == Volatility::Volatile;
+                let is_volatile = row.volatility == Volatility::Volatile;
                 // The binder passes only rows and domains to these.
                 let is_internal = [catalog::ROW_NULL_TEST, catalog::DOMAIN_TEST].contains(&row.oid);
-                row.ret == ty && known && !draws && !is_internal && is_usable(row.name)
+                row.ret == ty && known && !is_volatile && !is_internal && is_usable(row.name)
             })
             .collect();
         if fits.is_empty() {
@@ -320,6 +320,6 @@ fn eval() -> phantom_types::EvalContext {
         database: "postgres".into(),
         server_version: "x".into(),
         meter: phantom_memory::Meter::default(),
-        draws: phantom_types::VolatileState::default(),
+        volatile_state: phantom_types::VolatileState::default(),
     }
 }

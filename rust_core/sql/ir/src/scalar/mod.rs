@@ -245,7 +245,7 @@ impl Scope<'_> {
         if datum.is_null() {
             return Ok(Datum::Null);
         }
-        // An event loop must give a large value up before it has converted it.
+        // Check the budget first: an event loop must give up on a large value before converting it.
         self.eval.meter.afford(datum.heap_bytes())?;
         let mut text = String::new();
         format::write_text(&datum, &self.eval.format, &mut text);

@@ -20,7 +20,7 @@ fn is_own_conflict(error: &Error) -> bool {
     let cause = error.message.strip_prefix("could not serialize access due to ");
     error.sqlstate == sqlstate::SERIALIZATION_FAILURE
         && !error.message.starts_with("tuple to be locked")
-        && !cause.is_some_and(|cause| in_postgresql.iter().any(|it| cause.starts_with(it)))
+        && !cause.is_some_and(|cause| in_postgresql.iter().any(|prefix| cause.starts_with(prefix)))
 }
 
 /// Whether the state of the cluster has caused an error, where PostgreSQL would have a result.
@@ -32,7 +32,8 @@ fn is_caused_by_cluster(error: &Error) -> bool {
         && (is_own_conflict(error) || CODES.iter().any(|start| code.starts_with(start)))
 }
 
-/// Whether an error reports a limit that PostgreSQL lacks. One that it shares names its routine there.
+/// Whether an error reports a limit that PostgreSQL lacks. The error of a limit that PostgreSQL shares names
+/// the PostgreSQL routine.
 fn is_own_limit(error: &Error) -> bool {
     matches!(error.sqlstate.as_str(), "54000" | "54001") && error.place.routine.is_empty()
 }
@@ -81,7 +82,7 @@ pub fn call_pure(pure: &Pure, mut arguments: Vec<Datum>, eval: &EvalContext) -> 
         database: Arc::clone(&eval.database),
         server_version: Arc::clone(&eval.server_version),
         meter: eval.meter.clone(),
-        draws: VolatileState::default(),
+        volatile_state: VolatileState::default(),
     };
     let value = call.run(&fixed);
     if fixed.meter.ran_out() {
@@ -171,7 +172,8 @@ impl<'p> Call<'p> {
             PureOp::Branch { .. } => {}
             PureOp::Element { array, index, slot, to } => {
                 let [array, index] = [array, index].map(|slot| self.slots.get(usize::from(*slot)));
-                let index = index.and_then(Datum::as_i64).and_then(|it| usize::try_from(it).ok());
+                let index =
+                    index.and_then(Datum::as_i64).and_then(|number| usize::try_from(number).ok());
                 let (Some(Datum::Array(array)), Some(index)) = (array, index) else {
                     return Err(malformed());
                 };
@@ -205,10 +207,12 @@ impl<'p> Call<'p> {
         Ok(Next::At(at + 1))
     }
 
-    /// Leaves blocks until one has a handler for the error. Returns the position of that.
+    /// Leaves blocks until one has a handler for the error. Returns the position of that handler.
     fn catch(&mut self, error: Error) -> Result<usize> {
         while let Some(PureOp::Try { sqlstate, sqlerrm, handlers }) = self.blocks.pop() {
-            if let Some((_, to)) = handlers.iter().find(|(it, _)| catches(it, &error)) {
+            if let Some((_, to)) =
+                handlers.iter().find(|(conditions, _)| catches(conditions, &error))
+            {
                 self.set(*sqlstate, Datum::text(error.sqlstate.as_str()))?;
                 self.set(*sqlerrm, Datum::text(&error.message))?;
                 self.caught.insert(*sqlstate, error);

@@ -22,7 +22,7 @@ use phantom_ir::bound::{Expr, ExprKind, IndexFormulas, SortKey, Test};
 use phantom_ir::program::Source;
 use phantom_types::{BATCH_ROWS, NO_TYPMOD};
 
-use super::cost::{self, GET, OPEN_PART, SORT};
+use super::cost::{self, GET, OPEN_SELECTIVITY, SORT};
 use super::inverted::IndexSearch;
 use super::order::{RowGoal, Sorted};
 use super::restriction::Restriction;
@@ -30,18 +30,20 @@ use super::{Access, Direction, Part, Path, Place, Ranges, Span};
 use crate::estimate::{Estimator, has_parameter};
 use crate::implied::{Premises, bare};
 
-/// The rows that an index may yield before it is left, unless statistics allow more or fewer.
+/// The rows that an index may yield before the scan switches to the next path, unless statistics allow more
+/// or fewer.
 pub const LOOKED_UP_MAX: usize = 8_192;
-/// An index is never left before it has yielded this many rows.
+/// A scan never abandons an index before the index has yielded this many rows.
 const LOOKED_UP_MIN: f64 = 1_024.0;
 /// The assumed rows of a table that is too small to have an estimate.
 const UNKNOWN_ROWS: f64 = 1_000.0;
 /// An index that costs less than this is tried even if the table seems cheaper. Its cost has a limit,
 /// whereas the table may have grown since ANALYZE.
 const CHEAP: f64 = 2_000.0;
-/// A scan that filters rows until it has enough assumes that they are spread evenly, which they often
-/// are not. Its cost is multiplied by the first of these, and raised by the second.
-const OPTIMISM: (f64, f64) = (4.0, 256.0);
+/// A scan that filters rows until it has enough assumes that they are spread evenly, which they often are
+/// not. Its cost is therefore multiplied by this factor, and raised by the penalty below.
+const EARLY_STOP_FACTOR: f64 = 4.0;
+const EARLY_STOP_PENALTY: f64 = 256.0;
 /// The most arms of an OR for which a union is tried, and the most such ORs.
 const ARMS_MAX: usize = 32;
 const UNIONS_MAX: usize = 4;
@@ -53,10 +55,10 @@ pub struct Finder<'a> {
     pub table: &'a Arc<Table>,
     /// The scan's relation number in the statement.
     pub relation: u16,
-    /// A subquery in them stands for a value that is not known yet.
+    /// The scan's conditions. A subquery in a condition stands for a value that is not known yet.
     pub conditions: &'a [&'a Expr],
     /// Estimates the selectivity of conditions.
-    pub with: &'a Estimator<'a>,
+    pub estimator: &'a Estimator<'a>,
 }
 
 impl Finder<'_> {
@@ -76,23 +78,25 @@ impl Finder<'_> {
     /// The path through an index, or else the table's own key. `None` if the index lacks rows of the scan.
     pub fn along(&self, index: Option<&Index>, order: &[(&Expr, SortKey)]) -> Option<Path> {
         self.in_scope(order, |scope| {
-            index.map_or_else(|| Some(scope.by_table()), |it| scope.by_index(it))
+            index.map_or_else(|| Some(scope.by_table()), |index| scope.by_index(index))
         })
-        .map(|it| it.path)
+        .map(|candidate| candidate.path)
     }
 
     fn in_scope<T>(&self, order: &[(&Expr, SortKey)], find: impl Fn(&Scope<'_>) -> T) -> T {
         let has_late_value = Cell::new(false);
         let choose = |relation, conditions: &[&Expr], order: &[(&Expr, SortKey)]| {
-            let Self { table, with, .. } = *self;
+            let Self { table, estimator, .. } = *self;
             let (scan, has_late_value) = (self, &has_late_value);
-            let scope = Scope { table, relation, conditions, order, with, scan, has_late_value };
+            let scope =
+                Scope { table, relation, conditions, order, estimator, scan, has_late_value };
             find(&scope)
         };
         if self.table.has_formulas() {
             let conditions = self.bare_conditions();
-            let exprs: Vec<Expr> = order.iter().map(|(it, _)| self.comparable(it)).collect();
-            let order: Vec<_> = exprs.iter().zip(order).map(|(it, (_, key))| (it, *key)).collect();
+            let exprs: Vec<Expr> = order.iter().map(|(expr, _)| self.comparable(expr)).collect();
+            let order: Vec<_> =
+                exprs.iter().zip(order).map(|(expr, (_, key))| (expr, *key)).collect();
             choose(0, &conditions.iter().collect::<Vec<_>>(), &order)
         } else {
             choose(self.relation, self.conditions, order)
@@ -102,7 +106,7 @@ impl Finder<'_> {
     /// Whether an index has entries for all rows that pass the conditions and have a value in each
     /// of the columns `joined`.
     pub fn is_covered_by(&self, index: &Index, joined: &[u16]) -> bool {
-        if self.with.is_outdated(self.relation, index.oid) {
+        if self.estimator.is_outdated(self.relation, index.oid) {
             return false;
         }
         if index.condition.is_none() {
@@ -116,13 +120,13 @@ impl Finder<'_> {
         };
         let mut conditions = self.bare_conditions();
         conditions.extend(joined.iter().filter_map(not_null));
-        implies_predicate(&conditions.iter().collect::<Vec<_>>(), index, self.with)
+        implies_predicate(&conditions.iter().collect::<Vec<_>>(), index, self.estimator)
     }
 
     /// An expression in the form of an index's. Parameters become constants, so that `j ->> $1` can match `j ->> 'a'`.
     fn comparable(&self, expr: &Expr) -> Expr {
         let mut expr = bare(expr, self.relation);
-        if self.with.has_values && !self.with.are_samples {
+        if self.estimator.has_values && !self.estimator.are_samples {
             self.put_values(&mut expr);
         }
         expr
@@ -130,7 +134,7 @@ impl Finder<'_> {
 
     fn put_values(&self, expr: &mut Expr) {
         if matches!(expr.kind, ExprKind::Param(_))
-            && let Some(value) = self.with.compiler.constant(expr)
+            && let Some(value) = self.estimator.compiler.constant(expr)
         {
             expr.kind = ExprKind::Const(value);
         }
@@ -142,16 +146,18 @@ impl Finder<'_> {
     }
 }
 
-fn formulas_of<'a>(index: &Index, with: &Estimator<'a>) -> Option<&'a IndexFormulas> {
-    with.formulas.iter().find(|formulas| formulas.index == index.oid)
+fn formulas_of<'a>(index: &Index, estimator: &Estimator<'a>) -> Option<&'a IndexFormulas> {
+    estimator.formulas.iter().find(|formulas| formulas.index == index.oid)
 }
 
 /// Whether conditions over relation 0 imply the predicate of an index, if it has one.
-fn implies_predicate(conditions: &[&Expr], index: &Index, with: &Estimator<'_>) -> bool {
-    let Some(predicate) = formulas_of(index, with).and_then(|it| it.condition.as_ref()) else {
+fn implies_predicate(conditions: &[&Expr], index: &Index, estimator: &Estimator<'_>) -> bool {
+    let Some(predicate) =
+        formulas_of(index, estimator).and_then(|formulas| formulas.condition.as_ref())
+    else {
         return index.condition.is_none();
     };
-    Premises { conditions, constant: &|value| with.compiler.constant(value) }.imply(predicate)
+    Premises { conditions, constant: &|value| estimator.compiler.constant(value) }.imply(predicate)
 }
 
 /// A scan's conditions and order, in the form in which they are compared with the parts of keys.
@@ -162,7 +168,7 @@ pub(super) struct Scope<'a> {
     pub relation: u16,
     pub conditions: &'a [&'a Expr],
     pub order: &'a [(&'a Expr, SortKey)],
-    pub with: &'a Estimator<'a>,
+    pub estimator: &'a Estimator<'a>,
     scan: &'a Finder<'a>,
     has_late_value: &'a Cell<bool>,
 }
@@ -171,7 +177,7 @@ impl Scope<'_> {
     /// Whether an expression has one value for all rows, which is not known yet.
     pub fn is_unknown(&self, value: &Expr) -> bool {
         let is_late = value.has_subquery();
-        let is_unknown = (is_late || self.with.are_samples && has_parameter(value))
+        let is_unknown = (is_late || self.estimator.are_samples && has_parameter(value))
             && !value.reads_columns()
             && !value.may_be_volatile();
         self.has_late_value.set(self.has_late_value.get() || is_late && is_unknown);
@@ -180,23 +186,25 @@ impl Scope<'_> {
 
     /// The estimated rows of the table.
     pub fn rows(&self) -> f64 {
-        self.with.table_rows(self.scan.relation).unwrap_or(UNKNOWN_ROWS)
+        self.estimator.table_rows(self.scan.relation).unwrap_or(UNKNOWN_ROWS)
     }
 
     pub fn statistics(&self, part: Part<'_>) -> Option<&ColumnStatistics> {
-        self.with.statistics(self.scan.relation, part.column()?)
+        self.estimator.statistics(self.scan.relation, part.column()?)
     }
 
-    /// The share of the values in the statistics of a column that pass a condition on it alone.
+    /// The selectivity of a condition on one column, measured on the values in that column's statistics.
     pub fn sampled_part(&self, condition: &Expr) -> Option<f64> {
         // Statistics know the table by its number in the statement.
-        let at = self.conditions.iter().position(|it| std::ptr::eq(*it, condition))?;
-        let own = self.scan.conditions.get(at).filter(|own| {
-            let is_same = std::ptr::eq(**own, condition);
-            !own.has_subquery() && (is_same || self.scan.comparable(own) == *condition)
+        let at = self.conditions.iter().position(|other| std::ptr::eq(*other, condition))?;
+        let original = self.scan.conditions.get(at).filter(|original| {
+            let is_same = std::ptr::eq(**original, condition);
+            !original.has_subquery() && (is_same || self.scan.comparable(original) == *condition)
         })?;
-        match Vec::from_iter(Source::of_all([*own]))[..] {
-            [Source::Column(relation, attnum)] => self.with.sampled((relation, attnum), &[own]),
+        match Vec::from_iter(Source::of_all([*original]))[..] {
+            [Source::Column(relation, attnum)] => {
+                self.estimator.sampled((relation, attnum), &[original])
+            }
             _ => None,
         }
     }
@@ -217,14 +225,14 @@ impl Scope<'_> {
             .indexes
             .iter()
             .filter(|index| index.method.has_entries())
-            .filter(|index| !self.with.is_outdated(self.scan.relation, index.oid))
-            .filter_map(|it| self.by_index(it))
+            .filter(|index| !self.estimator.is_outdated(self.scan.relation, index.oid))
+            .filter_map(|index| self.by_index(index))
     }
 
     fn by_index(&self, index: &Index) -> Option<Candidate> {
-        implies_predicate(self.conditions, index, self.with).then_some(())?;
-        let formulas = formulas_of(index, self.with);
-        let mut expressions = formulas.into_iter().flat_map(|it| &it.expressions);
+        implies_predicate(self.conditions, index, self.estimator).then_some(())?;
+        let formulas = formulas_of(index, self.estimator);
+        let mut expressions = formulas.into_iter().flat_map(|formulas| &formulas.expressions);
         let part = |column| match column {
             0 => expressions.next().map(Part::Formula),
             column => Some(Part::Column(column)),
@@ -235,7 +243,9 @@ impl Scope<'_> {
         }
         let keys = parts.iter().zip(index.collators(self.table));
         let mut parts: Vec<_> = keys
-            .map(|(part, collator)| collator.map_or(*part, |it| Part::Collated(part, it)))
+            .map(|(part, collator)| {
+                collator.map_or(*part, |collator| Part::Collated(part, collator))
+            })
             .collect();
         if !index.is_unique {
             parts.extend(self.primary_key());
@@ -253,7 +263,7 @@ impl Scope<'_> {
             Ranges { places, direction, .. } if matches!(places[..], [Place::Span(_)]) => {
                 let presorted =
                     usize::from(*direction == Direction::Forward) * table.path.presorted;
-                (places.clone(), part * table.part, presorted)
+                (places.clone(), part * table.selectivity, presorted)
             }
             _ => (vec![Place::Span(Span::under(&[]))], part, 0),
         };
@@ -263,15 +273,23 @@ impl Scope<'_> {
         let ranges = Ranges { relation, is_index: true, places: rows, direction, search };
         let path = Path { presorted, ..Path::of(ranges) };
         let (rows, tied) = (part * self.rows() + 1.0, if presorted > 0 { table.tied } else { 0.0 });
-        Some(Candidate { path, part, rows, tied, reach, row_cost: 1.0 + GET, has_tests })
+        Some(Candidate {
+            path,
+            selectivity: part,
+            rows,
+            tied,
+            seek_cost: reach,
+            row_cost: 1.0 + GET,
+            has_tests,
+        })
     }
 
     fn candidate(&self, index: Option<&Index>, parts: &[Part<'_>]) -> Candidate {
         let allowed = Restriction::of(self, parts, index.is_none_or(|index| index.is_unique));
         let relation =
-            index.map_or_else(|| Arc::clone(self.table), |it| it.relation(self.table).into());
+            index.map_or_else(|| Arc::clone(self.table), |index| index.relation(self.table).into());
         let columns =
-            |count| parts.iter().take(count).filter_map(|it| it.column()).collect::<Vec<_>>();
+            |count| parts.iter().take(count).filter_map(|part| part.column()).collect::<Vec<_>>();
         let listed = columns(allowed.listed());
 
         // Estimate the rows that the path reads.
@@ -298,8 +316,9 @@ impl Scope<'_> {
         // Find how much of the requested order the path provides.
         let presorted = sorted.as_ref().map_or(0, |sorted| sorted.keys);
         let tied = sorted.as_ref().filter(|_| presorted < self.order.len());
-        let tied =
-            tied.and_then(|it| self.with.rows_per_value(self.scan.relation, &columns(it.parts)));
+        let tied = tied.and_then(|sorted| {
+            self.estimator.rows_per_value(self.scan.relation, &columns(sorted.parts))
+        });
         let (places, direction) = match sorted {
             Some(sorted) => sorted.arrange(allowed),
             None => (allowed.places, Direction::Any),
@@ -307,31 +326,44 @@ impl Scope<'_> {
         let ranges =
             Ranges { relation, is_index: index.is_some(), places, direction, search: None };
         let path = Path { presorted, columns: listed, ..Path::of(ranges) };
-        Candidate { path, part, rows, tied: tied.unwrap_or(0.0), reach, row_cost, has_tests: false }
+        Candidate {
+            path,
+            selectivity: part,
+            rows,
+            tied: tied.unwrap_or(0.0),
+            seek_cost: reach,
+            row_cost,
+            has_tests: false,
+        }
     }
 
-    /// The share of rows that a partial index has, apart from conditions on the columns `counted`.
+    /// The fraction of rows that a partial index has, apart from conditions on the columns `counted`.
     fn predicate_part(&self, index: &Index, counted: &[u16]) -> f64 {
         let columns: Vec<u16> = index.condition.iter().flat_map(Formula::columns).collect();
         let is_read = |source: &Source| matches!(source, Source::Column(_, at) if columns.contains(at) && !counted.contains(at));
-        let is_of_predicate = |it: &&Expr| Source::of_all([*it]).iter().all(is_read);
+        let is_of_predicate = |condition: &&Expr| Source::of_all([*condition]).iter().all(is_read);
         let own: Vec<&Expr> =
             self.scan.conditions.iter().copied().filter(is_of_predicate).collect();
-        let rows = self.with.scan(self.scan.relation, &own).filter(|rows| !rows.is_guess);
-        rows.map_or(OPEN_PART, |rows| rows.rows / self.rows().max(1.0))
+        let rows = self.estimator.scan(self.scan.relation, &own).filter(|rows| !rows.is_guess);
+        rows.map_or(OPEN_SELECTIVITY, |rows| rows.rows / self.rows().max(1.0))
     }
 
     /// The union of the best paths for the arms of an OR, each under the other conditions.
     fn union(&self, arms: &[Expr]) -> Option<Candidate> {
-        let is_plain = |it: &&Expr| !matches!(it.kind, ExprKind::Or(_));
-        let has_statistics = self.with.has_statistics(self.scan.relation);
-        let rank = |it: &Candidate| if has_statistics { it.whole_cost() } else { it.part };
+        let is_plain = |condition: &&Expr| !matches!(condition.kind, ExprKind::Or(_));
+        let has_statistics = self.estimator.has_statistics(self.scan.relation);
+        let rank = |candidate: &Candidate| {
+            if has_statistics { candidate.whole_cost() } else { candidate.selectivity }
+        };
         let mut union: Option<Candidate> = None;
         for arm in arms {
             let others = self.conditions.iter().copied().filter(is_plain);
             let conditions: Vec<&Expr> = others.chain([arm]).collect();
             let scope = Scope { conditions: &conditions, order: &[], ..*self };
-            let all = scope.by_indexes().chain([scope.by_table()]).filter(|it| it.part < 1.0);
+            let all = scope
+                .by_indexes()
+                .chain([scope.by_table()])
+                .filter(|candidate| candidate.selectivity < 1.0);
             let best = all.min_by(|a, b| rank(a).total_cmp(&rank(b)))?;
             match &mut union {
                 Some(union) => union.add(best),
@@ -345,13 +377,13 @@ impl Scope<'_> {
 /// A path with its estimates.
 struct Candidate {
     path: Path,
-    /// The share of the table's rows that it reads, and their number.
-    part: f64,
+    /// The fraction of the table's rows that the path reads, and their number.
+    selectivity: f64,
     rows: f64,
     /// The rows that tie on the presorted keys, if further keys decide their order.
     tied: f64,
     /// The cost of reaching all of its places, and the cost of each row.
-    reach: f64,
+    seek_cost: f64,
     row_cost: f64,
     /// See `IndexSearch::has_tests`.
     has_tests: bool,
@@ -359,23 +391,24 @@ struct Candidate {
 
 impl Candidate {
     fn whole_cost(&self) -> f64 {
-        self.reach + self.rows * self.row_cost
+        self.seek_cost + self.rows * self.row_cost
     }
 
     fn is_sorted(&self) -> bool {
         self.path.presorted > 0
     }
 
-    /// Makes it a union with another path.
+    /// Turns this candidate into a union with another path.
     fn add(&mut self, other: Self) {
         self.path.ranges.extend(other.path.ranges);
         self.path.columns.retain(|column| other.path.columns.contains(column));
-        (self.part, self.rows) = (self.part + other.part, self.rows + other.rows);
+        (self.selectivity, self.rows) =
+            (self.selectivity + other.selectivity, self.rows + other.rows);
         self.has_tests |= other.has_tests;
-        (self.reach, self.row_cost) = (self.reach + other.reach, 1.0 + GET);
+        (self.seek_cost, self.row_cost) = (self.seek_cost + other.seek_cost, 1.0 + GET);
     }
 
-    /// Its path, which is left after so many rows.
+    /// The candidate's path, which the scan abandons after `rows_max` rows.
     fn limited(self, rows_max: f64) -> Path {
         Path { rows_max: rows_max as usize, ..self.path }
     }
@@ -400,50 +433,56 @@ struct Costs {
 
 impl Costs {
     /// The rows that a path is expected to read.
-    fn rows(&self, of: &Candidate) -> f64 {
+    fn rows(&self, candidate: &Candidate) -> f64 {
         match self.wanted {
-            Some(wanted) if of.is_sorted() || self.sort_keys == 0 => {
-                (of.rows * wanted / self.passing + of.tied).min(of.rows)
+            Some(wanted) if candidate.is_sorted() || self.sort_keys == 0 => {
+                (candidate.rows * wanted / self.passing + candidate.tied).min(candidate.rows)
             }
-            _ => of.rows,
+            _ => candidate.rows,
         }
     }
 
     /// The cost of a path, if it stops as early as expected.
-    fn early(&self, of: &Candidate) -> f64 {
-        let first =
-            of.reach / of.path.ranges.iter().map(|it| it.places.len()).sum::<usize>().max(1) as f64;
-        let read = self.rows(of) / of.rows.max(1.0);
-        first + (of.whole_cost() - first) * read + self.sort(of)
+    fn early(&self, candidate: &Candidate) -> f64 {
+        let first = candidate.seek_cost
+            / candidate.path.ranges.iter().map(|ranges| ranges.places.len()).sum::<usize>().max(1)
+                as f64;
+        let read = self.rows(candidate) / candidate.rows.max(1.0);
+        first + (candidate.whole_cost() - first) * read + self.sort(candidate)
     }
 
-    fn sort(&self, of: &Candidate) -> f64 {
-        if self.sort_keys > 0 && !of.is_sorted() { self.passing * SORT } else { 0.0 }
+    fn sort(&self, candidate: &Candidate) -> f64 {
+        if self.sort_keys > 0 && !candidate.is_sorted() { self.passing * SORT } else { 0.0 }
     }
 
-    /// The rows after which an index is left for a path with this cost, which may be sorted.
+    /// The number of rows after which the scan abandons `index` for the next path, given that path's cost and
+    /// whether it is sorted.
     fn rows_max(&self, index: &Candidate, (next_cost, is_next_sorted): (f64, bool)) -> f64 {
         if index.has_tests && (index.is_sorted() || !is_next_sorted) {
             return f64::INFINITY;
         }
-        let (even, most) = (next_cost / index.row_cost, LOOKED_UP_MAX as f64);
+        let (break_even_rows, most) = (next_cost / index.row_cost, LOOKED_UP_MAX as f64);
         let wanted = self.wanted.filter(|_| index.is_sorted() || self.sort_keys == 0);
         let least = 2.0 * wanted.unwrap_or(0.0);
         match (self.has_statistics, is_next_sorted) {
             (false, true) => most.max(least),
-            (false, false) => even.max(most).max(least),
+            (false, false) => break_even_rows.max(most).max(least),
             // A sorted path gets cheaper the more rows pass, so its whole cost does not count.
-            (true, true) => even.clamp(LOOKED_UP_MIN, most).max(2.0 * self.rows(index)).max(least),
-            (true, false) => even.max(LOOKED_UP_MIN).max(2.0 * self.rows(index)).max(least),
+            (true, true) => {
+                break_even_rows.clamp(LOOKED_UP_MIN, most).max(2.0 * self.rows(index)).max(least)
+            }
+            (true, false) => {
+                break_even_rows.max(LOOKED_UP_MIN).max(2.0 * self.rows(index)).max(least)
+            }
         }
     }
 
     /// The figure by which indexes are compared.
-    fn rank(&self, of: &Candidate) -> f64 {
+    fn rank(&self, candidate: &Candidate) -> f64 {
         if self.has_statistics {
-            return self.early(of);
+            return self.early(candidate);
         }
-        of.part / (1.0 + of.path.presorted as f64 / 4.0)
+        candidate.selectivity / (1.0 + candidate.path.presorted as f64 / 4.0)
     }
 }
 
@@ -460,18 +499,18 @@ impl Choice {
             });
             indexes.extend(arms.take(UNIONS_MAX).filter_map(|arms| scope.union(arms)));
         }
-        let (Finder { relation, conditions, with, .. }, sort_keys) =
+        let (Finder { relation, conditions, estimator, .. }, sort_keys) =
             (scope.scan, scope.order.len());
-        let estimate = wanted.and_then(|_| with.scan(*relation, conditions));
-        let most = indexes.iter().map(|it| it.rows).fold(table.rows, f64::min);
-        let passing = estimate.map_or(most, |it| it.rows.min(most)).max(1.0);
-        let has_statistics = with.has_statistics(*relation);
+        let estimate = wanted.and_then(|_| estimator.scan(*relation, conditions));
+        let most = indexes.iter().map(|index| index.rows).fold(table.rows, f64::min);
+        let passing = estimate.map_or(most, |estimate| estimate.rows.min(most)).max(1.0);
+        let has_statistics = estimator.has_statistics(*relation);
         Self { table, indexes, costs: Costs { has_statistics, wanted, sort_keys, passing } }
     }
 
     /// Removes and returns the best index that satisfies `is_meant`. The first one wins a tie.
     fn take(&mut self, is_meant: impl Fn(&Candidate) -> bool) -> Option<Candidate> {
-        let meant = self.indexes.iter().enumerate().filter(|(_, it)| is_meant(it));
+        let meant = self.indexes.iter().enumerate().filter(|(_, index)| is_meant(index));
         let best = meant.min_by(|a, b| self.costs.rank(a.1).total_cmp(&self.costs.rank(b.1)));
         let (at, _) = best?;
         Some(self.indexes.remove(at))
@@ -479,24 +518,29 @@ impl Choice {
 
     /// The indexes to try before the table, best first.
     fn take_indexes(&mut self, keeps_index: bool) -> Vec<Candidate> {
-        let (part, is_sorted) = (self.table.part, self.table.is_sorted());
+        let (part, is_sorted) = (self.table.selectivity, self.table.is_sorted());
         let table_cost = self.table.whole_cost() + self.costs.sort(&self.table);
         let has_statistics = self.costs.has_statistics;
-        let pays = |costs: &Costs, it: &Candidate| {
-            !has_statistics || keeps_index || costs.early(it) < table_cost.max(CHEAP)
+        let pays = |costs: &Costs, index: &Candidate| {
+            !has_statistics || keeps_index || costs.early(index) < table_cost.max(CHEAP)
         };
-        // The shares of equal conditions may differ by rounding.
-        let by_value = self.take(|it| it.part < part * 0.999).filter(|it| pays(&self.costs, it));
-        let presorted =
-            by_value.as_ref().map_or(0, |it| it.path.presorted).max(self.table.path.presorted);
-        let by_order = self.take(|it| {
-            it.path.presorted > presorted && (has_statistics || it.part <= part * 1.001)
+        // The selectivities of equal conditions may differ by rounding.
+        let by_value = self
+            .take(|index| index.selectivity < part * 0.999)
+            .filter(|index| pays(&self.costs, index));
+        let presorted = by_value
+            .as_ref()
+            .map_or(0, |index| index.path.presorted)
+            .max(self.table.path.presorted);
+        let by_order = self.take(|index| {
+            index.path.presorted > presorted
+                && (has_statistics || index.selectivity <= part * 1.001)
         });
         // If the restricted index yields too many rows, the ordered one finds enough of them soon.
-        let by_order = by_order.filter(|it| {
-            let is_as_narrow = it.part <= part * 1.001;
-            let is_cheaper = self.costs.early(it) < table_cost;
-            is_as_narrow && (by_value.is_some() && !is_sorted || pays(&self.costs, it))
+        let by_order = by_order.filter(|index| {
+            let is_as_narrow = index.selectivity <= part * 1.001;
+            let is_cheaper = self.costs.early(index) < table_cost;
+            is_as_narrow && (by_value.is_some() && !is_sorted || pays(&self.costs, index))
                 || is_cheaper
         });
         let mut both: Vec<Candidate> = by_value.into_iter().chain(by_order).collect();
@@ -507,23 +551,25 @@ impl Choice {
     }
 
     fn access(mut self, keeps_index: bool) -> Access {
-        if self.indexes.iter().any(|it| it.rows == 0.0) {
+        if self.indexes.iter().any(|index| index.rows == 0.0) {
             let table = self.table.path.of_table().expect("the path scans the table");
             return Access::only(Ranges::of_keys(&table.relation, Vec::new()));
         }
 
         // Estimate the result's size, and the cost of the best path.
-        let is_estimated = |it: &&Candidate| self.costs.has_statistics || it.path.is_by_key();
+        let is_estimated =
+            |candidate: &&Candidate| self.costs.has_statistics || candidate.path.is_by_key();
         let estimated = self.indexes.iter().chain([&self.table]).filter(is_estimated);
-        let rows = estimated.map(|it| it.rows).fold(f64::INFINITY, f64::min);
+        let rows = estimated.map(|candidate| candidate.rows).fold(f64::INFINITY, f64::min);
         let indexes = self.take_indexes(keeps_index);
         let Self { table, costs, .. } = self;
         let table_cost = table.whole_cost() + costs.sort(&table);
-        let mut cost = indexes.first().map_or_else(|| costs.early(&table), |it| costs.early(it));
+        let mut cost =
+            indexes.first().map_or_else(|| costs.early(&table), |index| costs.early(index));
 
         // Try a bounded table scan first if it is likely to end early.
         let mut paths = Vec::with_capacity(indexes.len() + 2);
-        let hopeful = costs.early(&table) * OPTIMISM.0 + OPTIMISM.1;
+        let hopeful = costs.early(&table) * EARLY_STOP_FACTOR + EARLY_STOP_PENALTY;
         let direction = table.path.of_table().map(|ranges| &ranges.direction);
         let can_resume = matches!(direction, Some(Direction::Forward | Direction::Backward));
         if costs.has_statistics && can_resume && !indexes.is_empty() && hopeful < cost {
@@ -541,7 +587,7 @@ impl Choice {
         }
         paths.push(table.path);
         // One more row shows that the last group of ties has ended.
-        let has_ties = paths.first().is_some_and(|it| it.presorted < costs.sort_keys);
+        let has_ties = paths.first().is_some_and(|path| path.presorted < costs.sort_keys);
         let first_rows = costs.wanted.map_or(BATCH_ROWS, |rows| {
             (rows.ceil() as usize).saturating_add(has_ties.into()).min(BATCH_ROWS)
         });

@@ -1,5 +1,5 @@
-//! The share of a table that a restriction selects, and the units of cost. A cost of 1 is the time
-//! to scan one row.
+//! The fraction of a table that a restriction selects, and the units of cost. A cost of 1 is the time to scan
+//! one row.
 #![expect(clippy::cast_precision_loss, reason = "costs are estimates")]
 
 use phantom_catalog::{ColumnStatistics, Table};
@@ -19,13 +19,13 @@ pub(crate) const SORT: f64 = 1.0;
 /// The cost of a row whose neighbours in an index are its neighbours in the table too.
 const CLUSTERED_GET: f64 = 3.0;
 
-/// Without statistics, the assumed shares of one value, of a range with two bounds, and of a range
+/// Without statistics, the assumed selectivities of one value, of a range with two bounds, and of a range
 /// with one bound or of a common value.
-const POINT_PART: f64 = 0.001;
-const BOUNDED_PART: f64 = 0.005;
-pub(super) const OPEN_PART: f64 = 0.03;
+const POINT_SELECTIVITY: f64 = 0.001;
+const BOUNDED_SELECTIVITY: f64 = 0.005;
+pub(super) const OPEN_SELECTIVITY: f64 = 0.03;
 
-/// The share of a table's rows that a restriction of a key with these parts allows.
+/// The fraction of a table's rows that a restriction of a key with these parts allows.
 pub(super) fn part_of(scope: &Scope<'_>, parts: &[Part<'_>], allowed: &Restriction) -> f64 {
     let of_column = |(at, (part, values)): (usize, (&Part<'_>, &Values))| {
         if parts.iter().take(at).any(|earlier| earlier == part) {
@@ -36,7 +36,8 @@ pub(super) fn part_of(scope: &Scope<'_>, parts: &[Part<'_>], allowed: &Restricti
         let of = |interval| {
             // Statistics hold values, not sort keys.
             let is_generic = values.is_generic || matches!(part, Part::Collated(..));
-            let known = statistics.and_then(|it| estimated(it, interval, is_generic));
+            let known =
+                statistics.and_then(|statistics| estimated(statistics, interval, is_generic));
             known.unwrap_or_else(|| assumed(interval, is_bool))
         };
         values.intervals.iter().map(of).sum::<f64>().min(1.0)
@@ -65,19 +66,23 @@ fn estimated(
     }
     // A value that ANALYZE has not seen may have come since.
     let seen = column.equal_to(start, rows).filter(|part| *part > 0.0);
-    Some(seen.unwrap_or_else(|| average.min(BOUNDED_PART)))
+    Some(seen.unwrap_or_else(|| average.min(BOUNDED_SELECTIVITY)))
 }
 
 fn assumed(Interval { span, is_point }: &Interval, is_bool: bool) -> f64 {
     if *is_point {
-        return if is_bool || codec::key::is_null(&span.start) { OPEN_PART } else { POINT_PART };
+        return if is_bool || codec::key::is_null(&span.start) {
+            OPEN_SELECTIVITY
+        } else {
+            POINT_SELECTIVITY
+        };
     }
     // Merely excluding NULL does not count as a bound.
     let ends_early = span.end.as_deref().is_some_and(|end| !codec::key::is_null(end));
     match (!span.start.is_empty(), ends_early) {
-        (true, true) => BOUNDED_PART,
+        (true, true) => BOUNDED_SELECTIVITY,
         (false, false) => 1.0,
-        _ => OPEN_PART,
+        _ => OPEN_SELECTIVITY,
     }
 }
 

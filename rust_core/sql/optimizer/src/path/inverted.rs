@@ -13,7 +13,7 @@ use super::restriction::Restriction;
 use super::{Part, cost};
 
 /// The assumed share of the rows that pass a test, if statistics do not give it.
-const MATCHING_PART: f64 = 0.005;
+const MATCHING_SELECTIVITY: f64 = 0.005;
 /// The most operands of `LIKE ANY (..)` and its like that are searched for.
 const OPERANDS_MAX: usize = 64;
 
@@ -42,9 +42,10 @@ fn in_entries(search: Search, position: usize) -> Search {
             item_prefix(position, Some(&start)),
             Some(item_prefix(position, end.as_deref())),
         ),
-        Search::AtLeast(count, parts) => {
-            Search::AtLeast(count, parts.into_iter().map(|it| in_entries(it, position)).collect())
-        }
+        Search::AtLeast(count, parts) => Search::AtLeast(
+            count,
+            parts.into_iter().map(|part| in_entries(part, position)).collect(),
+        ),
     }
 }
 
@@ -52,9 +53,9 @@ fn in_entries(search: Search, position: usize) -> Search {
 pub(super) struct IndexSearch {
     /// Its items and spans are in terms of the entries' keys.
     pub search: Search,
-    /// The share of the table's rows that it finds.
+    /// The fraction of the table's rows that the search finds.
     pub part: f64,
-    /// Whether it replaces tests that take values apart, which makes a scan of the table slow.
+    /// Whether the search replaces tests that must take each value apart, which would make a table scan slow.
     pub has_tests: bool,
 }
 
@@ -73,7 +74,7 @@ impl IndexSearch {
         for condition in scope.conditions {
             let search = matcher.search(condition);
             if search != Search::EVERYTHING {
-                part *= scope.sampled_part(condition).unwrap_or(MATCHING_PART);
+                part *= scope.sampled_part(condition).unwrap_or(MATCHING_SELECTIVITY);
                 has_tests = true;
                 searches.push(search);
             }
@@ -87,8 +88,8 @@ impl IndexSearch {
 fn of_values(allowed: &Restriction) -> Search {
     Search::any(allowed.regions.iter().flat_map(|region| {
         let Some(values) = region.first() else { return vec![Search::EVERYTHING] };
-        let searches = values.intervals.iter().map(|it| match it.span.clone() {
-            span if it.is_point => Search::item(span.start),
+        let searches = values.intervals.iter().map(|interval| match interval.span.clone() {
+            span if interval.is_point => Search::item(span.start),
             span => Search::span(span.start, span.end),
         });
         searches.collect()
@@ -104,8 +105,8 @@ struct Matcher<'a> {
 impl Matcher<'_> {
     fn search(&self, condition: &Expr) -> Search {
         let found = match &condition.kind {
-            ExprKind::And(of) => Some(Search::all(of.iter().map(|it| self.search(it)))),
-            ExprKind::Or(of) => Some(Search::any(of.iter().map(|it| self.search(it)))),
+            ExprKind::And(of) => Some(Search::all(of.iter().map(|operand| self.search(operand)))),
+            ExprKind::Or(of) => Some(Search::any(of.iter().map(|operand| self.search(operand)))),
             ExprKind::Call(procedure, sides) => match sides.as_slice() {
                 [left, right] => self
                     .tested((*procedure, true), left, right, false)
@@ -129,7 +130,8 @@ impl Matcher<'_> {
         operand: &Expr,
         is_list: bool,
     ) -> Option<Search> {
-        (self.scope.with.compiler.key_support(value.ty) >= KeySupport::Equality).then_some(())?;
+        (self.scope.estimator.compiler.key_support(value.ty) >= KeySupport::Equality)
+            .then_some(())?;
         let (position, test) = self.keys.iter().enumerate().find_map(|(at, (key, class))| {
             Some((
                 at,
@@ -140,7 +142,7 @@ impl Matcher<'_> {
         if self.scope.is_unknown(operand) {
             return Some(overflow);
         }
-        let search = match self.scope.with.compiler.constant(operand)? {
+        let search = match self.scope.estimator.compiler.constant(operand)? {
             Datum::Array(list) if is_list => {
                 let each = (0..list.len()).map(|at| self.passing(test, &list.elements().datum(at)));
                 (list.len() <= OPERANDS_MAX).then(|| Search::any(each))?
@@ -152,6 +154,6 @@ impl Matcher<'_> {
 
     /// An operand that is too large for the budget is left to the scan, which reports the error.
     fn passing(&self, test: Test, operand: &Datum) -> Search {
-        test.search(operand, self.scope.with.compiler.eval).unwrap_or(Search::EVERYTHING)
+        test.search(operand, self.scope.estimator.compiler.eval).unwrap_or(Search::EVERYTHING)
     }
 }

@@ -7,8 +7,8 @@
 //! inverted     searches of inverted indexes
 //! ```
 //!
-//! Estimates fail, so the choice is a list of paths. A scan leaves each for the next once it has
-//! cost as much as that one should. The conditions are evaluated on every row, whatever the path.
+//! Estimates can be wrong, so the choice is a list of paths. A scan switches to the next path once it has
+//! spent that path's expected cost. The conditions are evaluated on every row, whatever the path.
 
 mod choose;
 mod cost;
@@ -74,11 +74,11 @@ pub struct Ranges {
 /// One way to find the rows of a scan.
 #[derive(Clone, Debug)]
 pub struct Path {
-    /// Several are a union, which has each row once.
+    /// The ranges to read. Several form a union, which returns each row once.
     pub ranges: Vec<Ranges>,
     /// The number of leading sort keys by which its rows are ordered.
     pub presorted: usize,
-    /// The number of rows after which it is left for the next path.
+    /// The number of rows after which the scan switches to the next path.
     pub rows_max: usize,
     /// The columns that it confines to listed values.
     pub columns: Vec<u16>,
@@ -91,7 +91,7 @@ pub struct Access {
     pub paths: Vec<Path>,
     /// The expected cost; 1 is the time to scan one row.
     pub cost: f64,
-    /// The expected rows of the narrowest path, if statistics or whole keys give them.
+    /// The expected rows of the narrowest path, if statistics or complete keys give them.
     pub rows: f64,
     /// The size of the first batch, which a LIMIT above may keep small.
     pub first_rows: usize,

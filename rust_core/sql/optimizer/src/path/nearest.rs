@@ -21,11 +21,11 @@ pub struct Nearest<'a> {
 impl<'a> Nearest<'a> {
     /// The search that finds the wanted rows of a table, if there is one.
     pub fn of(scan: &Finder<'_>, wanted: &RowGoal<'a>) -> Option<Self> {
-        let Finder { table, relation, with, .. } = *scan;
+        let Finder { table, relation, estimator, .. } = *scan;
         let (distance, key) = *wanted.order.first().filter(|_| wanted.is_top)?;
         let ExprKind::Call(procedure, sides) = &distance.kind else { return None };
         let [left, right] = sides.as_slice() else { return None };
-        let settings = with.compiler.eval.format.hnsw;
+        let settings = estimator.compiler.eval.format.hnsw;
         if key.descending || key.nulls_first || !settings.uses_index {
             return None;
         }
@@ -60,7 +60,7 @@ fn is_fixed(expr: &Expr) -> bool {
     let is_of_query = |source: &Source| matches!(source, Source::Subquery(_) | Source::Failure(_));
     !expr.may_be_volatile()
         && Source::of_all([expr]).iter().all(is_of_query)
-        && !expr.any(&mut |it| matches!(&it.kind, ExprKind::Subquery(it) if !is_repeatable(&it.nested.query)))
+        && !expr.any(&mut |part| matches!(&part.kind, ExprKind::Subquery(subquery) if !is_repeatable(&subquery.nested.query)))
 }
 
 fn is_repeatable(query: &Query) -> bool {

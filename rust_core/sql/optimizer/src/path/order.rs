@@ -38,8 +38,8 @@ impl<'q> RowGoal<'q> {
     }
 
     /// The rows that a query needs; `None` if it needs all.
-    pub fn of(query: &'q Query, with: &Estimator<'_>) -> Option<Self> {
-        let count = |expr: &Expr| with.compiler.constant(expr)?.as_i64();
+    pub fn of(query: &'q Query, estimator: &Estimator<'_>) -> Option<Self> {
+        let count = |expr: &Expr| estimator.compiler.constant(expr)?.as_i64();
         let rows = count(query.limit.as_ref()?)? as f64;
         let rows = (rows + query.offset.as_ref().and_then(count).unwrap_or(0) as f64).max(1.0);
         let order: Vec<_> = query.sort.iter().map_while(|key| input_key(query, *key)).collect();
@@ -50,7 +50,7 @@ impl<'q> RowGoal<'q> {
             return None;
         }
         if query.grouping.is_some() || query.distinct {
-            let rows = rows * rows_per_value(&order, with).unwrap_or(UNKNOWN_GROUP_ROWS);
+            let rows = rows * rows_per_value(&order, estimator).unwrap_or(UNKNOWN_GROUP_ROWS);
             return Some(Self::new(order, rows));
         }
         let is_top = !query.with_ties && rows < BATCH_ROWS as f64;
@@ -58,6 +58,7 @@ impl<'q> RowGoal<'q> {
     }
 
     /// The same order, for another number of rows.
+    #[must_use]
     pub fn times(&self, factor: f64) -> Self {
         Self { rows: (self.rows * factor).max(1.0), is_top: false, ..self.clone() }
     }
@@ -78,11 +79,11 @@ fn input_key(query: &Query, key: SortKey) -> Option<(&Expr, SortKey)> {
 }
 
 /// The rows of the first key's table that have one value in the leading keys.
-fn rows_per_value(order: &[(&Expr, SortKey)], with: &Estimator<'_>) -> Option<f64> {
+fn rows_per_value(order: &[(&Expr, SortKey)], estimator: &Estimator<'_>) -> Option<f64> {
     let (relation, _) = plain_column(order.first()?.0)?;
     let columns = order.iter().map_while(|(expr, _)| plain_column(expr));
     let own = columns.map_while(|(of, attnum)| (of == relation).then_some(attnum));
-    with.rows_per_value(relation, &own.collect::<Vec<_>>())
+    estimator.rows_per_value(relation, &own.collect::<Vec<_>>())
 }
 
 /// The number of leading sort keys by which the rows of a scan are ordered. It may shrink while the
@@ -144,9 +145,10 @@ impl Sorted {
         let (table, equal) = (scope.table, allowed.equal);
         let mut sorted =
             Self { keys: 0, parts: equal, is_backward: false, group: None, are_nulls_apart: false };
-        let is_repeated = |at: &usize| parts.iter().take(*at).any(|it| Some(it) == parts.get(*at));
+        let is_repeated =
+            |at: &usize| parts.iter().take(*at).any(|part| Some(part) == parts.get(*at));
         for (expr, key) in scope.order {
-            if scope.with.compiler.key_support(expr.ty) < KeySupport::Order {
+            if scope.estimator.compiler.key_support(expr.ty) < KeySupport::Order {
                 break;
             }
             let is = |part: &Part<'_>| {
@@ -157,7 +159,7 @@ impl Sorted {
             // A sort key on a part that is already fixed or sorted needs no further part.
             if !parts.iter().take(sorted.parts).any(is) {
                 let at = (sorted.parts..parts.len()).find(|at| !is_repeated(at));
-                let next = at.and_then(|at| Some((at, parts.get(at).filter(|it| is(it))?)));
+                let next = at.and_then(|at| Some((at, parts.get(at).filter(|part| is(part))?)));
                 let Some((at, part)) = next else { break };
 
                 // Only the first unfixed part can have its NULLs read separately.
@@ -186,11 +188,11 @@ impl Sorted {
 
     /// Changes direction after leading parts of these types, if each group lies within one place.
     fn turn(&mut self, group: Arc<[TypeId]>, places: &[Place]) -> bool {
-        let is_apart = |(a, b): (&Place, &Place)| {
+        let has_uncorrelated_from = |(a, b): (&Place, &Place)| {
             leading(&group, b.start()).is_none_or(|first| a.ends_by(first))
         };
-        let can_turn =
-            self.group.is_none() && places.iter().zip(places.iter().skip(1)).all(is_apart);
+        let can_turn = self.group.is_none()
+            && places.iter().zip(places.iter().skip(1)).all(has_uncorrelated_from);
         if can_turn {
             self.group = Some(group);
         }
@@ -221,7 +223,9 @@ fn nulls_first(places: Vec<Place>, first_null: &[u8]) -> Vec<Place> {
     for place in places {
         match place {
             _ if place.start() >= first_null => nulls.push(place),
-            Place::Span(Span { start, end }) if end.as_deref().is_none_or(|it| it > first_null) => {
+            Place::Span(Span { start, end })
+                if end.as_deref().is_none_or(|end| end > first_null) =>
+            {
                 values.push(Place::Span(Span { start, end: Some(first_null.to_vec()) }));
                 nulls.push(Place::Span(Span { start: first_null.to_vec(), end }));
             }

@@ -48,10 +48,12 @@ impl Restriction {
             Matcher { scope, parts, collator: None }.all_of(scope.conditions.iter().copied());
         let regions = regions.unwrap_or_else(|| vec![Region::new()]);
         let spans_max = SPANS_MAX / regions.len().max(1);
-        let regions: Vec<_> = regions.into_iter().map(|it| usable(it, spans_max)).collect();
+        let regions: Vec<_> = regions.into_iter().map(|region| usable(region, spans_max)).collect();
         let (mut equal, mut prefix) = (0, Vec::new());
         while let Some(value) = regions.first().and_then(|first| first.get(equal)?.single())
-            && regions.iter().all(|it| it.get(equal).and_then(Values::single) == Some(value))
+            && regions
+                .iter()
+                .all(|region| region.get(equal).and_then(Values::single) == Some(value))
         {
             prefix.extend_from_slice(value);
             equal += 1;
@@ -65,7 +67,8 @@ impl Restriction {
 
     /// The number of leading columns that all regions confine to listed values.
     pub fn listed(&self) -> usize {
-        let listed = |region: &Vec<Values>| region.iter().take_while(|it| it.is_list()).count();
+        let listed =
+            |region: &Vec<Values>| region.iter().take_while(|values| values.is_list()).count();
         self.regions.iter().map(listed).min().unwrap_or(0)
     }
 }
@@ -87,8 +90,8 @@ fn usable(region: Region, spans_max: usize) -> Vec<Values> {
     columns
 }
 
-/// The places of a region. Values for `whole` columns make up a unique key.
-fn places_of(region: &[Values], whole: Option<usize>) -> Vec<Place> {
+/// The places of a region. `key_width` is the number of columns that make up a unique key, if any do.
+fn places_of(region: &[Values], key_width: Option<usize>) -> Vec<Place> {
     let Some((last, leading)) = region.split_last() else {
         return vec![Place::Span(Span::under(&[]))];
     };
@@ -96,8 +99,10 @@ fn places_of(region: &[Values], whole: Option<usize>) -> Vec<Place> {
     let mut prefixes = vec![(Vec::new(), false)];
     for values in leading {
         let extended = prefixes.iter().flat_map(|(prefix, has_null): &(Vec<u8>, bool)| {
-            let values = values.intervals.iter().map(|it| it.span.start.as_slice());
-            values.map(move |it| ([prefix, it].concat(), *has_null || codec::key::is_null(it)))
+            let values = values.intervals.iter().map(|interval| interval.span.start.as_slice());
+            values.map(move |value| {
+                ([prefix, value].concat(), *has_null || codec::key::is_null(value))
+            })
         });
         prefixes = extended.collect();
     }
@@ -105,7 +110,7 @@ fn places_of(region: &[Values], whole: Option<usize>) -> Vec<Place> {
     for (prefix, has_null) in &prefixes {
         for interval in &last.intervals {
             let value = interval.span.start.as_slice();
-            let is_key = whole == Some(region.len()) && interval.is_point;
+            let is_key = key_width == Some(region.len()) && interval.is_point;
             if !is_key || *has_null || codec::key::is_null(value) {
                 places.push(Place::Span(interval.span.behind(prefix)));
             } else if prefix.len() + value.len() <= codec::key::KEY_BYTES_MAX {
@@ -197,8 +202,9 @@ impl Matcher<'_> {
                 let arms = of.iter().map(|arm| self.regions(arm)).collect::<Option<Vec<_>>>()?;
                 let regions: Vec<Region> = arms.into_iter().flatten().collect();
                 let width = regions.first().map(Vec::len);
-                let is_of_one_column =
-                    |it: &Region| Some(it.len()) == width && it.iter().flatten().count() == 1;
+                let is_of_one_column = |region: &Region| {
+                    Some(region.len()) == width && region.iter().flatten().count() == 1
+                };
                 Some(if regions.iter().all(is_of_one_column) { hull(regions) } else { regions })
             }
             _ => self.parts.iter().enumerate().find_map(|(at, part)| {
@@ -212,12 +218,13 @@ impl Matcher<'_> {
     /// its index shares with the primary key.
     fn region(&self, at: usize, values: Values) -> Region {
         let part = self.parts.get(at);
-        let again = self.parts.iter().rposition(|it| Some(it) == part);
-        let again = again.filter(|again| *again > at && values.single().is_some());
+        let repeated_at = self.parts.iter().rposition(|other| Some(other) == part);
+        let repeated_at =
+            repeated_at.filter(|repeated_at| *repeated_at > at && values.single().is_some());
         let mut region = vec![None; at];
-        if let Some(again) = again {
+        if let Some(repeated_at) = repeated_at {
             region.push(Some(values.clone()));
-            region.resize(again, None);
+            region.resize(repeated_at, None);
         }
         region.push(Some(values));
         region
@@ -260,7 +267,7 @@ impl Matcher<'_> {
                     self.compared(part, Comparison::of(*procedure)?, right, 0)
                 }
                 [left, right] if is(right) => {
-                    self.compared(part, Comparison::of(*procedure)?.turned(), left, 0)
+                    self.compared(part, Comparison::of(*procedure)?.commuted(), left, 0)
                 }
                 _ => None,
             },
@@ -284,16 +291,16 @@ impl Matcher<'_> {
     fn can_compare(&self, part: Part<'_>, comparison: Comparison, ty: TypeId) -> bool {
         let needed =
             if comparison == Comparison::Equal { KeySupport::Equality } else { KeySupport::Order };
-        part.ty(self.scope.table).is_some_and(|own| {
+        part.ty(self.scope.table).is_some_and(|part_type| {
             (self.collator.is_none() || comparison == Comparison::Equal)
-                && same_keys(own, ty)
-                && self.scope.with.compiler.key_support(own) >= needed
+                && same_keys(part_type, ty)
+                && self.scope.estimator.compiler.key_support(part_type) >= needed
         })
     }
 
     /// Marks values as generic or unknown, according to their source expression.
     fn given_by(&self, expr: &Expr, is_unknown: bool, values: Values) -> Values {
-        let is_generic = is_unknown || !self.scope.with.has_values && has_parameter(expr);
+        let is_generic = is_unknown || !self.scope.estimator.has_values && has_parameter(expr);
         Values { is_generic, is_unknown, ..values }
     }
 
@@ -310,7 +317,7 @@ impl Matcher<'_> {
         let key = if is_unknown {
             placeholder(number)
         } else {
-            match self.scope.with.compiler.constant(value)? {
+            match self.scope.estimator.compiler.constant(value)? {
                 // A comparison with NULL is never true.
                 Datum::Null => return Some(Values::default()),
                 value => self.encoded(&value),
@@ -335,7 +342,7 @@ impl Matcher<'_> {
             let values = Values::points((0..UNKNOWN_ELEMENTS).map(placeholder));
             return Some(self.given_by(array, true, values));
         }
-        let Datum::Array(elements) = self.scope.with.compiler.constant(array)? else {
+        let Datum::Array(elements) = self.scope.estimator.compiler.constant(array)? else {
             return Some(Values::default());
         };
         let values = (0..elements.len()).map(|at| elements.elements().datum(at));
@@ -346,7 +353,7 @@ impl Matcher<'_> {
     /// The texts that begin as a pattern does. The key of a text is its bytes and a terminator.
     fn like(&self, part: Part<'_>, pattern: &Expr) -> Option<Values> {
         (part.ty(self.scope.table)?.is_text() && self.collator.is_none()).then_some(())?;
-        let text = self.scope.with.compiler.constant(pattern)?;
+        let text = self.scope.estimator.compiler.constant(pattern)?;
         let beginning = text.as_str()?.split(['%', '_', '\\']).next()?;
         let span = Span::under(beginning.as_bytes()).and(&self.not_null(part));
         Some(self.given_by(pattern, false, Values::range(span)))

@@ -11,7 +11,7 @@ pub struct Span {
     pub end: Option<Vec<u8>>,
 }
 
-/// A part of a table or of an index.
+/// One key or one span of keys, of a table or of an index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
     /// The row or entry with this key.
@@ -46,6 +46,7 @@ impl Span {
     }
 
     /// The intersection.
+    #[must_use]
     pub fn and(&self, other: &Self) -> Self {
         let end = [&self.end, &other.end].into_iter().flatten().min().cloned();
         Self { start: (&self.start).max(&other.start).clone(), end }

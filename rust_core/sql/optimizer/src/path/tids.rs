@@ -28,20 +28,20 @@ pub(crate) fn named_tids(condition: &Expr) -> Option<&[Expr]> {
         }
         _ => return None,
     };
-    values.iter().all(|it| !it.reads_columns()).then_some(values)
+    values.iter().all(|value| !value.reads_columns()).then_some(values)
 }
 
 /// The look-ups for such a condition, which must still be checked. An arbitrary key stands for
 /// those of subqueries.
 pub(super) fn access(finder: &Finder<'_>) -> Option<Access> {
-    let values = finder.conditions.iter().find_map(|it| named_tids(it))?;
+    let values = finder.conditions.iter().find_map(|condition| named_tids(condition))?;
     let mut keys = Set::new();
     let mut add = |tid: &Datum| {
-        let key = key_of_tid(tid).filter(|it| (1..=KEY_BYTES_MAX).contains(&it.len()));
+        let key = key_of_tid(tid).filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()));
         keys.extend(key.map(<[u8]>::to_vec));
     };
-    for value in values.iter().filter(|it| !it.has_subquery()) {
-        match finder.with.compiler.constant(value)? {
+    for value in values.iter().filter(|value| !value.has_subquery()) {
+        match finder.estimator.compiler.constant(value)? {
             Datum::Array(all) => (0..all.len()).for_each(|at| add(&all.elements().datum(at))),
             tid => add(&tid),
         }

@@ -39,14 +39,14 @@ impl<'q> Chain<'q> {
         graph: &mut Graph<'q>,
         whole: usize,
         wanted: &RowGoal<'q>,
-        with: &Estimator<'_>,
+        estimator: &Estimator<'_>,
     ) -> Option<Self> {
         let whole = graph.tree(whole);
         let sort = if wanted.order.is_empty() { 0.0 } else { whole.rows * SORT };
         (wanted.rows * SAVING_MIN < whole.rows).then_some(())?;
         let drivers = 0..graph.leaf_count();
         let chains =
-            drivers.filter_map(|at| Self::driven_by(graph, at, (wanted, whole.rows), with));
+            drivers.filter_map(|at| Self::driven_by(graph, at, (wanted, whole.rows), estimator));
         let cheapest = chains.min_by(|a, b| a.cost.total_cmp(&b.cost))?;
         (cheapest.cost * SAVING_MIN < whole.cost + sort).then_some(cheapest)
     }
@@ -56,11 +56,12 @@ impl<'q> Chain<'q> {
         graph: &mut Graph<'q>,
         driver: usize,
         (wanted, all_rows): (&RowGoal<'q>, f64),
-        with: &Estimator<'_>,
+        estimator: &Estimator<'_>,
     ) -> Option<Self> {
         let share = wanted.rows / all_rows;
         let scan = graph.driving_scan(driver)?;
-        let (scan, mut cost) = driving(scan, wanted, graph.tree(driver).rows / all_rows, with)?;
+        let (scan, mut cost) =
+            driving(scan, wanted, graph.tree(driver).rows / all_rows, estimator)?;
         let (mut at, mut links) = (driver, Vec::new());
         for _ in 1..graph.leaf_count() {
             let left = graph.tree(at);
@@ -85,7 +86,7 @@ impl<'q> Chain<'q> {
         self,
         graph: &mut Graph<'q>,
         wanted: &RowGoal<'q>,
-        with: &Estimator<'_>,
+        estimator: &Estimator<'_>,
     ) -> Side<'q> {
         let (driver, scan) = self.driver;
         let mut side = graph.take_leaf(driver);
@@ -94,7 +95,7 @@ impl<'q> Chain<'q> {
             let attached = graph.take_attachment(leaf);
             let (kind, on) =
                 attached.unwrap_or_else(|| (JoinKind::Inner, graph.take_open(leaves, false)));
-            side = join(kind, (side, graph.take_leaf(leaf)), on, Some(false), with);
+            side = join(kind, (side, graph.take_leaf(leaf)), on, Some(false), estimator);
             let joined = match &mut side.plan {
                 Plan::Filter { input, .. } => input.as_mut(),
                 plan => plan,
@@ -102,7 +103,7 @@ impl<'q> Chain<'q> {
             let Plan::Join(joined) = joined else { unreachable!("the plan is a join") };
             joined.order = Some(wanted.presorted.clone());
             joined.lookup =
-                is_lookup.then(|| lookup::inner_feed(joined, with)).flatten().map(Arc::new);
+                is_lookup.then(|| lookup::inner_feed(joined, estimator)).flatten().map(Arc::new);
             if let (Some(feed), Some(inner)) = (&joined.lookup, joined.right.as_scan_mut()) {
                 inner.feeds.push(Arc::clone(feed));
             }
@@ -117,16 +118,16 @@ fn driving<'q>(
     scan: &ScanPlan<'q>,
     wanted: &RowGoal<'q>,
     factor: f64,
-    with: &Estimator<'_>,
+    estimator: &Estimator<'_>,
 ) -> Option<(ScanPlan<'q>, f64)> {
-    let own = wanted.times(factor);
-    if with.tables.get(usize::from(scan.relation))?.has_hnsw() {
-        let search = scan.wanting(wanted.clone(), with);
+    let driver_goal = wanted.times(factor);
+    if estimator.tables.get(usize::from(scan.relation))?.has_hnsw() {
+        let search = scan.wanting(wanted.clone(), estimator);
         if search.nearest.is_some() {
-            return Some((search, own.rows * f64::from(CANDIDATE_COST)));
+            return Some((search, driver_goal.rows * f64::from(CANDIDATE_COST)));
         }
     }
-    let scan = scan.wanting(own, with);
+    let scan = scan.wanting(driver_goal, estimator);
     let cost = scan.access.cost;
     (wanted.order.is_empty() || scan.access.first().presorted > 0).then_some((scan, cost))
 }

@@ -78,7 +78,7 @@ impl RuntimeFilter {
 
     /// The number of keys from which a scan is cheaper than look-ups.
     fn keys_max(&self) -> f64 {
-        self.lookup.as_ref().map_or(0.0, |it| (self.scan_cost / it.key_cost).min(KEYS_MAX))
+        self.lookup.as_ref().map_or(0.0, |lookup| (self.scan_cost / lookup.key_cost).min(KEYS_MAX))
     }
 
     /// The most of these keys that are looked up.
@@ -101,7 +101,7 @@ impl RuntimeFilter {
             .is_some_and(|(pruning, keys)| pruning.rules_out(relation, &keys.reached))
     }
 
-    /// No keys yet.
+    /// Creates an empty collection of keys for `add` to fill.
     pub fn begin(&self) -> FedKeys {
         FedKeys { prefixes: self.lookup.as_ref().map(|_| Vec::new()), ..FedKeys::default() }
     }

@@ -49,35 +49,35 @@ pub enum KeyPart {
 
 impl Lookup {
     /// The cheapest look-up of a table's rows, given values for the columns `fed`.
-    pub fn best(scan: &ScanPlan<'_>, fed: &[u16], with: &Estimator<'_>) -> Option<Self> {
+    pub fn best(scan: &ScanPlan<'_>, fed: &[u16], estimator: &Estimator<'_>) -> Option<Self> {
         let (relation, conditions) = (scan.relation, scan.conditions.as_slice());
-        let table = with.tables.get(usize::from(relation))?;
+        let table = estimator.tables.get(usize::from(relation))?;
         let by = |(index, key): (Option<&Index>, Vec<u16>)| {
             // Find the key's prefix of fed or constant columns. At least one must be fed.
-            let mut collators = index.into_iter().flat_map(|it| it.collators(table));
+            let mut collators = index.into_iter().flat_map(|index| index.collators(table));
             let part = |attnum: &u16| {
                 let collator = collators.next().flatten();
                 match fed.iter().position(|column| column == attnum) {
                     Some(at) => Some(KeyPart::Fed(at, collator)),
-                    None => constant_of((relation, *attnum), collator, conditions, with)
+                    None => constant_of((relation, *attnum), collator, conditions, estimator)
                         .map(KeyPart::Constant),
                 }
             };
             let is_searchable = |attnum: &&u16| {
-                table
-                    .column(**attnum)
-                    .is_some_and(|it| with.compiler.key_support(it.ty) >= KeySupport::Equality)
+                table.column(**attnum).is_some_and(|column| {
+                    estimator.compiler.key_support(column.ty) >= KeySupport::Equality
+                })
             };
             let parts: Vec<KeyPart> =
                 key.iter().take_while(is_searchable).map_while(part).collect();
             parts.iter().find(|part| matches!(part, KeyPart::Fed(..)))?;
-            let finder = Finder { table, relation, conditions, with };
+            let finder = Finder { table, relation, conditions, estimator };
             index.is_none_or(|index| finder.is_covered_by(index, fed)).then_some(())?;
 
             // Estimate one look-up. Through an index, each row costs an extra read.
             let prefix = key.get(..parts.len())?;
-            let is_unique = prefix.len() == key.len() && index.is_none_or(|it| it.is_unique);
-            let rows = with.rows_per_value(relation, prefix).unwrap_or(ROWS_PER_KEY);
+            let is_unique = prefix.len() == key.len() && index.is_none_or(|index| index.is_unique);
+            let rows = estimator.rows_per_value(relation, prefix).unwrap_or(ROWS_PER_KEY);
             let seeks = seeks(table, prefix) * SEEK;
             let key_cost = match (index, is_unique) {
                 (None, true) => GET,
@@ -85,7 +85,8 @@ impl Lookup {
                 (None, false) => seeks + rows,
                 (Some(_), false) => seeks + rows * GET,
             };
-            let relation = index.map_or_else(|| Arc::clone(table), |it| it.relation(table).into());
+            let relation =
+                index.map_or_else(|| Arc::clone(table), |index| index.relation(table).into());
             Some(Self {
                 relation,
                 is_index: index.is_some(),
@@ -103,13 +104,14 @@ impl Lookup {
         keys.filter_map(by).min_by(|a, b| a.key_cost.total_cmp(&b.key_cost))
     }
 
-    /// Adapts it to a join that only asks whether a row has the `fed` values, if each row that it finds is such a row.
+    /// Makes the look-up stop at the first row of each key, for a join that only tests existence. This is
+    /// valid only if every row that the look-up finds has the `fed` values.
     fn stop_at_first_rows(&mut self, table: &Table, fed: &[u16]) {
         let is_exact = |(position, attnum): (usize, &u16)| {
-            self.parts.iter().any(|it| matches!(it, KeyPart::Fed(at, None) if *at == position))
-                && table.column(*attnum).is_some_and(|it| {
-                    it.ty.is_integer()
-                        || matches!(it.ty, TypeId::TEXT | TypeId::VARCHAR | TypeId::UUID)
+            self.parts.iter().any(|part| matches!(part, KeyPart::Fed(at, None) if *at == position))
+                && table.column(*attnum).is_some_and(|column| {
+                    column.ty.is_integer()
+                        || matches!(column.ty, TypeId::TEXT | TypeId::VARCHAR | TypeId::UUID)
                 })
         };
         if !self.is_unique && fed.iter().enumerate().all(is_exact) {
@@ -131,16 +133,16 @@ fn constant_of(
     (relation, attnum): (u16, u16),
     collator: Option<&Collator>,
     conditions: &[&Expr],
-    with: &Estimator<'_>,
+    estimator: &Estimator<'_>,
 ) -> Option<Vec<u8>> {
     conditions.iter().find_map(|condition| {
         let ExprKind::Call(procedure, sides) = &condition.kind else { return None };
         let [a, b] = sides.as_slice() else { return None };
-        let is_it = |(column, _): &(&Expr, &Expr)| column_of(column, relation) == Some(attnum);
-        let (_, value) = [(a, b), (b, a)].into_iter().find(is_it)?;
+        let is_column = |(column, _): &(&Expr, &Expr)| column_of(column, relation) == Some(attnum);
+        let (_, value) = [(a, b), (b, a)].into_iter().find(is_column)?;
         (is_equality(*procedure) && same_keys(a.ty, b.ty)).then_some(())?;
         let mut key = Vec::new();
-        encode_key_column(&with.compiler.constant(value)?, collator, &mut key);
+        encode_key_column(&estimator.compiler.constant(value)?, collator, &mut key);
         Some(key)
     })
 }
@@ -152,26 +154,26 @@ pub fn column_of(expr: &Expr, relation: u16) -> Option<u16> {
 
 /// The feed that takes the keys of a lookup join's outer rows to its inner scan, if that has an
 /// index for them.
-pub(super) fn inner_feed(join: &Join<'_>, with: &Estimator<'_>) -> Option<RuntimeFilter> {
+pub(super) fn inner_feed(join: &Join<'_>, estimator: &Estimator<'_>) -> Option<RuntimeFilter> {
     let scan = join.right.as_scan()?;
     // The keys of the outer rows are evaluated twice.
     join.keys.iter().all(|(key, _)| !key.may_be_volatile()).then_some(())?;
     let keys = join.keys.iter().enumerate();
     let columns = keys.filter_map(|(at, (_, key))| Some((at, column_of(key, scan.relation)?)));
     let (positions, columns): (Vec<usize>, Vec<u16>) = columns.unzip();
-    let lookup = Lookup::best(scan, &columns, with)?;
+    let lookup = Lookup::best(scan, &columns, estimator)?;
     let cost = scan.access.cost + join.built_rows.unwrap_or(0.0);
     Some(RuntimeFilter::new(positions, columns, Some(lookup), cost, Some(1.0)))
 }
 
 /// Connects each join that drops unmatched probing rows to the scans from which its keys come.
-pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
+pub(super) fn add_feeds(plan: &mut Plan<'_>, estimator: &Estimator<'_>) {
     match plan {
         Plan::OneRow | Plan::Scan(_) | Plan::Extremes(_) | Plan::Derived(_) => {}
-        Plan::Filter { input, .. } | Plan::Each { input, .. } => add_feeds(input, with),
+        Plan::Filter { input, .. } | Plan::Each { input, .. } => add_feeds(input, estimator),
         Plan::Join(join) => {
-            add_feeds(&mut join.left, with);
-            add_feeds(&mut join.right, with);
+            add_feeds(&mut join.left, estimator);
+            add_feeds(&mut join.right, estimator);
             let drops_unmatched =
                 join.is_swapped || matches!(join.kind, JoinKind::Inner | JoinKind::Semi);
             if !drops_unmatched || join.order.is_some() {
@@ -181,7 +183,7 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
             let tests_existence = join.is_swapped
                 && matches!(join.kind, JoinKind::Semi | JoinKind::Anti)
                 && join.residual.is_empty()
-                && matches!(&join.left, Plan::Scan(it) if it.conditions.is_empty() && it.late.is_empty());
+                && matches!(&join.left, Plan::Scan(scan) if scan.conditions.is_empty() && scan.late.is_empty());
 
             // Group the keys that are plain columns by their table.
             let mut by_relation = Map::<u16, (Vec<usize>, Vec<u16>)>::new();
@@ -194,8 +196,8 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
 
             // Only a large table is worth a feed.
             for (relation, (positions, columns)) in by_relation {
-                let arms = arms_in(&join.left, relation, with);
-                if let Some(pruning) = JoinPruning::of(arms, &columns, with.tables) {
+                let arms = arms_in(&join.left, relation, estimator);
+                if let Some(pruning) = JoinPruning::of(arms, &columns, estimator.tables) {
                     let mut feed =
                         RuntimeFilter::new(positions.clone(), columns.clone(), None, 0.0, None);
                     feed.partition = Some(relation);
@@ -204,18 +206,18 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
                 }
                 for arm in arms {
                     join.feeds
-                        .extend(partition_feed(arm, &positions, &columns, with).map(Arc::new));
+                        .extend(partition_feed(arm, &positions, &columns, estimator).map(Arc::new));
                 }
-                if with.table_rows(relation).is_none_or(|rows| rows < FED_ROWS_MIN) {
+                if estimator.table_rows(relation).is_none_or(|rows| rows < FED_ROWS_MIN) {
                     continue;
                 }
                 let Some(scan) = scan_in(&mut join.left, relation) else { continue };
                 let cost = scan.access.cost;
-                let mut lookup = Lookup::best(scan, &columns, with);
+                let mut lookup = Lookup::best(scan, &columns, estimator);
                 if let Some(lookup) =
                     lookup.as_mut().filter(|_| tests_existence && columns.len() == join.keys.len())
                 {
-                    lookup.stop_at_first_rows(&with.tables[usize::from(relation)], &columns);
+                    lookup.stop_at_first_rows(&estimator.tables[usize::from(relation)], &columns);
                 }
                 let feed =
                     Arc::new(RuntimeFilter::new(positions, columns, lookup, cost, join.built_rows));
@@ -227,12 +229,12 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
 }
 
 /// The queries of a relation that is a UNION ALL of partitions.
-fn arms_in<'q>(plan: &Plan<'q>, wanted: u16, with: &Estimator<'_>) -> &'q [Query] {
+fn arms_in<'q>(plan: &Plan<'q>, wanted: u16, estimator: &Estimator<'_>) -> &'q [Query] {
     match plan {
         Plan::Derived(derived) if derived.relation == wanted => {
-            partition_arms(derived, with.tables)
+            partition_arms(derived, estimator.tables)
         }
-        Plan::Filter { input, .. } => arms_in(input, wanted, with),
+        Plan::Filter { input, .. } => arms_in(input, wanted, estimator),
         _ => &[],
     }
 }
@@ -242,7 +244,7 @@ fn partition_feed(
     arm: &Query,
     positions: &[usize],
     columns: &[u16],
-    with: &Estimator<'_>,
+    estimator: &Estimator<'_>,
 ) -> Option<RuntimeFilter> {
     let relation = arm.only_table()?;
     let is_scan = arm.windows.is_empty()
@@ -251,16 +253,16 @@ fn partition_feed(
         && arm.limit.is_none()
         && arm.offset.is_none();
 
-    if !is_scan || with.table_rows(relation)? < FED_ROWS_MIN {
+    if !is_scan || estimator.table_rows(relation)? < FED_ROWS_MIN {
         return None;
     }
 
     let scanned =
         |at: &u16| column_of(&arm.targets.get(usize::from(*at).checked_sub(1)?)?.expr, relation);
     let columns = columns.iter().map(scanned).collect::<Option<Vec<_>>>()?;
-    let plan = super::plan(arm, None, with).ok()?;
+    let plan = super::plan(arm, None, estimator).ok()?;
     let scan = plan.as_scan()?;
-    let lookup = Lookup::best(scan, &columns, with)?;
+    let lookup = Lookup::best(scan, &columns, estimator)?;
     let mut feed =
         RuntimeFilter::new(positions.to_vec(), columns, Some(lookup), scan.access.cost, None);
     feed.partition = Some(relation);

@@ -39,7 +39,7 @@ use phantom_ir::bound::{
 use phantom_ir::program::Source;
 pub use scan::ScanPlan;
 
-use crate::estimate::{Estimate, Estimator, UNKNOWN_PART, equated_column, plain_column};
+use crate::estimate::{Estimate, Estimator, UNKNOWN_SELECTIVITY, equated_column, plain_column};
 use crate::path::{Presorted, RowGoal};
 
 /// The most tables of a query: operators nest as deep as joins do.
@@ -128,20 +128,20 @@ impl<'q> Plan<'q> {
 
     /// Its role, which identifies it within its query.
     pub fn role(&self) -> Role {
-        let (left, right) = self.place();
+        let (left, right) = self.relation_pair();
         let is_filter = matches!(self, Self::Filter { .. });
         if is_filter { Role::Kept(left, right) } else { Role::Rows(left, right) }
     }
 
     /// One relation of each side. No other join has the same pair.
-    fn place(&self) -> (u16, u16) {
+    fn relation_pair(&self) -> (u16, u16) {
         match self {
             Self::OneRow | Self::Extremes(_) => (u16::MAX, u16::MAX),
             Self::Scan(scan) => (scan.relation, scan.relation),
             Self::Derived(derived) => (derived.relation, derived.relation),
-            Self::Filter { input, .. } => input.place(),
-            Self::Join(join) => (join.left.place().0, join.right.place().0),
-            Self::Each { input, derived, .. } => (input.place().0, derived.relation),
+            Self::Filter { input, .. } => input.relation_pair(),
+            Self::Join(join) => (join.left.relation_pair().0, join.right.relation_pair().0),
+            Self::Each { input, derived, .. } => (input.relation_pair().0, derived.relation),
         }
     }
 }
@@ -179,46 +179,55 @@ struct Side<'q> {
 pub fn plan<'q>(
     query: &'q Query,
     wanted: Option<&RowGoal<'q>>,
-    with: &Estimator<'_>,
+    estimator: &Estimator<'_>,
 ) -> Result<Plan<'q>> {
-    check_relations(query, with.tables.len())?;
+    check_relations(query, estimator.tables.len())?;
     if let [JoinTree::Relation(relation)] = query.from.as_slice() {
         let mut conditions = Vec::new();
         split(query.filter.as_ref(), &mut conditions);
-        let scan = |wanted| scanned(*relation, conditions.clone(), wanted, with);
+        let scan = |wanted| scanned(*relation, conditions.clone(), wanted, estimator);
         return Ok(extremes(query, scan).unwrap_or_else(|| scan(wanted.cloned())));
     }
-    let mut plan = found(query, wanted, with).plan;
-    lookup::add_feeds(&mut plan, with);
+    let mut plan = plan_from_where(query, wanted, estimator).plan;
+    lookup::add_feeds(&mut plan, estimator);
     Ok(plan)
 }
 
-fn found<'q>(query: &'q Query, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_>) -> Side<'q> {
+/// Plans FROM and WHERE, with the gates above the joins.
+fn plan_from_where<'q>(
+    query: &'q Query,
+    wanted: Option<&RowGoal<'q>>,
+    estimator: &Estimator<'_>,
+) -> Side<'q> {
     let (mut items, mut conditions) = (Vec::new(), Vec::new());
     for tree in &query.from {
         flatten(tree, &mut items, &mut conditions);
     }
     split_over(query.filter.as_ref(), &query.from, &mut conditions);
-    let (gates, conditions): (Vec<_>, Vec<_>) =
-        conditions.into_iter().partition(|it| !items.is_empty() && is_gate(it.expr, query));
-    let with = &Estimator { fixed: &fixed_columns(query), ..*with };
-    filtered(joined(items, conditions, wanted, with), &gates)
+    let (gates, conditions): (Vec<_>, Vec<_>) = conditions
+        .into_iter()
+        .partition(|condition| !items.is_empty() && is_gate(condition.expr, query));
+    let estimator = &Estimator { fixed: &fixed_columns(query), ..*estimator };
+    filtered(joined(items, conditions, wanted, estimator), &gates)
 }
 
 /// Whether a condition has the same value for all rows, and either has a subquery or may have to prevent calls or other gates.
 pub fn is_gate(condition: &Expr, query: &Query) -> bool {
-    let is_own = |it: &Source| matches!(it, Source::Subquery(_) | Source::Failure(_));
-    let is_fixed = |it: &Expr| Source::of_all([it]).iter().all(is_own) && !it.is_volatile();
+    let is_own = |source: &Source| matches!(source, Source::Subquery(_) | Source::Failure(_));
+    let is_fixed = |expr: &Expr| Source::of_all([expr]).iter().all(is_own) && !expr.is_volatile();
     let has_other_gate = || {
         let conditions = conditions_of(query);
-        conditions.iter().any(|it| it.expr.has_subquery() && is_fixed(it.expr))
+        conditions.iter().any(|other| other.expr.has_subquery() && is_fixed(other.expr))
     };
     is_fixed(condition) && (condition.has_subquery() || query.may_call() || has_other_gate())
 }
 
 /// The columns that WHERE or an ON equates with one value.
 fn fixed_columns(query: &Query) -> Vec<(u16, u16)> {
-    conditions_of(query).iter().filter_map(|it| plain_column(equated_column(it.expr)?)).collect()
+    conditions_of(query)
+        .iter()
+        .filter_map(|condition| plain_column(equated_column(condition.expr)?))
+        .collect()
 }
 
 /// The conjuncts of WHERE and of each ON.
@@ -239,21 +248,24 @@ fn scanned<'q>(
     relation: u16,
     conditions: Vec<Condition<'q>>,
     wanted: Option<RowGoal<'q>>,
-    with: &Estimator<'_>,
+    estimator: &Estimator<'_>,
 ) -> Plan<'q> {
-    let reads_ctid = |it: &Expr| it.any(&mut |it| matches!(it.kind, ExprKind::Call(TID_OF_KEY, _)));
+    let reads_ctid =
+        |expr: &Expr| expr.any(&mut |part| matches!(part.kind, ExprKind::Call(TID_OF_KEY, _)));
     // A gate with a subquery runs before the scan, and so must the conditions that can prevent it.
-    let is_fixed = |it: &Condition<'_>| it.relations.is_empty() && !it.expr.is_volatile();
-    let has_gate = conditions.iter().any(|it| is_fixed(it) && it.expr.has_subquery());
-    let is_above = |it: &Condition<'_>| {
-        it.expr.has_subquery()
-            || it.expr.is_sample_by_row_key()
-            || reads_ctid(it.expr)
-            || has_gate && is_fixed(it)
+    let is_fixed =
+        |condition: &Condition<'_>| condition.relations.is_empty() && !condition.expr.is_volatile();
+    let has_gate =
+        conditions.iter().any(|condition| is_fixed(condition) && condition.expr.has_subquery());
+    let is_above = |condition: &Condition<'_>| {
+        condition.expr.has_subquery()
+            || condition.expr.is_sample_by_row_key()
+            || reads_ctid(condition.expr)
+            || has_gate && is_fixed(condition)
     };
     let (above, simple): (Vec<_>, Vec<_>) = conditions.into_iter().partition(is_above);
     let conditions = in_order(&above);
-    let scan = ScanPlan::new(relation, (in_order(&simple), &conditions), wanted, with);
+    let scan = ScanPlan::new(relation, (in_order(&simple), &conditions), wanted, estimator);
     let scan = Plan::Scan(Box::new(scan));
     if conditions.is_empty() { scan } else { Plan::Filter { input: Box::new(scan), conditions } }
 }
@@ -263,38 +275,43 @@ fn extremes<'q>(
     query: &'q Query,
     scan: impl Fn(Option<RowGoal<'q>>) -> Plan<'q>,
 ) -> Option<Plan<'q>> {
-    let aggregates = &query.grouping.as_ref().filter(|it| it.keys.is_empty())?.aggregates;
+    let aggregates =
+        &query.grouping.as_ref().filter(|grouping| grouping.keys.is_empty())?.aggregates;
     // Each scan evaluates WHERE again.
-    let is_repeatable =
-        |it: &Expr| !it.may_be_volatile() && (aggregates.len() == 1 || !it.has_subquery());
+    let is_repeatable = |filter: &Expr| {
+        !filter.may_be_volatile() && (aggregates.len() == 1 || !filter.has_subquery())
+    };
     let fits =
         (1..=EXTREMES_MAX).contains(&aggregates.len()) && query.filter.iter().all(is_repeatable);
     let orders: Vec<_> =
         aggregates.iter().map(order_of_extreme).collect::<Option<_>>().filter(|_| fits)?;
     let arms = orders.into_iter().map(|key| scan(Some(RowGoal::new(vec![key], 1.0))));
     let is_sorted =
-        |arm: &Plan<'_>| arm.as_scan().is_some_and(|it| it.access.first().presorted > 0);
+        |arm: &Plan<'_>| arm.as_scan().is_some_and(|scan| scan.access.first().presorted > 0);
     arms.map(|arm| is_sorted(&arm).then_some(arm)).collect::<Option<_>>().map(Plan::Extremes)
 }
 
 /// For `min` and `max`: the order in which the first row has the result.
-fn order_of_extreme(of: &Aggregate) -> Option<(&Expr, SortKey)> {
-    let function = phantom_functions::aggregates::aggregate(of.procedure)?.function;
-    let ([argument], None) = (of.arguments.as_slice(), &of.filter) else { return None };
-    let is_extreme = matches!(function, Function::Min | Function::Max) && of.phase != Phase::Final;
+fn order_of_extreme(aggregate: &Aggregate) -> Option<(&Expr, SortKey)> {
+    let function = phantom_functions::aggregates::aggregate(aggregate.procedure)?.function;
+    let ([argument], None) = (aggregate.arguments.as_slice(), &aggregate.filter) else {
+        return None;
+    };
+    let is_extreme =
+        matches!(function, Function::Min | Function::Max) && aggregate.phase != Phase::Final;
     let descending = matches!(function, Function::Max);
     is_extreme.then_some((argument, SortKey { target: 0, descending, nulls_first: false }))
 }
 
 /// A guess at the rows of a derived relation, if the statement has estimates at all.
-fn derived_rows(derived: &Derived, with: &Estimator<'_>) -> Option<Estimate> {
+fn derived_rows(derived: &Derived, estimator: &Estimator<'_>) -> Option<Estimate> {
     /// For functions and queries of WITH. Too low a guess costs less than one too high: the small
     /// side is built, and its real size decides on look-ups.
     const UNKNOWN_ROWS: f64 = 100.0;
-    with.known.iter().find(|known| known.is_some())?;
+    estimator.known.iter().find(|known| known.is_some())?;
     let of_query = |query: &Query| {
-        check_relations(query, with.tables.len()).ok()?;
-        Some(with.returned(query, found(query, None, with).rows?))
+        check_relations(query, estimator.tables.len()).ok()?;
+        Some(estimator.returned(query, plan_from_where(query, None, estimator).rows?))
     };
     let rows = match &derived.rows {
         Rows::Query(nested) => of_query(&nested.query),
@@ -310,7 +327,7 @@ fn check_relations(query: &Query, tables: usize) -> Result<()> {
     for tree in &query.from {
         let mut pending = vec![tree];
         while let Some(tree) = pending.pop() {
-            let (relation, is_there) = match tree {
+            let (relation, exists) = match tree {
                 JoinTree::Join { left, right, .. } => {
                     pending.extend([left.as_ref(), right]);
                     continue;
@@ -318,7 +335,7 @@ fn check_relations(query: &Query, tables: usize) -> Result<()> {
                 JoinTree::Relation(relation) => (*relation, usize::from(*relation) < tables),
                 JoinTree::Derived(derived) => (derived.relation, derived.relation >= DERIVED),
             };
-            if !is_there || !seen.insert(relation) {
+            if !exists || !seen.insert(relation) {
                 let message = format!("invalid reference to relation {relation} in FROM");
                 return Err(Error::internal(message));
             }
@@ -348,10 +365,12 @@ fn split<'q>(condition: Option<&'q Expr>, into: &mut Vec<Condition<'q>>) {
 fn split_over<'q>(condition: Option<&'q Expr>, from: &[JoinTree], into: &mut Vec<Condition<'q>>) {
     let first = into.len();
     split(condition, into);
-    for it in
-        into.iter_mut().skip(first).filter(|it| it.relations.is_empty() && it.expr.is_volatile())
+    for conjunct in into
+        .iter_mut()
+        .skip(first)
+        .filter(|conjunct| conjunct.relations.is_empty() && conjunct.expr.is_volatile())
     {
-        it.relations = from.iter().flat_map(|tree| tree.relations().0).collect();
+        conjunct.relations = from.iter().flat_map(|tree| tree.relations().0).collect();
     }
 }
 
@@ -381,10 +400,10 @@ fn joined<'q>(
     mut items: Vec<Item<'q>>,
     conditions: Vec<Condition<'q>>,
     wanted: Option<&RowGoal<'q>>,
-    with: &Estimator<'_>,
+    estimator: &Estimator<'_>,
 ) -> Side<'q> {
-    if search::applies(&items, with) {
-        return search::best(&items, conditions, wanted, with);
+    if search::applies(&items, estimator) {
+        return search::best(&items, conditions, wanted, estimator);
     }
 
     // Push each condition down to the one item that it reads, if there is one.
@@ -403,16 +422,16 @@ fn joined<'q>(
     }
     // Lateral joins keep the order of their input.
     let is_lateral =
-        |it: &Item<'_>| matches!(it.tree, JoinTree::Derived(_)) && !it.needs.is_empty();
+        |item: &Item<'_>| matches!(item.tree, JoinTree::Derived(_)) && !item.needs.is_empty();
     let wanted = wanted.filter(|_| items.iter().skip(1).all(is_lateral));
-    let mut side = planned(items.remove(0), wanted, with);
+    let mut side = plan_item(items.remove(0), wanted, estimator);
 
     // Join the other items one at a time, applying each condition as early as possible.
     let mut items: Map<usize, Item<'q>> = items.into_iter().enumerate().collect();
-    let home: Map<u16, usize> =
+    let item_of_relation: Map<u16, usize> =
         items.iter().flat_map(|(at, item)| item.relations.iter().map(|of| (*of, *at))).collect();
     while !items.is_empty() {
-        let item = next_item(&mut items, &home, &open, &side.relations);
+        let item = next_item(&mut items, &item_of_relation, &open, &side.relations);
         let mut both = side.relations.clone();
         both.extend(&item.relations);
         let (here, later): (Vec<_>, Vec<_>) =
@@ -423,7 +442,13 @@ fn joined<'q>(
                 let conditions = [item.conditions, here].concat();
                 each(false, side, derived, conditions)
             }
-            _ => join(JoinKind::Inner, (side, planned(item, None, with)), here, None, with),
+            _ => join(
+                JoinKind::Inner,
+                (side, plan_item(item, None, estimator)),
+                here,
+                None,
+                estimator,
+            ),
         };
         side.relations = both;
     }
@@ -434,13 +459,13 @@ fn joined<'q>(
 /// Removes and returns the next item to join.
 fn next_item<'q>(
     items: &mut Map<usize, Item<'q>>,
-    home: &Map<u16, usize>,
+    item_of_relation: &Map<u16, usize>,
     open: &[Condition<'q>],
     relations: &Set<u16>,
 ) -> Item<'q> {
     // Find the item that each condition connects, instead of testing all conditions for each item.
     let item_of = |side: &Set<u16>| {
-        let at = home.get(side.first()?)?;
+        let at = item_of_relation.get(side.first()?)?;
         side.is_subset(&items.get(at)?.relations).then_some(*at)
     };
     let is_ready = |at: &usize| items.get(at).is_some_and(|item| item.needs.is_subset(relations));
@@ -456,8 +481,9 @@ fn next_item<'q>(
     let at = at.or_else(|| {
         let (_, next) = items.iter().find(|(at, _)| is_ready(at))?;
         let joins_next = |other: &Set<u16>| {
-            open.iter().any(|it| {
-                !it.relations.is_disjoint(&next.relations) && !it.relations.is_disjoint(other)
+            open.iter().any(|condition| {
+                !condition.relations.is_disjoint(&next.relations)
+                    && !condition.relations.is_disjoint(other)
             })
         };
         let connects = |at: &usize| !items[at].needs.is_empty() && joins_next(&items[at].relations);
@@ -470,18 +496,22 @@ fn next_item<'q>(
     items.remove(&at).expect("the item exists")
 }
 
-fn planned<'q>(item: Item<'q>, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_>) -> Side<'q> {
+fn plan_item<'q>(
+    item: Item<'q>,
+    wanted: Option<&RowGoal<'q>>,
+    estimator: &Estimator<'_>,
+) -> Side<'q> {
     match item.tree {
         JoinTree::Relation(relation) => {
-            let plan = scanned(*relation, item.conditions, wanted.cloned(), with);
-            let rows = plan.as_scan().and_then(|scan| scan.rows(with));
+            let plan = scanned(*relation, item.conditions, wanted.cloned(), estimator);
+            let rows = plan.as_scan().and_then(|scan| scan.rows(estimator));
             let is_filtered = matches!(plan, Plan::Filter { .. });
-            let rows =
-                rows.map(|rows| if is_filtered { rows.times_guess(UNKNOWN_PART) } else { rows });
+            let rows = rows
+                .map(|rows| if is_filtered { rows.times_guess(UNKNOWN_SELECTIVITY) } else { rows });
             Side { plan, relations: item.relations, rows }
         }
         JoinTree::Derived(derived) => {
-            let rows = derived_rows(derived, with);
+            let rows = derived_rows(derived, estimator);
             let side = Side { plan: Plan::Derived(derived), relations: item.relations, rows };
             filtered(side, &item.conditions)
         }
@@ -507,7 +537,7 @@ fn planned<'q>(item: Item<'q>, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_
             if let [Item { tree: JoinTree::Derived(derived), needs, .. }] = right_items.as_slice()
                 && !needs.is_empty()
             {
-                let left = joined(left_items, for_left, wanted, with);
+                let left = joined(left_items, for_left, wanted, estimator);
                 return filtered(each(*kind == JoinKind::Left, left, derived, conditions), &above);
             }
             let (of_right, of_pairs): (Vec<_>, Vec<_>) =
@@ -515,9 +545,9 @@ fn planned<'q>(item: Item<'q>, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_
                     is_preserved && condition.relations.is_subset(&right_relations)
                 });
             for_right.extend(of_right);
-            let left = joined(left_items, for_left, None, with);
-            let right = joined(right_items, for_right, None, with);
-            filtered(join(*kind, (left, right), of_pairs, None, with), &above)
+            let left = joined(left_items, for_left, None, estimator);
+            let right = joined(right_items, for_right, None, estimator);
+            filtered(join(*kind, (left, right), of_pairs, None, estimator), &above)
         }
     }
 }
@@ -542,7 +572,7 @@ fn join<'q>(
     (mut left, mut right): (Side<'q>, Side<'q>),
     conditions: Vec<Condition<'q>>,
     builds_left: Option<bool>,
-    with: &Estimator<'_>,
+    estimator: &Estimator<'_>,
 ) -> Side<'q> {
     // Equalities between the two sides become hash keys.
     let (mut keys, mut residual) = (Vec::new(), Vec::new());
@@ -561,22 +591,22 @@ fn join<'q>(
 
     // Build the hash table from the smaller side, if the kind of join allows it.
     let sizes = (left.rows, right.rows);
-    let rows = with.join(kind, sizes, &keys, !residual.is_empty());
+    let rows = estimator.join(kind, sizes, &keys, !residual.is_empty());
     let is_smaller = matches!(sizes, (Some(left), Some(right)) if left.rows < right.rows);
-    let can_turn = match kind {
+    let can_swap = match kind {
         JoinKind::Inner => true,
         JoinKind::Full => false,
         JoinKind::Left | JoinKind::Semi | JoinKind::Anti => !keys.is_empty(),
     };
-    let turns = builds_left.unwrap_or(is_smaller) && can_turn;
+    let swaps = builds_left.unwrap_or(is_smaller) && can_swap;
     let relations = left.relations.union(&right.relations).copied().collect();
-    if turns {
+    if swaps {
         std::mem::swap(&mut left, &mut right);
         for (left, right) in &mut keys {
             std::mem::swap(left, right);
         }
     }
-    let is_swapped = turns && kind != JoinKind::Inner;
+    let is_swapped = swaps && kind != JoinKind::Inner;
 
     let (feeds, built_rows) = (Vec::new(), right.rows.map(|estimate| estimate.rows));
     let (left, right, lookup, order) = (left.plan, right.plan, None, None);
@@ -608,7 +638,7 @@ fn filtered<'q>(side: Side<'q>, conditions: &[Condition<'q>]) -> Side<'q> {
     if conditions.is_empty() {
         return side;
     }
-    let rows = side.rows.map(|of| of.times_guess(UNKNOWN_PART));
+    let rows = side.rows.map(|of| of.times_guess(UNKNOWN_SELECTIVITY));
     let (input, mut all) = match side.plan {
         Plan::Filter { input, conditions } => (input, conditions),
         plan => (Box::new(plan), Vec::new()),

@@ -12,8 +12,8 @@ use super::column_of;
 /// The queries of a UNION ALL, if each returns rows of one partition, parent or child. Otherwise there are none.
 pub fn partition_arms<'q>(derived: &'q Derived, tables: &[Arc<Table>]) -> &'q [Query] {
     let reads_partition = |arm: &Query| {
-        let table = arm.only_table().and_then(|it| tables.get(usize::from(it)));
-        table.is_some_and(|it| it.partition.is_some() || it.has_inheritance())
+        let table = arm.only_table().and_then(|relation| tables.get(usize::from(relation)));
+        table.is_some_and(|table| table.partition.is_some() || table.has_inheritance())
             && arm.grouping.is_none()
     };
     match &derived.rows {
@@ -33,7 +33,7 @@ pub fn key_column(arm: &Query, ancestor: &Table, tables: &[Arc<Table>]) -> Optio
     let attnum = tables.get(usize::from(relation))?.column_like(ancestor, key)?;
     (1..)
         .zip(&arm.targets)
-        .find(|(_, it)| column_of(&it.expr, relation) == Some(attnum))
+        .find(|(_, target)| column_of(&target.expr, relation) == Some(attnum))
         .map(|(at, _)| at)
 }
 
@@ -49,18 +49,24 @@ pub struct JoinPruning {
 impl JoinPruning {
     /// `None` unless one of the `fed` result columns is a partition key.
     pub fn of(arms: &[Query], fed: &[u16], tables: &[Arc<Table>]) -> Option<Self> {
-        let parents: Map<u32, _> =
-            tables.iter().filter(|it| it.partitioning.is_some()).map(|it| (it.oid, it)).collect();
+        let parents: Map<u32, _> = tables
+            .iter()
+            .filter(|table| table.partitioning.is_some())
+            .map(|table| (table.oid, table))
+            .collect();
         let mut children = Map::<(usize, u32), Vec<&Arc<Table>>>::new();
         let mut partitions = Map::new();
         for arm in arms {
             // Find the nearest ancestor whose key is fed.
             let relation = arm.only_table()?;
             let mut child = tables.get(usize::from(relation))?;
-            while let Some(parent) = child.partition.as_ref().and_then(|it| parents.get(&it.parent))
+            while let Some(parent) =
+                child.partition.as_ref().and_then(|partition| parents.get(&partition.parent))
             {
                 let column = key_column(arm, parent, tables);
-                if let Some(position) = fed.iter().position(|it| Some(*it) == column) {
+                if let Some(position) =
+                    fed.iter().position(|fed_column| Some(*fed_column) == column)
+                {
                     children.entry((position, parent.oid)).or_default().push(child);
                     partitions.insert(relation, child.oid);
                     break;
@@ -85,11 +91,11 @@ impl JoinPruning {
                 reached.extend(map.owners_of(&span));
             }
         }
-        self.partitions.values().any(|it| !reached.contains(it))
+        self.partitions.values().any(|oid| !reached.contains(oid))
     }
 
     /// Whether a relation has no row for keys that have `reached` these partitions.
     pub fn rules_out(&self, relation: u16, reached: &Set<u32>) -> bool {
-        self.partitions.get(&relation).is_some_and(|it| !reached.contains(it))
+        self.partitions.get(&relation).is_some_and(|oid| !reached.contains(oid))
     }
 }

@@ -35,11 +35,14 @@ impl<'q> ScanPlan<'q> {
         relation: u16,
         (mut conditions, above): (Vec<&'q Expr>, &[&'q Expr]),
         wanted: Option<RowGoal<'q>>,
-        with: &Estimator<'_>,
+        estimator: &Estimator<'_>,
     ) -> Self {
-        let table = with.tables.get(usize::from(relation)).expect("the relations were checked");
-        if let Some((at, key)) =
-            conditions.iter().enumerate().find_map(|(at, it)| Some((at, row_key(it, with)?)))
+        let table =
+            estimator.tables.get(usize::from(relation)).expect("the relations were checked");
+        if let Some((at, key)) = conditions
+            .iter()
+            .enumerate()
+            .find_map(|(at, condition)| Some((at, row_key(condition, estimator)?)))
         {
             // A scan's conditions read only columns, and the path alone decides this one.
             conditions.remove(at);
@@ -54,54 +57,60 @@ impl<'q> ScanPlan<'q> {
                 feeds: Vec::new(),
             };
         }
-        let finder = Finder { table, relation, conditions: &conditions, with };
-        let nearest = wanted.as_ref().and_then(|it| Nearest::of(&finder, it));
-        let mut late: Vec<&Expr> = above.iter().copied().filter(|it| is_late(it, with)).collect();
+        let finder = Finder { table, relation, conditions: &conditions, estimator };
+        let nearest = wanted.as_ref().and_then(|goal| Nearest::of(&finder, goal));
+        let mut late: Vec<&Expr> =
+            above.iter().copied().filter(|condition| is_late(condition, estimator)).collect();
         late.retain(|_| nearest.is_none());
         let all = [conditions.as_slice(), &late].concat();
-        let finder = Finder { table, relation, conditions: &all, with };
+        let finder = Finder { table, relation, conditions: &all, estimator };
         let (access, needs_late) = finder.choose(wanted.as_ref(), nearest.is_some());
         late.retain(|_| needs_late);
         let has_better =
-            access.first().is_by_key() || access.paths.iter().any(|it| it.presorted > 0);
+            access.first().is_by_key() || access.paths.iter().any(|path| path.presorted > 0);
         let nearest = nearest.filter(|_| !has_better);
         Self { relation, conditions, late, wanted, access, nearest, feeds: Vec::new() }
     }
 
     /// The estimated rows that it returns.
-    pub fn rows(&self, with: &Estimator<'_>) -> Option<Estimate> {
-        let rows = with.scan(self.relation, &self.conditions)?;
+    pub fn rows(&self, estimator: &Estimator<'_>) -> Option<Estimate> {
+        let rows = estimator.scan(self.relation, &self.conditions)?;
         // Only the paths know how few rows a list of row values or a subquery names.
         let most = self.access.rows;
         Some(if most < rows.rows / 2.0 { Estimate { rows: most, is_guess: true } } else { rows })
     }
 
     /// The same scan, for a consumer that needs these rows first.
-    pub fn wanting(&self, wanted: RowGoal<'q>, with: &Estimator<'_>) -> Self {
-        Self::new(self.relation, (self.conditions.clone(), &self.late), Some(wanted), with)
+    #[must_use]
+    pub fn wanting(&self, wanted: RowGoal<'q>, estimator: &Estimator<'_>) -> Self {
+        Self::new(self.relation, (self.conditions.clone(), &self.late), Some(wanted), estimator)
     }
 }
 
 /// The key that a condition on `ROW_KEY` names.
-fn row_key(condition: &Expr, with: &Estimator<'_>) -> Option<Vec<u8>> {
+fn row_key(condition: &Expr, estimator: &Estimator<'_>) -> Option<Vec<u8>> {
     let ExprKind::Call(_, sides) = &condition.kind else { return None };
     let [Expr { kind: ExprKind::Column { attnum: ROW_KEY, .. }, .. }, value] = sides.as_slice()
     else {
         return None;
     };
-    if let Datum::Bytes(key) = with.compiler.constant(value)? { Some(key.to_vec()) } else { None }
+    if let Datum::Bytes(key) = estimator.compiler.constant(value)? {
+        Some(key.to_vec())
+    } else {
+        None
+    }
 }
 
 /// Whether all subqueries of a condition have one value for the whole scan.
-fn is_late(condition: &Expr, with: &Estimator<'_>) -> bool {
+fn is_late(condition: &Expr, estimator: &Estimator<'_>) -> bool {
     if let Some(values) = named_tids(condition) {
-        return values.iter().all(|value| is_late(value, with));
+        return values.iter().all(|value| is_late(value, estimator));
     }
     let has_effects = |operand: &Expr| {
         operand.any(&mut |node| match &node.kind {
             ExprKind::Subquery(subquery) => {
                 let query = &subquery.nested.query;
-                query.is_volatile() || with.has_effects_in_with && query.reads_common()
+                query.is_volatile() || estimator.has_effects_in_with && query.reads_cte()
             }
             _ => false,
         })

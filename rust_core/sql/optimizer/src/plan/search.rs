@@ -12,8 +12,8 @@ use phantom_ir::bound::{Expr, ExprKind, JoinKind, JoinTree};
 
 use super::chain::Chain;
 use super::lookup::{self, Lookup};
-use super::{Condition, Item, ScanPlan, Side, filtered, flatten, join, joined, planned, split};
-use crate::estimate::{Estimator, UNKNOWN_PART};
+use super::{Condition, Item, ScanPlan, Side, filtered, flatten, join, joined, plan_item, split};
+use crate::estimate::{Estimator, UNKNOWN_SELECTIVITY};
 use crate::implied::rejects_nulls_of;
 use crate::path::RowGoal;
 
@@ -27,21 +27,23 @@ pub(super) const BUILD: f64 = 1.5;
 pub(super) const PROBE: f64 = 0.4;
 
 /// Whether all items have estimates, and none reads another.
-pub(super) fn applies(items: &[Item<'_>], with: &Estimator<'_>) -> bool {
+pub(super) fn applies(items: &[Item<'_>], estimator: &Estimator<'_>) -> bool {
     let count: usize = items.iter().map(|item| item.relations.len()).sum();
     (2..=RELATIONS_MAX).contains(&count)
-        && with.known.iter().any(Option::is_some)
-        && items.iter().all(|item| is_estimated(item.tree, with))
+        && estimator.known.iter().any(Option::is_some)
+        && items.iter().all(|item| is_estimated(item.tree, estimator))
         // A full join is a leaf, whose sides are searched separately.
         && !matches!(items, [Item { tree: JoinTree::Join { kind: JoinKind::Full, .. }, .. }])
 }
 
-fn is_estimated(tree: &JoinTree, with: &Estimator<'_>) -> bool {
+fn is_estimated(tree: &JoinTree, estimator: &Estimator<'_>) -> bool {
     match tree {
-        JoinTree::Relation(relation) => with.table_rows(*relation).is_some(),
+        JoinTree::Relation(relation) => estimator.table_rows(*relation).is_some(),
         JoinTree::Derived(_) => tree.relations().1.is_empty(),
         JoinTree::Join { left, right, .. } => {
-            tree.relations().1.is_empty() && is_estimated(left, with) && is_estimated(right, with)
+            tree.relations().1.is_empty()
+                && is_estimated(left, estimator)
+                && is_estimated(right, estimator)
         }
     }
 }
@@ -51,27 +53,28 @@ pub(super) fn best<'q>(
     items: &[Item<'q>],
     mut conditions: Vec<Condition<'q>>,
     wanted: Option<&RowGoal<'q>>,
-    with: &Estimator<'_>,
+    estimator: &Estimator<'_>,
 ) -> Side<'q> {
     let mut loose = Vec::new();
     for item in items {
-        loosen(item.tree, &mut loose, &mut conditions);
+        collect_leaves(item.tree, &mut loose, &mut conditions);
     }
-    let mut graph = Graph::new(loose, conditions, with);
+    let mut graph = Graph::new(loose, conditions, estimator);
     let tree = graph.exhaustive().unwrap_or_else(|| graph.greedy());
-    let chain = wanted.and_then(|it| Some((Chain::cheapest(&mut graph, tree, it, with)?, it)));
+    let chain =
+        wanted.and_then(|goal| Some((Chain::cheapest(&mut graph, tree, goal, estimator)?, goal)));
     let side = match chain {
-        Some((chain, wanted)) => chain.build(&mut graph, wanted, with),
-        None => graph.build(tree, f64::INFINITY, with),
+        Some((chain, wanted)) => chain.build(&mut graph, wanted, estimator),
+        None => graph.build(tree, f64::INFINITY, estimator),
     };
     // A chain leaves the costly conditions. One on a relation that is not in FROM will fail to compile.
-    filtered(side, &graph.open.into_iter().map(|(_, it)| it).collect::<Vec<_>>())
+    filtered(side, &graph.open.into_iter().map(|(_, condition)| condition).collect::<Vec<_>>())
 }
 
 /// A leaf before it is planned: its tree and, if it is attached, its join's kind and ON.
 type UnplannedLeaf<'q> = (&'q JoinTree, Option<(JoinKind, Option<&'q Expr>)>);
 
-fn loosen<'q>(
+fn collect_leaves<'q>(
     tree: &'q JoinTree,
     into: &mut Vec<UnplannedLeaf<'q>>,
     conditions: &mut Vec<Condition<'q>>,
@@ -86,11 +89,11 @@ fn loosen<'q>(
         JoinKind::Full => into.push((tree, None)),
         _ if *kind == JoinKind::Inner || *kind == JoinKind::Left && drops_padded() => {
             split(on.as_ref(), conditions);
-            loosen(left, into, conditions);
-            loosen(right, into, conditions);
+            collect_leaves(left, into, conditions);
+            collect_leaves(right, into, conditions);
         }
         _ => {
-            loosen(left, into, conditions);
+            collect_leaves(left, into, conditions);
             into.push((right, Some((*kind, on.as_ref()))));
         }
     }
@@ -116,10 +119,10 @@ struct Attachment<'q> {
 struct Edge {
     leaves: u32,
     /// The fraction of pairs that pass.
-    part: f64,
+    selectivity: f64,
     /// Whether they are keys for a hash join.
     is_equality: bool,
-    /// The attached leaf whose ON they are, or 0.
+    /// The bit of the attached leaf whose ON has these conditions, or 0 for those of WHERE and inner joins.
     owner: u32,
     /// For a leaf whose rows can be looked up by these keys: its bit, and the cost of one key.
     lookups: Vec<(u32, f64)>,
@@ -156,7 +159,7 @@ impl<'q> Graph<'q> {
     fn new(
         loose: Vec<UnplannedLeaf<'q>>,
         conditions: Vec<Condition<'q>>,
-        with: &Estimator<'_>,
+        estimator: &Estimator<'_>,
     ) -> Self {
         let owned: Vec<Set<u16>> = loose.iter().map(|(tree, _)| tree.relations().0).collect();
         let mask = |relations: &Set<u16>| {
@@ -164,56 +167,68 @@ impl<'q> Graph<'q> {
             bits.fold(0_u32, |mask, (at, _)| mask | 1 << at)
         };
         // The first leaf, which is never attached, checks conditions that read nothing.
-        let open = conditions.into_iter().map(|it| (mask(&it.relations).max(1), it)).collect();
+        let open = conditions
+            .into_iter()
+            .map(|condition| (mask(&condition.relations).max(1), condition))
+            .collect();
         let mut graph = Self { leaves: Vec::new(), open, edges: Vec::new(), trees: Vec::new() };
         for ((tree, attached), relations) in loose.into_iter().zip(owned.iter().cloned()) {
             let bit = 1 << graph.leaves.len();
             let Some((kind, on)) = attached else {
-                let is_own = |(of, it): &mut (u32, Condition<'_>)| *of == bit && !is_costly(it);
-                let conditions = graph.open.extract_if(.., is_own).map(|(_, it)| it).collect();
+                let is_own = |(of, condition): &mut (u32, Condition<'_>)| {
+                    *of == bit && !is_costly(condition)
+                };
+                let conditions =
+                    graph.open.extract_if(.., is_own).map(|(_, condition)| condition).collect();
                 let item = Item { tree, relations, needs: Set::new(), conditions };
-                graph.add_leaf(planned(item, None, with), None);
+                graph.add_leaf(plan_item(item, None, estimator), None);
                 continue;
             };
             let (mut items, mut own, mut pairs) = (Vec::new(), Vec::new(), Vec::new());
             flatten(tree, &mut items, &mut own);
             split(on, &mut pairs);
-            own.extend(pairs.extract_if(.., |it| it.relations.is_subset(&relations)));
-            let reads = pairs.iter().fold(0, |reads, it| reads | mask(&it.relations)) & !bit;
+            own.extend(pairs.extract_if(.., |condition| condition.relations.is_subset(&relations)));
+            let reads =
+                pairs.iter().fold(0, |reads, condition| reads | mask(&condition.relations)) & !bit;
             let attachment = Attachment { kind, on: pairs, reads, partnered: 1.0 };
-            graph.add_leaf(joined(items, own, None, with), Some(attachment));
+            graph.add_leaf(joined(items, own, None, estimator), Some(attachment));
         }
-        let open = graph.open.iter().map(|(_, it)| it).filter(|it| !is_costly(it));
-        graph.edges = graph.edges_of(open, 0, &mask, with);
+        let open = graph
+            .open
+            .iter()
+            .map(|(_, condition)| condition)
+            .filter(|condition| !is_costly(condition));
+        graph.edges = graph.edges_of(open, 0, &mask, estimator);
         for at in 0..graph.leaves.len() {
-            graph.add_edges_of_attached(at, &mask, with);
+            graph.add_edges_of_attached(at, &mask, estimator);
         }
         graph
     }
 
-    fn add_leaf(&mut self, side: Side<'q>, of: Option<Attachment<'q>>) {
+    fn add_leaf(&mut self, side: Side<'q>, attachment: Option<Attachment<'q>>) {
         let rows = side.rows.map_or(1.0, |estimate| estimate.rows.max(1.0));
         let cost = side.plan.as_scan().map_or(rows, |scan| scan.access.cost);
         self.trees.push(Tree { leaves: 1 << self.leaves.len(), rows, cost, sides: None });
-        self.leaves.push(Leaf { side: Some(side), attachment: of });
+        self.leaves.push(Leaf { side: Some(side), attachment });
     }
 
     fn add_edges_of_attached(
         &mut self,
         at: usize,
         mask: &dyn Fn(&Set<u16>) -> u32,
-        with: &Estimator<'_>,
+        estimator: &Estimator<'_>,
     ) {
         let Some(Leaf { side: Some(side), attachment: Some(of) }) = self.leaves.get(at) else {
             return;
         };
-        let edges = self.edges_of(of.on.iter(), 1 << at, mask, with);
-        let key = |it: &Condition<'q>| {
-            let [(a, of_a), (b, _)] = it.sides.as_ref()?;
+        let edges = self.edges_of(of.on.iter(), 1 << at, mask, estimator);
+        let key = |condition: &Condition<'q>| {
+            let [(a, of_a), (b, _)] = condition.sides.as_ref()?;
             Some(if of_a.is_subset(&side.relations) { (*b, *a) } else { (*a, *b) })
         };
         let keys: Vec<_> = of.on.iter().filter_map(key).collect();
-        let partnered = with.partnered(&keys, self.tree(at).rows, keys.len() < of.on.len());
+        let partnered =
+            estimator.matched_fraction(&keys, self.tree(at).rows, keys.len() < of.on.len());
         self.edges.extend(edges);
         if let Some(of) = self.leaves.get_mut(at).and_then(|leaf| leaf.attachment.as_mut()) {
             of.partnered = partnered;
@@ -226,7 +241,7 @@ impl<'q> Graph<'q> {
         conditions: impl Iterator<Item = &'c Condition<'q>>,
         owner: u32,
         mask: &dyn Fn(&Set<u16>) -> u32,
-        with: &Estimator<'_>,
+        estimator: &Estimator<'_>,
     ) -> Vec<Edge>
     where
         'q: 'c,
@@ -235,16 +250,23 @@ impl<'q> Graph<'q> {
         let mut edges = Vec::new();
         let mut keys: Map<(u32, u32), Vec<(&Expr, &Expr)>> = Map::new();
         for condition in conditions {
-            let sides = condition.sides.as_ref().map(|it| it.each_ref().map(|s| (mask(&s.1), s.0)));
+            let sides =
+                condition.sides.as_ref().map(|sides| sides.each_ref().map(|s| (mask(&s.1), s.0)));
             match sides {
                 Some([a, b]) if a.0 != 0 && b.0 != 0 && a.0 & b.0 == 0 => {
                     let (a, b) = if a.0 < b.0 { (a, b) } else { (b, a) };
                     keys.entry((a.0, b.0)).or_default().push((a.1, b.1));
                 }
                 _ => {
-                    let (leaves, part) = (mask(&condition.relations) | owner, UNKNOWN_PART);
+                    let (leaves, part) = (mask(&condition.relations) | owner, UNKNOWN_SELECTIVITY);
                     let lookups = Vec::new();
-                    edges.push(Edge { leaves, part, is_equality: false, owner, lookups });
+                    edges.push(Edge {
+                        leaves,
+                        selectivity: part,
+                        is_equality: false,
+                        owner,
+                        lookups,
+                    });
                 }
             }
         }
@@ -252,22 +274,22 @@ impl<'q> Graph<'q> {
         // Estimate each group's selectivity, and the cost of a look-up into either side.
         for ((a, b), keys) in keys {
             let rows = |leaves: u32| self.tree(leaves.trailing_zeros() as usize).rows;
-            let (part, _) = with.matching(&keys, (rows(a), rows(b)));
+            let (part, _) = estimator.join_selectivity(&keys, (rows(a), rows(b)));
             let (of_a, of_b): (Vec<&Expr>, Vec<&Expr>) = keys.into_iter().unzip();
             let lookups = [(a, of_a), (b, of_b)].into_iter();
-            let lookups = lookups.filter_map(|(bit, keys)| self.key_cost(bit, &keys, with));
+            let lookups = lookups.filter_map(|(bit, keys)| self.key_cost(bit, &keys, estimator));
             let (leaves, lookups) = (a | b | owner, lookups.collect());
-            edges.push(Edge { leaves, part, is_equality: true, owner, lookups });
+            edges.push(Edge { leaves, selectivity: part, is_equality: true, owner, lookups });
         }
         edges
     }
 
     /// The cost of looking up a leaf's rows for one value of `keys`, if it has a suitable index.
-    fn key_cost(&self, bit: u32, keys: &[&Expr], with: &Estimator<'_>) -> Option<(u32, f64)> {
+    fn key_cost(&self, bit: u32, keys: &[&Expr], estimator: &Estimator<'_>) -> Option<(u32, f64)> {
         let leaf = self.leaves.get(bit.trailing_zeros() as usize)?;
         let scan = leaf.side.as_ref()?.plan.as_scan()?;
         let columns = keys.iter().filter_map(|key| lookup::column_of(key, scan.relation));
-        let found = Lookup::best(scan, &columns.collect::<Vec<_>>(), with)?;
+        let found = Lookup::best(scan, &columns.collect::<Vec<_>>(), estimator)?;
         Some((bit, found.key_cost))
     }
 
@@ -275,7 +297,8 @@ impl<'q> Graph<'q> {
     pub fn lookup_cost(&self, others: u32, leaf: usize) -> Option<f64> {
         let bit = 1 << leaf;
         let owner = if self.attachment(leaf).is_some() { bit } else { 0 };
-        let edges = self.edges.iter().filter(|it| it.owner == owner && it.leaves & !others == bit);
+        let edges =
+            self.edges.iter().filter(|edge| edge.owner == owner && edge.leaves & !others == bit);
         let lookups = edges.flat_map(|edge| &edge.lookups).filter(|(of, _)| *of == bit);
         lookups.map(|(_, cost)| *cost).reduce(f64::min)
     }
@@ -308,7 +331,8 @@ impl<'q> Graph<'q> {
     pub fn combine(&self, a: usize, b: usize) -> Option<(Tree, bool)> {
         let (a, b) = if self.attachment(a).is_some() { (b, a) } else { (a, b) };
         let (left, right, attachment) = (self.tree(a), self.tree(b), self.attachment(b));
-        if self.attachment(a).is_some() || attachment.is_some_and(|it| it.reads & !left.leaves != 0)
+        if self.attachment(a).is_some()
+            || attachment.is_some_and(|attachment| attachment.reads & !left.leaves != 0)
         {
             return None;
         }
@@ -323,13 +347,13 @@ impl<'q> Graph<'q> {
         let all = left.rows * right.rows;
         let keyed = edges.clone().filter(|edge| edge.is_equality);
         let has_keys = keyed.clone().next().is_some();
-        let candidates = all * keyed.clone().map(|edge| edge.part).product::<f64>();
-        let pairs = all * edges.clone().map(|edge| edge.part).product::<f64>();
+        let candidates = all * keyed.clone().map(|edge| edge.selectivity).product::<f64>();
+        let pairs = all * edges.clone().map(|edge| edge.selectivity).product::<f64>();
         let rows = match attachment {
             None => pairs,
             Some(Attachment { kind: JoinKind::Semi, partnered, .. }) => left.rows * partnered,
             Some(Attachment { kind: JoinKind::Anti, partnered, .. }) => {
-                left.rows * (1.0 - partnered).max(UNKNOWN_PART)
+                left.rows * (1.0 - partnered).max(UNKNOWN_SELECTIVITY)
             }
             Some(_) => pairs.max(left.rows),
         };
@@ -342,12 +366,13 @@ impl<'q> Graph<'q> {
             let read = lookups.map(|(_, cost)| built.rows * cost).fold(scan, f64::min);
             built.cost + built.rows * BUILD + read + candidates * PROBE
         };
-        let drops_unmatched = attachment.is_none_or(|it| it.kind == JoinKind::Semi);
-        let straight = cost(left, right, drops_unmatched);
-        let can_turn = has_keys || attachment.is_none();
-        let turned = if can_turn { cost(right, left, true) } else { f64::INFINITY };
-        let sides = Some((a, b, turned < straight));
-        let tree = Tree { leaves, rows: rows.max(1.0), cost: straight.min(turned), sides };
+        let drops_unmatched = attachment.is_none_or(|attachment| attachment.kind == JoinKind::Semi);
+        let straight_cost = cost(left, right, drops_unmatched);
+        let can_swap = has_keys || attachment.is_none();
+        let swapped_cost = if can_swap { cost(right, left, true) } else { f64::INFINITY };
+        let sides = Some((a, b, swapped_cost < straight_cost));
+        let tree =
+            Tree { leaves, rows: rows.max(1.0), cost: straight_cost.min(swapped_cost), sides };
         Some((tree, attachment.is_some() || edges.clone().next().is_some()))
     }
 
@@ -398,19 +423,19 @@ impl<'q> Graph<'q> {
     }
 
     /// Plans a tree. `fewest_above` is the smallest number of rows of any join above it.
-    fn build(&mut self, at: usize, fewest_above: f64, with: &Estimator<'_>) -> Side<'q> {
+    fn build(&mut self, at: usize, fewest_above: f64, estimator: &Estimator<'_>) -> Side<'q> {
         let tree = self.tree(at);
         let side = match tree.sides {
             None => self.take_leaf(at),
-            Some((a, b, turns)) => {
+            Some((a, b, builds_left)) => {
                 let fewest = fewest_above.min(tree.rows);
-                let left = self.build(a, fewest, with);
+                let left = self.build(a, fewest, estimator);
                 if let Some((kind, on)) = self.take_attachment(b) {
-                    join(kind, (left, self.take_leaf(b)), on, Some(turns), with)
+                    join(kind, (left, self.take_leaf(b)), on, Some(builds_left), estimator)
                 } else {
-                    let right = self.build(b, fewest, with);
+                    let right = self.build(b, fewest, estimator);
                     let on = self.take_open(tree.leaves, false);
-                    join(JoinKind::Inner, (left, right), on, Some(turns), with)
+                    join(JoinKind::Inner, (left, right), on, Some(builds_left), estimator)
                 }
             }
         };
@@ -419,7 +444,11 @@ impl<'q> Graph<'q> {
 
     /// Takes the kind and the conditions of an attached leaf's join.
     pub fn take_attachment(&mut self, at: usize) -> Option<(JoinKind, Vec<Condition<'q>>)> {
-        self.leaves.get_mut(at)?.attachment.take().map(|it| (it.kind, it.on))
+        self.leaves
+            .get_mut(at)?
+            .attachment
+            .take()
+            .map(|attachment| (attachment.kind, attachment.on))
     }
 
     pub fn take_leaf(&mut self, at: usize) -> Side<'q> {
@@ -428,9 +457,9 @@ impl<'q> Graph<'q> {
 
     /// Takes the open conditions that read only these leaves.
     pub fn take_open(&mut self, leaves: u32, costly_too: bool) -> Vec<Condition<'q>> {
-        let is_due = |(reads, it): &mut (u32, Condition<'_>)| {
-            *reads & !leaves == 0 && (costly_too || !is_costly(it))
+        let is_due = |(reads, condition): &mut (u32, Condition<'_>)| {
+            *reads & !leaves == 0 && (costly_too || !is_costly(condition))
         };
-        self.open.extract_if(.., is_due).map(|(_, it)| it).collect()
+        self.open.extract_if(.., is_due).map(|(_, condition)| condition).collect()
     }
 }

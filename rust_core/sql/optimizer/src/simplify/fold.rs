@@ -153,8 +153,8 @@ impl Folder<'_> {
                     become_value(expr, Datum::Null);
                     return Ok(());
                 }
-                let is_settled = procedure.volatility == Volatility::Immutable;
-                if is_settled && arguments.iter().all(is_constant) {
+                let is_immutable = procedure.volatility == Volatility::Immutable;
+                if is_immutable && arguments.iter().all(is_constant) {
                     return self.evaluate(expr);
                 }
                 Ok(())
@@ -194,10 +194,10 @@ ExprKind::Collate(_, of)| ExprKind::Not(of)
             ExprKind::AnyOf { procedure, needle, array, .. } => {
                 self.fold(needle)?;
                 self.fold(array)?;
-                let is_settled = catalog::procedure(*procedure)
+                let is_immutable = catalog::procedure(*procedure)
                     .is_some_and(|procedure| procedure.volatility == Volatility::Immutable);
                 let all = is_constant(needle) && is_constant(array);
-                if is_settled && all { self.evaluate(expr) } else { Ok(()) }
+                if is_immutable && all { self.evaluate(expr) } else { Ok(()) }
             }
             ExprKind::In { needle, list, .. } => {
                 self.fold(needle)?;
@@ -253,14 +253,14 @@ ExprKind::Collate(_, of)| ExprKind::Not(of)
     /// Evaluates an expression whose inputs are all constant, unless that exceeds the meter.
     fn evaluate(&self, expr: &mut Expr) -> Result<()> {
         let meter = &self.eval.meter;
-        let held = meter.held();
+        let held_bytes = meter.held();
         let scope = Scope::new(&[], self.eval);
         let value = scope.value(expr, &NoColumns).and_then(|value| {
-            meter.settle(held);
+            meter.settle(held_bytes);
             meter.grow(value.heap_bytes())?;
             Ok(value)
         });
-        meter.settle(held);
+        meter.settle(held_bytes);
         match value {
             Ok(value) => become_value(expr, value),
             Err(_) if meter.ran_out() => {}
@@ -269,9 +269,9 @@ ExprKind::Collate(_, of)| ExprKind::Not(of)
         Ok(())
     }
 
-    /// Folds AND (`decides` false) or OR (`decides` true). Operands after a deciding constant are
+    /// Folds AND (`deciding_value` false) or OR (`deciding_value` true). Operands after a deciding constant are
     /// not folded.
-    fn connective(&self, expr: &mut Expr, decides: bool) -> Result<()> {
+    fn connective(&self, expr: &mut Expr, deciding_value: bool) -> Result<()> {
         let (ExprKind::And(of) | ExprKind::Or(of)) = &mut expr.kind else {
             unreachable!("the caller matched the variant");
         };
@@ -281,7 +281,7 @@ ExprKind::Collate(_, of)| ExprKind::Not(of)
         pending.reverse();
         let mut has_null = false;
         while let Some(mut operand) = pending.pop() {
-            let folded = match nested(&mut operand, decides) {
+            let folded = match nested(&mut operand, deciding_value) {
                 Some(inner) => {
                     pending.extend(inner.into_iter().rev());
                     continue;
@@ -294,12 +294,12 @@ ExprKind::Collate(_, of)| ExprKind::Not(of)
             }
             match &operand.kind {
                 ExprKind::Const(Datum::Null) => has_null = true,
-                ExprKind::Const(value) if value.as_bool() == Some(decides) => {
-                    become_value(expr, Datum::Bool(decides));
+                ExprKind::Const(value) if value.as_bool() == Some(deciding_value) => {
+                    become_value(expr, Datum::Bool(deciding_value));
                     return Ok(());
                 }
                 ExprKind::Const(_) => {}
-                _ => match nested(&mut operand, decides) {
+                _ => match nested(&mut operand, deciding_value) {
                     Some(inner) => pending.extend(inner.into_iter().rev()),
                     None => of.push(operand),
                 },
@@ -311,7 +311,7 @@ ExprKind::Collate(_, of)| ExprKind::Not(of)
             of.push(Expr::null(TypeId::BOOL));
         }
         match of.len() {
-            0 => become_value(expr, Datum::Bool(!decides)),
+            0 => become_value(expr, Datum::Bool(!deciding_value)),
             1 => become_operand(expr),
             _ => {}
         }
@@ -433,10 +433,10 @@ fn become_operand(expr: &mut Expr) {
 }
 
 /// The operands of an AND in an AND, or of an OR in an OR.
-fn nested(operand: &mut Expr, decides: bool) -> Option<Vec<Expr>> {
+fn nested(operand: &mut Expr, deciding_value: bool) -> Option<Vec<Expr>> {
     match &mut operand.kind {
-        ExprKind::And(of) if !decides => Some(std::mem::take(of)),
-        ExprKind::Or(of) if decides => Some(std::mem::take(of)),
+        ExprKind::And(of) if !deciding_value => Some(std::mem::take(of)),
+        ExprKind::Or(of) if deciding_value => Some(std::mem::take(of)),
         _ => None,
     }
 }

@@ -91,7 +91,7 @@ pub fn overuses_sequence(query: &Query) -> bool {
 /// Whether a query calls `nextval` before it computes its select list, and may stop before its last row.
 fn calls_nextval_while_reading(query: &Query) -> bool {
     let calls_nextval = |rows: &Rows| match rows {
-        // Its single row is read first.
+        // A subquery without FROM has a single row, which is read first.
         Rows::Query(nested) if nested.query.from.is_empty() && nested.outer.is_empty() => false,
         Rows::Query(nested) => has_nextval(&nested.query),
         Rows::Set { of, .. } => of.iter().any(has_nextval),

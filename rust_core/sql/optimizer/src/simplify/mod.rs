@@ -36,9 +36,9 @@ use phantom_ir::bound::Query;
 
 pub use limits::{overuses_sequence, rows_needed};
 pub use narrow::narrow;
-pub use parts::{Values, handed, replace, replace_in};
+pub use parts::{Values, outer_values, replace, replace_in};
 pub use unread::drop_unread_columns;
-pub use with_queries::{forget_unnamed, references};
+pub use with_queries::{references, remove_unreferenced};
 
 use with_queries::Inlining;
 

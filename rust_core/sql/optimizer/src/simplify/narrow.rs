@@ -26,10 +26,11 @@ const COPIES_MAX: usize = 100_000;
 pub fn narrow(query: &mut Query) {
     spread_constants(query);
     if query.derived().next().is_some() {
-        let own: Set<u16> = query.from.iter().flat_map(|tree| tree.relations().0).collect();
+        let query_relations: Set<u16> =
+            query.from.iter().flat_map(|tree| tree.relations().0).collect();
         let mut conditions = Expr::split_all(query.filter.take());
         for tree in &mut query.from {
-            into_tree(tree, &mut conditions, &own);
+            into_tree(tree, &mut conditions, &query_relations);
         }
         query.filter = Expr::all(conditions);
         copy_limit(query);
@@ -38,19 +39,19 @@ pub fn narrow(query: &mut Query) {
 }
 
 /// Moves conditions on the rows of a tree into its subqueries, as far as possible.
-fn into_tree(tree: &mut JoinTree, conditions: &mut Vec<Expr>, own: &Set<u16>) {
+fn into_tree(tree: &mut JoinTree, conditions: &mut Vec<Expr>, query_relations: &Set<u16>) {
     match tree {
         JoinTree::Relation(_) | JoinTree::Join { kind: JoinKind::Full, .. } => {}
         JoinTree::Derived(derived) => {
-            conditions.retain(|condition| !into_derived(derived, condition, own));
+            conditions.retain(|condition| !into_derived(derived, condition, query_relations));
         }
         JoinTree::Join { kind, left, right, on } => {
             let mut of_on = Expr::split_all(on.take());
-            into_tree(left, conditions, own);
-            into_tree(right, &mut of_on, own);
+            into_tree(left, conditions, query_relations);
+            into_tree(right, &mut of_on, query_relations);
             if *kind == JoinKind::Inner {
-                into_tree(left, &mut of_on, own);
-                into_tree(right, conditions, own);
+                into_tree(left, &mut of_on, query_relations);
+                into_tree(right, conditions, query_relations);
             }
             *on = Expr::all(of_on);
         }
@@ -58,18 +59,18 @@ fn into_tree(tree: &mut JoinTree, conditions: &mut Vec<Expr>, own: &Set<u16>) {
 }
 
 /// Copies a condition into a derived relation. Returns whether the original can be dropped.
-fn into_derived(derived: &mut Derived, condition: &Expr, own: &Set<u16>) -> bool {
+fn into_derived(derived: &mut Derived, condition: &Expr, query_relations: &Set<u16>) -> bool {
     let relation = derived.relation;
 
     // Of this query's relations, the condition must read this one and no other.
-    let (mut reads_it, mut outer) = (false, Vec::new());
+    let (mut reads_relation, mut outer) = (false, Vec::new());
     let must_stay = condition.any(&mut |expr| match &expr.kind {
-        ExprKind::Column { relation: of, attnum } if !own.contains(of) => {
+        ExprKind::Column { relation: of, attnum } if !query_relations.contains(of) => {
             outer.push(Outer { relation: *of, attnum: *attnum, value: expr.clone() });
             false
         }
         ExprKind::Column { relation: of, .. } => {
-            reads_it = true;
+            reads_relation = true;
             *of != relation
         }
         ExprKind::Subquery(subquery) => {
@@ -77,7 +78,7 @@ fn into_derived(derived: &mut Derived, condition: &Expr, own: &Set<u16>) -> bool
         }
         _ => false,
     });
-    if must_stay || !reads_it || condition.is_volatile() {
+    if must_stay || !reads_relation || condition.is_volatile() {
         return false;
     }
 
@@ -177,13 +178,14 @@ fn add_condition(query: &mut Query, relation: u16, condition: &Expr) -> bool {
     true
 }
 
-/// A query's target, if rows that differ in it never affect each other.
+/// A query's target, if rows that differ in that target never affect each other, so that a condition on it
+/// may filter the input.
 fn input_of(query: &Query, at: u16) -> Option<Expr> {
     let value = &query.targets.get(usize::from(at))?.expr;
-    let is_apart = query.windows.iter().all(|window| window.partition.contains(value))
+    let has_uncorrelated_from = query.windows.iter().all(|window| window.partition.contains(value))
         && (query.distinct_on.is_empty() || query.distinct_on.contains(&at))
         && !value.any(&mut |node| matches!(node.kind, ExprKind::AggregateRef(_)));
-    is_apart.then(|| value.clone())
+    has_uncorrelated_from.then(|| value.clone())
 }
 
 /// An expression over groups as one over their rows.

@@ -32,7 +32,7 @@ pub fn replace(expr: &mut Expr, values: &Values) {
 }
 
 /// The outer values that a subquery receives, except plain columns that keep their numbers.
-pub fn handed(nested: &Nested) -> Values {
+pub fn outer_values(nested: &Nested) -> Values {
     let renamed = nested.outer.iter().filter(|outer| {
         let (relation, attnum) = (outer.relation, outer.attnum);
         outer.value.kind != ExprKind::Column { relation, attnum }

@@ -17,7 +17,7 @@ use phantom_ir::bound::{
 };
 use phantom_types::Datum;
 
-use super::parts::{Values, handed, replace, replace_in};
+use super::parts::{Values, outer_values, replace, replace_in};
 
 /// The largest subquery output, in expression nodes, that may be duplicated by pulling it up.
 pub(super) const VALUE_MAX: usize = 16;
@@ -49,9 +49,9 @@ pub(super) fn pull_up(query: &mut Query) {
 #[derive(Clone, Copy, Default)]
 struct Uses {
     count: usize,
-    /// Whether one is outside all branches.
+    /// Whether any use is outside all branches, and so is always evaluated.
     is_certain: bool,
-    /// Whether one is outside all branches, and in a condition or the argument of a FROM item.
+    /// Whether any use is outside all branches, and in a condition or the argument of a FROM item.
     is_early: bool,
 }
 
@@ -59,7 +59,7 @@ struct Uses {
 #[derive(Default)]
 struct Reads {
     columns: Map<(u16, u16), Uses>,
-    /// Whether the query may discard rows of a subquery after that has computed them.
+    /// Whether the query may discard rows of a subquery after the subquery has computed them.
     discards_rows: bool,
     /// Whether columns may be computed late at all.
     is_allowed: bool,
@@ -134,7 +134,7 @@ impl Reads {
 /// join.
 fn pull(
     tree: &mut JoinTree,
-    may_lack: bool,
+    is_nullable_side: bool,
     late: &Reads,
     values: &mut Values,
     conditions: &mut Vec<Expr>,
@@ -143,11 +143,11 @@ fn pull(
         JoinTree::Relation(_) => {}
         JoinTree::Join { kind, left, right, on } => match kind {
             JoinKind::Inner => {
-                pull(left, may_lack, late, values, conditions);
-                pull(right, may_lack, late, values, conditions);
+                pull(left, is_nullable_side, late, values, conditions);
+                pull(right, is_nullable_side, late, values, conditions);
             }
             JoinKind::Left | JoinKind::Semi | JoinKind::Anti => {
-                pull(left, may_lack, late, values, conditions);
+                pull(left, is_nullable_side, late, values, conditions);
                 let mut own = Expr::split_all(on.take());
                 pull(right, *kind == JoinKind::Left, late, values, &mut own);
                 *on = Expr::all(own);
@@ -158,14 +158,16 @@ fn pull(
         JoinTree::Derived(derived) => {
             let relation = derived.relation;
             let Rows::Query(nested) = &mut derived.rows else { return };
-            if !is_simple(nested, may_lack, |attnum, value| late.is_late((relation, attnum), value))
-            {
-                if !may_lack && nested.query.from.is_empty() && only_computes(&nested.query) {
+            if !is_simple(nested, is_nullable_side, |attnum, value| {
+                late.is_late((relation, attnum), value)
+            }) {
+                if !is_nullable_side && nested.query.from.is_empty() && only_computes(&nested.query)
+                {
                     pull_branches(relation, nested, late, values);
                 }
                 return;
             }
-            let handed = handed(nested);
+            let handed = outer_values(nested);
             let mut query = std::mem::replace(&mut nested.query, Query::select(vec![], vec![]));
             replace_in(&mut query, &handed);
             for (attnum, target) in (1..).zip(query.targets) {
@@ -179,7 +181,7 @@ fn pull(
 
 /// Pulls up the columns that only branches read, out of a LATERAL subquery without FROM. The subquery stays.
 fn pull_branches(relation: u16, nested: &mut Nested, late: &Reads, values: &mut Values) {
-    let handed = handed(nested);
+    let handed = outer_values(nested);
     for (attnum, target) in (1..).zip(&mut nested.query.targets) {
         let column = (relation, attnum);
         // A target without a name stands for a function in FROM, which runs in any case.
@@ -246,13 +248,17 @@ fn is_strict(expr: &Expr) -> bool {
 }
 
 /// Whether a subquery can be pulled up whole.
-fn is_simple(nested: &Nested, may_lack: bool, is_late: impl Fn(u16, &Expr) -> bool) -> bool {
+fn is_simple(
+    nested: &Nested,
+    is_nullable_side: bool,
+    is_late: impl Fn(u16, &Expr) -> bool,
+) -> bool {
     let query = &nested.query;
     let is_plain =
         |expr: &Expr| matches!(expr.kind, ExprKind::Column { .. } | ExprKind::Const(Datum::Null));
     let is_cheap = |expr: &Expr| expr.size() <= VALUE_MAX && !expr.has_subquery();
     let fits = |attnum, expr: &Expr| {
-        if may_lack {
+        if is_nullable_side {
             is_plain(expr) || is_cheap(expr) && is_strict(expr)
         } else {
             is_cheap(expr) || is_late(attnum, expr)
@@ -262,7 +268,7 @@ fn is_simple(nested: &Nested, may_lack: bool, is_late: impl Fn(u16, &Expr) -> bo
     !query.from.is_empty()
         && only_computes(query)
         && (nested.outer.is_empty()
-            || !may_lack && query.from.iter().all(is_inner) && !has_correlated_rows(query))
+            || !is_nullable_side && query.from.iter().all(is_inner) && !has_correlated_rows(query))
         && (1..)
             .zip(&query.targets)
             .all(|(attnum, target)| !target.hidden && fits(attnum, &target.expr))

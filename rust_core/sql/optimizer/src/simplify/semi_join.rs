@@ -10,7 +10,7 @@ use phantom_ir::bound::{
     Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Subquery, SubqueryKind,
 };
 
-use super::parts::{handed, joined, replace};
+use super::parts::{joined, outer_values, replace};
 
 /// Converts every eligible condition into a semi or anti join.
 pub(super) fn semi_join(query: &mut Query) {
@@ -75,7 +75,7 @@ fn joinable(condition: &Expr) -> Option<(JoinKind, &Subquery)> {
             .outer
             .iter()
             .any(|outer| outer.value.has_subquery() || outer.value.may_be_volatile())
-        && is_apart(query, subquery);
+        && has_uncorrelated_from(query, subquery);
     fits.then_some((kind, &**subquery))
 }
 
@@ -91,18 +91,20 @@ fn reads_outer(expr: &Expr, subquery: &Subquery) -> bool {
 }
 
 /// Whether the query's FROM has no outer references.
-fn is_apart(query: &Query, subquery: &Subquery) -> bool {
+fn has_uncorrelated_from(query: &Query, subquery: &Subquery) -> bool {
     let from = Query::select(query.from.clone(), Vec::new());
-    let mut is_apart = true;
-    from.for_each_expr(&mut |expr| is_apart &= !reads_outer(expr, subquery));
-    from.for_each_part(&mut |part| is_apart &= Nested::of(part.clone()).outer.is_empty());
-    is_apart
+    let mut has_uncorrelated_from = true;
+    from.for_each_expr(&mut |expr| has_uncorrelated_from &= !reads_outer(expr, subquery));
+    from.for_each_part(&mut |part| {
+        has_uncorrelated_from &= Nested::of(part.clone()).outer.is_empty();
+    });
+    has_uncorrelated_from
 }
 
 /// The right side of the join, and its condition.
 fn parts(subquery: &Subquery) -> (JoinTree, Option<Expr>) {
     let mut query = subquery.nested.query.clone();
-    let handed = handed(&subquery.nested);
+    let handed = outer_values(&subquery.nested);
     let mut conditions = Expr::split_all(query.filter.take());
     if subquery.kind == SubqueryKind::Any {
         conditions.extend(query.targets.drain(..).map(|target| target.expr));

@@ -14,7 +14,7 @@ const EQUALITIES_MAX: usize = 256;
 /// A column's relation and number.
 type Column = (u16, u16);
 /// The value that each row has in some columns.
-type Known = Map<Column, Expr>;
+type FixedValues = Map<Column, Expr>;
 
 /// Adds to WHERE and to ON the conditions that follow from their equalities.
 pub(super) fn spread_constants(query: &mut Query) {
@@ -25,7 +25,7 @@ pub(super) fn spread_constants(query: &mut Query) {
     let mut holding: Vec<&Expr> = Vec::new();
     split(query.filter.as_ref(), &mut holding);
     query.from.iter().for_each(|tree| of_inner_joins(tree, &mut holding));
-    let mut known = Known::new();
+    let mut known = FixedValues::new();
     let implied = follow(&holding, &own, &mut known);
     if !implied.is_empty() {
         query.filter =
@@ -63,24 +63,24 @@ fn of_inner_joins<'e>(tree: &'e JoinTree, into: &mut Vec<&'e Expr>) {
 }
 
 /// Restricts the right sides of left, semi and anti joins by the values that their left rows have.
-fn into_right_sides(tree: &mut JoinTree, own: &Set<u16>, known: &Known) {
+fn into_right_sides(tree: &mut JoinTree, query_relations: &Set<u16>, known: &FixedValues) {
     let JoinTree::Join { kind, left, right, on } = tree else { return };
     match kind {
         JoinKind::Full => return,
-        JoinKind::Inner => into_right_sides(right, own, known),
+        JoinKind::Inner => into_right_sides(right, query_relations, known),
         JoinKind::Left | JoinKind::Semi | JoinKind::Anti => {
             let (mut holding, (inner, _)) = (Vec::new(), right.relations());
             split(on.as_ref(), &mut holding);
             let mut known = known.clone();
             known.retain(|(relation, _), _| !inner.contains(relation));
-            let mut implied = follow(&holding, own, &mut known);
+            let mut implied = follow(&holding, query_relations, &mut known);
             implied.retain(|expr| expr.any(&mut |node| column_of(node, &inner).is_some()));
             if !implied.is_empty() {
                 *on = Expr::all(Expr::split_all(on.take()).into_iter().chain(implied).collect());
             }
         }
     }
-    into_right_sides(left, own, known);
+    into_right_sides(left, query_relations, known);
 }
 
 fn column_of(expr: &Expr, relations: &Set<u16>) -> Option<Column> {
@@ -95,11 +95,11 @@ fn column_of(expr: &Expr, relations: &Set<u16>) -> Option<Column> {
 
 /// Adds to `known` the values that conditions give to columns. Returns a condition for each value
 /// that they only imply.
-fn follow(conditions: &[&Expr], own: &Set<u16>, known: &mut Known) -> Vec<Expr> {
+fn follow(conditions: &[&Expr], query_relations: &Set<u16>, known: &mut FixedValues) -> Vec<Expr> {
     let is_value = |expr: &Expr| {
         !expr.may_be_volatile()
             && !expr.has_subquery()
-            && !expr.any(&mut |node| column_of(node, own).is_some())
+            && !expr.any(&mut |node| column_of(node, query_relations).is_some())
     };
 
     // Collect the equalities of a column with a value, and the links between columns.
@@ -111,7 +111,7 @@ fn follow(conditions: &[&Expr], own: &Set<u16>, known: &mut Known) -> Vec<Expr> 
             continue;
         }
         for (side, other) in [(a, b), (b, a)] {
-            match (column_of(side, own), column_of(other, own)) {
+            match (column_of(side, query_relations), column_of(other, query_relations)) {
                 (Some(from), Some(to)) if links.len() < EQUALITIES_MAX => {
                     links.push((from, to, other));
                 }

@@ -13,7 +13,7 @@ use super::with_queries::is_movable;
 /// Columns, by relation and number.
 type Columns = Set<(u16, u16)>;
 
-/// Removes the unread columns in a query and in those inside it. It must run before constants are folded.
+/// Removes the unread columns of a query and of its subqueries. This must run before constants are folded.
 pub fn drop_unread_columns(query: &mut Query) {
     if query.derived().next().is_none() && !query.is_nested() {
         return;
@@ -72,7 +72,7 @@ fn drop_in_item(derived: &mut Derived, read: &Columns) -> bool {
 /// Returns whether a subquery had outer references that it no longer reads. A volatile one keeps them, so that it still
 /// runs for each outer row.
 fn drop_unread_references(nested: &mut Nested) -> bool {
-    if nested.outer.is_empty() || nested.query.is_volatile() || nested.query.reads_common() {
+    if nested.outer.is_empty() || nested.query.is_volatile() || nested.query.reads_cte() {
         return false;
     }
     let read = columns_read(&nested.query);

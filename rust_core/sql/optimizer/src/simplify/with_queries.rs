@@ -16,7 +16,7 @@ use phantom_types::{Datum, TypeId};
 const COPIED_MAX: usize = 1 << 18;
 
 /// Removes the WITH queries that are never referenced, unless they write.
-pub fn forget_unnamed(query: &mut Query) {
+pub fn remove_unreferenced(query: &mut Query) {
     // As in PostgreSQL, all references count here, even those that are about to be removed.
     for at in 0..query.with.len() {
         if written_references(query, query.with[at].number) > 1 {
@@ -29,7 +29,7 @@ pub fn forget_unnamed(query: &mut Query) {
             query.with.insert(at, cte);
         }
     }
-    query.for_each_query_mut(&mut forget_unnamed);
+    query.for_each_query_mut(&mut remove_unreferenced);
 }
 
 /// Inlines the WITH queries of one statement.
@@ -73,8 +73,8 @@ impl Inlining {
         Ok(())
     }
 
-    /// The numbers of the WITH queries that may read a changing setting, and that either PostgreSQL inlines or
-    /// are MATERIALIZED. It is decided first, because copies add references.
+    /// The numbers of the WITH queries that may read a changing setting, and that either PostgreSQL inlines
+    /// or are MATERIALIZED. This set is computed before inlining, because copies add references.
     fn reading_settings(&self, query: &Query) -> Set<u16> {
         let mut found = Set::new();
         for cte in query.with.iter().filter(|cte| self.follows_settings && is_movable(cte)) {

@@ -41,7 +41,7 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
     fn built_ins(&self) -> Vec<Routine> {
         let all = phantom_functions::aggregates::AGGREGATES
             .iter()
-            .map(|it| &it.signature)
+            .map(|function| &function.signature)
             .chain(phantom_catalog::built_in_routines::signatures());
         all.map(|row| Routine::new(row.oid, row.name, row.args, row.ret)).collect()
     }
@@ -52,13 +52,13 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
             oid,
             schema: routine.schema.clone(),
             name: routine.name.clone(),
-            arguments: routine.inputs().map(|it| it.declared.oid()).collect(),
+            arguments: routine.inputs().map(|parameter| parameter.declared.oid()).collect(),
             kind: routine.kind(),
         })
     }
 
     fn user_routines(&self, schema: &str, name: &str) -> Vec<UserRoutine> {
-        self.0.routines(schema, name).filter_map(|it| self.user_routine(it.oid)).collect()
+        self.0.routines(schema, name).filter_map(|routine| self.user_routine(routine.oid)).collect()
     }
 
     fn schema(&self, name: &str) -> Option<u32> {
@@ -104,12 +104,14 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
                 let Some(table) = self.0.table_by_oid(oid) else { return Some((rights, options)) };
                 let column =
                     if let Securable::Column(_, number) = of { Some(number) } else { None };
-                if column.is_some_and(|it| table.column(it).is_none_or(|it| it.is_dropped)) {
+                if column.is_some_and(|attnum| {
+                    table.column(attnum).is_none_or(|definition| definition.is_dropped)
+                }) {
                     return None;
                 }
                 let granted = self.0.column_grants_to(role, table, column);
-                return Some(granted.fold((rights, options), |(rights, options), it| {
-                    (rights | it.rights, options | it.options)
+                return Some(granted.fold((rights, options), |(rights, options), grant| {
+                    (rights | grant.rights, options | grant.options)
                 }));
             }
             Securable::Schema(oid) => {
@@ -173,8 +175,8 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
             Right::Update => Event::Update,
             _ => Event::Delete,
         };
-        self.0.table_by_oid(relation).is_some_and(|it| {
-            phantom_binder::bind::is_writable(&self.0, it, event, column, uses_triggers)
+        self.0.table_by_oid(relation).is_some_and(|table| {
+            phantom_binder::bind::is_writable(&self.0, table, event, column, uses_triggers)
         })
     }
 
@@ -188,7 +190,9 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
         let owner = Some((table.oid, attnum));
         let other = || {
             let mut sequences = self.0.tables_with(Term::DependsOn(table.oid));
-            sequences.find(|it| it.sequence.is_some_and(|it| it.owner == owner)).map(|it| it.oid)
+            sequences
+                .find(|table| table.sequence.is_some_and(|sequence| sequence.owner == owner))
+                .map(|table| table.oid)
         };
         table.column(attnum)?.sequence().or_else(other)
     }
@@ -211,8 +215,11 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
 
     fn attributes(&self, oid: u32) -> Option<Vec<Attribute>> {
         let columns = self.0.user_type_by_oid(oid)?.columns.iter();
-        let attribute =
-            |it: &Column| Attribute { name: it.name.clone(), ty: it.ty, typmod: it.typmod };
+        let attribute = |column: &Column| Attribute {
+            name: column.name.clone(),
+            ty: column.ty,
+            typmod: column.typmod,
+        };
         Some(columns.map(attribute).collect())
     }
 
@@ -229,17 +236,25 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
 
     fn table_facts(&self, table: u32, role: u32) -> TableFacts {
         let of_index = || super::partitions::index_facts(&self.0, table).unwrap_or_default();
-        self.0.table_by_oid(table).map_or_else(of_index, |it| TableFacts {
-            is_restricted: self.0.is_restricted(it, role),
-            parent: it.partition.as_ref().map(|it| it.parent),
-            partitions: it.partitioning.as_ref().map(|it| it.partitions.clone()),
-            identity_index: it.identity_index(),
+        self.0.table_by_oid(table).map_or_else(of_index, |table| TableFacts {
+            is_restricted: self.0.is_restricted(table, role),
+            parent: table.partition.as_ref().map(|partition| partition.parent),
+            partitions: table
+                .partitioning
+                .as_ref()
+                .map(|partitioning| partitioning.partitions.clone()),
+            identity_index: table.identity_index(),
         })
     }
 
     fn published_tables(&self, publication: &str) -> Option<Vec<u32>> {
-        let found = self.0.database().publications.iter().find(|it| it.name == publication)?;
-        Some(found.published(&self.0).iter().map(|it| it.oid).collect())
+        let found = self
+            .0
+            .database()
+            .publications
+            .iter()
+            .find(|candidate| candidate.name == publication)?;
+        Some(found.published(&self.0).iter().map(|table| table.oid).collect())
     }
 
     fn sequence(&self, oid: u32) -> Option<SequenceBounds> {

@@ -21,10 +21,10 @@ use super::types::{collation_of, facts};
 use super::{partitions, sequences};
 use phantom_ddl::operator_classes::operator_class;
 
-/// Calls `with` for each user and system relation.
+/// Calls `visit` for each user and system relation.
 pub(super) fn each_table(
     catalog: &Selection<'_>,
-    mut with: impl FnMut(&Table, Kind) -> Result<()>,
+    mut visit: impl FnMut(&Table, Kind) -> Result<()>,
 ) -> Result<()> {
     let has_citus = catalog.has_schema(phantom_statement::schema::CITUS_SCHEMA);
     let is_listed = |oid| {
@@ -35,7 +35,7 @@ pub(super) fn each_table(
         .system_relations()
         .filter(|relation| is_listed(relation.table.oid) && !relation.is_internal())
     {
-        with(&relation.table, if relation.is_view { Kind::View } else { Kind::Table })?;
+        visit(&relation.table, if relation.is_view { Kind::View } else { Kind::Table })?;
     }
     catalog.tables().try_for_each(|table| {
         let kind = match (&table.sequence, &table.view) {
@@ -44,7 +44,7 @@ pub(super) fn each_table(
             (_, Some(_)) => Kind::View,
             _ => Kind::Table,
         };
-        with(table, kind)
+        visit(table, kind)
     })
 }
 
@@ -129,9 +129,10 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         expressions: index
             .as_declared(index.parts())
             .into_iter()
-            .filter_map(|(_, it)| it)
+            .filter_map(|(_, column)| column)
             .collect(),
-        operators: index.as_declared(index.exclusion.iter().flat_map(|it| it.operators.clone())),
+        operators: index
+            .as_declared(index.exclusion.iter().flat_map(|exclusion| exclusion.operators.clone())),
         condition: index.condition.as_ref(),
         method: index.declared_method(table),
         qualifier: "",
@@ -151,13 +152,13 @@ impl ShownIndex<'_> {
     }
 
     /// The number by which hints refer to it.
-    fn hinted(&self) -> u32 {
+    fn hint_number(&self) -> u32 {
         if self.is_row_key() { Hint::PRIMARY_KEY } else { self.oid }
     }
 
     /// Whether its constraint was created for that of a partitioned table.
     pub fn is_copied(&self, table: &Table) -> bool {
-        table.hint((self.hinted(), 0), Hint::COPIED_KEY).is_some()
+        table.hint((self.hint_number(), 0), Hint::COPIED_KEY).is_some()
     }
 
     /// The OID of the constraint that it backs.
@@ -177,7 +178,8 @@ impl ShownIndex<'_> {
     }
 
     fn include_clause(&self) -> String {
-        let names: Vec<String> = self.included.iter().map(|(_, it)| quoted(&it.name)).collect();
+        let names: Vec<String> =
+            self.included.iter().map(|(_, column)| quoted(&column.name)).collect();
         if names.is_empty() { String::new() } else { format!(" INCLUDE ({})", names.join(", ")) }
     }
 
@@ -185,7 +187,7 @@ impl ShownIndex<'_> {
     pub fn shown_keys(&self, table: &Table, brief: bool) -> Vec<String> {
         let mut expressions = self.expressions.iter();
         let shown = |(key, column): &(IndexKey, Cow<'_, Column>)| match key.column {
-            0 => expressions.next().map_or_else(String::new, |it| it.text(table, brief)),
+            0 => expressions.next().map_or_else(String::new, |formula| formula.text(table, brief)),
             _ => quoted(&column.name),
         };
         let included = self.included.iter().map(|(_, column)| quoted(&column.name));
@@ -210,9 +212,10 @@ impl ShownIndex<'_> {
         let keys = self.key_definitions(table, brief).into_iter().zip(&self.operators);
         let keys: Vec<_> =
             keys.map(|(key, operator)| format!("{key} WITH {}", operator.name())).collect();
-        let condition = self.condition.map(|it| format!(" WHERE ({})", it.text(table, brief)));
+        let condition =
+            self.condition.map(|predicate| format!(" WHERE ({})", predicate.text(table, brief)));
         let clauses = self.include_clause()
-            + &with_clause(table, self.hinted())
+            + &with_clause(table, self.hint_number())
             + &condition.unwrap_or_default()
             + self.deferral.clause();
         format!("EXCLUDE USING {} ({}){clauses}", self.method_name(), keys.join(", "))
@@ -222,7 +225,9 @@ impl ShownIndex<'_> {
     pub fn operator_oids(&self) -> Cell<'static> {
         let keys = self.operators.iter().zip(&self.keys);
         let oids: Vec<_> = keys
-            .map(|(operator, (_, key))| operator.over(key.ty).map_or(0, |it| it.oid.into()))
+            .map(|(operator, (_, key))| {
+                operator.over(key.ty).map_or(0, |resolved| resolved.oid.into())
+            })
             .collect();
         if oids.is_empty() { Cell::Null } else { Cell::Numbers(oids) }
     }
@@ -236,7 +241,7 @@ impl ShownIndex<'_> {
     }
 
     fn method_name(&self) -> &'static str {
-        self.method.inverted().map_or("btree", |it| it.kind.name())
+        self.method.inverted().map_or("btree", |inverted| inverted.kind.name())
     }
 
     /// Its keys as SQL, with their options.
@@ -252,7 +257,7 @@ impl ShownIndex<'_> {
                 let collation = key
                     .collation
                     .filter(|_| is_text(column.ty))
-                    .map(|it| format!(" {}", it.clause()));
+                    .map(|deferral| format!(" {}", deferral.clause()));
                 shown + &collation.unwrap_or_default() + &self.class_clause(at) + order
             };
         let keys = self.keys.iter().zip(self.shown_keys(table, brief)).enumerate().map(key);
@@ -278,7 +283,7 @@ impl ShownIndex<'_> {
             );
         }
         let clauses =
-            self.include_clause() + nulls + &with_clause(table, self.hinted()) + &condition;
+            self.include_clause() + nulls + &with_clause(table, self.hint_number()) + &condition;
         let method = self.method_name();
         format!("CREATE {unique}INDEX {index} ON {schema}{name} USING {method} ({keys}){clauses}")
     }
@@ -296,7 +301,7 @@ impl ShownIndex<'_> {
             return format!(" {name}");
         }
         let Some((inverted, class)) =
-            self.method.inverted().and_then(|it| Some((it, it.classes[at]?)))
+            self.method.inverted().and_then(|inverted| Some((inverted, inverted.classes[at]?)))
         else {
             return String::new();
         };
@@ -320,7 +325,9 @@ impl ShownIndex<'_> {
                 self.pattern_class(at).map_or_else(|| operator_class(column.ty), |(_, oid)| oid)
             }
             Method::Hnsw(hnsw) => hnsw_class(*hnsw),
-            Method::Inverted(it) => super::inverted::class_oid(it.kind, it.classes[at], column.ty),
+            Method::Inverted(inverted) => {
+                super::inverted::class_oid(inverted.kind, inverted.classes[at], column.ty)
+            }
         };
         Cell::Numbers(self.keys.iter().enumerate().map(class).map(i64::from).collect())
     }
@@ -328,7 +335,7 @@ impl ShownIndex<'_> {
 
 fn has_triggers(table: &Table) -> bool {
     !(table.triggers.is_empty() && table.foreign_keys.is_empty() && table.referenced_by.is_empty())
-        || table.indexes.iter().any(|it| it.deferrable.is_some())
+        || table.indexes.iter().any(|index| index.deferrable.is_some())
 }
 
 /// The unique index on the columns that a foreign key references.
@@ -371,7 +378,8 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         let statistics = catalog.statistics(table);
         let count = statistics.and_then(|statistics| statistics.rows).map(|rows| rows as f32);
         let options = table.prefixes.options().map(|(name, value)| format!("{name}={value}"));
-        let mapping = table.search_mapping.iter().map(|it| format!("phantom.search_mapping={it}"));
+        let mapping =
+            table.search_mapping.iter().map(|mapping| format!("phantom.search_mapping={mapping}"));
         let options: Vec<String> =
             options.chain(mapping).chain(parameters(table, Hint::TABLE, 0)).collect();
         rows.add(&[
@@ -391,7 +399,12 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             (
                 "relpages",
                 statistics
-                    .map_or(0, |it| if table.partitioning.is_some() { -1 } else { it.pages() })
+                    .map_or(
+                        0,
+                        |statistics| {
+                            if table.partitioning.is_some() { -1 } else { statistics.pages() }
+                        },
+                    )
                     .into(),
             ),
             ("reltuples", count.unwrap_or(-1.0).into()),
@@ -429,12 +442,13 @@ fn file_node(oid: u32, storage_id: u32) -> u32 {
 
 /// The letter of `relpersistence`. A sequence follows the table that owns it, unless it was altered itself.
 fn persistence_of<'t>(catalog: &CatalogSnapshot, table: &'t Table) -> &'t str {
-    let owner = table.sequence.as_ref().and_then(|it| catalog.table_by_oid(it.owner?.0));
+    let owner =
+        table.sequence.as_ref().and_then(|sequence| catalog.table_by_oid(sequence.owner?.0));
     if is_temporary(&table.schema) {
         "t"
     } else if let Some(letter) = table.hint((Hint::TABLE, 0), Hint::PERSISTENCE) {
         letter
-    } else if table.is_unlogged() || owner.is_some_and(|it| it.is_unlogged()) {
+    } else if table.is_unlogged() || owner.is_some_and(|owner| owner.is_unlogged()) {
         "u"
     } else {
         "p"
@@ -452,7 +466,7 @@ fn add_indexes(
         let options = index.method.hnsw().into_iter().flat_map(Hnsw::options);
         let options: Vec<String> = options
             .map(|(name, value)| format!("{name}={value}"))
-            .chain(parameters(table, index.hinted(), 0))
+            .chain(parameters(table, index.hint_number(), 0))
             .collect();
         rows.add(&[
             ("oid", index.oid.into()),
@@ -535,8 +549,8 @@ pub fn pg_attribute(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         for index in indexes_of(table) {
             for (attnum, (_, column)) in (1_i64..).zip(index.attributes()) {
                 let target = table.hint((index.oid, 0), &Hint::key_statistics(attnum));
-                let target =
-                    target.and_then(|it| Some(("attstattarget", Cell::Number(it.parse().ok()?))));
+                let target = target
+                    .and_then(|target| Some(("attstattarget", Cell::Number(target.parse().ok()?))));
                 attribute(rows, index.oid, attnum, column, target)?;
             }
         }
@@ -590,7 +604,8 @@ pub fn pg_index(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for table in catalog.tables() {
         for index in indexes_of(table) {
             let count = index.keys.len();
-            let expressions = index.expressions.iter().map(|it| it.formula.text(table, false));
+            let expressions =
+                index.expressions.iter().map(|expression| expression.formula.text(table, false));
             let expressions = expressions.collect::<Vec<_>>().join(", ");
             let expressions = (!expressions.is_empty()).then_some(expressions);
             let condition = index.condition.map(|condition| condition.text(table, false));
@@ -609,9 +624,12 @@ pub fn pg_index(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 ("indisvalid", catalog.is_index_complete(table, index.name).into()),
                 (
                     "indisreplident",
-                    table.hint((index.hinted(), 0), Hint::REPLICA_IDENTITY).is_some().into(),
+                    table.hint((index.hint_number(), 0), Hint::REPLICA_IDENTITY).is_some().into(),
                 ),
-                ("indisclustered", table.hint((index.hinted(), 0), Hint::CLUSTER).is_some().into()),
+                (
+                    "indisclustered",
+                    table.hint((index.hint_number(), 0), Hint::CLUSTER).is_some().into(),
+                ),
                 ("indkey", Cell::Numbers(index.attributes().map(|(at, _)| at.into()).collect())),
                 (
                     "indcollation",

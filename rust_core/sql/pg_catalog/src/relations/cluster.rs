@@ -23,7 +23,8 @@ pub fn comment_of_schema<'c>(catalog: &'c CatalogSnapshot, name: &str) -> Option
 
 pub fn pg_description(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let comments = catalog.tables().flat_map(|table| &table.comments);
-    let comments = comments.map(|it| ((it.class, it.oid), it.column, it.text.as_str()));
+    let comments = comments
+        .map(|comment| ((comment.class, comment.oid), comment.column, comment.text.as_str()));
     let schemas = catalog
         .schemas()
         .filter_map(|(oid, name)| Some(((NAMESPACES, oid), 0, comment_of_schema(catalog, name)?)));
@@ -31,12 +32,14 @@ pub fn pg_description(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         catalog.user_types().filter_map(|of| Some(((TYPES, of.oid), 0, of.comment.as_deref()?)));
     let routines = catalog
         .all_routines()
-        .filter_map(|it| Some(((ROUTINES, it.oid), 0, it.comment.as_deref()?)));
-    let collations = catalog.database().collations.iter().filter(|it| !it.comment.is_empty());
+        .filter_map(|routine| Some(((ROUTINES, routine.oid), 0, routine.comment.as_deref()?)));
     let collations =
-        collations.map(|it| ((COLLATIONS, it.collation.oid()), 0, it.comment.as_str()));
-    let checks = catalog.user_types().flat_map(|it| &it.checks);
-    let checks = checks.filter_map(|it| Some(((CONSTRAINTS, it.oid), 0, it.comment.as_deref()?)));
+        catalog.database().collations.iter().filter(|collation| !collation.comment.is_empty());
+    let collations = collations
+        .map(|created| ((COLLATIONS, created.collation.oid()), 0, created.comment.as_str()));
+    let checks = catalog.user_types().flat_map(|ty| &ty.checks);
+    let checks =
+        checks.filter_map(|check| Some(((CONSTRAINTS, check.oid), 0, check.comment.as_deref()?)));
     for ((class, oid), column, text) in
         comments.chain(checks).chain(schemas).chain(types).chain(routines).chain(collations)
     {
@@ -89,10 +92,16 @@ pub fn pg_database(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("datdba", database.access.owner.into()),
             ("datistemplate", database.is_template.into()),
             ("datallowconn", database.allows_connections.into()),
-            ("datlocprovider", locale.map_or("c", |it| it.provider).into()),
-            ("datcollate", locale.map_or("C", |it| it.collate).into()),
-            ("datctype", locale.map_or("C.UTF-8", |it| it.ctype).into()),
-            ("daticulocale", locale.filter(|it| it.provider == "i").map(|it| it.icu_locale).into()),
+            ("datlocprovider", locale.map_or("c", |locale| locale.provider).into()),
+            ("datcollate", locale.map_or("C", |locale| locale.collate).into()),
+            ("datctype", locale.map_or("C.UTF-8", |locale| locale.ctype).into()),
+            (
+                "daticulocale",
+                locale
+                    .filter(|locale| locale.provider == "i")
+                    .map(|locale| locale.icu_locale)
+                    .into(),
+            ),
             (
                 "datcollversion",
                 database.collation.collator().map(|_| phantom_text::collator::VERSION).into(),
@@ -126,10 +135,13 @@ fn config(settings: &[String]) -> Cell<'_> {
 pub fn pg_authid(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     // PostgreSQL 15 lacks `pg_maintain`, so it is listed only while it has a member.
     let maintain = phantom_catalog::Role::MAINTAIN;
-    let has_member = catalog.roles().flat_map(|it| &it.member_of).any(|it| it.role == maintain);
-    catalog.roles().filter(|it| it.oid != maintain || has_member).try_for_each(|role| {
+    let has_member = catalog
+        .roles()
+        .flat_map(|role| &role.member_of)
+        .any(|membership| membership.role == maintain);
+    catalog.roles().filter(|role| role.oid != maintain || has_member).try_for_each(|role| {
         let mut values = vec![("oid", role.oid.into()), ("rolname", (&role.name).into())];
-        values.extend(ATTRIBUTES.map(|(it, column)| (column, role.has(it).into())));
+        values.extend(ATTRIBUTES.map(|(attribute, column)| (column, role.has(attribute).into())));
         values.push(("rolconnlimit", role.connection_limit.into()));
         values.push(("rolpassword", role.password.as_deref().into()));
         values.push(("rolvaliduntil", role.valid_until.into()));
@@ -162,8 +174,9 @@ pub fn pg_db_role_setting(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<
         for (role, name, value) in &database.settings {
             by_role.entry(*role).or_default().push(format!("{name}={value}"));
         }
-        for (role, settings) in
-            by_role.into_iter().filter(|(it, _)| *it == 0 || catalog.role_by_oid(*it).is_some())
+        for (role, settings) in by_role
+            .into_iter()
+            .filter(|(role, _)| *role == 0 || catalog.role_by_oid(*role).is_some())
         {
             rows.add(&[
                 ("setdatabase", database.oid.into()),
@@ -180,14 +193,14 @@ pub fn pg_default_acl(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> 
         .database()
         .default_access
         .iter()
-        .filter(|it| it.described(catalog).is_some())
-        .try_for_each(|it| {
+        .filter(|default| default.described(catalog).is_some())
+        .try_for_each(|default| {
             rows.add(&[
-                ("oid", it.oid.into()),
-                ("defaclrole", it.access.owner.into()),
-                ("defaclnamespace", it.schema.into()),
-                ("defaclobjtype", (&it.kind).into()),
-                ("defaclacl", texts(&it.access.shown(catalog).unwrap_or_default())),
+                ("oid", default.oid.into()),
+                ("defaclrole", default.access.owner.into()),
+                ("defaclnamespace", default.schema.into()),
+                ("defaclobjtype", (&default.kind).into()),
+                ("defaclacl", texts(&default.access.shown(catalog).unwrap_or_default())),
             ])
         })
 }
@@ -196,9 +209,9 @@ pub fn pg_default_acl(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> 
 pub(super) const DATABASES: u32 = 1262;
 
 pub fn pg_shdescription(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let roles = catalog.roles().map(|it| (AUTHIDS, it.oid, &it.comment));
-    for (class, oid, comment) in
-        roles.chain(catalog.databases().map(|it| (DATABASES, it.oid, &it.comment)))
+    let roles = catalog.roles().map(|role| (AUTHIDS, role.oid, &role.comment));
+    for (class, oid, comment) in roles
+        .chain(catalog.databases().map(|database| (DATABASES, database.oid, &database.comment)))
     {
         let Some(comment) = comment else { continue };
         rows.add(&[

@@ -9,7 +9,7 @@ use super::classes;
 use super::selection::Selection;
 
 fn all<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = &'c UserType> {
-    catalog.user_types().map(|it| &**it).filter(|it| it.ty().is_composite())
+    catalog.user_types().map(|ty| &**ty).filter(|ty| ty.ty().is_composite())
 }
 
 pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {

@@ -109,7 +109,7 @@ fn add_foreign_keys(catalog: &CatalogSnapshot, table: &Table, rows: &mut Rows) -
     for key in &table.foreign_keys {
         // PostgreSQL gives an inherited key no branches.
         let is_inherited =
-            |it: &Arc<Table>| it.foreign_key_like(table, table.declared_key(key)).is_some();
+            |parent: &Arc<Table>| parent.foreign_key_like(table, table.declared_key(key)).is_some();
         if key.branch.is_some() && catalog.parent_of(table).is_some_and(is_inherited) {
             continue;
         }

@@ -12,14 +12,19 @@ use super::selection::Selection;
 type Address = (u32, u32, u32);
 
 /// Adds that one object depends on another. `kind` is the letter of `deptype`.
-pub(super) fn add(rows: &mut Rows, of: Address, on: Address, kind: &str) -> Result<()> {
+pub(super) fn add(
+    rows: &mut Rows,
+    dependent: Address,
+    referenced: Address,
+    kind: &str,
+) -> Result<()> {
     rows.add(&[
-        ("classid", of.0.into()),
-        ("objid", of.1.into()),
-        ("objsubid", of.2.into()),
-        ("refclassid", on.0.into()),
-        ("refobjid", on.1.into()),
-        ("refobjsubid", on.2.into()),
+        ("classid", dependent.0.into()),
+        ("objid", dependent.1.into()),
+        ("objsubid", dependent.2.into()),
+        ("refclassid", referenced.0.into()),
+        ("refobjid", referenced.1.into()),
+        ("refobjsubid", referenced.2.into()),
         ("deptype", kind.into()),
     ])
 }
@@ -34,20 +39,20 @@ pub(super) fn of_relation(catalog: &Selection<'_>, table: &Table, rows: &mut Row
     if let Some(ty) = table.of_type() {
         add(rows, part(0), (TYPES, ty, 0), "n")?;
     }
-    let keys = table.partitioning.iter().flat_map(|it| &it.keys);
-    for column in keys.flat_map(|it| it.formula.columns()).collect::<Set<_>>() {
+    let keys = table.partitioning.iter().flat_map(|partitioning| &partitioning.keys);
+    for column in keys.flat_map(|key| key.formula.columns()).collect::<Set<_>>() {
         add(rows, part(column), part(0), "i")?;
     }
 
     // An index without a plain column depends on the whole table. That of a constraint depends on the constraint.
-    for index in table.indexes.iter().filter(|it| !it.is_constraint) {
-        let keys = index.keys.iter().map(|it| it.column).filter(|it| *it != 0);
+    for index in table.indexes.iter().filter(|index| !index.is_constraint) {
+        let keys = index.keys.iter().map(|key| key.column).filter(|attnum| *attnum != 0);
         let mut plain: Set<u16> = keys.chain(index.included.iter().copied()).collect();
         if plain.is_empty() {
             plain.insert(0);
         }
         let computed: Set<u16> =
-            index.expressions.iter().flat_map(|it| it.formula.columns()).collect();
+            index.expressions.iter().flat_map(|expression| expression.formula.columns()).collect();
         let tested = index.condition.as_ref().map_or_default(phantom_catalog::Formula::columns);
         for column in plain.into_iter().chain(computed).chain(tested) {
             add(rows, (CLASSES, index.oid, 0), part(column), "a")?;
@@ -69,7 +74,8 @@ pub(super) fn of_routine(
     }
 
     let named: Set<_> = routine.bound_names().filter_map(BoundName::dependency).collect();
-    let declared = routine.parameters.iter().map(|it| it.declared).chain([routine.result]);
+    let declared =
+        routine.parameters.iter().map(|parameter| parameter.declared).chain([routine.result]);
     let types: Set<_> = declared.map(phantom_catalog::Declared::oid).collect();
     for oid in routine.dependencies() {
         // A relation shares its OID with its row type.

@@ -19,8 +19,9 @@ fn schema_oid(catalog: &CatalogSnapshot, extension: &Extension) -> u32 {
 }
 
 pub fn pg_extension(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let installed =
-        EXTENSIONS.iter().filter_map(|it| Some((catalog.namespace(it.marker)?.oid, it)));
+    let installed = EXTENSIONS
+        .iter()
+        .filter_map(|extension| Some((catalog.namespace(extension.marker)?.oid, extension)));
     for (oid, extension) in [(PLPGSQL_OID, &PLPGSQL)].into_iter().chain(installed) {
         rows.add(&[
             ("oid", oid.into()),

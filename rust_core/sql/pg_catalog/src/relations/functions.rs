@@ -7,7 +7,7 @@ use phantom_functions::aggregates::AGGREGATES;
 use phantom_functions::catalog::{OPERATORS, operators_named, signature, signatures};
 use phantom_statement::schema::Extension;
 use phantom_types::postgres::{ESTIMATORS, SOURCES};
-use phantom_types::signature::{FIRST_OF_OURS, FunctionKind, Signature, Volatility};
+use phantom_types::signature::{FIRST_PHANTOM_OID, FunctionKind, Signature, Volatility};
 use phantom_types::{SCHEMAS, SUPPORT_FUNCTIONS, TypeId};
 
 use super::selection::Selection;
@@ -54,18 +54,21 @@ pub fn pg_proc(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         ("proargtypes", Cell::Numbers(Vec::new())),
         ("prosrc", handler.into()),
     ])?;
-    catalog.all_routines().try_for_each(|it| super::routines::add_routine(catalog, it, rows))
+    catalog
+        .all_routines()
+        .try_for_each(|routine| super::routines::add_routine(catalog, routine, rows))
 }
 
 fn add_built_in(row: &Signature, rows: &mut Rows) -> Result<()> {
-    let is_aggregate = row.kind == FunctionKind::Aggregate;
-    let defaults: Vec<&str> = row.parameters.iter().filter_map(|it| it.default).collect();
+    let aggregate_error = row.kind == FunctionKind::Aggregate;
+    let defaults: Vec<&str> =
+        row.parameters.iter().filter_map(|parameter| parameter.default).collect();
     let listed_defaults = defaults.join(", ");
     let source = SOURCES.get(&row.oid).copied().unwrap_or(row.name);
     let mut values = vec![
         ("oid", row.oid.into()),
         ("proname", row.name.into()),
-        ("prokind", if is_aggregate { "a" } else { "f" }.into()),
+        ("prokind", if aggregate_error { "a" } else { "f" }.into()),
         ("provariadic", row.variadic().map_or(0, |ty| ty.element().unwrap_or(ty).0).into()),
         ("proisstrict", row.strict.into()),
         ("provolatile", letter(row.volatility)),
@@ -73,7 +76,7 @@ fn add_built_in(row: &Signature, rows: &mut Rows) -> Result<()> {
         ("pronargdefaults", defaults.len().into()),
         ("prorettype", row.ret.into()),
         ("proargtypes", types(row.args)),
-        ("prosrc", if is_aggregate { "aggregate_dummy" } else { source }.into()),
+        ("prosrc", if aggregate_error { "aggregate_dummy" } else { source }.into()),
     ];
     values.extend(source.is_empty().then(|| ("prolang", SQL.into())));
     let schema = SCHEMAS.iter().find(|(_, name)| *name == row.schema());
@@ -84,14 +87,15 @@ fn add_built_in(row: &Signature, rows: &mut Rows) -> Result<()> {
 
     // The other columns are NULL if all parameters are plain, unnamed inputs.
     let outputs = row.columns.iter().filter(|(name, _)| !name.is_empty());
-    let modes = row.parameters.iter().map(|it| if it.is_variadic { "v" } else { "i" });
+    let modes =
+        row.parameters.iter().map(|parameter| if parameter.is_variadic { "v" } else { "i" });
     let modes: Vec<&str> = modes.chain(outputs.clone().map(|_| "o")).collect();
     if modes.iter().any(|mode| *mode != "i") {
         let all: Vec<TypeId> =
             row.args.iter().copied().chain(outputs.clone().map(|(_, ty)| *ty)).collect();
         values.extend([("proallargtypes", types(&all)), ("proargmodes", Cell::Texts(modes))]);
     }
-    let names = row.parameters.iter().map(|it| it.name.unwrap_or_default());
+    let names = row.parameters.iter().map(|parameter| parameter.name.unwrap_or_default());
     let names: Vec<&str> = names.chain(outputs.map(|(name, _)| *name)).collect();
     if names.iter().any(|name| !name.is_empty()) {
         values.push(("proargnames", Cell::Texts(names)));
@@ -103,7 +107,7 @@ fn add_built_in(row: &Signature, rows: &mut Rows) -> Result<()> {
 }
 
 pub fn pg_operator(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for row in OPERATORS.iter().filter(|row| row.oid < FIRST_OF_OURS) {
+    for row in OPERATORS.iter().filter(|row| row.oid < FIRST_PHANTOM_OID) {
         let joins = row.name == "=" && row.commutator != 0;
         let [of_restriction, of_join] = ESTIMATORS.get(&row.oid).copied().unwrap_or_default();
         rows.add(&[
@@ -133,9 +137,9 @@ pub fn pg_aggregate(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             "max" | "bool_or" => ">",
             _ => "",
         };
-        let operator =
-            operators_named(order).find(|it| it.left == Some(row.ret) && it.right == row.ret);
-        let operator = operator.map(|it| it.oid).filter(|oid| *oid < FIRST_OF_OURS);
+        let operator = operators_named(order)
+            .find(|operator| operator.left == Some(row.ret) && operator.right == row.ret);
+        let operator = operator.map(|operator| operator.oid).filter(|oid| *oid < FIRST_PHANTOM_OID);
         rows.add(&[
             ("aggfnoid", row.signature.oid.into()),
             ("aggsortop", operator.unwrap_or(0).into()),
@@ -158,5 +162,9 @@ pub fn pg_aggregate(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 
 /// The OID of a support function.
 pub(super) fn oid_of(name: &str) -> u32 {
-    SUPPORT_FUNCTIONS.iter().find(|it| it.name == name).expect("the function is listed").oid
+    SUPPORT_FUNCTIONS
+        .iter()
+        .find(|function| function.name == name)
+        .expect("the function is listed")
+        .oid
 }

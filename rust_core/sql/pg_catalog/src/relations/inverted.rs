@@ -15,7 +15,7 @@ const FIRST_CLASS: u32 = 13_000;
 
 /// The OID of a key's class, and of its family.
 pub(super) fn class_oid(kind: Kind, named: Option<NamedClass>, ty: TypeId) -> u32 {
-    let own = named.map_or_else(|| 10 + position(ty).unwrap_or(0) as u32, |it| it as u32);
+    let own = named.map_or_else(|| 10 + position(ty).unwrap_or(0) as u32, |number| number as u32);
     FIRST_CLASS + 100 * kind as u32 + own
 }
 
@@ -38,7 +38,7 @@ pub fn pg_opclass(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 TypeId::ANYENUM => TypeId(phantom_types::FIRST_USER_OID),
                 ty => ty,
             };
-            kind.extension_for(ty).is_none_or(|it| catalog.has_schema(it)).then_some(())?;
+            kind.extension_for(ty).is_none_or(|marker| catalog.has_schema(marker)).then_some(())?;
             Some((class_oid(kind, None, ty), default_class_name(kind, ty)?, taken, true))
         });
 

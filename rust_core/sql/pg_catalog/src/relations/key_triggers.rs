@@ -41,12 +41,12 @@ struct KeyTrigger {
 
 /// The triggers of a key on the referencing table.
 fn checks(catalog: &CatalogSnapshot, table: &Table, key: &ForeignKey) -> [KeyTrigger; 2] {
-    let inherited = catalog.parent_of(table).and_then(|it| it.foreign_key_like(table, key));
+    let inherited = catalog.parent_of(table).and_then(|parent| parent.foreign_key_like(table, key));
     [(0, INSERT, "ins"), (1, UPDATE, "upd")].map(|(number, events, end)| {
         let oid = key.oid | number << NUMBER_SHIFT;
         KeyTrigger {
             oid,
-            parent: inherited.map_or(0, |it| it.oid | number << NUMBER_SHIFT),
+            parent: inherited.map_or(0, |parent_key| parent_key.oid | number << NUMBER_SHIFT),
             name: format!("RI_ConstraintTrigger_c_{oid}"),
             function: format!("RI_FKey_check_{end}"),
             events,
@@ -69,7 +69,8 @@ fn actions(catalog: &CatalogSnapshot, child: &Table, key: &ForeignKey) -> [KeyTr
         let word = super::constraints::rule(action).to_lowercase().replace(' ', "");
         KeyTrigger {
             oid,
-            parent: inherited.map_or(0, |it| it | (FIRST_ACTION + number) << NUMBER_SHIFT),
+            parent: inherited
+                .map_or(0, |parent_oid| parent_oid | (FIRST_ACTION + number) << NUMBER_SHIFT),
             name: format!("RI_ConstraintTrigger_a_{oid}"),
             function: format!("RI_FKey_{word}_{end}"),
             events,
@@ -84,25 +85,26 @@ fn actions(catalog: &CatalogSnapshot, child: &Table, key: &ForeignKey) -> [KeyTr
 
 fn index_of(catalog: &CatalogSnapshot, key: &ForeignKey) -> u32 {
     let parent = catalog.table_by_oid(key.parent);
-    parent.and_then(|it| referenced_index(key, it)).map_or(0, |it| it.oid)
+    parent.and_then(|parent| referenced_index(key, parent)).map_or(0, |index| index.oid)
 }
 
 fn of_table(catalog: &CatalogSnapshot, table: &Table) -> Vec<KeyTrigger> {
     let mut all = Vec::new();
     let children: Set<u32> = table.referenced_by.iter().copied().collect();
-    for child in children.into_iter().filter_map(|it| catalog.table_by_oid(it)) {
-        for key in child.foreign_keys.iter().filter(|it| it.parent == table.oid) {
+    for child in children.into_iter().filter_map(|oid| catalog.table_by_oid(oid)) {
+        for key in child.foreign_keys.iter().filter(|key| key.parent == table.oid) {
             // The key of a partitioned table acts for those of its partitions.
             let above = catalog.parent_of(child);
-            if above.is_none_or(|it| it.foreign_key_like(child, child.declared_key(key)).is_none())
-            {
+            if above.is_none_or(|parent| {
+                parent.foreign_key_like(child, child.declared_key(key)).is_none()
+            }) {
                 all.extend(actions(catalog, child, key));
             }
         }
     }
     all.extend(table.declared_keys().flat_map(|key| checks(catalog, table, key)));
 
-    for index in table.indexes.iter().filter(|it| it.deferral() != Deferral::Never) {
+    for index in table.indexes.iter().filter(|index| index.deferral() != Deferral::Never) {
         let kind = if index.is_primary() { "PK" } else { "Unique" };
         all.push(KeyTrigger {
             oid: index.oid,
@@ -126,23 +128,23 @@ pub(super) fn table_of(catalog: &CatalogSnapshot, oid: u32) -> Option<u32> {
     Some(if oid >> NUMBER_SHIFT < FIRST_ACTION { child.oid } else { key.parent })
 }
 
-/// Adds those of a table to `pg_trigger`.
+/// Adds the key triggers of a table to `pg_trigger`.
 pub(super) fn add(catalog: &CatalogSnapshot, table: &Table, rows: &mut Rows) -> Result<()> {
-    of_table(catalog, table).iter().try_for_each(|it| {
+    of_table(catalog, table).iter().try_for_each(|trigger| {
         rows.add(&[
-            ("oid", it.oid.into()),
+            ("oid", trigger.oid.into()),
             ("tgrelid", table.oid.into()),
-            ("tgparentid", it.parent.into()),
-            ("tgname", (&it.name).into()),
-            ("tgfoid", oid_of(&it.function).into()),
-            ("tgtype", it.events.0.into()),
-            ("tgenabled", if it.is_disabled { "D" } else { "O" }.into()),
+            ("tgparentid", trigger.parent.into()),
+            ("tgname", (&trigger.name).into()),
+            ("tgfoid", oid_of(&trigger.function).into()),
+            ("tgtype", trigger.events.0.into()),
+            ("tgenabled", if trigger.is_disabled { "D" } else { "O" }.into()),
             ("tgisinternal", true.into()),
-            ("tgconstrrelid", it.other.into()),
-            ("tgconstrindid", it.index.into()),
-            ("tgconstraint", it.constraint.into()),
-            ("tgdeferrable", (it.deferral != Deferral::Never).into()),
-            ("tginitdeferred", (it.deferral == Deferral::Initial).into()),
+            ("tgconstrrelid", trigger.other.into()),
+            ("tgconstrindid", trigger.index.into()),
+            ("tgconstraint", trigger.constraint.into()),
+            ("tgdeferrable", (trigger.deferral != Deferral::Never).into()),
+            ("tginitdeferred", (trigger.deferral == Deferral::Initial).into()),
             ("tgnargs", 0.into()),
             ("tgattr", Cell::Numbers(Vec::new())),
             ("tgargs", Cell::Bytes(&[])),
@@ -150,7 +152,7 @@ pub(super) fn add(catalog: &CatalogSnapshot, table: &Table, rows: &mut Rows) -> 
     })
 }
 
-/// The CREATE statement of one.
+/// The CREATE statement of a key trigger.
 pub(super) fn definition(
     catalog: &CatalogSnapshot,
     oid: u32,
@@ -159,13 +161,13 @@ pub(super) fn definition(
 ) -> Option<String> {
     let table =
         catalog.table_by_oid(table_of(catalog, oid).unwrap_or(catalog.container_of(oid)))?;
-    let trigger = of_table(catalog, table).into_iter().find(|it| it.oid == oid)?;
+    let trigger = of_table(catalog, table).into_iter().find(|trigger| trigger.oid == oid)?;
     Some(format!(
         "CREATE CONSTRAINT TRIGGER {} AFTER {} ON {} {}{}FOR EACH ROW EXECUTE FUNCTION {}()",
         quoted(&trigger.name),
         trigger.events.1,
         table_name(table, brief, names)?,
-        names.relation_name(trigger.other).map_or_default(|it| format!("FROM {it} ")),
+        names.relation_name(trigger.other).map_or_default(|name| format!("FROM {name} ")),
         deferral_clause(trigger.deferral),
         quoted(&trigger.function),
     ))

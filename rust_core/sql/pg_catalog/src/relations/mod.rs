@@ -60,7 +60,7 @@ pub use live::replicas::{
 };
 pub use live::transport::{ClientCertificate, Encryption, SSL, Transport, ssl};
 pub use live::{
-    ACTIVITY, Activity, CURSORS, GSSAPI, LockedBy, NOTIFICATION_QUEUES, PREPARED_STATEMENTS,
+    ACTIVITY, Activity, CURSORS, GSSAPI, LockedObject, NOTIFICATION_QUEUES, PREPARED_STATEMENTS,
     ShownLock, activity, gssapi, is_live, locks, notification_queues, progress, shards,
 };
 use phantom_base::sync::Arc;
@@ -202,9 +202,11 @@ pub fn comment(
     if let Some(of) = catalog.user_type_by_oid(oid).filter(|_| is_meant(numbers::TYPES)) {
         return of.comment.clone().filter(|_| column == 0);
     }
-    if let Some(found) = catalog.database().collations.iter().find(|it| it.collation.oid() == oid) {
+    if let Some(found) =
+        catalog.database().collations.iter().find(|created| created.collation.oid() == oid)
+    {
         return Some(found.comment.clone())
-            .filter(|it| !it.is_empty() && is_meant(cluster::COLLATIONS));
+            .filter(|comment| !comment.is_empty() && is_meant(cluster::COLLATIONS));
     }
     if let Some(routine) = catalog.routine(oid).filter(|_| is_meant(numbers::ROUTINES)) {
         return routine.comment.clone().filter(|_| column == 0);
@@ -215,7 +217,7 @@ pub fn comment(
         return cluster::comment_of_schema(catalog, schema).map(str::to_owned);
     }
     if let Some(domain) = catalog.user_type_by_oid(catalog.container_of(oid)) {
-        let check = domain.checks.iter().find(|it| it.oid == oid)?;
+        let check = domain.checks.iter().find(|check| check.oid == oid)?;
         return check.comment.clone().filter(|_| column == 0 && is_meant(numbers::CONSTRAINTS));
     }
     let table = catalog.table_by_oid(catalog.container_of(oid))?;
@@ -233,7 +235,7 @@ fn constraint_definition(
 ) -> Option<String> {
     let of_table = classes::check_definition(catalog, oid, brief);
     if let Some(check) = of_table.or_else(|| domains::check_definition(catalog, oid, brief)) {
-        return Some(names.named(&check));
+        return Some(names.with_object_names(&check));
     }
     if let Some((table, key)) = catalog.foreign_key_by_oid(oid) {
         let parent = catalog.table_by_oid(key.parent)?;
@@ -242,10 +244,13 @@ fn constraint_definition(
     }
     let of = numbers::table_of_constraint(oid)?;
     if let Some((_, trigger)) = catalog.trigger_by_oid(of) {
-        return trigger.constraint.as_ref().map(|it| format!("TRIGGER{}", it.deferral.clause()));
+        return trigger
+            .constraint
+            .as_ref()
+            .map(|constraint| format!("TRIGGER{}", constraint.deferral.clause()));
     }
     let index = index(catalog, of).or_else(|| index(catalog, numbers::index_of(of)));
-    index.map(|(table, index)| names.named(&index.constraint_definition(table, brief)))
+    index.map(|(table, index)| names.with_object_names(&index.constraint_definition(table, brief)))
 }
 
 /// An object's SQL definition.
@@ -267,12 +272,11 @@ pub fn definition(
         Definition::StatisticsVisibleName(oid) => {
             statistics_objects::visible_name(catalog, oid, names)
         }
-        Definition::PartitionKey(oid) => {
-            partitions::key_definition(catalog.table_by_oid(oid)?).map(|it| names.named(&it))
-        }
+        Definition::PartitionKey(oid) => partitions::key_definition(catalog.table_by_oid(oid)?)
+            .map(|definition| names.with_object_names(&definition)),
         Definition::PartitionConstraint(oid) => {
             partitions::constraint_definition(catalog, catalog.table_by_oid(oid)?)
-                .map(|it| names.named(&it))
+                .map(|definition| names.with_object_names(&definition))
         }
         Definition::Rule(oid) => {
             let view = catalog.table_by_oid(numbers::table_of_constraint(oid)?)?;
@@ -298,7 +302,7 @@ pub fn definition(
                 .hnsw()
                 .map_or(names.hides(PG_TRGM_MARKER), |_| names.hides_extension());
             index.qualifier = if is_hidden { "public." } else { "" };
-            Some(names.named(&index.definition(table, brief)))
+            Some(names.with_object_names(&index.definition(table, brief)))
         }
         Definition::IndexOrder(oid, column) => index(catalog, oid)?.1.order_of(column),
         Definition::IndexColumn { oid, column, brief } => {
@@ -306,7 +310,7 @@ pub fn definition(
             let at = usize::from(column).checked_sub(1)?;
             // A column number beyond the index's columns gives an empty text.
             let key = index.shown_keys(table, brief).into_iter().nth(at).unwrap_or_default();
-            Some(names.named(&key))
+            Some(names.with_object_names(&key))
         }
     }
 }

@@ -16,7 +16,7 @@ const DEFAULT_PRIVILEGES: u32 = 826;
 
 /// An object's owner, and the other roles that its grants mention, each with its `deptype`.
 fn roles_of(access: &Access) -> Set<(u32, &'static str)> {
-    let mentioned = access.all_grants().flat_map(|it| [it.grantee, it.grantor]);
+    let mentioned = access.all_grants().flat_map(|grant| [grant.grantee, grant.grantor]);
     let others = mentioned.filter(|role| *role != access.owner).map(|role| (role, "a"));
     others.chain([(access.owner, "o")]).collect()
 }
@@ -43,24 +43,34 @@ pub fn pg_shdepend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for database in catalog.databases() {
         add(DATABASES, database.oid, roles_of(&database.access))?;
     }
-    for default in current.default_access.iter().filter(|it| it.described(catalog).is_some()) {
+    for default in
+        current.default_access.iter().filter(|default| default.described(catalog).is_some())
+    {
         add(DEFAULT_PRIVILEGES, default.oid, roles_of(&default.access))?;
     }
-    for it in &current.collations {
-        add(super::cluster::COLLATIONS, it.collation.oid(), roles_of(&Access::of(it.owner)))?;
+    for collation in &current.collations {
+        add(
+            super::cluster::COLLATIONS,
+            collation.collation.oid(),
+            roles_of(&Access::of(collation.owner)),
+        )?;
     }
-    for it in &current.publications {
-        add(super::publications::RELATION, it.oid, roles_of(&Access::of(it.owner)))?;
+    for publication in &current.publications {
+        add(
+            super::publications::RELATION,
+            publication.oid,
+            roles_of(&Access::of(publication.owner)),
+        )?;
     }
     for (oid, name) in catalog.schemas() {
-        let is_extension = EXTENSIONS.iter().any(|it| it.marker == name);
+        let is_extension = EXTENSIONS.iter().any(|extension| extension.marker == name);
         let class = if is_extension { extensions::RELATION } else { SCHEMAS };
         add(class, oid, roles_of(&catalog.access_of_schema(name)))?;
     }
     for table in catalog.tables() {
         add(CLASSES, table.oid, roles_of(&table.access))?;
-        for it in &table.statistics {
-            add(StatisticsObject::CLASS, it.oid, roles_of(&Access::of(it.owner)))?;
+        for object in &table.statistics {
+            add(StatisticsObject::CLASS, object.oid, roles_of(&Access::of(object.owner)))?;
         }
         for policy in &table.security.policies {
             add(POLICIES, policy.oid, policy.roles.iter().map(|role| (*role, "r")).collect())?;
@@ -69,5 +79,7 @@ pub fn pg_shdepend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for ty in catalog.user_types() {
         add(TYPES, ty.oid, roles_of(&ty.access))?;
     }
-    catalog.all_routines().try_for_each(|it| add(ROUTINES, it.oid, roles_of(&it.access)))
+    catalog
+        .all_routines()
+        .try_for_each(|routine| add(ROUTINES, routine.oid, roles_of(&routine.access)))
 }

@@ -27,11 +27,9 @@ pub fn pg_inherits(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             .collect();
         if let Some(parent) = catalog.parent_of(table) {
             links.push((table.oid, parent.oid, 1));
-            links.extend(
-                indexes_of(table)
-                    .into_iter()
-                    .filter_map(|it| Some((it.oid, parent_index(catalog, table, it.name)?, 1))),
-            );
+            links.extend(indexes_of(table).into_iter().filter_map(|index| {
+                Some((index.oid, parent_index(catalog, table, index.name)?, 1))
+            }));
         }
         for (own, parent, number) in links {
             rows.add(&[
@@ -51,7 +49,8 @@ pub(super) fn column_inheritance(
     table: &Table,
     name: &String,
 ) -> [(&'static str, Cell<'static>); 2] {
-    let parents = catalog.parents(table).iter().filter(|it| it.attnum(name).is_some()).count();
+    let parents =
+        catalog.parents(table).iter().filter(|parent| parent.attnum(name).is_some()).count();
     [
         (
             "attislocal",
@@ -68,9 +67,11 @@ pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Resu
         let inherited = indexes_of(parent);
         for own in indexes_of(table) {
             let name = parent.name_like(table, own.name);
-            let Some(whole) = inherited.iter().find(|it| Some(it.name) == name) else { continue };
+            let Some(whole) = inherited.iter().find(|index| Some(index.name) == name) else {
+                continue;
+            };
             let constraints =
-                own.constraint(table).zip(whole.constraint(parent)).map(|it| (CONSTRAINTS, it));
+                own.constraint(table).zip(whole.constraint(parent)).map(|oids| (CONSTRAINTS, oids));
             for (class, (own, whole)) in
                 [(CLASSES, (own.oid, whole.oid))].into_iter().chain(constraints)
             {
@@ -88,31 +89,31 @@ pub fn pg_partitioned_table(catalog: &Selection<'_>, rows: &mut Rows) -> Result<
         let default = catalog
             .partitions(table)
             .into_iter()
-            .find(|it| bound_of(it) == Some(&PartitionBound::Default));
+            .find(|partition| bound_of(partition) == Some(&PartitionBound::Default));
         let numbers = |of: fn(&KeyExpression) -> u32| {
             Cell::Numbers(by.keys.iter().map(of).map(i64::from).collect())
         };
         let expressions: Vec<_> = by
             .keys
             .iter()
-            .filter(|it| it.column().is_none())
-            .map(|it| it.formula.text(table, false))
+            .filter(|key| key.column().is_none())
+            .map(|key| key.formula.text(table, false))
             .collect();
         rows.add(&[
             ("partrelid", table.oid.into()),
             ("partstrat", by.strategy.name().into()),
             ("partnatts", by.keys.len().into()),
-            ("partdefid", default.map_or(0, |it| it.oid).into()),
-            ("partattrs", numbers(|it| it.column().unwrap_or(0).into())),
-            ("partclass", numbers(|it| operator_class(it.ty))),
-            ("partcollation", numbers(|it| collation_of(it.ty, it.collation))),
-            ("partexprs", Some(&expressions.join(", ")).filter(|it| !it.is_empty()).into()),
+            ("partdefid", default.map_or(0, |partition| partition.oid).into()),
+            ("partattrs", numbers(|key| key.column().unwrap_or(0).into())),
+            ("partclass", numbers(|key| operator_class(key.ty))),
+            ("partcollation", numbers(|key| collation_of(key.ty, key.collation))),
+            ("partexprs", Some(&expressions.join(", ")).filter(|text| !text.is_empty()).into()),
         ])?;
     }
     Ok(())
 }
 
-/// The OID of the index of a partition's parent that one of its own belongs to.
+/// The OID of the parent's index to which a partition's index is attached.
 pub(super) fn parent_index(catalog: &CatalogSnapshot, table: &Table, name: &str) -> Option<u32> {
     let parent = catalog.parent_of(table)?;
     catalog.relation_oid(&parent.schema, parent.name_like(table, name)?)
@@ -131,23 +132,25 @@ pub(super) fn index_facts(catalog: &CatalogSnapshot, oid: u32) -> Option<TableFa
     })
 }
 
-/// The OIDs of the indexes of a table's partitions that belong to one of its own.
+/// The OIDs of the partitions' indexes that are attached to an index of a table.
 pub(super) fn child_indexes(
     catalog: &CatalogSnapshot,
     table: &Table,
     name: &str,
 ) -> impl Iterator<Item = u32> {
-    catalog
-        .partitions(table)
-        .into_iter()
-        .filter_map(move |it| catalog.relation_oid(&it.schema, it.name_like(table, name)?))
+    catalog.partitions(table).into_iter().filter_map(move |partition| {
+        catalog.relation_oid(&partition.schema, partition.name_like(table, name)?)
+    })
 }
 
 /// For the branch of a foreign key to a partition, the OID of the constraint that references its parent.
 pub(super) fn key_above(catalog: &CatalogSnapshot, table: &Table, key: &ForeignKey) -> Option<u32> {
     key.branch?;
     let above = catalog.parent_of(catalog.table_by_oid(key.parent)?)?;
-    let found = table.foreign_keys.iter().find(|it| it.oid == key.oid && it.parent == above.oid)?;
+    let found = table
+        .foreign_keys
+        .iter()
+        .find(|candidate| candidate.oid == key.oid && candidate.parent == above.oid)?;
     Some(found.branch.unwrap_or(found.oid))
 }
 
@@ -161,34 +164,36 @@ pub(super) fn inheritance(
         let name = parent.name_like(table, name)?;
         let of_index = indexes_of(parent)
             .iter()
-            .find(|it| it.name == name)
-            .and_then(|it| it.constraint(parent));
+            .find(|index| index.name == name)
+            .and_then(|index| index.constraint(parent));
         Some(
             of_index
-                .or(parent.foreign_keys.iter().find(|it| it.name == name).map(|it| it.oid))
+                .or(parent.foreign_keys.iter().find(|key| key.name == name).map(|key| key.oid))
                 .unwrap_or(0),
         )
     });
     let inherited = inherited.or_else(|| {
-        key_above(catalog, table, table.foreign_keys.iter().find(|it| it.name == name)?)
+        key_above(catalog, table, table.foreign_keys.iter().find(|key| key.name == name)?)
     });
     let parents = catalog
         .parents(table)
         .iter()
-        .filter(|it| it.inheritable_checks().any(|it| it.name == name))
+        .filter(|parent| parent.inheritable_checks().any(|check| check.name == name))
         .count();
     [
         ("conparentid", inherited.unwrap_or(0).into()),
         (
             "conislocal",
-            (inherited.is_none() && table.inheritance.checks.iter().all(|it| it != name)).into(),
+            (inherited.is_none()
+                && table.inheritance.checks.iter().all(|check_name| check_name != name))
+            .into(),
         ),
         ("coninhcount", (parents + usize::from(inherited.is_some())).into()),
     ]
 }
 
 fn bound_of(table: &Table) -> Option<&PartitionBound> {
-    table.partition.as_ref().map(|it| &it.bound)
+    table.partition.as_ref().map(|partition| &partition.bound)
 }
 
 /// The COLLATE of a key, unless its columns have that collation.
@@ -196,8 +201,8 @@ fn collate_clause(table: &Table, key: &KeyExpression) -> String {
     let columns = key.formula.columns();
     let is_inherited = columns
         .iter()
-        .filter_map(|it| table.column(*it))
-        .all(|it| it.collation == key.collation || it.ty == TypeId::NAME);
+        .filter_map(|attnum| table.column(*attnum))
+        .all(|column| column.collation == key.collation || column.ty == TypeId::NAME);
     if is_inherited || !matches!(key.collation, Collation::C | Collation::Posix) {
         return String::new();
     }
@@ -207,13 +212,13 @@ fn collate_clause(table: &Table, key: &KeyExpression) -> String {
 /// The result of `pg_get_partkeydef`.
 pub(super) fn key_definition(table: &Table) -> Option<String> {
     let by = table.partitioning.as_ref()?;
-    let text = |it: &KeyExpression| {
-        let value = if it.column().is_some() {
-            it.formula.text(table, false)
+    let text = |key: &KeyExpression| {
+        let value = if key.column().is_some() {
+            key.formula.text(table, false)
         } else {
-            it.text(table, false)
+            key.text(table, false)
         };
-        value + &collate_clause(table, it)
+        value + &collate_clause(table, key)
     };
     Some(format!(
         "{} ({})",
@@ -264,9 +269,9 @@ fn joined(mut parts: Vec<String>, word: &str) -> Option<String> {
 /// The result of `pg_get_partition_constraintdef`.
 pub(super) fn constraint_definition(catalog: &CatalogSnapshot, table: &Table) -> Option<String> {
     let levels: Vec<&Table> =
-        [table].into_iter().chain(catalog.ancestors(table).map(|it| &**it)).collect();
+        [table].into_iter().chain(catalog.ancestors(table).map(|ancestor| &**ancestor)).collect();
     joined(
-        levels.into_iter().rev().filter_map(|it| conditions(catalog, it)).flatten().collect(),
+        levels.into_iter().rev().filter_map(|level| conditions(catalog, level)).flatten().collect(),
         " AND ",
     )
 }
@@ -277,16 +282,16 @@ fn conditions(catalog: &CatalogSnapshot, table: &Table) -> Option<Vec<String>> {
     let keys = &parent.partitioning.as_ref()?.keys;
     let names: Vec<String> = keys
         .iter()
-        .map(|it| it.formula.text(parent, false) + &collate_clause(parent, it))
+        .map(|key| key.formula.text(parent, false) + &collate_clause(parent, key))
         .collect();
     let constants = |values: &[BoundValue]| {
         let finite = values
             .iter()
             .zip(keys.iter().cycle())
-            .filter(|(it, _)| matches!(it, BoundValue::Binary(_)));
+            .filter(|(value, _)| matches!(value, BoundValue::Binary(_)));
         finite.map(|(value, key)| constant(value, key.ty)).collect::<Vec<_>>()
     };
-    let not_null = names.iter().map(|it| format!("({it} IS NOT NULL)"));
+    let not_null = names.iter().map(|name| format!("({name} IS NOT NULL)"));
     Some(match bound_of(table)? {
         PartitionBound::Hash(modulus, remainder) => {
             vec![format!(
@@ -327,8 +332,10 @@ fn conditions(catalog: &CatalogSnapshot, table: &Table) -> Option<Vec<String>> {
             not_null.chain(ends).collect()
         }
         PartitionBound::Default => {
-            let others = catalog.partitions(parent).into_iter().filter(|it| it.oid != table.oid);
-            let others = others.filter_map(|it| joined(conditions(catalog, it)?, " AND "));
+            let others =
+                catalog.partitions(parent).into_iter().filter(|sibling| sibling.oid != table.oid);
+            let others =
+                others.filter_map(|sibling| joined(conditions(catalog, sibling)?, " AND "));
             vec![format!("(NOT {})", joined(others.collect(), " OR ")?)]
         }
     })

@@ -8,18 +8,20 @@ use phantom_catalog::{CatalogSnapshot, Policy, PolicyCondition, Table};
 use super::selection::Selection;
 
 fn all<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c Table, &'c Policy)> {
-    catalog.tables().flat_map(|table| table.security.policies.iter().map(move |it| (&**table, it)))
+    catalog
+        .tables()
+        .flat_map(|table| table.security.policies.iter().map(move |policy| (&**table, policy)))
 }
 
 /// The texts of USING and WITH CHECK, with current names.
 fn conditions(catalog: &CatalogSnapshot, table: &Table, policy: &Policy) -> [Option<String>; 2] {
-    let text = |it: &PolicyCondition| {
-        if let Some(formula) = &it.shown {
+    let text = |condition: &PolicyCondition| {
+        if let Some(formula) = &condition.shown {
             return Some(formula.text(table, false));
         }
         let query = phantom_ddl::view_definition(
             catalog,
-            &Arc::new(it.as_view(table, table.access.owner)),
+            &Arc::new(condition.as_view(table, table.access.owner)),
             None,
             0,
         )?;
@@ -28,7 +30,7 @@ fn conditions(catalog: &CatalogSnapshot, table: &Table, policy: &Policy) -> [Opt
             query.match_indices(" WHERE ").map(|(at, word)| at + word.len()).find(is_unquoted)?;
         Some(format!("({})", query[start..].strip_suffix(';')?))
     };
-    [&policy.using, &policy.check].map(|it| it.as_ref().and_then(text))
+    [&policy.using, &policy.check].map(|condition| condition.as_ref().and_then(text))
 }
 
 pub fn pg_policy(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {

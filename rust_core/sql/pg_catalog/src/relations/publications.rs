@@ -8,24 +8,25 @@ use phantom_catalog::system::rows::{Cell, Rows};
 pub const RELATION: u32 = 6104;
 
 pub fn pg_publication(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    catalog.database().publications.iter().try_for_each(|it| {
+    catalog.database().publications.iter().try_for_each(|publication| {
         rows.add(&[
-            ("oid", it.oid.into()),
-            ("pubname", (&it.name).into()),
-            ("pubowner", it.owner.into()),
-            ("puballtables", it.has_all_tables.into()),
-            ("pubinsert", it.actions.contains('I').into()),
-            ("pubupdate", it.actions.contains('U').into()),
-            ("pubdelete", it.actions.contains('D').into()),
-            ("pubtruncate", it.actions.contains('T').into()),
-            ("pubviaroot", it.is_via_root.into()),
+            ("oid", publication.oid.into()),
+            ("pubname", (&publication.name).into()),
+            ("pubowner", publication.owner.into()),
+            ("puballtables", publication.has_all_tables.into()),
+            ("pubinsert", publication.actions.contains('I').into()),
+            ("pubupdate", publication.actions.contains('U').into()),
+            ("pubdelete", publication.actions.contains('D').into()),
+            ("pubtruncate", publication.actions.contains('T').into()),
+            ("pubviaroot", publication.is_via_root.into()),
         ])
     })
 }
 
 pub fn pg_publication_rel(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for publication in &catalog.database().publications {
-        for &(table, oid) in publication.tables.iter().filter(|it| catalog.has_object(it.0)) {
+        for &(table, oid) in publication.tables.iter().filter(|member| catalog.has_object(member.0))
+        {
             rows.add(&[
                 ("oid", oid.into()),
                 ("prpubid", publication.oid.into()),
@@ -38,7 +39,8 @@ pub fn pg_publication_rel(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<
 
 pub fn pg_publication_namespace(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for publication in &catalog.database().publications {
-        let existing = publication.schemas.iter().filter(|it| catalog.schema_name(it.0).is_some());
+        let existing =
+            publication.schemas.iter().filter(|member| catalog.schema_name(member.0).is_some());
         for &(schema, oid) in existing {
             rows.add(&[
                 ("oid", oid.into()),
@@ -53,8 +55,8 @@ pub fn pg_publication_namespace(catalog: &CatalogSnapshot, rows: &mut Rows) -> R
 pub fn pg_publication_tables(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for publication in &catalog.database().publications {
         for table in publication.published(catalog) {
-            let columns = table.columns.iter().filter(|it| !it.is_dropped);
-            let names: Vec<_> = columns.map(|it| it.name.as_str()).collect();
+            let columns = table.columns.iter().filter(|column| !column.is_dropped);
+            let names: Vec<_> = columns.map(|column| column.name.as_str()).collect();
             rows.add(&[
                 ("pubname", (&publication.name).into()),
                 ("schemaname", (&table.schema).into()),

@@ -12,7 +12,7 @@ use phantom_catalog::{
 };
 use phantom_types::signature::Volatility;
 use phantom_types::{
-    CatalogView, RoutinePart, TEMPORARY, TypeId, is_temporary, kept_calls, quoted,
+    CatalogView, RoutinePart, TEMPORARY, TypeId, is_temporary, quoted, stored_calls,
 };
 
 use super::selection::Selection;
@@ -45,7 +45,7 @@ pub fn pg_language(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 fn oids<'p>(parameters: impl Iterator<Item = &'p Parameter>) -> Cell<'static> {
-    Cell::Numbers(parameters.map(|it| it.declared.shown_oid().into()).collect())
+    Cell::Numbers(parameters.map(|parameter| parameter.declared.shown_oid().into()).collect())
 }
 
 fn number(hint: Option<&String>) -> Option<f32> {
@@ -54,8 +54,8 @@ fn number(hint: Option<&String>) -> Option<f32> {
 
 /// The element type of a routine's variadic parameter; 0 if it has none.
 fn variadic_element(routine: &Routine) -> u32 {
-    let variadic = routine.parameters.iter().find(|it| it.mode == Mode::Variadic);
-    match variadic.map(|it| TypeId(it.declared.oid())) {
+    let variadic = routine.parameters.iter().find(|parameter| parameter.mode == Mode::Variadic);
+    match variadic.map(|parameter| TypeId(parameter.declared.oid())) {
         Some(TypeId::ANYARRAY) => TypeId::ANYELEMENT.0,
         Some(TypeId::ANYCOMPATIBLEARRAY) => TypeId::ANYCOMPATIBLE.0,
         other => other.and_then(TypeId::element).map_or(0, TypeId::shown_oid),
@@ -69,7 +69,8 @@ pub(super) fn add_routine(
     rows: &mut Rows,
 ) -> Result<()> {
     let (hints, parameters) = (&routine.hints, &routine.parameters);
-    let defaults: Vec<&str> = parameters.iter().filter_map(|it| it.default.as_deref()).collect();
+    let defaults: Vec<&str> =
+        parameters.iter().filter_map(|parameter| parameter.default.as_deref()).collect();
     let all_defaults = (!defaults.is_empty()).then(|| defaults.join(", "));
     let settings: Vec<String> =
         routine.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
@@ -104,13 +105,14 @@ pub(super) fn add_routine(
     ];
 
     // As in PostgreSQL, these arrays stay NULL if all modes are IN or no parameter has a name.
-    if parameters.iter().any(|it| it.mode != Mode::In) {
-        let modes = parameters.iter().map(|it| it.mode.letter());
+    if parameters.iter().any(|parameter| parameter.mode != Mode::In) {
+        let modes = parameters.iter().map(|parameter| parameter.mode.letter());
         values.push(("proallargtypes", oids(parameters.iter())));
         values.push(("proargmodes", Cell::Texts(modes.collect())));
     }
-    if parameters.iter().any(|it| it.name.is_some()) {
-        let names = parameters.iter().map(|it| it.name.as_deref().unwrap_or_default());
+    if parameters.iter().any(|parameter| parameter.name.is_some()) {
+        let names =
+            parameters.iter().map(|parameter| parameter.name.as_deref().unwrap_or_default());
         values.push(("proargnames", Cell::Texts(names.collect())));
     }
     rows.add(&values)
@@ -124,7 +126,7 @@ fn quoted_source(routine: &Routine) -> &str {
 /// The stored expressions of a table, each with the class and OID of its object.
 fn expressions(table: &Table) -> Vec<((u32, u32), &str)> {
     let mut all = Vec::new();
-    for (attnum, column) in (1..).zip(&table.columns).filter(|(_, it)| !it.is_dropped) {
+    for (attnum, column) in (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped) {
         let text = match (&column.default, &column.generated) {
             (Some(ColumnDefault::Expression(text)), _) => text,
             (_, Some(formula)) => &formula.text,
@@ -132,14 +134,16 @@ fn expressions(table: &Table) -> Vec<((u32, u32), &str)> {
         };
         all.push(((DEFAULTS, default_of(table.oid, attnum)), text.as_str()));
     }
-    all.extend(table.checks.iter().map(|it| ((CONSTRAINTS, it.oid), &*it.condition)));
+    all.extend(table.checks.iter().map(|check| ((CONSTRAINTS, check.oid), &*check.condition)));
     for index in &table.indexes {
-        all.extend(index.formulas().map(|it| ((CLASSES, index.oid), &*it.text)));
+        all.extend(index.formulas().map(|formula| ((CLASSES, index.oid), &*formula.text)));
     }
     for trigger in &table.triggers {
-        all.extend(trigger.when.iter().map(|it| ((TRIGGERS, trigger.oid), &*it.text)));
+        all.extend(
+            trigger.when.iter().map(|condition| ((TRIGGERS, trigger.oid), &*condition.text)),
+        );
     }
-    all.extend(table.view.iter().map(|it| ((RULES, constraint_of(table.oid)), &*it.text)));
+    all.extend(table.view.iter().map(|view| ((RULES, constraint_of(table.oid)), &*view.text)));
     all
 }
 
@@ -159,7 +163,9 @@ pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Resu
     }
 
     // Triggers and stored expressions depend on the routines that they call.
-    for table in catalog.tables().filter(|it| catalog.has_routines() || !it.triggers.is_empty()) {
+    for table in
+        catalog.tables().filter(|table| catalog.has_routines() || !table.triggers.is_empty())
+    {
         for trigger in &table.triggers {
             if catalog.routine(trigger.function).is_some() {
                 add((TRIGGERS, trigger.oid), (ROUTINES, trigger.function), "n")?;
@@ -172,7 +178,9 @@ pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Resu
             }
         }
         for (own, text) in expressions(table) {
-            kept_calls(text).into_iter().try_for_each(|(_, oid)| add(own, (ROUTINES, oid), "n"))?;
+            stored_calls(text)
+                .into_iter()
+                .try_for_each(|(_, oid)| add(own, (ROUTINES, oid), "n"))?;
         }
     }
     Ok(())
@@ -184,19 +192,24 @@ fn type_name(declared: Declared, names: &CatalogView) -> String {
 
 /// A routine's parameters, or the columns of its RETURNS TABLE.
 fn parameter_list(routine: &Routine, part: RoutinePart, names: &CatalogView) -> String {
-    let is_listed = |it: &&Parameter| (it.mode == Mode::Table) == (part == RoutinePart::Result);
-    let shown = routine.parameters.iter().filter(is_listed).map(|it| {
-        let mode = match it.mode {
+    let is_listed =
+        |parameter: &&Parameter| (parameter.mode == Mode::Table) == (part == RoutinePart::Result);
+    let shown = routine.parameters.iter().filter(is_listed).map(|parameter| {
+        let mode = match parameter.mode {
             Mode::In if routine.is_procedure => "IN ",
             Mode::In | Mode::Table => "",
             Mode::Out => "OUT ",
             Mode::InOut => "INOUT ",
             Mode::Variadic => "VARIADIC ",
         };
-        let name = it.name.as_ref().map_or_default(|name| quoted(name) + " ");
-        let default = it.default.as_ref().filter(|_| part == RoutinePart::Parameters);
-        let default = default.map(|text| format!(" DEFAULT {}", names.named(text)));
-        format!("{mode}{name}{}{}", type_name(it.declared, names), default.unwrap_or_default())
+        let name = parameter.name.as_ref().map_or_default(|name| quoted(name) + " ");
+        let default = parameter.default.as_ref().filter(|_| part == RoutinePart::Parameters);
+        let default = default.map(|text| format!(" DEFAULT {}", names.with_object_names(text)));
+        format!(
+            "{mode}{name}{}{}",
+            type_name(parameter.declared, names),
+            default.unwrap_or_default()
+        )
     });
     shown.collect::<Vec<_>>().join(", ")
 }
@@ -227,7 +240,8 @@ fn setting_value(name: &str, value: &str) -> String {
         is_quoted ^= letter == '"';
         letter == ',' && !is_quoted
     });
-    let unquoted = |item: &str| match item.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
+    let unquoted = |item: &str| match item.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'))
+    {
         Some(name) => literal(&name.replace("\"\"", "\"")),
         None => literal(item),
     };
@@ -237,7 +251,8 @@ fn setting_value(name: &str, value: &str) -> String {
 /// The attributes that differ from their defaults, each after a blank.
 fn attributes(routine: &Routine) -> String {
     let hints = &routine.hints;
-    let parallel = hints.parallel.as_ref().map(|it| format!(" PARALLEL {}", it.to_uppercase()));
+    let parallel =
+        hints.parallel.as_ref().map(|safety| format!(" PARALLEL {}", safety.to_uppercase()));
     let flags = [
         (routine.volatility == Volatility::Immutable, " IMMUTABLE"),
         (routine.volatility == Volatility::Stable, " STABLE"),
@@ -246,9 +261,10 @@ fn attributes(routine: &Routine) -> String {
         (routine.is_security_definer, " SECURITY DEFINER"),
         (hints.is_leakproof, " LEAKPROOF"),
     ];
-    let mut text: String = flags.into_iter().filter(|it| it.0).map(|it| it.1).collect();
+    let mut text: String = flags.into_iter().filter(|flag| flag.0).map(|flag| flag.1).collect();
     for (word, hint, usual) in [("COST", &hints.cost, "100"), ("ROWS", &hints.rows, "1000")] {
-        if let Some(value) = number(hint.as_ref()).map(|it| it.to_string()).filter(|it| it != usual)
+        if let Some(value) =
+            number(hint.as_ref()).map(|number| number.to_string()).filter(|text| text != usual)
         {
             let _ = write!(text, " {word} {value}");
         }
@@ -268,7 +284,7 @@ fn statement(catalog: &CatalogSnapshot, routine: &Routine, names: &CatalogView) 
     );
     text.extend(result(routine, names).map(|result| format!(" RETURNS {result}\n")));
     let _ = writeln!(text, " LANGUAGE {}", routine.language.name());
-    text.extend(Some(attributes(routine)).filter(|it| !it.is_empty()).map(|it| it + "\n"));
+    text.extend(Some(attributes(routine)).filter(|line| !line.is_empty()).map(|line| line + "\n"));
     for (name, value) in &routine.settings {
         let _ = writeln!(text, " SET {} TO {}", quoted(name), setting_value(name, value));
     }
@@ -299,7 +315,7 @@ pub(super) fn definition(
         RoutinePart::Default(number) => {
             let parameter =
                 routine.parameters.get(usize::try_from(number).ok()?.checked_sub(1)?)?;
-            parameter.default.as_ref().map(|text| names.named(text))
+            parameter.default.as_ref().map(|text| names.with_object_names(text))
         }
     }
 }

@@ -32,8 +32,9 @@ impl<'c> Selection<'c> {
         relation: &Relation,
         filters: &[ColumnFilter],
     ) -> Self {
-        let usable =
-            filters.iter().filter_map(|it| Some((*relation.lookups.get(&it.column)?, &it.keys)));
+        let usable = filters
+            .iter()
+            .filter_map(|filter| Some((*relation.lookups.get(&filter.column)?, &filter.keys)));
         let mut usable: Vec<_> = usable.collect();
         usable.sort_by_key(|(lookup, keys)| (*lookup, keys.len()));
         let only_schema =
@@ -70,7 +71,7 @@ impl<'c> Selection<'c> {
     pub fn tables(&self) -> impl Iterator<Item = &'c Arc<Table>> {
         let of_users = |oid| self.catalog.table_by_oid(oid).filter(|_| oid >= FIRST_USER_OID);
         self.list(self.catalog.tables(), of_users)
-            .filter(|it| it.hint((Hint::TABLE, 0), Hint::UNLISTED).is_none())
+            .filter(|table| table.hint((Hint::TABLE, 0), Hint::UNLISTED).is_none())
     }
 
     pub fn user_types(&self) -> impl Iterator<Item = &'c Arc<UserType>> {
@@ -109,7 +110,7 @@ fn find(
             let mut oids = containers(catalog, oid);
             let parent = catalog.table_by_oid(catalog.container_of(oid));
             oids.extend(catalog.find_any(oids.iter().copied().map(Term::DependsOn)));
-            oids.extend(parent.iter().flat_map(|it| &it.referenced_by));
+            oids.extend(parent.iter().flat_map(|parent| &parent.referenced_by));
             oids.extend(contents(catalog, key));
             Some(oids)
         }
@@ -134,8 +135,8 @@ fn named(catalog: &CatalogSnapshot, schema: Option<&str>, name: &str) -> Vec<u32
     oids.extend(catalog.schema_oid(name));
 
     // An array type is named after its element type.
-    let elements = std::iter::successors(name.strip_prefix('_'), |it| it.strip_prefix('_'));
-    for name in elements.flat_map(|it| catalog.names_like(it)).chain([name.to_owned()]) {
+    let elements = std::iter::successors(name.strip_prefix('_'), |rest| rest.strip_prefix('_'));
+    for name in elements.flat_map(|element| catalog.names_like(element)).chain([name.to_owned()]) {
         match schema {
             Some(schema) => oids.extend(catalog.find(Term::name(schema, &name))),
             None => oids.extend(catalog.find_name(&name)),
@@ -147,6 +148,7 @@ fn named(catalog: &CatalogSnapshot, schema: Option<&str>, name: &str) -> Vec<u32
 /// The objects in a schema.
 fn contents(catalog: &CatalogSnapshot, schema: &CatalogKey) -> Vec<u32> {
     let Some(schema) = schema_name(catalog, schema) else { return Vec::new() };
-    let built_in = system::all().map(|it| &it.table).filter(|table| table.schema == schema);
+    let built_in =
+        system::all().map(|relation| &relation.table).filter(|table| table.schema == schema);
     built_in.map(|table| table.oid).chain(catalog.find(Term::Schema(schema.to_owned()))).collect()
 }

@@ -95,11 +95,8 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 continue;
             }
             let own = (DEFAULTS, default_of(table.oid, attnum));
-            add(
-                own,
-                (table.oid, attnum.into()),
-                if column.generated.is_some() { "i" } else { "a" },
-            )?;
+            let kind = if column.generated.is_some() { "i" } else { "a" };
+            add(own, (table.oid, attnum.into()), kind)?;
             for relation in column.sequence().into_iter().chain(column.default_relations()) {
                 add(own, (relation, 0), "n")?;
             }
@@ -126,7 +123,10 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         }
         for policy in &table.security.policies {
             add((POLICIES, policy.oid), (table.oid, 0), "a")?;
-            for read in policy.queries().flat_map(|it| &it.tables).filter(|it| it.oid != table.oid)
+            for read in policy
+                .queries()
+                .flat_map(|query| &query.tables)
+                .filter(|dependency| dependency.oid != table.oid)
             {
                 add((POLICIES, policy.oid), (read.oid, 0), "n")?;
             }
@@ -144,8 +144,10 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 
     add_rules(catalog, rows)?;
     super::constraints::add_dependencies(catalog, rows)?;
-    catalog.tables().try_for_each(|it| dependencies::of_relation(catalog, it, rows))?;
-    catalog.all_routines().try_for_each(|it| dependencies::of_routine(catalog, it, rows))?;
+    catalog.tables().try_for_each(|table| dependencies::of_relation(catalog, table, rows))?;
+    catalog
+        .all_routines()
+        .try_for_each(|routine| dependencies::of_routine(catalog, routine, rows))?;
     super::partitions::add_dependencies(catalog, rows)?;
     super::routines::add_dependencies(catalog, rows)?;
     super::composites::add_dependencies(catalog, rows)?;
@@ -155,7 +157,7 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 /// The dependencies of views on the relations and columns that they read, and on the primary keys that
 /// they group by. A dump then defines such a view only after the key.
 fn add_rules(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
-    // Some views must be bound for this, which is not worth doing in vain.
+    // Listing these rows requires binding some views, so skip the work if the query filters them out.
     if !rows.accepts("classid", RULES.into()) {
         return Ok(());
     }
@@ -222,9 +224,10 @@ fn dependencies_of_key(
     table: &Table,
     key: &ForeignKey,
 ) -> impl Iterator<Item = ((u32, i64), &'static str)> {
-    let own = key.columns.iter().map(|it| ((table.oid, (*it).into()), "a"));
-    let referenced = key.parent_columns.iter().map(|it| ((key.parent, (*it).into()), "n"));
-    let index =
-        catalog.table_by_oid(key.parent).and_then(|it| super::classes::referenced_index(key, it));
-    own.chain(referenced).chain(index.map(|it| ((it.oid, 0), "n")))
+    let own = key.columns.iter().map(|attnum| ((table.oid, (*attnum).into()), "a"));
+    let referenced = key.parent_columns.iter().map(|attnum| ((key.parent, (*attnum).into()), "n"));
+    let index = catalog
+        .table_by_oid(key.parent)
+        .and_then(|parent| super::classes::referenced_index(key, parent));
+    own.chain(referenced).chain(index.map(|index| ((index.oid, 0), "n")))
 }

@@ -28,8 +28,8 @@ pub fn pg_stats(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             };
             let (common, parts): (Vec<&KeyedValue>, Vec<f32>) =
                 of.common.iter().map(|(value, part)| (value, *part)).unzip();
-            let common = list(common.iter().map(|it| &it.value), &format);
-            let bounds = list(of.bounds.iter().map(|it| &it.value), &format);
+            let common = list(common.iter().map(|entry| &entry.value), &format);
+            let bounds = list(of.bounds.iter().map(|bound| &bound.value), &format);
             rows.add(&[
                 ("schemaname", (&table.schema).into()),
                 ("tablename", (&table.name).into()),

@@ -14,8 +14,11 @@ pub fn pg_statistic_ext(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> 
     for table in catalog.tables() {
         for object in &table.statistics {
             let kinds: Vec<String> = object.kinds.chars().map(String::from).collect();
-            let expressions: Vec<String> =
-                object.expressions.iter().map(|it| it.formula.text(table, false)).collect();
+            let expressions: Vec<String> = object
+                .expressions
+                .iter()
+                .map(|expression| expression.formula.text(table, false))
+                .collect();
             let expressions = (!expressions.is_empty()).then(|| expressions.join(", "));
             rows.add(&[
                 ("oid", object.oid.into()),
@@ -35,8 +38,8 @@ pub fn pg_statistic_ext(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> 
 
 /// ANALYZE computes nothing for these objects. So the relations of their data are empty only until it has run.
 pub fn refuse_data(catalog: &Selection<'_>, relation: &str) -> Result<()> {
-    let mut analyzed = catalog.tables().filter(|it| catalog.statistics(it).is_some());
-    match analyzed.find_map(|table| table.statistics.iter().find(|it| it.target != 0)) {
+    let mut analyzed = catalog.tables().filter(|table| catalog.statistics(table).is_some());
+    match analyzed.find_map(|table| table.statistics.iter().find(|object| object.target != 0)) {
         Some(_) => {
             Err(Error::unsupported(format!("the data of extended statistics in {relation}")))
         }
@@ -46,7 +49,7 @@ pub fn refuse_data(catalog: &Selection<'_>, relation: &str) -> Result<()> {
 
 fn find(catalog: &CatalogSnapshot, oid: u32) -> Option<(&Table, &StatisticsObject)> {
     let table: &Table = catalog.table_by_oid(catalog.container_of(oid))?;
-    Some((table, table.statistics.iter().find(|it| it.oid == oid)?))
+    Some((table, table.statistics.iter().find(|object| object.oid == oid)?))
 }
 
 /// The statement that creates an object.
@@ -68,9 +71,15 @@ pub fn definition(catalog: &CatalogSnapshot, oid: u32, names: &CatalogView) -> O
 /// The list of an object's columns and expressions.
 pub fn keys(catalog: &CatalogSnapshot, oid: u32, names: &CatalogView) -> Option<String> {
     let (table, object) = find(catalog, oid)?;
-    let columns =
-        object.columns.iter().filter_map(|it| table.column(*it)).map(|it| quoted(&it.name));
-    let expressions = object.expressions.iter().map(|it| names.named(&it.text(table, true)));
+    let columns = object
+        .columns
+        .iter()
+        .filter_map(|attnum| table.column(*attnum))
+        .map(|column| quoted(&column.name));
+    let expressions = object
+        .expressions
+        .iter()
+        .map(|expression| names.with_object_names(&expression.text(table, true)));
     Some(columns.chain(expressions).collect::<Vec<_>>().join(", "))
 }
 
@@ -82,7 +91,7 @@ pub fn expression(
     names: &CatalogView,
 ) -> Option<String> {
     let (table, object) = find(catalog, oid)?;
-    Some(names.named(&object.expressions.get(at)?.formula.text(table, false)))
+    Some(names.with_object_names(&object.expressions.get(at)?.formula.text(table, false)))
 }
 
 /// An object's name, which is empty unless the search path finds the object.

@@ -34,7 +34,7 @@ fn rows_of(catalog: &CatalogSnapshot, relation: u32, filters: &[ColumnFilter]) -
         database: "postgres".into(),
         server_version: "".into(),
         meter: Meter::folding(),
-        draws: VolatileState::default(),
+        volatile_state: VolatileState::default(),
     };
     rows(
         catalog,
@@ -56,7 +56,9 @@ fn column(catalog: &CatalogSnapshot, relation: &str, name: &str) -> Vec<Datum> {
 fn each_relation_has_rows_that_are_read_again() {
     let catalog = catalog();
     // The views in SQL need a session, and are read by `tests/sql/test_system_views.py`.
-    for relation in system::all().filter(|it| !it.table.is_view() && !is_live(&it.table)) {
+    for relation in
+        system::all().filter(|relation| !relation.table.is_view() && !is_live(&relation.table))
+    {
         let defaults = vec![Datum::Null; relation.table.columns.len()];
         for row in rows_of(&catalog, relation.table.oid, &[]).iter() {
             let values = relation.layout.open(row).unwrap().values(&defaults).unwrap();

@@ -20,7 +20,7 @@ const UNSTEMMED: &[i32] = &[3, 4, 5, 6, 7, 8, 9, 15, 18, 19, 20, 21, 22];
 
 /// The OID of a configuration's dictionary. That of a stemmer directly precedes its configuration's.
 fn dictionary_of(name: &str) -> u32 {
-    let stemming = TEXT_CONFIGS.iter().find(|it| it.name == name && name != "simple");
+    let stemming = TEXT_CONFIGS.iter().find(|config| config.name == name && name != "simple");
     stemming.map_or(SIMPLE_DICTIONARY, |config| config.oid - 1)
 }
 

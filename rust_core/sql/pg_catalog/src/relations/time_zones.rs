@@ -19,11 +19,11 @@ pub fn pg_timezone_names(eval: &EvalContext, rows: &mut Rows) -> Result<()> {
 }
 
 pub fn pg_timezone_abbrevs(eval: &EvalContext, rows: &mut Rows) -> Result<()> {
-    zone_abbreviations(eval.transaction_time).try_for_each(|it| {
+    zone_abbreviations(eval.transaction_time).try_for_each(|abbreviation| {
         rows.add(&[
-            ("abbrev", (&it.abbreviation).into()),
-            ("utc_offset", (i64::from(it.seconds) * 1_000_000).into()),
-            ("is_dst", it.is_dst.into()),
+            ("abbrev", (&abbreviation.abbreviation).into()),
+            ("utc_offset", (i64::from(abbreviation.seconds) * 1_000_000).into()),
+            ("is_dst", abbreviation.is_dst.into()),
         ])
     })
 }

@@ -12,25 +12,31 @@ use super::routines::literal;
 use super::selection::Selection;
 
 fn all<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c Table, &'c Trigger)> {
-    catalog.tables().flat_map(|table| table.triggers.iter().map(move |it| (&**table, it)))
+    catalog.tables().flat_map(|table| table.triggers.iter().map(move |trigger| (&**table, trigger)))
 }
 
 pub fn pg_trigger(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for (table, trigger) in all(catalog) {
-        let inherited = catalog.parent_of(table).and_then(|it| {
-            it.triggers.iter().find(|it| it.is_for_each_row && it.name == trigger.name)
+        let inherited = catalog.parent_of(table).and_then(|parent| {
+            parent
+                .triggers
+                .iter()
+                .find(|candidate| candidate.is_for_each_row && candidate.name == trigger.name)
         });
-        let arguments = trigger.arguments.iter().flat_map(|it| it.bytes().chain([0]));
+        let arguments = trigger.arguments.iter().flat_map(|argument| argument.bytes().chain([0]));
         let columns = trigger.columns.iter().filter_map(|at| i64::try_from(at + 1).ok());
         rows.add(&[
             ("oid", trigger.oid.into()),
             ("tgrelid", table.oid.into()),
-            ("tgparentid", inherited.map_or(0, |it| it.oid).into()),
+            ("tgparentid", inherited.map_or(0, |inherited| inherited.oid).into()),
             ("tgname", (&trigger.name).into()),
             ("tgfoid", trigger.function.into()),
             ("tgtype", u16::from(trigger.type_bits()).into()),
             ("tgenabled", trigger.firing.letter().into()),
-            ("tgconstrrelid", trigger.constraint.as_ref().map_or(0, |it| it.referenced).into()),
+            (
+                "tgconstrrelid",
+                trigger.constraint.as_ref().map_or(0, |constraint| constraint.referenced).into(),
+            ),
             (
                 "tgconstraint",
                 trigger.constraint.as_ref().map_or(0, |_| constraint_of(trigger.oid)).into(),
@@ -69,7 +75,8 @@ fn updated_columns<'t>(table: &'t Table, trigger: &Trigger) -> Vec<&'t str> {
 }
 
 fn action(trigger: &Trigger, function: &str) -> String {
-    let arguments: Vec<String> = trigger.arguments.iter().map(|it| literal(it)).collect();
+    let arguments: Vec<String> =
+        trigger.arguments.iter().map(|argument| literal(argument)).collect();
     format!("EXECUTE FUNCTION {function}({})", arguments.join(", "))
 }
 
@@ -91,7 +98,7 @@ pub(super) fn definition(
     let kind = if trigger.constraint.is_some() { "CONSTRAINT TRIGGER" } else { "TRIGGER" };
     let mut text = format!("CREATE {kind} {} {timing} {events} ON {on} ", quoted(&trigger.name));
     if let Some(constraint) = &trigger.constraint {
-        text.extend(names.relation_name(constraint.referenced).map(|it| format!("FROM {it} ")));
+        text.extend(names.relation_name(constraint.referenced).map(|name| format!("FROM {name} ")));
         text += deferral_clause(constraint.deferral);
     }
     if trigger.old_table.is_some() || trigger.new_table.is_some() {
@@ -102,7 +109,7 @@ pub(super) fn definition(
     }
     let _ = write!(text, "FOR EACH {level} ");
     if let Some(when) = &trigger.when {
-        let _ = write!(text, "WHEN ({}) ", names.named(&when.text(table, brief)));
+        let _ = write!(text, "WHEN ({}) ", names.with_object_names(&when.text(table, brief)));
     }
     let built_in =
         || Some(phantom_catalog::built_in_routines::by_oid(trigger.function)?.name.clone());

@@ -7,8 +7,8 @@ use phantom_ddl::operator_classes::operator_class;
 use phantom_functions::catalog;
 use phantom_functions::catalog::CASTS;
 use phantom_statement::schema::Extension;
-use phantom_types::postgres::{self, CastContext, CastHow, Operator, TypeStorage};
-use phantom_types::signature::FIRST_OF_OURS;
+use phantom_types::postgres::{self, CastContext, CastMethod, Operator, TypeStorage};
+use phantom_types::signature::FIRST_PHANTOM_OID;
 use phantom_types::{Category, FIRST_USER_OID, Label, TypeId, row_array};
 
 use super::classes::is_text;
@@ -47,22 +47,27 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let systems =
         systems.map(|ty| (ty, ty.name().to_owned(), schema_of_type(catalog, ty), POSTGRES));
     let mut array_names = ArrayNames::default();
-    let users = catalog.user_types().flat_map(|of| {
-        let (schema, owner) = (catalog.schema_oid(&of.schema).unwrap_or_default(), of.access.owner);
-        let array = TypeId(of.oid + 1);
-        let array_name = array_names.take(catalog, of.oid, &of.schema, &of.name);
-        [(of.ty(), of.name.clone()), (array, array_name)]
+    let users = catalog.user_types().flat_map(|user_type| {
+        let (schema, owner) =
+            (catalog.schema_oid(&user_type.schema).unwrap_or_default(), user_type.access.owner);
+        let array = TypeId(user_type.oid + 1);
+        let array_name =
+            array_names.take(catalog, user_type.oid, &user_type.schema, &user_type.name);
+        [(user_type.ty(), user_type.name.clone()), (array, array_name)]
             .map(|(ty, name)| (ty, name, schema, owner))
     });
     for (ty, name, schema, owner) in systems.chain(users) {
-        let rights = catalog.user_type_by_oid(ty.0).and_then(|of| of.access.shown(catalog));
+        let rights =
+            catalog.user_type_by_oid(ty.0).and_then(|user_type| user_type.access.shown(catalog));
         // A domain is shown like its base type, and its array type like an array of that.
-        let domain = catalog.user_type_by_oid(ty.0).and_then(|of| Some((of, of.base()?)));
+        let domain = catalog
+            .user_type_by_oid(ty.0)
+            .and_then(|user_type| Some((user_type, user_type.base()?)));
         let declared = ty;
         let ty = match domain {
             Some((_, base)) => base.ty,
             None if ty.is_domain() => {
-                catalog.domain_column(ty.0).map_or(TypeId::TEXT_ARRAY, |it| it.ty)
+                catalog.domain_column(ty.0).map_or(TypeId::TEXT_ARRAY, |base| base.ty)
             }
             None => ty,
         };
@@ -203,10 +208,12 @@ impl ArrayNames {
 }
 
 pub fn pg_range(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for (ty, subtype) in TypeId::ALL.into_iter().filter_map(|it| Some((it, it.subtype()?))) {
+    for (ty, subtype) in TypeId::ALL.into_iter().filter_map(|ty| Some((ty, ty.subtype()?))) {
         let function = |kind| {
             let name = format!("{}_{kind}", ty.name());
-            phantom_types::support_routines().find(|it| it.name == name).map_or(0, |it| it.oid)
+            phantom_types::support_routines()
+                .find(|routine| routine.name == name)
+                .map_or(0, |routine| routine.oid)
         };
         rows.add(&[
             ("rngtypid", ty.into()),
@@ -223,12 +230,12 @@ pub fn pg_range(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 /// The `enumsortorder` of each position. The labels were added in the order of their OIDs.
 fn sort_orders(labels: &[Label]) -> Map<u32, f32> {
-    let by_age: Map<u32, u32> = labels.iter().map(|it| (it.oid, it.position)).collect();
+    let by_age: Map<u32, u32> = labels.iter().map(|label| (label.oid, label.position)).collect();
     let mut orders: Map<u32, f32> = Map::new();
     for position in by_age.into_values() {
         let order = loop {
             match (orders.range(..position).next_back(), orders.range(position..).next()) {
-                (before, None) => break before.map_or(1.0, |(_, it)| it + 1.0),
+                (before, None) => break before.map_or(1.0, |(_, order)| order + 1.0),
                 (None, Some((_, after))) => break after - 1.0,
                 (Some((_, &before)), Some((_, &after))) => {
                     let middle = before.midpoint(after);
@@ -238,8 +245,8 @@ fn sort_orders(labels: &[Label]) -> Map<u32, f32> {
                 }
             }
             // No number is left between the neighbours.
-            let numbers = std::iter::successors(Some(1.0), |it| Some(it + 1.0));
-            numbers.zip(orders.values_mut()).for_each(|(number, it)| *it = number);
+            let numbers = std::iter::successors(Some(1.0), |number| Some(number + 1.0));
+            numbers.zip(orders.values_mut()).for_each(|(number, order)| *order = number);
         };
         orders.insert(position, order);
     }
@@ -270,14 +277,16 @@ pub(super) fn collation_of(ty: TypeId, collation: Collation) -> u32 {
 }
 
 pub fn pg_collation(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let built_in =
-        Collation::built_in().iter().map(|it| (*it, phantom_catalog::Access::default().owner));
-    let created = catalog.database().collations.iter().map(|it| (it.collation, it.owner));
+    let built_in = Collation::built_in()
+        .iter()
+        .map(|collation| (*collation, phantom_catalog::Access::default().owner));
+    let created =
+        catalog.database().collations.iter().map(|created| (created.collation, created.owner));
     for (collation, owner) in built_in.chain(created) {
         let (provider, collate, ctype) = match collation {
             Collation::Default => ("d", "", ""),
             Collation::UcsBasic => ("c", "C", "C"),
-            Collation::Locale(it) => (it.provider, it.collate, it.ctype),
+            Collation::Locale(locale) => (locale.provider, locale.collate, locale.ctype),
             _ => ("c", collation.name(), collation.name()),
         };
         let is_of_libc = provider == "c";
@@ -296,7 +305,7 @@ pub fn pg_collation(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("collctype", is_of_libc.then_some(ctype).into()),
             (
                 "colliculocale",
-                collation.locale().filter(|_| !is_of_libc).map(|it| it.icu_locale).into(),
+                collation.locale().filter(|_| !is_of_libc).map(|locale| locale.icu_locale).into(),
             ),
             ("collversion", collation.collator().map(|_| phantom_text::collator::VERSION).into()),
         ])?;
@@ -345,9 +354,12 @@ pub(super) fn add_ordered_classes(rows: &mut Rows) -> Result<()> {
 
 /// The family of B-trees that has both types of an operator, if there is one.
 pub(super) fn family_of(operator: &Operator) -> Option<u32> {
-    let family =
-        |ty| TypeId::operator_classes().find(|(it, _)| *it == ty).map(|(_, class)| class.family);
-    family(operator.left?).filter(|it| family(operator.right) == Some(*it))
+    let family = |ty| {
+        TypeId::operator_classes()
+            .find(|(class_type, _)| *class_type == ty)
+            .map(|(_, class)| class.family)
+    };
+    family(operator.left?).filter(|left_family| family(operator.right) == Some(*left_family))
 }
 
 /// The operators of each family of B-trees, by strategy number.
@@ -356,7 +368,9 @@ pub fn pg_amop(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     // PostgreSQL numbers them from here on, in an order of its own.
     let mut oid = 11_000;
     for (strategy, name) in (1_i16..).zip(STRATEGIES) {
-        for operator in catalog::operators_named(name).filter(|it| it.oid < FIRST_OF_OURS) {
+        for operator in
+            catalog::operators_named(name).filter(|operator| operator.oid < FIRST_PHANTOM_OID)
+        {
             let Some(family) = family_of(operator) else { continue };
             rows.add(&[
                 ("oid", oid.into()),
@@ -408,13 +422,14 @@ pub fn pg_cast(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     // PostgreSQL numbers its casts from here on, in an order of its own.
     for (oid, cast) in (10_000_u32..)
         .zip(CASTS.iter())
-        .filter(|(_, it)| !(is_hidden(it.source) || is_hidden(it.target)))
+        .filter(|(_, cast)| !(is_hidden(cast.source) || is_hidden(cast.target)))
     {
-        let original =
-            postgres::CASTS.iter().find(|it| (it.source, it.target) == (cast.source, cast.target));
+        let original = postgres::CASTS
+            .iter()
+            .find(|listed| (listed.source, listed.target) == (cast.source, cast.target));
         let function = match original.unwrap_or(cast).how {
             // `pg_proc` omits our own procedures.
-            CastHow::Function(oid) if oid < FIRST_OF_OURS => oid,
+            CastMethod::Function(oid) if oid < FIRST_PHANTOM_OID => oid,
             _ => 0,
         };
         let context = match cast.context {

@@ -60,7 +60,8 @@ pub(super) fn rows(
             Step::Done(_) => return Ok(rows.into()),
         };
         for row in 0..batch.rows() {
-            let values: Vec<Datum> = batch.columns().iter().map(|it| it.datum(row)).collect();
+            let values: Vec<Datum> =
+                batch.columns().iter().map(|column| column.datum(row)).collect();
             let mut encoded = Vec::new();
             view.layout.encode(&values, &mut encoded)?;
             rows.push(encoded);

@@ -6,12 +6,13 @@ use phantom_types::{Datum, TypeId, quoted};
 use super::{Pass, array, elements, invalid, objects, section, text};
 use crate::context::Step;
 
-/// The catalog, the OID and the column number.
-pub(super) fn find(pass: &mut Pass<'_, '_>, call: &[Datum]) -> Step<Vec<Datum>> {
-    let kind = call[0].as_str().unwrap_or_default();
+/// Takes the function's arguments in `call_arguments`: the object's kind, its names, and its argument types.
+/// Returns the catalog's OID, the object's OID and the column number.
+pub(super) fn find(pass: &mut Pass<'_, '_>, call_arguments: &[Datum]) -> Step<Vec<Datum>> {
+    let kind = call_arguments[0].as_str().unwrap_or_default();
     let query = section(include_str!("addresses.sql"), kind)
         .ok_or_else(|| Error::unsupported(format!("the address of object type \"{kind}\"")))?;
-    let [names, arguments] = [1, 2].map(|at| elements(&call[at]));
+    let [names, arguments] = [1, 2].map(|at| elements(&call_arguments[at]));
     if names.iter().chain(&arguments).any(Datum::is_null) {
         return Err(invalid("name or argument lists may not contain nulls".into()).into());
     }
@@ -20,7 +21,7 @@ pub(super) fn find(pass: &mut Pass<'_, '_>, call: &[Datum]) -> Step<Vec<Datum>> 
 
     let (last, others) = names.split_last().expect("the length was checked");
     let in_sql =
-        |parts: &[&str]| text(&parts.iter().map(|it| quoted(it)).collect::<Vec<_>>().join("."));
+        |parts: &[&str]| text(&parts.iter().map(|part| quoted(part)).collect::<Vec<_>>().join("."));
     let container = if others.is_empty() { (TypeId::TEXT, Datum::Null) } else { in_sql(others) };
     let parameters = [in_sql(&names), text(last), container, array(TypeId::TEXT_ARRAY, &arguments)];
     let row = pass.first_row(query, &parameters)?.unwrap_or_default();
@@ -28,11 +29,13 @@ pub(super) fn find(pass: &mut Pass<'_, '_>, call: &[Datum]) -> Step<Vec<Datum>> 
         return Err(missing(kind, last, &others.join(".")).into());
     };
 
-    // Relations share their names, and so do routines.
-    let found = objects::call(pass, "pg_identify_object", class, object, column)?.swap_remove(0);
+    // All kinds of relations share a namespace, and so do all kinds of routines, so check the kind that was
+    // found.
+    let actual_kind =
+        objects::call(pass, "pg_identify_object", class, object, column)?.swap_remove(0);
     if column == 0
-        && found.as_str() != Some(kind)
-        && (kind, found.as_str()) != ("function", Some("aggregate"))
+        && actual_kind.as_str() != Some(kind)
+        && (kind, actual_kind.as_str()) != ("function", Some("aggregate"))
     {
         let article = if kind.starts_with(['a', 'i']) { "an" } else { "a" };
         return Err(Error::new(

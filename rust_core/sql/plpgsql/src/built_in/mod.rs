@@ -41,7 +41,7 @@ pub(crate) struct BuiltInCall {
     pub script: Script,
 }
 
-/// One pass through a call's code.
+/// One pass through a call's code. The code starts again from its beginning after each wait (see `script`).
 struct Pass<'s, 'c> {
     script: &'s mut Script,
     cx: &'s mut Context<'c>,
@@ -63,7 +63,8 @@ impl BuiltInCall {
         }
     }
 
-    /// Handles the error of a database without large objects, and returns whether it was that.
+    /// Handles the error that a database without the tables of large objects gives. Returns whether `error`
+    /// was that error.
     pub fn catch(&mut self, error: &Error) -> bool {
         is_of_large_objects(&self.routine.name) && self.script.catch(error)
     }
@@ -102,7 +103,7 @@ impl BuiltInCall {
                     .host
                     .channels()
                     .into_iter()
-                    .map(|it| vec![Datum::Text(it)])
+                    .map(|channel| vec![Datum::Text(channel)])
                     .collect());
             }
             // A session's pid is also its backend ID.
@@ -142,7 +143,7 @@ impl Pass<'_, '_> {
 
     /// The last value of a query's first row; NULL without rows.
     fn value(&mut self, text: &str, parameters: &[Typed]) -> Step<Datum> {
-        Ok(self.first_row(text, parameters)?.and_then(|mut it| it.pop()).unwrap_or(Datum::Null))
+        Ok(self.first_row(text, parameters)?.and_then(|mut row| row.pop()).unwrap_or(Datum::Null))
     }
 }
 
@@ -153,8 +154,9 @@ fn by_query(
     shapes: &[Shape],
     arguments: &[Datum],
 ) -> Step<Datum> {
-    let types =
-        shapes.iter().filter_map(|it| if let Shape::Scalar(ty, _) = it { Some(*ty) } else { None });
+    let types = shapes
+        .iter()
+        .filter_map(|shape| if let Shape::Scalar(ty, _) = shape { Some(*ty) } else { None });
     let mut parameters: Vec<_> = types.zip(arguments.iter().cloned()).collect();
     parameters.resize(2, (TypeId::NAME, Datum::Null));
     let query = section(include_str!("functions.sql"), name).expect("the function has a query");
@@ -199,8 +201,10 @@ fn current_of(cx: &mut Context<'_>, arguments: &[Datum]) -> Step<Datum> {
 
 /// The statement of an SQL file whose heading, such as `-- one, another`, lists a name.
 fn section(file: &'static str, name: &str) -> Option<&'static str> {
-    let mut sections = file.split("\n\n-- ").filter_map(|it| it.split_once('\n'));
-    sections.find(|(heading, _)| heading.split(", ").any(|it| it == name)).map(|(_, text)| text)
+    let mut sections = file.split("\n\n-- ").filter_map(|block| block.split_once('\n'));
+    sections
+        .find(|(heading, _)| heading.split(", ").any(|listed| listed == name))
+        .map(|(_, text)| text)
 }
 
 fn oid(value: u32) -> Typed {

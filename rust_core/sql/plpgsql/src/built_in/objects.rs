@@ -44,21 +44,26 @@ pub(super) fn call(
         .name;
     let found = names_of(pass, catalog, object, column)?;
 
-    let optional = |it: Option<String>| it.map_or(Datum::Null, |it| Datum::text(&quoted(&it)));
+    let optional =
+        |name: Option<String>| name.map_or(Datum::Null, |name| Datum::text(&quoted(&name)));
     let list = |all: Vec<String>| {
-        array(TypeId::TEXT_ARRAY, &all.iter().map(|it| Datum::text(it)).collect::<Vec<_>>()).1
+        array(
+            TypeId::TEXT_ARRAY,
+            &all.iter().map(|element| Datum::text(element)).collect::<Vec<_>>(),
+        )
+        .1
     };
     Ok(match (found, function) {
         (found, _) if is_description => {
-            vec![found.map_or(Datum::Null, |it| Datum::text(&it.description))]
+            vec![found.map_or(Datum::Null, |names| Datum::text(&names.description))]
         }
-        (Some(it), "pg_identify_object") => vec![
-            Datum::text(&it.kind),
-            optional(it.schema),
-            optional(it.name),
-            Datum::text(&it.identity),
+        (Some(names), "pg_identify_object") => vec![
+            Datum::text(&names.kind),
+            optional(names.schema),
+            optional(names.name),
+            Datum::text(&names.identity),
         ],
-        (Some(it), _) => vec![Datum::text(&it.kind), list(it.path), list(it.arguments)],
+        (Some(names), _) => vec![Datum::text(&names.kind), list(names.path), list(names.arguments)],
         (None, _) => {
             let mut row = vec![Datum::Null; if function == "pg_identify_object" { 4 } else { 3 }];
             row[0] = Datum::text(&kind_of_missing(pass, catalog, object)?);
@@ -70,12 +75,12 @@ pub(super) fn call(
 fn kind_of_missing(pass: &mut Pass<'_, '_>, catalog: &str, object: u32) -> Step<String> {
     Ok(match catalog {
         "pg_class" => names_of(pass, catalog, object, 0)?
-            .map_or("relation".to_owned(), |it| it.kind + " column"),
+            .map_or("relation".to_owned(), |names| names.kind + " column"),
         "pg_proc" => "routine".to_owned(),
         "pg_constraint" => "constraint".to_owned(),
         // The other catalogs have one kind, which is the first literal of their query.
         _ => section(QUERIES, catalog)
-            .and_then(|it| it.split('\'').nth(1))
+            .and_then(|query| query.split('\'').nth(1))
             .unwrap_or_default()
             .to_owned(),
     })
@@ -96,25 +101,25 @@ fn names_of(
         unreachable!("the queries begin with the same columns")
     };
     let schema = pass.cx.eval.format.names.schema_name(*schema);
-    let own = Names::plain(kind, schema, name, is_visible.as_bool() != Some(false));
+    let plain = Names::plain(kind, schema, name, is_visible.as_bool() != Some(false));
 
     if catalog != "pg_class" || column == 0 {
-        return completed(pass, own, name, further);
+        return completed(pass, plain, name, further);
     }
     let query =
         "SELECT attname::text FROM pg_catalog.pg_attribute WHERE attrelid = $1 AND attnum = $2";
     let name = pass.value(query, &[oid(object), (TypeId::INT4, Datum::Int4(column))])?;
-    Ok(name.as_str().map(|it| own.column(it)))
+    Ok(name.as_str().map(|column_name| plain.column(column_name)))
 }
 
 /// Applies the further values of an object's query to its plain names.
 fn completed(
     pass: &mut Pass<'_, '_>,
-    own: Names,
+    plain: Names,
     name: &str,
     further: &[Datum],
 ) -> Step<Option<Names>> {
-    let kind = own.kind.clone();
+    let kind = plain.kind.clone();
     Ok(match (kind.as_str(), further) {
         (_, [Datum::Text(identity), Datum::Text(description), path, Datum::Text(argument)]) => {
             Some(Names {
@@ -123,17 +128,18 @@ fn completed(
                 description: description.to_string(),
                 path: elements(path).iter().filter_map(Datum::as_str).map(str::to_owned).collect(),
                 arguments: vec![argument.to_string()],
-                ..own
+                ..plain
             })
         }
         ("type", [Datum::Text(shown), Datum::Oid(element)]) => {
-            names_of(pass, "pg_type", *element, 0)?.map(|it| own.of_type(it.identity + "[]", shown))
+            names_of(pass, "pg_type", *element, 0)?
+                .map(|element_names| plain.of_type(element_names.identity + "[]", shown))
         }
         ("type", [Datum::Text(shown), _]) => {
             // The types that the grammar names have no schema.
-            let is_keyword = own.path[0] == "pg_catalog" && **shown != quoted(name);
-            let identity = if is_keyword { shown.to_string() } else { own.identity.clone() };
-            Some(own.of_type(identity, shown))
+            let is_keyword = plain.path[0] == "pg_catalog" && **shown != quoted(name);
+            let identity = if is_keyword { shown.to_string() } else { plain.identity.clone() };
+            Some(plain.of_type(identity, shown))
         }
         (_, [types @ Datum::Array(_)]) => {
             let mut all = Vec::new();
@@ -142,40 +148,41 @@ fn completed(
                     all.extend(names_of(pass, "pg_type", ty, 0)?);
                 }
             }
-            Some(own.with_types(name, &all))
+            Some(plain.with_types(name, &all))
         }
         (_, &[Datum::Oid(table), Datum::Int4(column)]) => {
-            names_of(pass, "pg_class", table, column)?.map(|it| Names {
-                identity: format!("for {}", it.identity),
-                description: format!("{kind} for {}", it.description),
-                path: it.path,
+            names_of(pass, "pg_class", table, column)?.map(|column_names| Names {
+                identity: format!("for {}", column_names.identity),
+                description: format!("{kind} for {}", column_names.description),
+                path: column_names.path,
                 name: None,
-                ..own
+                ..plain
             })
         }
         ("domain constraint", &[Datum::Oid(domain)]) => {
-            names_of(pass, "pg_type", domain, 0)?.map(|it| own.part_of(name, it))
+            names_of(pass, "pg_type", domain, 0)?.map(|parent| plain.part_of(name, parent))
         }
         (_, &[Datum::Oid(table)]) => {
-            names_of(pass, "pg_class", table, 0)?.map(|it| own.part_of(name, it))
+            names_of(pass, "pg_class", table, 0)?.map(|parent| plain.part_of(name, parent))
         }
         (_, [Datum::Text(method)]) => Some(Names {
-            identity: format!("{} USING {method}", own.identity),
-            description: format!("{} for access method {method}", own.description),
-            path: [vec![method.to_string()], own.path].concat(),
-            ..own
+            identity: format!("{} USING {method}", plain.identity),
+            description: format!("{} for access method {method}", plain.description),
+            path: [vec![method.to_string()], plain.path].concat(),
+            ..plain
         }),
-        ("large object", _) => Some(Names { name: None, identity: name.to_string(), ..own }),
-        _ => Some(own),
+        ("large object", _) => Some(Names { name: None, identity: name.to_string(), ..plain }),
+        _ => Some(plain),
     })
 }
 
 impl Names {
     fn plain(kind: &str, schema: Option<String>, name: &str, is_visible: bool) -> Self {
-        let place =
-            schema.as_deref().map(|it| if is_temporary(it) && is_visible { "pg_temp" } else { it });
+        let place = schema.as_deref().map(|schema_name| {
+            if is_temporary(schema_name) && is_visible { "pg_temp" } else { schema_name }
+        });
         let path: Vec<_> = place.into_iter().chain([name]).map(str::to_owned).collect();
-        let identity = path.iter().map(|it| quoted(it)).collect::<Vec<_>>().join(".");
+        let identity = path.iter().map(|part| quoted(part)).collect::<Vec<_>>().join(".");
         let shown = match schema {
             None => name.to_owned(),
             Some(_) if is_visible => quoted(name),
@@ -214,8 +221,8 @@ impl Names {
 
     /// The names of a routine, an operator or a cast.
     fn with_types(mut self, name: &str, types: &[Self]) -> Self {
-        let shown: Vec<_> = types.iter().map(|it| it.shown.as_str()).collect();
-        self.arguments = types.iter().map(|it| it.identity.clone()).collect();
+        let shown: Vec<_> = types.iter().map(|ty| ty.shown.as_str()).collect();
+        self.arguments = types.iter().map(|ty| ty.identity.clone()).collect();
         self.name = None;
         match self.kind.as_str() {
             "cast" => {

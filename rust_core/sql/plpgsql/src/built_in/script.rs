@@ -11,7 +11,7 @@ use phantom_statement::routine::{Binding, Bound, Environment, Shape, Source, Usa
 use phantom_types::{Datum, TypeId};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::context::{Context, Plan, Reply, Stamp, Step, Stop};
+use crate::context::{BindingKey, Context, Plan, Reply, Step, Stop};
 use crate::host::Action;
 
 /// The limit on how often statements are bound again after schema changes.
@@ -26,7 +26,7 @@ pub(crate) struct Script {
     answers: Vec<Answer>,
     next: usize,
     /// The key of the latest statement in the cache of plans.
-    key: (Stamp, u128, usize),
+    key: (BindingKey, u128, usize),
     is_binding: bool,
     /// Whether they contain a query of the caller, so that their own calls must be qualified.
     has_callers_text: bool,
@@ -46,7 +46,7 @@ impl Script {
                 let plan = Arc::new(Plan {
                     statement,
                     fields: Arc::default(),
-                    stamp: self.key.0,
+                    binding_key: self.key.0,
                     assumed: Vec::new(),
                     is_inline: false,
                     shortcut: None,
@@ -73,7 +73,8 @@ impl Script {
         if self.next == self.answers.len() {
             let statement = Arc::clone(&self.plan(text, &[], cx)?.statement);
             let is_query = statement.returns_rows() && !statement.is_write();
-            let row = statement.columns.iter().map(|it| Datum::Int8(it.ty.0.into())).collect();
+            let row =
+                statement.columns.iter().map(|column| Datum::Int8(column.ty.0.into())).collect();
             self.answers.push(is_query.then(|| [row].into()));
         }
         let type_of = |oid: &Datum| Some(TypeId(oid.as_i64()?.try_into().ok()?));
@@ -96,9 +97,11 @@ impl Script {
             needs::check(&plan.statement.needs, &cx.eval.format.names)?;
         }
         let values =
-            plan.statement.nested.iter().flat_map(|it| &it.sources).map(|source| match source {
-                Source::Scalar(at) => parameters[*at].1.clone(),
-                _ => unreachable!("the parameters are scalars"),
+            plan.statement.nested.iter().flat_map(|nested| &nested.sources).map(|source| {
+                match source {
+                    Source::Scalar(at) => parameters[*at].1.clone(),
+                    _ => unreachable!("the parameters are scalars"),
+                }
             });
         Err(Stop::Run(Arc::clone(&plan.statement), values.collect(), usize::MAX))
     }
@@ -109,7 +112,7 @@ impl Script {
         parameters: &[(TypeId, Datum)],
         cx: &Context<'_>,
     ) -> Step<Arc<Plan>> {
-        self.key = (cx.stamp, xxh3_128(text.as_bytes()), parameters.len());
+        self.key = (cx.binding_key, xxh3_128(text.as_bytes()), parameters.len());
         let Some(plan) = self.bound.take().or_else(|| cx.cache.plans.get(&self.key).cloned())
         else {
             self.is_binding = true;
@@ -137,7 +140,7 @@ impl Script {
         self.rebound <= REBOUND_MAX
     }
 
-    /// Handles the error of a missing table, and returns whether it was that.
+    /// Handles the error of a missing table. Returns whether `error` was that error.
     pub fn catch(&mut self, error: &Error) -> bool {
         let is_missing = self.is_binding
             && [sqlstate::UNDEFINED_TABLE, sqlstate::INVALID_SCHEMA_NAME].contains(&error.sqlstate);

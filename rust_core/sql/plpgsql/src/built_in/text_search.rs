@@ -10,7 +10,7 @@ fn subquery(pass: &mut Pass<'_, '_>, query: &str, types: &[TypeId], refusal: &st
     if pass.script.describe(query, pass.cx)?.as_deref() != Some(types) {
         return Err(invalid(refusal.to_owned()).into());
     }
-    Ok(format!("({}\n)", query.trim_end_matches(|it: char| it == ';' || it.is_ascii_whitespace())))
+    Ok(format!("({}\n)", query.trim_end_matches(|c: char| c == ';' || c.is_ascii_whitespace())))
 }
 
 /// `ts_stat(query[, weights])`
@@ -24,7 +24,7 @@ pub(super) fn statistics(pass: &mut Pass<'_, '_>, arguments: &[Datum]) -> Step<V
         "ts_stat query must return one tsvector column",
     )?;
     let weights = weights.to_ascii_uppercase();
-    let ignored: String = ('A'..='D').filter(|it| !weights.contains(*it)).collect();
+    let ignored: String = ('A'..='D').filter(|weight| !weights.contains(*weight)).collect();
     let entries = if ignored.len() == 4 {
         "coalesce(pg_catalog.cardinality(positions), 1)"
     } else {

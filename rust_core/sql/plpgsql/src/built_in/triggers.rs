@@ -100,7 +100,7 @@ fn with_vector(
 
 /// The position of a column that must have one of some types.
 fn position(fields: &Fields, name: &str, purpose: &str, types: &[TypeId]) -> Result<usize> {
-    let Some(at) = fields.iter().position(|it| it.name == name) else {
+    let Some(at) = fields.iter().position(|field| field.name == name) else {
         return Err(Error::new(
             sqlstate::UNDEFINED_COLUMN,
             format!("{purpose} \"{name}\" does not exist"),

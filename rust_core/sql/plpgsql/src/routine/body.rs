@@ -46,13 +46,15 @@ pub(super) struct Body {
 
 /// Splits a call's arguments among its input parameters.
 fn arguments_of(invocation: &Invocation) -> impl Iterator<Item = Value> {
-    let declared = invocation.callee.routine().into_iter().flat_map(|it| &it.parameters);
-    let inputs = declared.zip(&invocation.callee.parameters).filter(|(it, _)| it.mode.is_input());
+    let declared = invocation.callee.routine().into_iter().flat_map(|routine| &routine.parameters);
+    let inputs = declared
+        .zip(&invocation.callee.parameters)
+        .filter(|(parameter, _)| parameter.mode.is_input());
     let mut values = invocation.arguments.iter().cloned();
     inputs.map(move |(_, shape)| match shape {
         Shape::Scalar(ty, _) => Value::Scalar(values.next().unwrap_or(Datum::Null), *ty),
         Shape::Row(fields) => {
-            let is_present = values.next().is_some_and(|it| !it.is_null());
+            let is_present = values.next().is_some_and(|presence| !presence.is_null());
             let row = values.by_ref().take(fields.len()).collect();
             Value::Row(Arc::clone(fields), is_present.then_some(row))
         }
@@ -83,7 +85,7 @@ impl Body {
             }
             for (name, row) in [("old", trigger.old), ("new", trigger.new)] {
                 if let Some(Value::Row(_, values)) =
-                    loaded.program.special(name).map(|it| &mut variables.values[it])
+                    loaded.program.special(name).map(|special| &mut variables.values[special])
                 {
                     *values = row;
                 }
@@ -108,7 +110,7 @@ impl Body {
 
     /// Whether a procedure that its current instruction calls may end the transaction.
     pub fn may_commit(&self) -> bool {
-        let op = self.code.loaded.program.code.get(self.at).map(|it| &it.op);
+        let op = self.code.loaded.program.code.get(self.at).map(|instruction| &instruction.op);
         let is_dynamic = matches!(op, Some(Op::Run { query: Query::Dynamic { .. }, .. }));
         !self.code.loaded.is_sql && !is_dynamic
     }
@@ -116,14 +118,15 @@ impl Body {
     /// The loops around its current instruction.
     pub fn loops(&mut self) -> impl Iterator<Item = &mut Loop> {
         // A handler, or an EXIT from an outer block, may have left a loop without ending it.
-        let ended = self.code.loaded.program.code.iter().enumerate().filter_map(|(start, it)| {
-            match it.op {
-                Op::LoopNext { number, exit, .. } if !(start..exit).contains(&self.at) => {
-                    Some(number)
+        let ended =
+            self.code.loaded.program.code.iter().enumerate().filter_map(|(start, instruction)| {
+                match instruction.op {
+                    Op::LoopNext { number, exit, .. } if !(start..exit).contains(&self.at) => {
+                        Some(number)
+                    }
+                    _ => None,
                 }
-                _ => None,
-            }
-        });
+            });
         for number in ended {
             self.loops.remove(&number);
         }
@@ -172,9 +175,9 @@ impl Body {
             else {
                 unreachable!("only `Try` begins a block");
             };
-            let Some(handler) =
-                handlers.iter().find(|it| it.conditions.iter().any(|it| matches(it, error)))
-            else {
+            let Some(handler) = handlers.iter().find(|handler| {
+                handler.conditions.iter().any(|condition| matches(condition, error))
+            }) else {
                 continue;
             };
             self.variables.set(*sqlstate, Datum::text(error.sqlstate.as_str()));
@@ -348,7 +351,7 @@ impl Body {
                 self.loops.insert(*number, Loop::new(over, values, &mut self.operands.answer, cx)?);
             }
             Op::LoopEnd { number } => {
-                let has_run = self.loops.remove(number).is_some_and(|it| it.has_run);
+                let has_run = self.loops.remove(number).is_some_and(|ended| ended.has_run);
                 self.set_found(has_run);
             }
             Op::Run { .. } => self.complete_statement(op, cx)?,
@@ -368,14 +371,14 @@ impl Body {
             Op::Reraise { error } => {
                 let message =
                     "RAISE without parameters cannot be used outside an exception handler";
-                let caught = error.and_then(|it| self.caught.get(&it)).cloned();
+                let caught = error.and_then(|block| self.caught.get(&block)).cloned();
                 return Err(caught.map_or_else(
                     || Error::new(errors::NO_ACTIVE_HANDLER, message).into(),
                     Stop::Reraise,
                 ));
             }
             Op::Assert { .. } if values[0].to(TypeId::BOOL, cx)?.as_bool() != Some(true) => {
-                let message = values.get(1).and_then(|it| it.shown(cx));
+                let message = values.get(1).and_then(|text| text.shown(cx));
                 return Err(Error::new(
                     errors::ASSERT_FAILURE,
                     message.as_deref().unwrap_or("assertion failed"),
@@ -388,7 +391,7 @@ impl Body {
             }
             Op::EndTry => self.leave_block(cx),
             Op::Diagnostics { target, item, error } => {
-                let value = match (error.and_then(|it| self.caught.get(&it)), reply) {
+                let value = match (error.and_then(|block| self.caught.get(&block)), reply) {
                     (Some(error), _) => Value::text(errors::stacked(item, error)),
                     _ if item == "row_count" => {
                         Value::Scalar(Datum::Int8(self.row_count.cast_signed()), TypeId::INT8)
@@ -530,7 +533,7 @@ impl Body {
             }
         };
         if let Some(fields) =
-            self.code.operands[self.at].first().and_then(|it| self.operands.fields(it))
+            self.code.operands[self.at].first().and_then(|operand| self.operands.fields(operand))
         {
             domain_nulls::check_result(&loaded, fields, row.as_deref().into_iter(), cx)?;
             self.variables.note_result(fields, row.as_deref().into_iter());
@@ -539,7 +542,7 @@ impl Body {
             self.result.push(row.unwrap_or_else(|| vec![Datum::Null; loaded.callee.columns.len()]));
             return Ok(());
         }
-        Err(Stop::Return(row.map_or_else(|| result::nothing(&loaded), Rows::of)))
+        Err(Stop::Return(row.map_or_else(|| result::null_row(&loaded), Rows::of)))
     }
 
     /// Runs OPEN, FETCH, MOVE or CLOSE.
@@ -608,9 +611,10 @@ impl Body {
 /// Whether the statement itself is an INSERT, UPDATE, DELETE or MERGE, whatever its WITH does.
 fn is_write_command(statement: &phantom_statement::Prepared) -> bool {
     use routine::staged::{Event, Verb};
-    let is_write = |it: &bound::Query| it.command != bound::Command::Select || it.is_merge();
-    statement.query().is_some_and(|it| is_write(&it.query))
-        || matches!(&statement.body, phantom_statement::Body::Staged(it) if matches!(it.verb, Verb::Merge | Verb::Write(Event::Insert | Event::Update | Event::Delete)))
+    let is_write =
+        |query: &bound::Query| query.command != bound::Command::Select || query.is_merge();
+    statement.query().is_some_and(|planned| is_write(&planned.query))
+        || matches!(&statement.body, phantom_statement::Body::Staged(staged) if matches!(staged.verb, Verb::Merge | Verb::Write(Event::Insert | Event::Update | Event::Delete)))
 }
 
 /// Checks the number of rows for INTO. A write must not return several, even without STRICT.

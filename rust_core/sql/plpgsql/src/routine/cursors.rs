@@ -91,7 +91,7 @@ pub(super) fn name_in(
 
 /// The count of a FETCH or MOVE, which is 1 by default.
 pub(super) fn count_of(value: Option<&Value>, cx: &mut Context<'_>) -> Step<i64> {
-    let count = value.map_or(Ok(Datum::Int8(1)), |it| it.to(TypeId::INT8, cx))?;
+    let count = value.map_or(Ok(Datum::Int8(1)), |given| given.to(TypeId::INT8, cx))?;
     let message = "relative or absolute cursor position is null";
     Ok(count.as_i64().ok_or_else(|| Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message))?)
 }

@@ -6,7 +6,7 @@
 use phantom_base::Error;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_statement::routine::program::Target;
-use phantom_statement::routine::{ARRAY_BIT, Fields, LOST, Loaded};
+use phantom_statement::routine::{ARRAY_BIT, Fields, LoadedRoutine, UNKNOWN_DOMAIN};
 use phantom_types::Datum;
 
 use super::variables::Value;
@@ -14,12 +14,13 @@ use crate::context::{Context, Step, Stop};
 
 /// Checks the value of an expression with these `fields`, which is assigned to a variable, or else to its element.
 pub(super) fn check_expression(
-    loaded: &Loaded,
+    loaded: &LoadedRoutine,
     slot: usize,
     (fields, value): (Option<&Fields>, &Value),
     cx: &mut Context<'_>,
 ) -> Step {
-    let (Some(domain), Some([field, ..])) = (target_domain(loaded, slot), fields.map(|it| &**it))
+    let (Some(domain), Some([field, ..])) =
+        (target_domain(loaded, slot), fields.map(|columns| &**columns))
     else {
         return Ok(());
     };
@@ -38,7 +39,7 @@ pub(super) fn check_expression(
 
 /// Checks a row that is assigned to a list of variables. Without a row, they get NULLs of no domain.
 pub(super) fn check_row(
-    loaded: &Loaded,
+    loaded: &LoadedRoutine,
     targets: &[Target],
     (fields, row): (&Fields, Option<&[Datum]>),
     cx: &mut Context<'_>,
@@ -57,7 +58,7 @@ pub(super) fn check_row(
 
 /// Checks the rows that a routine returns.
 pub(super) fn check_result<'r>(
-    loaded: &Loaded,
+    loaded: &LoadedRoutine,
     fields: &Fields,
     rows: impl Iterator<Item = &'r [Datum]>,
     cx: &mut Context<'_>,
@@ -76,7 +77,7 @@ pub(super) fn check_result<'r>(
 }
 
 #[inline]
-fn target_domain(loaded: &Loaded, slot: usize) -> Option<u32> {
+fn target_domain(loaded: &LoadedRoutine, slot: usize) -> Option<u32> {
     if loaded.element_checks.is_empty() {
         return None;
     }
@@ -90,7 +91,7 @@ fn domain_of_cast(cast: &Expr) -> Option<u32> {
 
 /// Checks a value with the domain `source` that is converted to a domain, or to an array of one.
 fn check(
-    loaded: &Loaded,
+    loaded: &LoadedRoutine,
     domain: u32,
     source: Option<u32>,
     value: &Datum,
@@ -106,7 +107,7 @@ fn check(
         return Ok(());
     }
     match cx.cast(Datum::Null, cast) {
-        Err(Stop::Fail(_)) if source == Some(LOST) => {
+        Err(Stop::Fail(_)) if source == Some(UNKNOWN_DOMAIN) => {
             let what =
                 "converting NULL of mixed types to a NOT NULL domain in a polymorphic routine";
             Err(Error::unsupported(what)

@@ -65,7 +65,8 @@ pub(super) fn raised(raise: &Raise, texts: Vec<Option<String>>) -> Result<Option
         "info" => (Severity::Info, sqlstate::SUCCESSFUL_COMPLETION),
         _ => return Ok(None),
     };
-    fields.sqlstate = code.filter(|it| *it != sqlstate::SUCCESSFUL_COMPLETION).unwrap_or(default);
+    fields.sqlstate =
+        code.filter(|state| *state != sqlstate::SUCCESSFUL_COMPLETION).unwrap_or(default);
     fields.message = message.or(condition).unwrap_or_else(|| fields.sqlstate.to_string());
     Ok(Some(Error::from_fields(fields).with_routine(RAISE_ROUTINE)))
 }

@@ -123,7 +123,9 @@ impl Loop {
             (false, false) => FIRST_ROWS,
             (false, true) => LATER_ROWS,
         };
-        if let Some(fetches) = self.fetches.as_mut().filter(|it| it.read == it.requested) {
+        if let Some(fetches) =
+            self.fetches.as_mut().filter(|pending| pending.read == pending.requested)
+        {
             fetches.requested += ahead as u64;
             self.check_settings(cx)?;
         }
@@ -171,9 +173,11 @@ impl Loop {
             }
             Values::Rows(Answer { plan, rows }) => {
                 // As in PostgreSQL, a query without rows sets the targets to NULL.
-                let (row, keys) = rows.get(0).map(|it| it.split_at(plan.fields.len())).unzip();
+                let (row, keys) =
+                    rows.get(0).map(|first| first.split_at(plan.fields.len())).unzip();
                 if let Some((slot, lease)) = &self.cursor
-                    && let Some(name) = variables.values.get(*slot).and_then(|it| it.shown(cx))
+                    && let Some(name) =
+                        variables.values.get(*slot).and_then(|variable| variable.shown(cx))
                 {
                     let current =
                         CurrentRow::new(&plan.statement, keys.unwrap_or_default().to_vec());
@@ -193,8 +197,10 @@ impl Loop {
             Values::Array { array, next, slice } => {
                 // SLICE takes the innermost dimensions. Without it, the length is one element.
                 let inner = array.dimensions()[array.dimensions().len() - *slice..].to_vec();
-                let length: usize =
-                    inner.iter().map(|it| it.length.unsigned_abs() as usize).product();
+                let length: usize = inner
+                    .iter()
+                    .map(|dimension| dimension.length.unsigned_abs() as usize)
+                    .product();
                 let value = if *slice == 0 {
                     Value::Scalar(
                         array.elements().datum(*next),
@@ -229,7 +235,7 @@ impl Loop {
 
 /// Takes the result of a statement that must return rows.
 pub(super) fn rows_of(answer: &mut Option<Answer>) -> Result<Answer> {
-    let tag = answer.as_ref().map_or_else(String::new, |it| it.plan.statement.tag(0));
+    let tag = answer.as_ref().map_or_else(String::new, |result| result.plan.statement.tag(0));
     let verb = tag.trim_end_matches([' ', '0']);
     let error = || {
         if verb == "FETCH" {
@@ -237,7 +243,7 @@ pub(super) fn rows_of(answer: &mut Option<Answer>) -> Result<Answer> {
         }
         Error::new(phantom_base::SqlState(*b"42P11"), format!("cannot open {verb} query as cursor"))
     };
-    answer.take_if(|it| it.plan.statement.returns_rows()).ok_or_else(error)
+    answer.take_if(|result| result.plan.statement.returns_rows()).ok_or_else(error)
 }
 
 fn array_of(value: &Value, slice: usize) -> Result<Arc<Array>> {

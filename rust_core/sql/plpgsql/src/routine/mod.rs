@@ -21,13 +21,13 @@ pub(crate) use loops::Loop;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
 use phantom_catalog::built_in_routines;
-use phantom_settings::Replaced;
+use phantom_settings::SavedSettings;
 use phantom_statement::routine::{self, Binding, Bound, Callee};
 use phantom_types::signature::Volatility;
 
 use crate::built_in::BuiltInCall;
 use crate::code::Code;
-use crate::context::{Context, Invocation, Reply, Stamp, Step, Stop};
+use crate::context::{BindingKey, Context, Invocation, Reply, Step, Stop};
 use crate::host::Action;
 
 /// A running call.
@@ -36,10 +36,10 @@ pub(crate) struct RoutineFrame {
     shares_view: bool,
     /// The call, until its code is loaded.
     invocation: Option<Invocation>,
-    /// The stamp under which the code is loaded, once the settings are in place.
-    stamp: Option<Stamp>,
+    /// The binding key under which the code is loaded, once the settings are in place.
+    binding_key: Option<BindingKey>,
     /// The caller's role and settings, if the routine replaces any.
-    replaced: Option<Replaced>,
+    replaced: Option<SavedSettings>,
     body: Option<Body>,
     /// Takes the place of the body in a built-in function.
     built_in: Option<Box<BuiltInCall>>,
@@ -52,7 +52,7 @@ impl RoutineFrame {
             shares_view: callee.shares_view() && !crate::built_in::opens_for_writing(&invocation),
             callee,
             invocation: Some(invocation),
-            stamp: None,
+            binding_key: None,
             replaced: None,
             body: None,
             built_in: None,
@@ -79,7 +79,7 @@ impl RoutineFrame {
     }
 
     fn may_commit(&self) -> bool {
-        self.callee.routine().is_none_or(|it| it.is_procedure) && self.replaced.is_none()
+        self.callee.routine().is_none_or(|routine| routine.is_procedure) && self.replaced.is_none()
     }
 
     /// Whether it is inside a block with handlers.
@@ -89,7 +89,7 @@ impl RoutineFrame {
 
     /// Whether it has opened the cursor with this name.
     pub fn has_opened(&self, cursor: &str) -> bool {
-        self.body.as_ref().is_some_and(|it| it.cursors.opened.contains(cursor))
+        self.body.as_ref().is_some_and(|body| body.cursors.opened.contains(cursor))
     }
 
     /// See `Body::loops`.
@@ -154,7 +154,7 @@ impl RoutineFrame {
     /// Whether the routine is declared not to change anything, and the statement does.
     fn forbids(&self, statement: &phantom_statement::Prepared) -> bool {
         let is_volatile =
-            self.callee.routine().is_none_or(|it| it.volatility == Volatility::Volatile);
+            self.callee.routine().is_none_or(|routine| routine.volatility == Volatility::Volatile);
         !is_volatile && (statement.is_write() || statement.takes_locks())
     }
 
@@ -163,30 +163,32 @@ impl RoutineFrame {
         let invocation = self.invocation.as_ref().expect("the call has not begun");
 
         // On the first attempt, apply STRICT, SECURITY DEFINER and the SET clauses.
-        if self.stamp.is_none() {
-            if callee.routine().is_some_and(|it| it.is_strict)
+        if self.binding_key.is_none() {
+            if callee.routine().is_some_and(|declared| declared.is_strict)
                 && body::has_null_argument(invocation)
             {
                 return Err(Stop::Return(null_result(callee)));
             }
-            if let Some(routine) = callee.routine().filter(|it| built_in_routines::contains(it)) {
+            if let Some(routine) =
+                callee.routine().filter(|declared| built_in_routines::contains(declared))
+            {
                 self.built_in = Some(Box::new(BuiltInCall::new(routine, invocation, cx)));
             }
             let (owner, clauses) = match (&callee.code, callee.routine()) {
                 (routine::Code::Action(_, table), _) => (Some(table.access.owner), &[][..]),
-                (_, Some(it)) => {
-                    let definer = it.is_security_definer.then_some(it.access.owner);
-                    (definer.or(callee.caller), it.settings.as_slice())
+                (_, Some(declared)) => {
+                    let definer = declared.is_security_definer.then_some(declared.access.owner);
+                    (definer.or(callee.caller), declared.settings.as_slice())
                 }
                 _ => (callee.caller, &[][..]),
             };
             if owner.is_some() || !clauses.is_empty() {
                 let names = &cx.host.settings().format().names;
-                let owner = owner.map(|it| names.role_name(it).unwrap_or_default());
+                let owner = owner.map(|role| names.role_name(role).unwrap_or_default());
                 self.replaced = Some(cx.host.enter(owner.as_deref(), clauses)?);
                 cx.refresh();
             }
-            self.stamp = Some(cx.stamp);
+            self.binding_key = Some(cx.binding_key);
         }
         if self.built_in.is_some() {
             self.invocation = None;
@@ -194,7 +196,7 @@ impl RoutineFrame {
         }
 
         // Take the code from the reply or the cache, or else request it.
-        let key = (self.stamp.unwrap_or_default(), callee.key);
+        let key = (self.binding_key.unwrap_or_default(), callee.key);
         let load = |compiled| {
             Stop::Ask(Action::Bind(Arc::new(Binding::Routine(Arc::clone(callee), compiled))))
         };

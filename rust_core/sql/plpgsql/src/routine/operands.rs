@@ -11,7 +11,7 @@ use phantom_types::Datum;
 
 use super::variables::{Value, Variables};
 use crate::code::{Code, OPEN, Operand};
-use crate::context::{Context, Plan, Reply, Stamp, Step, Stop};
+use crate::context::{BindingKey, Context, Plan, Reply, Step, Stop};
 use crate::host::Action;
 use crate::rows::Rows;
 use crate::shortcut::Shortcut;
@@ -31,8 +31,8 @@ pub(super) struct Answer {
 enum Waiting {
     #[default]
     Nothing,
-    /// Its text is bound under this stamp.
-    Binding(Stamp),
+    /// Its text is bound under this binding key.
+    Binding(BindingKey),
     Running(Arc<Plan>),
 }
 
@@ -75,8 +75,8 @@ impl Operands {
     /// The line of the call stack for the statement or expression that runs.
     pub fn running_line(&self, operands: &[Operand]) -> Option<String> {
         let Waiting::Running(plan) = &self.waiting else { return None };
-        let is_statement = operands.get(self.values.len()).is_none_or(|it| {
-            matches!(it.usage, Usage::Statement | Usage::FirstRow | Usage::Perform)
+        let is_statement = operands.get(self.values.len()).is_none_or(|operand| {
+            matches!(operand.usage, Usage::Statement | Usage::FirstRow | Usage::Perform)
         });
         let text = &*plan.statement.text;
         if is_statement {
@@ -90,7 +90,9 @@ impl Operands {
     /// Forgets the plan of the statement that runs, because it is stale. Returns whether to try again.
     pub fn forget_plan(&mut self, cx: &mut Context<'_>) -> bool {
         let Waiting::Running(stale) = std::mem::take(&mut self.waiting) else { return false };
-        self.plans.iter_mut().for_each(|plan| drop(plan.take_if(|it| Arc::ptr_eq(it, &stale))));
+        self.plans
+            .iter_mut()
+            .for_each(|plan| drop(plan.take_if(|cached| Arc::ptr_eq(cached, &stale))));
         cx.cache.plans.retain(|_, plan| !Arc::ptr_eq(plan, &stale));
         self.rebound += 1;
         self.rebound <= REBOUND_MAX
@@ -117,7 +119,7 @@ impl Operands {
     pub fn parameters(&self, plan: &Plan, variables: &Variables) -> Vec<Datum> {
         sources(&plan.statement)
             .iter()
-            .map(|it| value_of(*it, &variables.values, &self.tables))
+            .map(|source| value_of(*source, &variables.values, &self.tables))
             .collect()
     }
 
@@ -136,8 +138,13 @@ impl Operands {
                 (Waiting::Running(plan), Reply::Rows(rows, _)) => {
                     return self.keep(operand, Answer { plan, rows });
                 }
-                (Waiting::Binding(stamp), Reply::Bound(Bound::Statement(statement))) => {
-                    let plan = new_plan(statement, stamp, assumed(code, operand, variables), cx)?;
+                (Waiting::Binding(binding_key), Reply::Bound(Bound::Statement(statement))) => {
+                    let plan = new_plan(
+                        statement,
+                        binding_key,
+                        assumed_shapes(code, operand, variables),
+                        cx,
+                    )?;
                     cx.cache.keep_plan(code, operand.number, &plan);
                     self.plans[operand.number] = Some(plan);
                 }
@@ -151,7 +158,8 @@ impl Operands {
             }
         } else if !self.plans[operand.number].as_ref().is_some_and(|plan| fits(plan, variables, cx))
         {
-            let cached = cx.cache.plans.get(&(cx.stamp, code.loaded.callee.key, operand.number));
+            let cached =
+                cx.cache.plans.get(&(cx.binding_key, code.loaded.callee.key, operand.number));
             let Some(plan) = cached.filter(|plan| fits(plan, variables, cx)) else {
                 let literals = cx.cache.reading(&code.loaded.callee, operand.number).cloned();
                 let environment =
@@ -167,13 +175,16 @@ impl Operands {
         parameters.extend(
             sources(&plan.statement)
                 .iter()
-                .map(|it| value_of(*it, &variables.values, &self.tables)),
+                .map(|source| value_of(*source, &variables.values, &self.tables)),
         );
 
         // Evaluate a simple expression here, and run anything else as a statement.
         if plan.is_inline && operand.usage == Usage::Expression && !yields_row(&plan.statement) {
             let mut value = Datum::Null;
-            if cx.evaluate(&plan.statement, &parameters, &mut |it| value = it)?.is_some() {
+            if cx
+                .evaluate(&plan.statement, &parameters, &mut |computed| value = computed)?
+                .is_some()
+            {
                 self.values.push(Value::Scalar(value, plan.fields[0].ty));
                 parameters.clear();
                 cx.scratch = parameters;
@@ -191,7 +202,7 @@ impl Operands {
         environment: Environment,
         cx: &Context<'_>,
     ) -> Stop {
-        self.waiting = Waiting::Binding(cx.stamp);
+        self.waiting = Waiting::Binding(cx.binding_key);
         let tables = self
             .tables
             .iter()
@@ -240,9 +251,10 @@ impl Operands {
         let (row, fields) = (answer.rows.pop(), &answer.plan.fields);
         self.values.push(match row {
             row if yields_row(&answer.plan.statement) => Value::Row(Arc::clone(fields), row),
-            row => {
-                Value::Scalar(row.and_then(|mut it| it.pop()).unwrap_or(Datum::Null), fields[0].ty)
-            }
+            row => Value::Scalar(
+                row.and_then(|mut values| values.pop()).unwrap_or(Datum::Null),
+                fields[0].ty,
+            ),
         });
         Ok(())
     }
@@ -269,12 +281,12 @@ impl Operands {
         loop {
             let answer =
                 match (std::mem::take(&mut self.waiting), std::mem::replace(reply, Reply::None)) {
-                    (Waiting::Binding(stamp), Reply::Bound(Bound::Statement(statement))) => {
+                    (Waiting::Binding(binding_key), Reply::Bound(Bound::Statement(statement))) => {
                         let using =
                             |source: &Source| value_of(*source, &self.values[1..], &self.tables);
                         let parameters = sources(&statement).iter().map(using).collect();
                         self.run(
-                            new_plan(described(statement, cx)?, stamp, Vec::new(), cx)?,
+                            new_plan(described(statement, cx)?, binding_key, Vec::new(), cx)?,
                             parameters,
                             rows_max,
                             cx,
@@ -289,7 +301,8 @@ impl Operands {
                     }
                     (Waiting::Running(plan), Reply::Rows(rows, _)) => Answer { plan, rows },
                     _ => {
-                        let Some(text) = self.script.as_ref().and_then(|it| it.front()).cloned()
+                        let Some(text) =
+                            self.script.as_ref().and_then(|remaining| remaining.front()).cloned()
                         else {
                             return Ok(());
                         };
@@ -300,7 +313,7 @@ impl Operands {
                             using_domains: operands
                                 .iter()
                                 .skip(1)
-                                .map(|it| self.fields(it)?.first()?.domain)
+                                .map(|operand| self.fields(operand)?.first()?.domain)
                                 .collect(),
                             is_cursor: rows_max == OPEN,
                             is_dynamic: true,
@@ -349,11 +362,11 @@ fn described(statement: Arc<Prepared>, cx: &Context<'_>) -> Step<Arc<Prepared>> 
 }
 
 fn sources(statement: &Prepared) -> &[Source] {
-    statement.nested.as_ref().map_or(&[], |it| &it.sources)
+    statement.nested.as_ref().map_or(&[], |nested| &nested.sources)
 }
 
 fn yields_row(statement: &Prepared) -> bool {
-    statement.nested.as_ref().is_some_and(|it| it.yields_row)
+    statement.nested.as_ref().is_some_and(|nested| nested.yields_row)
 }
 
 #[inline]
@@ -374,21 +387,22 @@ fn value_of(source: Source, values: &[Value], tables: &[(String, Fields, Datum)]
 /// Checks the privileges for a statement that has just been bound, and makes its plan.
 fn new_plan(
     statement: Arc<Prepared>,
-    stamp: Stamp,
+    binding_key: BindingKey,
     assumed: Vec<(usize, Shape)>,
     cx: &Context<'_>,
 ) -> Step<Arc<Plan>> {
-    // The session checks those of the statements that it runs. The stamp changes with any privilege.
+    // The session checks the privileges for the statements that it runs. The binding key changes with any
+    // privilege.
     if statement.is_inline() || matches!(statement.body, Body::Staged(_)) {
         needs::check(&statement.needs, &cx.host.settings().format().names)?;
     }
     let (fields, is_inline) = (statement.columns.as_slice().into(), statement.is_inline());
     let shortcut = is_inline.then(|| Shortcut::of(&statement)).flatten();
-    Ok(Arc::new(Plan { statement, fields, stamp, assumed, is_inline, shortcut }))
+    Ok(Arc::new(Plan { statement, fields, binding_key, assumed, is_inline, shortcut }))
 }
 
 /// The shapes of the variables without a declared type that a text may read.
-fn assumed(code: &Code, operand: &Operand, variables: &Variables) -> Vec<(usize, Shape)> {
+fn assumed_shapes(code: &Code, operand: &Operand, variables: &Variables) -> Vec<(usize, Shape)> {
     let (loaded, text) = (&code.loaded, operand.text.to_lowercase());
     let visible = loaded.program.visible(operand.scope).into_iter();
     let named = visible
@@ -408,5 +422,6 @@ fn fits(plan: &Plan, variables: &Variables, cx: &Context<'_>) -> bool {
         }
         (value, shape) => value.shape() == *shape,
     };
-    plan.stamp == cx.stamp && (plan.assumed.is_empty() || plan.assumed.iter().all(has_shape))
+    plan.binding_key == cx.binding_key
+        && (plan.assumed.is_empty() || plan.assumed.iter().all(has_shape))
 }

@@ -2,7 +2,7 @@
 
 use phantom_base::{Error, sqlstate};
 use phantom_statement::ResultColumn;
-use phantom_statement::routine::{Callee, Code, Fields, Loaded};
+use phantom_statement::routine::{Callee, Code, Fields, LoadedRoutine};
 use phantom_types::{Datum, TypeId};
 
 use super::errors::INVALID_FUNCTION_DEFINITION;
@@ -11,10 +11,11 @@ use super::variables::{Value, converted};
 use crate::context::{Context, Step};
 use crate::rows::Rows;
 
-/// The row that a routine without a set returns for NULL. A trigger returns no row instead, as
+/// The row that a routine which is not set-returning returns for NULL. A trigger returns no row instead, as
 /// does a callee with `marks_null`.
-pub(super) fn nothing(loaded: &Loaded) -> Rows {
+pub(super) fn null_row(loaded: &LoadedRoutine) -> Rows {
     let null = |column: &ResultColumn| {
+        // A `void` result is an empty text in PL/pgSQL, and NULL in a body in SQL.
         if column.ty == TypeId::VOID && !loaded.is_sql { Datum::text("") } else { Datum::Null }
     };
     match loaded.callee.code {
@@ -24,7 +25,8 @@ pub(super) fn nothing(loaded: &Loaded) -> Rows {
     }
 }
 
-/// Adds the presence column to the rows of a set. As in PostgreSQL, RETURN NEXT NULL gives a row of NULLs.
+/// Adds the presence column, a hidden flag that tells a row from NULL, to the rows of a set if the callee has
+/// `marks_null`. As in PostgreSQL, RETURN NEXT NULL gives a row of NULLs.
 pub(super) fn finished_set(callee: &Callee, mut rows: Rows) -> Rows {
     if !callee.marks_null {
         return rows;
@@ -39,7 +41,7 @@ pub(super) fn finished_set(callee: &Callee, mut rows: Rows) -> Rows {
 
 /// The row that a value, or else the output parameters, give; `None` for a NULL row.
 pub(super) fn row_of(
-    loaded: &Loaded,
+    loaded: &LoadedRoutine,
     value: Option<&Value>,
     variables: &[Value],
     cx: &mut Context<'_>,
@@ -85,7 +87,7 @@ pub(super) fn row_of(
 
 /// Checks a result against the domains of its columns.
 pub(super) fn checked(
-    loaded: &Loaded,
+    loaded: &LoadedRoutine,
     variables: &super::variables::Variables,
     mut rows: Rows,
     cx: &mut Context<'_>,
@@ -133,13 +135,16 @@ fn check_structure(
 
 /// Moves the rows of a query to the result.
 pub(super) fn append(
-    loaded: &Loaded,
+    loaded: &LoadedRoutine,
     answer: &mut Answer,
     result: &mut Rows,
     cx: &mut Context<'_>,
 ) -> Step {
     const MISMATCH: &str = "structure of query does not match function result type";
     let (fields, columns) = (&answer.plan.fields, &loaded.callee.columns);
+
+    // If the result is one column of a composite type or `record`, each row of the query becomes one such
+    // value. The exception is a body in SQL whose only column has that type, or `record`, already.
     if let [column] = &**columns
         && !loaded.callee.is_row
         && let Some(wanted) = fields_of_result(column.ty, fields, cx)
@@ -152,6 +157,7 @@ pub(super) fn append(
         while let Some(row) = answer.rows.get(0) {
             result.push(vec![Value::Row(fields.clone(), Some(row.to_vec())).to(column.ty, cx)?]);
             answer.rows.pop();
+            // The row is done, so its large casts will not be repeated.
             cx.cache.large_casts.clear();
         }
         return Ok(());
@@ -180,15 +186,16 @@ pub(super) fn append(
     while let Some(row) = answer.rows.get(0) {
         result.push(converted((fields, row), columns, cx)?);
         answer.rows.pop();
+        // The row is done, so its large casts will not be repeated.
         cx.cache.large_casts.clear();
     }
     Ok(())
 }
 
 /// The fields of a result that is one row value. An anonymous record takes those of its query.
-fn fields_of_result(ty: TypeId, of_query: &Fields, cx: &mut Context<'_>) -> Option<Fields> {
+fn fields_of_result(ty: TypeId, query_fields: &Fields, cx: &mut Context<'_>) -> Option<Fields> {
     if ty == TypeId::RECORD {
-        return Some(of_query.clone());
+        return Some(query_fields.clone());
     }
     super::variables::fields_of_composite(ty, cx)
 }

@@ -7,7 +7,7 @@ use phantom_base::{Error, Set, sqlstate};
 use phantom_ir::bound::Expr;
 use phantom_statement::ResultColumn;
 use phantom_statement::routine::program::Target;
-use phantom_statement::routine::{Fields, Loaded, Shape, field, no_field, not_assigned};
+use phantom_statement::routine::{Fields, LoadedRoutine, Shape, field, no_field, not_assigned};
 use phantom_types::{Array, Datum, NO_TYPMOD, TypeId, record};
 
 use super::domain_nulls;
@@ -87,7 +87,7 @@ impl Value {
         let field = |value: &Datum| {
             let text = if value.is_null() { return String::new() } else { cx.text_of(value) };
             if !text.is_empty()
-                && !text.contains(|it: char| "\"\\(),".contains(it) || it.is_ascii_whitespace())
+                && !text.contains(|c: char| "\"\\(),".contains(c) || c.is_ascii_whitespace())
             {
                 return text;
             }
@@ -111,12 +111,12 @@ impl Value {
             Self::Row(_, None) if to.0 == TypeId::RECORD => Ok(Datum::Null),
             Self::Row(fields, Some(values)) if to.0 == TypeId::RECORD => {
                 let (types, names): (Vec<_>, Vec<_>) =
-                    fields.iter().map(|it| (it.ty, it.name.as_str())).unzip();
+                    fields.iter().map(|field| (field.ty, field.name.as_str())).unzip();
                 let names = if names.contains(&"") { &[] } else { names.as_slice() };
                 Ok(record::pack(to.0, &types, values, names)?)
             }
             row => cx.convert(
-                row.shown(cx).map_or(Datum::Null, |it| Datum::text(&it)),
+                row.shown(cx).map_or(Datum::Null, |text| Datum::text(&text)),
                 TypeId::TEXT,
                 to,
             ),
@@ -133,7 +133,7 @@ impl Value {
             .into());
         };
         let Some(values) = self.to_row(&fields, cx)? else { return Ok(Datum::Null) };
-        let types: Vec<TypeId> = fields.iter().map(|it| it.ty).collect();
+        let types: Vec<TypeId> = fields.iter().map(|field| field.ty).collect();
         Ok(record::pack(ty, &types, &values, &[])?)
     }
 
@@ -169,7 +169,7 @@ impl Value {
         cx: &mut Context<'_>,
     ) -> Step<Option<Vec<Datum>>> {
         match self {
-            Self::Row(own, Some(values)) => converted((own, values), fields, cx).map(Some),
+            Self::Row(source, Some(values)) => converted((source, values), fields, cx).map(Some),
             _ if self.is_null() => Ok(None),
             _ => {
                 if let Some(row) = self.expanded(cx)? {
@@ -184,14 +184,16 @@ impl Value {
 
 /// Converts a row to other fields, by position. Missing values become NULL, and extra ones are dropped.
 pub(super) fn converted(
-    (own, values): (&[ResultColumn], &[Datum]),
+    (source, values): (&[ResultColumn], &[Datum]),
     fields: &[ResultColumn],
     cx: &mut Context<'_>,
 ) -> Step<Vec<Datum>> {
-    let mut given = own.iter().zip(values);
+    let mut given = source.iter().zip(values);
     let value = |field: &ResultColumn| match given.next() {
-        Some((own, value)) if (own.ty, own.typmod) == (field.ty, field.typmod) => Ok(value.clone()),
-        Some((own, value)) => cx.convert(value.clone(), own.ty, (field.ty, field.typmod)),
+        Some((source, value)) if (source.ty, source.typmod) == (field.ty, field.typmod) => {
+            Ok(value.clone())
+        }
+        Some((source, value)) => cx.convert(value.clone(), source.ty, (field.ty, field.typmod)),
         None => Ok(Datum::Null),
     };
     fields.iter().map(value).collect()
@@ -199,7 +201,7 @@ pub(super) fn converted(
 
 /// The variables of one call.
 pub(super) struct Variables {
-    loaded: Arc<Loaded>,
+    loaded: Arc<LoadedRoutine>,
     pub values: Vec<Value>,
     /// The arguments that had their domains already, by slot. They are not checked again, even as a result:
     /// an outer join gives NULL, and a constraint can be NOT VALID.
@@ -220,9 +222,9 @@ impl Words for Variables {
 
 impl Variables {
     /// All variables with the value NULL.
-    pub fn new(loaded: Arc<Loaded>) -> Self {
+    pub fn new(loaded: Arc<LoadedRoutine>) -> Self {
         Self {
-            values: loaded.declared.iter().map(|it| Value::null(it.as_ref())).collect(),
+            values: loaded.declared.iter().map(|declared| Value::null(declared.as_ref())).collect(),
             loaded,
             given: Vec::new(),
             converted_nulls: Set::new(),
@@ -269,7 +271,7 @@ impl Variables {
             };
             let at = fields
                 .iter()
-                .position(|it| it.name == name)
+                .position(|candidate| candidate.name == name)
                 .ok_or_else(|| no_field(self.name(slot), name))?;
             let mut value = value.to_scalar((fields[at].ty, fields[at].typmod), cx)?;
             if let Some(check) = self.loaded.field_checks.get(&(slot, at)) {
@@ -278,7 +280,7 @@ impl Variables {
             if let Value::Scalar(_, ty) = self.values[slot] {
                 let mut values = old.clone().unwrap_or_else(|| vec![Datum::Null; fields.len()]);
                 values[at] = value;
-                let types: Vec<TypeId> = fields.iter().map(|it| it.ty).collect();
+                let types: Vec<TypeId> = fields.iter().map(|column| column.ty).collect();
                 let new = Value::Scalar(record::pack(ty, &types, &values, &[])?, ty);
                 return Ok(Assignment(slot, None, self.checked(slot, new, cx)?));
             }
@@ -298,7 +300,7 @@ impl Variables {
                 value.expanded(cx)?.unwrap_or(Value::Unassigned)
             }
             (_, Value::Scalar(datum, _))
-                if variable.kind != phantom_statement::routine::program::Kind::Inferred =>
+                if variable.kind != phantom_statement::routine::program::VariableKind::Inferred =>
             {
                 if !datum.is_null() {
                     let message = "cannot assign non-composite value to a record variable";
@@ -347,7 +349,9 @@ impl Variables {
             _ if self.loaded.domains.contains_key(&target.slot) => return None,
             (Value::Scalar(value, _), None) => value,
             (Value::Row(fields, Some(values)), Some(name)) => {
-                &mut values[fields.iter().position(|it| it.name == *name && it.domain.is_none())?]
+                &mut values[fields
+                    .iter()
+                    .position(|field| field.name == *name && field.domain.is_none())?]
             }
             _ => return None,
         };
@@ -371,9 +375,9 @@ impl Variables {
             (Value::Row(fields, values), Some(field)) => {
                 let at = fields
                     .iter()
-                    .position(|it| it.name == *field)
+                    .position(|candidate| candidate.name == *field)
                     .ok_or_else(|| no_field(name, field))?;
-                (values.as_ref().map(|it| &it[at]), fields[at].ty)
+                (values.as_ref().map(|row| &row[at]), fields[at].ty)
             }
             _ => return Err(not_assigned(name).into()),
         };
@@ -400,7 +404,9 @@ impl Variables {
             return Ok(());
         }
         for (&(_, at), check) in self.loaded.field_checks.range((slot, 0)..(slot + 1, 0)) {
-            if source.get(at).is_none_or(|it| it.domain.is_none() || it.domain != fields[at].domain)
+            if source
+                .get(at)
+                .is_none_or(|field| field.domain.is_none() || field.domain != fields[at].domain)
             {
                 cx.cast(values[at].clone(), check)?;
             }
@@ -470,11 +476,10 @@ impl Variables {
 
     /// Whether a subscript of a polymorphic argument, an array of this domain, can give a value.
     fn is_given_element(&self, value: &Datum, domain: &Expr) -> bool {
-        let arrays = self
-            .given
-            .iter()
-            .filter(|(slot, _)| self.loaded.domains.get(slot).is_none_or(|it| it.ty != domain.ty));
-        self.loaded.is_polymorphic_domain(domain) && arrays.map(|(_, it)| it).any(|given| {
+        let arrays = self.given.iter().filter(|(slot, _)| {
+            self.loaded.domains.get(slot).is_none_or(|check| check.ty != domain.ty)
+        });
+        self.loaded.is_polymorphic_domain(domain) && arrays.map(|(_, argument)| argument).any(|given| {
 value.is_null() || matches!(given, Datum::Array(array) if (0..array.len()).any(|at| array.elements().datum(at) == *value))
 })
     }
@@ -506,7 +511,7 @@ value.is_null() || matches!(given, Datum::Array(array) if (0..array.len()).any(|
         let mut assignments = Vec::with_capacity(targets.len());
         for (at, target) in targets.iter().enumerate() {
             let value = row.and_then(|row| row.get(at)).cloned().unwrap_or(Datum::Null);
-            let value = Value::Scalar(value, fields.get(at).map_or(TypeId::TEXT, |it| it.ty));
+            let value = Value::Scalar(value, fields.get(at).map_or(TypeId::TEXT, |field| field.ty));
             assignments.push(self.prepare((target.slot, target.field.as_deref()), &value, cx)?);
         }
         for assignment in assignments {

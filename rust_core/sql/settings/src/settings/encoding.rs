@@ -51,6 +51,6 @@ impl Settings {
         // allocate.
         let name = self.values.get("client_encoding").map(String::as_str);
         let others = [Encoding::SqlAscii, Encoding::Latin1, Encoding::Win1252];
-        others.into_iter().find(|it| name == Some(it.name())).unwrap_or(Encoding::Utf8)
+        others.into_iter().find(|encoding| name == Some(encoding.name())).unwrap_or(Encoding::Utf8)
     }
 }

@@ -44,8 +44,10 @@ impl Reads {
             Some("nearest") => Freshness::Any,
             _ => Freshness::Newest,
         };
-        let strict_order =
-            values.get(STRICT_ORDER).filter(|it| *it != "serializable").map(|it| it == "on");
+        let strict_order = values
+            .get(STRICT_ORDER)
+            .filter(|value| *value != "serializable")
+            .map(|value| value == "on");
         Self { freshness, strict_order, token: Timestamp(number(SESSION_TOKEN, "0")) }
     }
 }

@@ -11,7 +11,7 @@ use super::freshness::{
 use super::networks::LOGIN_FROM;
 
 /// The values that a setting accepts.
-pub(super) enum Kind {
+pub(super) enum SettingKind {
     Bool,
     /// An integer in an inclusive range, and the unit of a bare number.
     Integer(i64, i64, Unit),
@@ -56,7 +56,7 @@ pub(super) enum Unit {
 pub(super) struct Setting {
     /// The name as SHOW ALL prints it.
     pub(super) name: &'static str,
-    pub(super) kind: Kind,
+    pub(super) kind: SettingKind,
     pub(super) default: &'static str,
     /// Whether a change is reported with ParameterStatus.
     pub(super) reported: bool,
@@ -64,11 +64,11 @@ pub(super) struct Setting {
     pub(super) hidden: bool,
 }
 
-const fn setting(name: &'static str, kind: Kind, default: &'static str) -> Setting {
+const fn setting(name: &'static str, kind: SettingKind, default: &'static str) -> Setting {
     Setting { name, kind, default, reported: false, hidden: false }
 }
 
-const fn reported(name: &'static str, kind: Kind, default: &'static str) -> Setting {
+const fn reported(name: &'static str, kind: SettingKind, default: &'static str) -> Setting {
     Setting { name, kind, default, reported: true, hidden: false }
 }
 
@@ -86,7 +86,8 @@ pub(super) const MAX_CONNECTIONS: &str = "max_connections";
 /// The default shard count of `create_distributed_table`.
 const SHARD_COUNT: &str = "citus.shard_count";
 
-/// The number of candidates that a search of an `hnsw` index begins with, and the most that it takes.
+/// `EF_SEARCH` is the number of candidates that a search of an `hnsw` index begins with, and
+/// `MAX_SCAN_TUPLES` the most that it takes.
 const EF_SEARCH: &str = "hnsw.ef_search";
 const PROBES: &str = "ivfflat.probes";
 const MAX_SCAN_TUPLES: &str = "hnsw.max_scan_tuples";
@@ -144,7 +145,9 @@ impl super::Settings {
     /// `42704` for an unknown name, `22023` for a bad value, `55P02` for a read-only setting,
     /// `0A000` for a value whose effect on results is not implemented.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
-        if let Some(name) = CLUSTER_SETTINGS.iter().find(|it| name.eq_ignore_ascii_case(it)) {
+        if let Some(name) =
+            CLUSTER_SETTINGS.iter().find(|setting| name.eq_ignore_ascii_case(setting))
+        {
             let message = format!("parameter \"{name}\" can only be set for the cluster");
             return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message)
                 .with_hint("Use ALTER SYSTEM SET."));
@@ -175,7 +178,7 @@ impl super::Settings {
 
     /// Adopts the cluster's value of a setting that sessions cannot change; `None` is its default.
     pub fn follow_cluster(&mut self, name: &str, value: Option<&str>) {
-        let default = find(name).map_or("", |known| known.default);
+        let default = find(name).map_or("", |setting| setting.default);
         // The value was checked before it was stored.
         let _ = self.set_at_startup(name, value.unwrap_or(default));
     }
@@ -196,11 +199,15 @@ impl super::Settings {
     pub(super) fn text_settings(&self) -> TextSettings {
         let mut settings = TextSettings::default();
         for (name, threshold) in THRESHOLDS.into_iter().zip(&mut settings.thresholds) {
-            *threshold = self.values.get(name).and_then(|it| it.parse().ok()).unwrap_or(*threshold);
+            *threshold =
+                self.values.get(name).and_then(|value| value.parse().ok()).unwrap_or(*threshold);
         }
-        let name = self.values.get(TEXT_CONFIG).and_then(|it| it.strip_prefix("pg_catalog."));
+        let name = self.values.get(TEXT_CONFIG).and_then(|value| value.strip_prefix("pg_catalog."));
         let config = name.and_then(|name| TextConfig::named(name).ok());
-        TextSettings { config: config.map_or(settings.config, |it| it.oid), ..settings }
+        TextSettings {
+            config: config.map_or(settings.config, |text_config| text_config.oid),
+            ..settings
+        }
     }
 
     /// The value of `citus.enable_schema_based_sharding`.
@@ -249,211 +256,211 @@ const ISOLATIONS: &[&str] =
 
 #[rustfmt::skip] // A line a setting, in the order of SHOW ALL.
 pub(super) static SETTINGS: &[Setting] = &[
-    reported("application_name", Kind::Name, ""),
-    setting("backend_flush_after", Kind::Integer(0, 256, Unit::Pages), "0"),
-    setting("backslash_quote", Kind::Word(&["safe_encoding", "on"]), "safe_encoding"),
-    setting("bytea_output", Kind::Word(&["hex", "escape"]), "hex"),
-    setting("check_function_bodies", Kind::Bool, "on"),
-    reported("client_encoding", Kind::Word(&["UTF8", "SQL_ASCII", "LATIN1", "WIN1252"]), "UTF8"),
-    setting("client_min_messages", Kind::Word(&["debug5", "debug4", "debug3", "debug2", "debug1", "log", "info", "notice", "warning", "error"]), "notice"),
-    setting("commit_siblings", Kind::Integer(0, 1000, Unit::None), "5"),
-    setting("constraint_exclusion", Kind::Word(&["partition", "on", "off"]), "partition"),
-    setting("cpu_index_tuple_cost", Kind::Real(0.0, f64::MAX), "0.005"),
-    setting("cpu_operator_cost", Kind::Real(0.0, f64::MAX), "0.0025"),
-    setting("cpu_tuple_cost", Kind::Real(0.0, f64::MAX), "0.01"),
-    setting("cursor_tuple_fraction", Kind::Real(0.0, 1.0), "0.1"),
-    setting("data_directory_mode", Kind::Fixed, "0700"),
-    reported("DateStyle", Kind::DateStyle, "ISO, MDY"),
-    setting("default_statistics_target", Kind::Integer(1, 10_000, Unit::None), "100"),
-    setting("default_table_access_method", Kind::Word(&["heap"]), "heap"),
-    setting("default_tablespace", Kind::Word(&[""]), ""),
-    setting(TEXT_CONFIG, Kind::TextConfig, "pg_catalog.english"),
-    setting("default_toast_compression", Kind::Word(&["pglz", "lz4"]), "pglz"),
-    setting("default_transaction_deferrable", Kind::Bool, "off"),
-    setting("default_transaction_isolation", Kind::Word(ISOLATIONS), "read committed"),
-    reported("default_transaction_read_only", Kind::Bool, "off"),
-    setting("effective_cache_size", Kind::Integer(1, INT_MAX, Unit::Pages), "524288"),
+    reported("application_name", SettingKind::Name, ""),
+    setting("backend_flush_after", SettingKind::Integer(0, 256, Unit::Pages), "0"),
+    setting("backslash_quote", SettingKind::Word(&["safe_encoding", "on"]), "safe_encoding"),
+    setting("bytea_output", SettingKind::Word(&["hex", "escape"]), "hex"),
+    setting("check_function_bodies", SettingKind::Bool, "on"),
+    reported("client_encoding", SettingKind::Word(&["UTF8", "SQL_ASCII", "LATIN1", "WIN1252"]), "UTF8"),
+    setting("client_min_messages", SettingKind::Word(&["debug5", "debug4", "debug3", "debug2", "debug1", "log", "info", "notice", "warning", "error"]), "notice"),
+    setting("commit_siblings", SettingKind::Integer(0, 1000, Unit::None), "5"),
+    setting("constraint_exclusion", SettingKind::Word(&["partition", "on", "off"]), "partition"),
+    setting("cpu_index_tuple_cost", SettingKind::Real(0.0, f64::MAX), "0.005"),
+    setting("cpu_operator_cost", SettingKind::Real(0.0, f64::MAX), "0.0025"),
+    setting("cpu_tuple_cost", SettingKind::Real(0.0, f64::MAX), "0.01"),
+    setting("cursor_tuple_fraction", SettingKind::Real(0.0, 1.0), "0.1"),
+    setting("data_directory_mode", SettingKind::Fixed, "0700"),
+    reported("DateStyle", SettingKind::DateStyle, "ISO, MDY"),
+    setting("default_statistics_target", SettingKind::Integer(1, 10_000, Unit::None), "100"),
+    setting("default_table_access_method", SettingKind::Word(&["heap"]), "heap"),
+    setting("default_tablespace", SettingKind::Word(&[""]), ""),
+    setting(TEXT_CONFIG, SettingKind::TextConfig, "pg_catalog.english"),
+    setting("default_toast_compression", SettingKind::Word(&["pglz", "lz4"]), "pglz"),
+    setting("default_transaction_deferrable", SettingKind::Bool, "off"),
+    setting("default_transaction_isolation", SettingKind::Word(ISOLATIONS), "read committed"),
+    reported("default_transaction_read_only", SettingKind::Bool, "off"),
+    setting("effective_cache_size", SettingKind::Integer(1, INT_MAX, Unit::Pages), "524288"),
     // Always off since PostgreSQL 12, but older clients still send it.
-    hidden(setting("default_with_oids", Kind::Off, "off")),
-    setting("effective_io_concurrency", Kind::Integer(0, 1000, Unit::None), "1"),
-    setting("enable_async_append", Kind::Bool, "on"),
-    setting("enable_bitmapscan", Kind::Bool, "on"),
-    setting("enable_gathermerge", Kind::Bool, "on"),
-    setting("enable_hashagg", Kind::Bool, "on"),
-    setting("enable_hashjoin", Kind::Bool, "on"),
-    setting("enable_incremental_sort", Kind::Bool, "on"),
-    setting("enable_indexonlyscan", Kind::Bool, "on"),
-    setting("enable_indexscan", Kind::Bool, "on"),
-    setting("enable_material", Kind::Bool, "on"),
-    setting("enable_memoize", Kind::Bool, "on"),
-    setting("enable_mergejoin", Kind::Bool, "on"),
-    setting("enable_nestloop", Kind::Bool, "on"),
-    setting("enable_parallel_append", Kind::Bool, "on"),
-    setting("enable_parallel_hash", Kind::Bool, "on"),
-    setting("enable_partition_pruning", Kind::Bool, "on"),
-    setting("enable_partitionwise_aggregate", Kind::Bool, "off"),
-    setting("enable_partitionwise_join", Kind::Bool, "off"),
-    setting("enable_seqscan", Kind::Bool, "on"),
-    setting("enable_sort", Kind::Bool, "on"),
-    setting("enable_tidscan", Kind::Bool, "on"),
-    setting("escape_string_warning", Kind::Bool, "on"),
-    setting("extra_float_digits", Kind::Integer(-15, 3, Unit::None), "1"),
-    setting("force_parallel_mode", Kind::Word(&["off", "on", "regress"]), "off"),
-    setting("from_collapse_limit", Kind::Integer(1, INT_MAX, Unit::None), "8"),
-    setting("geqo", Kind::Bool, "on"),
-    setting("geqo_effort", Kind::Integer(1, 10, Unit::None), "5"),
-    setting("geqo_generations", Kind::Integer(0, INT_MAX, Unit::None), "0"),
-    setting("geqo_pool_size", Kind::Integer(0, INT_MAX, Unit::None), "0"),
-    setting("geqo_seed", Kind::Real(0.0, 1.0), "0"),
-    setting("geqo_selection_bias", Kind::Real(1.5, 2.0), "2"),
-    setting("geqo_threshold", Kind::Integer(2, 2_147_483_647, Unit::None), "12"),
-    setting("gin_pending_list_limit", Kind::Integer(64, INT_MAX, Unit::Kilobytes), "4096"),
-    setting("hash_mem_multiplier", Kind::Real(1.0, 1000.0), "2"),
-    setting("idle_in_transaction_session_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
-    setting("idle_session_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
-    reported("in_hot_standby", Kind::Fixed, "off"),
-    reported("integer_datetimes", Kind::Fixed, "on"),
-    reported("IntervalStyle", Kind::Word(&["postgres", "postgres_verbose", "sql_standard", "iso_8601"]), "postgres"),
-    hidden(reported("is_superuser", Kind::Fixed, "on")),
-    setting("jit", Kind::Bool, "on"),
-    setting("jit_above_cost", Kind::Real(-1.0, f64::MAX), "100000"),
-    setting("jit_expressions", Kind::Bool, "on"),
-    setting("jit_inline_above_cost", Kind::Real(-1.0, f64::MAX), "500000"),
-    setting("jit_optimize_above_cost", Kind::Real(-1.0, f64::MAX), "500000"),
-    setting("jit_tuple_deforming", Kind::Bool, "on"),
-    setting("join_collapse_limit", Kind::Integer(1, INT_MAX, Unit::None), "8"),
-    setting("lc_collate", Kind::Fixed, "C"),
-    setting("lc_ctype", Kind::Fixed, "C.UTF-8"),
-    setting("lc_messages", Kind::Text, "C"),
-    setting("lc_monetary", Kind::Text, "C"),
-    setting("lc_numeric", Kind::Text, "C"),
-    setting("lc_time", Kind::Text, "C"),
-    setting("lock_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
-    setting("logical_decoding_work_mem", Kind::Integer(64, INT_MAX, Unit::Kilobytes), "65536"),
-    setting("maintenance_io_concurrency", Kind::Integer(0, 1000, Unit::None), "10"),
-    setting("maintenance_work_mem", Kind::Integer(1024, INT_MAX, Unit::Kilobytes), "65536"),
-    setting(MAX_CONNECTIONS, Kind::Fixed, "20000"),
-    setting("max_identifier_length", Kind::Fixed, "63"),
-    setting("max_index_keys", Kind::Fixed, "32"),
-    setting("max_parallel_maintenance_workers", Kind::Integer(0, 1024, Unit::None), "2"),
-    setting("max_parallel_workers", Kind::Integer(0, 1024, Unit::None), "8"),
-    setting("max_parallel_workers_per_gather", Kind::Integer(0, 1024, Unit::None), "2"),
-    setting("max_prepared_transactions", Kind::Fixed, "1000"),
-    setting("max_replication_slots", Kind::Fixed, "64"),
-    setting(SLOT_KEEP_SIZE, Kind::Integer(-1, INT_MAX, Unit::Megabytes), "10240"),
-    setting("max_wal_senders", Kind::Fixed, "64"),
-    setting("min_parallel_index_scan_size", Kind::Integer(0, 715_827_882, Unit::Pages), "64"),
-    setting("min_parallel_table_scan_size", Kind::Integer(0, 715_827_882, Unit::Pages), "1024"),
-    setting("parallel_leader_participation", Kind::Bool, "on"),
-    setting("parallel_setup_cost", Kind::Real(0.0, f64::MAX), "1000"),
-    setting("parallel_tuple_cost", Kind::Real(0.0, f64::MAX), "0.1"),
+    hidden(setting("default_with_oids", SettingKind::Off, "off")),
+    setting("effective_io_concurrency", SettingKind::Integer(0, 1000, Unit::None), "1"),
+    setting("enable_async_append", SettingKind::Bool, "on"),
+    setting("enable_bitmapscan", SettingKind::Bool, "on"),
+    setting("enable_gathermerge", SettingKind::Bool, "on"),
+    setting("enable_hashagg", SettingKind::Bool, "on"),
+    setting("enable_hashjoin", SettingKind::Bool, "on"),
+    setting("enable_incremental_sort", SettingKind::Bool, "on"),
+    setting("enable_indexonlyscan", SettingKind::Bool, "on"),
+    setting("enable_indexscan", SettingKind::Bool, "on"),
+    setting("enable_material", SettingKind::Bool, "on"),
+    setting("enable_memoize", SettingKind::Bool, "on"),
+    setting("enable_mergejoin", SettingKind::Bool, "on"),
+    setting("enable_nestloop", SettingKind::Bool, "on"),
+    setting("enable_parallel_append", SettingKind::Bool, "on"),
+    setting("enable_parallel_hash", SettingKind::Bool, "on"),
+    setting("enable_partition_pruning", SettingKind::Bool, "on"),
+    setting("enable_partitionwise_aggregate", SettingKind::Bool, "off"),
+    setting("enable_partitionwise_join", SettingKind::Bool, "off"),
+    setting("enable_seqscan", SettingKind::Bool, "on"),
+    setting("enable_sort", SettingKind::Bool, "on"),
+    setting("enable_tidscan", SettingKind::Bool, "on"),
+    setting("escape_string_warning", SettingKind::Bool, "on"),
+    setting("extra_float_digits", SettingKind::Integer(-15, 3, Unit::None), "1"),
+    setting("force_parallel_mode", SettingKind::Word(&["off", "on", "regress"]), "off"),
+    setting("from_collapse_limit", SettingKind::Integer(1, INT_MAX, Unit::None), "8"),
+    setting("geqo", SettingKind::Bool, "on"),
+    setting("geqo_effort", SettingKind::Integer(1, 10, Unit::None), "5"),
+    setting("geqo_generations", SettingKind::Integer(0, INT_MAX, Unit::None), "0"),
+    setting("geqo_pool_size", SettingKind::Integer(0, INT_MAX, Unit::None), "0"),
+    setting("geqo_seed", SettingKind::Real(0.0, 1.0), "0"),
+    setting("geqo_selection_bias", SettingKind::Real(1.5, 2.0), "2"),
+    setting("geqo_threshold", SettingKind::Integer(2, 2_147_483_647, Unit::None), "12"),
+    setting("gin_pending_list_limit", SettingKind::Integer(64, INT_MAX, Unit::Kilobytes), "4096"),
+    setting("hash_mem_multiplier", SettingKind::Real(1.0, 1000.0), "2"),
+    setting("idle_in_transaction_session_timeout", SettingKind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
+    setting("idle_session_timeout", SettingKind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
+    reported("in_hot_standby", SettingKind::Fixed, "off"),
+    reported("integer_datetimes", SettingKind::Fixed, "on"),
+    reported("IntervalStyle", SettingKind::Word(&["postgres", "postgres_verbose", "sql_standard", "iso_8601"]), "postgres"),
+    hidden(reported("is_superuser", SettingKind::Fixed, "on")),
+    setting("jit", SettingKind::Bool, "on"),
+    setting("jit_above_cost", SettingKind::Real(-1.0, f64::MAX), "100000"),
+    setting("jit_expressions", SettingKind::Bool, "on"),
+    setting("jit_inline_above_cost", SettingKind::Real(-1.0, f64::MAX), "500000"),
+    setting("jit_optimize_above_cost", SettingKind::Real(-1.0, f64::MAX), "500000"),
+    setting("jit_tuple_deforming", SettingKind::Bool, "on"),
+    setting("join_collapse_limit", SettingKind::Integer(1, INT_MAX, Unit::None), "8"),
+    setting("lc_collate", SettingKind::Fixed, "C"),
+    setting("lc_ctype", SettingKind::Fixed, "C.UTF-8"),
+    setting("lc_messages", SettingKind::Text, "C"),
+    setting("lc_monetary", SettingKind::Text, "C"),
+    setting("lc_numeric", SettingKind::Text, "C"),
+    setting("lc_time", SettingKind::Text, "C"),
+    setting("lock_timeout", SettingKind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
+    setting("logical_decoding_work_mem", SettingKind::Integer(64, INT_MAX, Unit::Kilobytes), "65536"),
+    setting("maintenance_io_concurrency", SettingKind::Integer(0, 1000, Unit::None), "10"),
+    setting("maintenance_work_mem", SettingKind::Integer(1024, INT_MAX, Unit::Kilobytes), "65536"),
+    setting(MAX_CONNECTIONS, SettingKind::Fixed, "20000"),
+    setting("max_identifier_length", SettingKind::Fixed, "63"),
+    setting("max_index_keys", SettingKind::Fixed, "32"),
+    setting("max_parallel_maintenance_workers", SettingKind::Integer(0, 1024, Unit::None), "2"),
+    setting("max_parallel_workers", SettingKind::Integer(0, 1024, Unit::None), "8"),
+    setting("max_parallel_workers_per_gather", SettingKind::Integer(0, 1024, Unit::None), "2"),
+    setting("max_prepared_transactions", SettingKind::Fixed, "1000"),
+    setting("max_replication_slots", SettingKind::Fixed, "64"),
+    setting(SLOT_KEEP_SIZE, SettingKind::Integer(-1, INT_MAX, Unit::Megabytes), "10240"),
+    setting("max_wal_senders", SettingKind::Fixed, "64"),
+    setting("min_parallel_index_scan_size", SettingKind::Integer(0, 715_827_882, Unit::Pages), "64"),
+    setting("min_parallel_table_scan_size", SettingKind::Integer(0, 715_827_882, Unit::Pages), "1024"),
+    setting("parallel_leader_participation", SettingKind::Bool, "on"),
+    setting("parallel_setup_cost", SettingKind::Real(0.0, f64::MAX), "1000"),
+    setting("parallel_tuple_cost", SettingKind::Real(0.0, f64::MAX), "0.1"),
     // PhantomDB's own settings are hidden, as PostgreSQL hides such names until an extension
     // defines them.
-    hidden(setting(SHARD_COUNT, Kind::Integer(1, phantom_catalog::SHARD_COUNT_MAX as i64, Unit::None), "32")),
+    hidden(setting(SHARD_COUNT, SettingKind::Integer(1, phantom_catalog::SHARD_COUNT_MAX as i64, Unit::None), "32")),
     // Accepted for scripts written for Citus. `phantom.shard_copies` decides instead.
-    hidden(setting("citus.shard_replication_factor", Kind::Integer(1, 100, Unit::None), "1")),
+    hidden(setting("citus.shard_replication_factor", SettingKind::Integer(1, 100, Unit::None), "1")),
     // These only steer how Citus runs a statement, and are ignored.
-    hidden(setting("citus.coordinator_aggregation_strategy", Kind::Word(&["disabled", "row-gather"]), "row-gather")),
-    hidden(setting("citus.create_object_propagation", Kind::Word(&["automatic", "deferred", "immediate"]), "immediate")),
-    hidden(setting("citus.enable_binary_protocol", Kind::Bool, "on")),
-    hidden(setting("citus.enable_fast_path_router_planner", Kind::Bool, "on")),
-    hidden(setting("citus.enable_local_execution", Kind::Bool, "on")),
-    hidden(setting("citus.enable_repartition_joins", Kind::Bool, "off")),
-    hidden(setting("citus.enable_repartitioned_insert_select", Kind::Bool, "on")),
-    hidden(setting("citus.enable_router_execution", Kind::Bool, "on")),
-    hidden(setting("citus.executor_slow_start_interval", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "10ms")),
-    hidden(setting("citus.explain_all_tasks", Kind::Bool, "off")),
-    hidden(setting("citus.force_max_query_parallelization", Kind::Bool, "off")),
-    hidden(setting("citus.local_table_join_policy", Kind::Word(&["auto", "never", "prefer-local", "prefer-distributed"]), "auto")),
-    hidden(setting("citus.log_remote_commands", Kind::Bool, "off")),
-    hidden(setting("citus.max_adaptive_executor_pool_size", Kind::Integer(1, INT_MAX, Unit::None), "16")),
-    hidden(setting("citus.max_cached_conns_per_worker", Kind::Integer(0, INT_MAX, Unit::None), "1")),
-    hidden(setting("citus.max_intermediate_result_size", Kind::Integer(-1, INT_MAX, Unit::Kilobytes), "1GB")),
-    hidden(setting("citus.multi_shard_modify_mode", Kind::Word(&["parallel", "sequential"]), "parallel")),
-    hidden(setting("citus.node_connection_timeout", Kind::Integer(10, 3_600_000, Unit::Milliseconds), "30s")),
-    hidden(setting("citus.propagate_set_commands", Kind::Word(&["none", "local"]), "none")),
-    hidden(setting("citus.task_assignment_policy", Kind::Word(&["greedy", "first-replica", "round-robin"]), "greedy")),
-    hidden(setting("citus.task_executor_type", Kind::Word(&["adaptive"]), "adaptive")),
-    hidden(setting(EF_SEARCH, Kind::Integer(1, 1000, Unit::None), "40")),
-    hidden(setting(MAX_SCAN_TUPLES, Kind::Integer(1, INT_MAX, Unit::None), "20000")),
+    hidden(setting("citus.coordinator_aggregation_strategy", SettingKind::Word(&["disabled", "row-gather"]), "row-gather")),
+    hidden(setting("citus.create_object_propagation", SettingKind::Word(&["automatic", "deferred", "immediate"]), "immediate")),
+    hidden(setting("citus.enable_binary_protocol", SettingKind::Bool, "on")),
+    hidden(setting("citus.enable_fast_path_router_planner", SettingKind::Bool, "on")),
+    hidden(setting("citus.enable_local_execution", SettingKind::Bool, "on")),
+    hidden(setting("citus.enable_repartition_joins", SettingKind::Bool, "off")),
+    hidden(setting("citus.enable_repartitioned_insert_select", SettingKind::Bool, "on")),
+    hidden(setting("citus.enable_router_execution", SettingKind::Bool, "on")),
+    hidden(setting("citus.executor_slow_start_interval", SettingKind::Integer(0, INT_MAX, Unit::Milliseconds), "10ms")),
+    hidden(setting("citus.explain_all_tasks", SettingKind::Bool, "off")),
+    hidden(setting("citus.force_max_query_parallelization", SettingKind::Bool, "off")),
+    hidden(setting("citus.local_table_join_policy", SettingKind::Word(&["auto", "never", "prefer-local", "prefer-distributed"]), "auto")),
+    hidden(setting("citus.log_remote_commands", SettingKind::Bool, "off")),
+    hidden(setting("citus.max_adaptive_executor_pool_size", SettingKind::Integer(1, INT_MAX, Unit::None), "16")),
+    hidden(setting("citus.max_cached_conns_per_worker", SettingKind::Integer(0, INT_MAX, Unit::None), "1")),
+    hidden(setting("citus.max_intermediate_result_size", SettingKind::Integer(-1, INT_MAX, Unit::Kilobytes), "1GB")),
+    hidden(setting("citus.multi_shard_modify_mode", SettingKind::Word(&["parallel", "sequential"]), "parallel")),
+    hidden(setting("citus.node_connection_timeout", SettingKind::Integer(10, 3_600_000, Unit::Milliseconds), "30s")),
+    hidden(setting("citus.propagate_set_commands", SettingKind::Word(&["none", "local"]), "none")),
+    hidden(setting("citus.task_assignment_policy", SettingKind::Word(&["greedy", "first-replica", "round-robin"]), "greedy")),
+    hidden(setting("citus.task_executor_type", SettingKind::Word(&["adaptive"]), "adaptive")),
+    hidden(setting(EF_SEARCH, SettingKind::Integer(1, 1000, Unit::None), "40")),
+    hidden(setting(MAX_SCAN_TUPLES, SettingKind::Integer(1, INT_MAX, Unit::None), "20000")),
     // Accepted for programs written for pgvector. A search here always goes on until it has enough rows.
-    hidden(setting("hnsw.iterative_scan", Kind::Word(&["off", "relaxed_order", "strict_order"]), "off")),
-    hidden(setting("hnsw.scan_mem_multiplier", Kind::Real(1.0, 1000.0), "1")),
+    hidden(setting("hnsw.iterative_scan", SettingKind::Word(&["off", "relaxed_order", "strict_order"]), "off")),
+    hidden(setting("hnsw.scan_mem_multiplier", SettingKind::Real(1.0, 1000.0), "1")),
     // An index USING ivfflat is a graph. Probing all its lists asks for an exact search.
-    hidden(setting("ivfflat.iterative_scan", Kind::Word(&["off", "relaxed_order"]), "off")),
-    hidden(setting("ivfflat.max_probes", Kind::Integer(1, 32_768, Unit::None), "32768")),
-    hidden(setting(PROBES, Kind::Integer(1, 32_768, Unit::None), "1")),
-    hidden(setting(THRESHOLDS[0], Kind::Real(0.0, 1.0), "0.3")),
-    hidden(setting(THRESHOLDS[1], Kind::Real(0.0, 1.0), "0.6")),
-    hidden(setting(THRESHOLDS[2], Kind::Real(0.0, 1.0), "0.5")),
-    hidden(setting(STRICT_ORDER, Kind::Word(&["serializable", "on", "off"]), "serializable")),
-    hidden(setting(FOLLOWER_READS, Kind::Word(&["off", "bounded", "nearest"]), "off")),
-    hidden(setting(IDEMPOTENCY_KEY, Kind::Short(64), "")),
-    hidden(setting(LOGIN_FROM, Kind::Networks, "")),
-    hidden(setting(SCHEMA_HOMES, Kind::Bool, "off")),
-    hidden(setting(DATABASE_HOMES, Kind::Word(&["auto", "on", "off"]), "auto")),
-    hidden(setting(APPLIED_FOREIGN_KEYS, Kind::Bool, "on")),
-    hidden(setting(APPLIES_CHANGES, Kind::Bool, "off")),
-    hidden(setting(REPORTED_VERSION, Kind::Word(&["15", "17"]), "15")),
-    hidden(setting(PUSHDOWN, Kind::Bool, "on")),
-    hidden(setting(READ_STALENESS, Kind::Integer(0, INT_MAX, Unit::Milliseconds), READ_STALENESS_DEFAULT)),
-    hidden(setting(REPAIR_AFTER, Kind::Integer(1_000, INT_MAX, Unit::Milliseconds), "300000")),
-    hidden(setting(SESSION_TOKEN, Kind::Token, "0")),
-    hidden(setting(SHOW_NODE_ROLE, Kind::Bool, "off")),
-    hidden(setting(ACTIVITY_SCOPE, Kind::Word(&["cluster", "node"]), "cluster")),
-    hidden(setting(SHARD_COPIES, Kind::Integer(1, 5, Unit::None), "3")),
-    setting("password_encryption", Kind::Word(&["scram-sha-256"]), "scram-sha-256"),
-    setting("plan_cache_mode", Kind::Word(&["auto", "force_generic_plan", "force_custom_plan"]), "auto"),
-    hidden(setting("plpgsql.check_asserts", Kind::Bool, "on")),
-    setting("quote_all_identifiers", Kind::Bool, "off"),
-    setting("random_page_cost", Kind::Real(0.0, f64::MAX), "4"),
-    hidden(setting("role", Kind::Role, "none")),
-    setting("recursive_worktable_factor", Kind::Real(0.001, 1_000_000.0), "10"),
-    setting("row_security", Kind::Bool, "on"),
-    setting("search_path", Kind::Path, "\"$user\", public"),
-    setting("seq_page_cost", Kind::Real(0.0, f64::MAX), "1"),
-    reported("server_encoding", Kind::Fixed, "UTF8"),
-    reported("server_version", Kind::Fixed, ""),
-    setting("server_version_num", Kind::Fixed, "150014"),
-    hidden(reported("session_authorization", Kind::Role, "")),
-    setting("session_replication_role", Kind::Word(&["origin", "replica", "local"]), "origin"),
-    hidden(setting("ssl_renegotiation_limit", Kind::Integer(0, 0, Unit::Kilobytes), "0")),
-    reported("standard_conforming_strings", Kind::Word(&["on"]), "on"),
-    setting("statement_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
-    setting("superuser_reserved_connections", Kind::Fixed, "0"),
-    setting("synchronize_seqscans", Kind::Bool, "on"),
-    setting("synchronous_commit", Kind::Word(&["on", "remote_apply", "remote_write", "local"]), "on"),
-    setting("tcp_keepalives_count", Kind::Integer(0, INT_MAX, Unit::None), "0"),
-    setting("tcp_keepalives_idle", Kind::Integer(0, INT_MAX, Unit::None), "0"),
-    setting("tcp_keepalives_interval", Kind::Integer(0, INT_MAX, Unit::None), "0"),
-    setting("tcp_user_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
-    setting("temp_buffers", Kind::Integer(100, INT_MAX / 2, Unit::Pages), "1024"),
-    setting("temp_tablespaces", Kind::Word(&[""]), ""),
-    reported("TimeZone", Kind::TimeZone, "UTC"),
-    setting("transaction_deferrable", Kind::Bool, "off"),
-    setting("transaction_isolation", Kind::Word(ISOLATIONS), "read committed"),
-    setting("transaction_read_only", Kind::Bool, "off"),
-    setting("transaction_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
-    setting("vacuum_cost_delay", Kind::Delay(100.0), "0"),
-    setting("vacuum_cost_limit", Kind::Integer(1, 10_000, Unit::None), "200"),
-    setting("vacuum_cost_page_dirty", Kind::Integer(0, 10_000, Unit::None), "20"),
-    setting("vacuum_cost_page_hit", Kind::Integer(0, 10_000, Unit::None), "1"),
-    setting("vacuum_cost_page_miss", Kind::Integer(0, 10_000, Unit::None), "2"),
-    setting("vacuum_failsafe_age", Kind::Integer(0, 2_100_000_000, Unit::None), "1600000000"),
-    setting("vacuum_freeze_min_age", Kind::Integer(0, 1_000_000_000, Unit::None), "50000000"),
-    setting("vacuum_freeze_table_age", Kind::Integer(0, 2_000_000_000, Unit::None), "150000000"),
-    setting("vacuum_multixact_failsafe_age", Kind::Integer(0, 2_100_000_000, Unit::None), "1600000000"),
-    setting("vacuum_multixact_freeze_min_age", Kind::Integer(0, 1_000_000_000, Unit::None), "5000000"),
-    setting("vacuum_multixact_freeze_table_age", Kind::Integer(0, 2_000_000_000, Unit::None), "150000000"),
-    setting("wal_level", Kind::Fixed, "logical"),
-    setting("wal_skip_threshold", Kind::Integer(0, INT_MAX, Unit::Kilobytes), "2048"),
-    setting("work_mem", Kind::Integer(64, INT_MAX, Unit::Kilobytes), "4096"),
-    setting("xmloption", Kind::Word(&["content", "document"]), "content"),
+    hidden(setting("ivfflat.iterative_scan", SettingKind::Word(&["off", "relaxed_order"]), "off")),
+    hidden(setting("ivfflat.max_probes", SettingKind::Integer(1, 32_768, Unit::None), "32768")),
+    hidden(setting(PROBES, SettingKind::Integer(1, 32_768, Unit::None), "1")),
+    hidden(setting(THRESHOLDS[0], SettingKind::Real(0.0, 1.0), "0.3")),
+    hidden(setting(THRESHOLDS[1], SettingKind::Real(0.0, 1.0), "0.6")),
+    hidden(setting(THRESHOLDS[2], SettingKind::Real(0.0, 1.0), "0.5")),
+    hidden(setting(STRICT_ORDER, SettingKind::Word(&["serializable", "on", "off"]), "serializable")),
+    hidden(setting(FOLLOWER_READS, SettingKind::Word(&["off", "bounded", "nearest"]), "off")),
+    hidden(setting(IDEMPOTENCY_KEY, SettingKind::Short(64), "")),
+    hidden(setting(LOGIN_FROM, SettingKind::Networks, "")),
+    hidden(setting(SCHEMA_HOMES, SettingKind::Bool, "off")),
+    hidden(setting(DATABASE_HOMES, SettingKind::Word(&["auto", "on", "off"]), "auto")),
+    hidden(setting(APPLIED_FOREIGN_KEYS, SettingKind::Bool, "on")),
+    hidden(setting(APPLIES_CHANGES, SettingKind::Bool, "off")),
+    hidden(setting(REPORTED_VERSION, SettingKind::Word(&["15", "17"]), "15")),
+    hidden(setting(PUSHDOWN, SettingKind::Bool, "on")),
+    hidden(setting(READ_STALENESS, SettingKind::Integer(0, INT_MAX, Unit::Milliseconds), READ_STALENESS_DEFAULT)),
+    hidden(setting(REPAIR_AFTER, SettingKind::Integer(1_000, INT_MAX, Unit::Milliseconds), "300000")),
+    hidden(setting(SESSION_TOKEN, SettingKind::Token, "0")),
+    hidden(setting(SHOW_NODE_ROLE, SettingKind::Bool, "off")),
+    hidden(setting(ACTIVITY_SCOPE, SettingKind::Word(&["cluster", "node"]), "cluster")),
+    hidden(setting(SHARD_COPIES, SettingKind::Integer(1, 5, Unit::None), "3")),
+    setting("password_encryption", SettingKind::Word(&["scram-sha-256"]), "scram-sha-256"),
+    setting("plan_cache_mode", SettingKind::Word(&["auto", "force_generic_plan", "force_custom_plan"]), "auto"),
+    hidden(setting("plpgsql.check_asserts", SettingKind::Bool, "on")),
+    setting("quote_all_identifiers", SettingKind::Bool, "off"),
+    setting("random_page_cost", SettingKind::Real(0.0, f64::MAX), "4"),
+    hidden(setting("role", SettingKind::Role, "none")),
+    setting("recursive_worktable_factor", SettingKind::Real(0.001, 1_000_000.0), "10"),
+    setting("row_security", SettingKind::Bool, "on"),
+    setting("search_path", SettingKind::Path, "\"$user\", public"),
+    setting("seq_page_cost", SettingKind::Real(0.0, f64::MAX), "1"),
+    reported("server_encoding", SettingKind::Fixed, "UTF8"),
+    reported("server_version", SettingKind::Fixed, ""),
+    setting("server_version_num", SettingKind::Fixed, "150014"),
+    hidden(reported("session_authorization", SettingKind::Role, "")),
+    setting("session_replication_role", SettingKind::Word(&["origin", "replica", "local"]), "origin"),
+    hidden(setting("ssl_renegotiation_limit", SettingKind::Integer(0, 0, Unit::Kilobytes), "0")),
+    reported("standard_conforming_strings", SettingKind::Word(&["on"]), "on"),
+    setting("statement_timeout", SettingKind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
+    setting("superuser_reserved_connections", SettingKind::Fixed, "0"),
+    setting("synchronize_seqscans", SettingKind::Bool, "on"),
+    setting("synchronous_commit", SettingKind::Word(&["on", "remote_apply", "remote_write", "local"]), "on"),
+    setting("tcp_keepalives_count", SettingKind::Integer(0, INT_MAX, Unit::None), "0"),
+    setting("tcp_keepalives_idle", SettingKind::Integer(0, INT_MAX, Unit::None), "0"),
+    setting("tcp_keepalives_interval", SettingKind::Integer(0, INT_MAX, Unit::None), "0"),
+    setting("tcp_user_timeout", SettingKind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
+    setting("temp_buffers", SettingKind::Integer(100, INT_MAX / 2, Unit::Pages), "1024"),
+    setting("temp_tablespaces", SettingKind::Word(&[""]), ""),
+    reported("TimeZone", SettingKind::TimeZone, "UTC"),
+    setting("transaction_deferrable", SettingKind::Bool, "off"),
+    setting("transaction_isolation", SettingKind::Word(ISOLATIONS), "read committed"),
+    setting("transaction_read_only", SettingKind::Bool, "off"),
+    setting("transaction_timeout", SettingKind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
+    setting("vacuum_cost_delay", SettingKind::Delay(100.0), "0"),
+    setting("vacuum_cost_limit", SettingKind::Integer(1, 10_000, Unit::None), "200"),
+    setting("vacuum_cost_page_dirty", SettingKind::Integer(0, 10_000, Unit::None), "20"),
+    setting("vacuum_cost_page_hit", SettingKind::Integer(0, 10_000, Unit::None), "1"),
+    setting("vacuum_cost_page_miss", SettingKind::Integer(0, 10_000, Unit::None), "2"),
+    setting("vacuum_failsafe_age", SettingKind::Integer(0, 2_100_000_000, Unit::None), "1600000000"),
+    setting("vacuum_freeze_min_age", SettingKind::Integer(0, 1_000_000_000, Unit::None), "50000000"),
+    setting("vacuum_freeze_table_age", SettingKind::Integer(0, 2_000_000_000, Unit::None), "150000000"),
+    setting("vacuum_multixact_failsafe_age", SettingKind::Integer(0, 2_100_000_000, Unit::None), "1600000000"),
+    setting("vacuum_multixact_freeze_min_age", SettingKind::Integer(0, 1_000_000_000, Unit::None), "5000000"),
+    setting("vacuum_multixact_freeze_table_age", SettingKind::Integer(0, 2_000_000_000, Unit::None), "150000000"),
+    setting("wal_level", SettingKind::Fixed, "logical"),
+    setting("wal_skip_threshold", SettingKind::Integer(0, INT_MAX, Unit::Kilobytes), "2048"),
+    setting("work_mem", SettingKind::Integer(64, INT_MAX, Unit::Kilobytes), "4096"),
+    setting("xmloption", SettingKind::Word(&["content", "document"]), "content"),
 ];
 
 /// The supported setting with this lower-case name.
 pub(super) fn find(lower: &str) -> Option<&'static Setting> {
-    SETTINGS.iter().find(|known| known.name.eq_ignore_ascii_case(lower))
+    SETTINGS.iter().find(|setting| setting.name.eq_ignore_ascii_case(lower))
 }
 
 /// Whether this names a setting of PostgreSQL 15 that is unsupported here.
@@ -526,7 +533,7 @@ const FOREIGN: &str = "
 ";
 
 /// A row of `pg_settings`, without the value.
-pub struct Facts {
+pub struct PgSettingsRow {
     /// `name`
     pub name: &'static str,
     /// `unit`
@@ -546,29 +553,40 @@ pub struct Facts {
 }
 
 /// The rows for the settings that SHOW ALL lists.
-pub fn facts() -> impl Iterator<Item = Facts> {
-    SETTINGS.iter().filter(|known| !known.hidden).map(|known| {
-        let (ty, min, max) = match known.kind {
-            Kind::Bool | Kind::Off => ("bool", None, None),
-            Kind::Integer(min, max, _) => ("integer", Some(min.to_string()), Some(max.to_string())),
-            Kind::Real(min, max) => ("real", Some(min.to_string()), Some(max.to_string())),
-            Kind::Delay(max) => ("real", Some("0".to_owned()), Some(max.to_string())),
-            Kind::Word(words) if words.len() > 1 => ("enum", None, None),
-            Kind::Fixed if known.default.parse::<u32>().is_ok() => ("integer", None, None),
+pub fn facts() -> impl Iterator<Item = PgSettingsRow> {
+    SETTINGS.iter().filter(|setting| !setting.hidden).map(|setting| {
+        let (ty, min, max) = match setting.kind {
+            SettingKind::Bool | SettingKind::Off => ("bool", None, None),
+            SettingKind::Integer(min, max, _) => {
+                ("integer", Some(min.to_string()), Some(max.to_string()))
+            }
+            SettingKind::Real(min, max) => ("real", Some(min.to_string()), Some(max.to_string())),
+            SettingKind::Delay(max) => ("real", Some("0".to_owned()), Some(max.to_string())),
+            SettingKind::Word(words) if words.len() > 1 => ("enum", None, None),
+            SettingKind::Fixed if setting.default.parse::<u32>().is_ok() => ("integer", None, None),
             _ => ("string", None, None),
         };
-        let unit = match known.kind {
-            Kind::Integer(_, _, Unit::Milliseconds) | Kind::Delay(_) => Some("ms"),
-            Kind::Integer(_, _, Unit::Kilobytes) => Some("kB"),
-            Kind::Integer(_, _, Unit::Megabytes) => Some("MB"),
-            Kind::Integer(_, _, Unit::Pages) => Some("8kB"),
+        let unit = match setting.kind {
+            SettingKind::Integer(_, _, Unit::Milliseconds) | SettingKind::Delay(_) => Some("ms"),
+            SettingKind::Integer(_, _, Unit::Kilobytes) => Some("kB"),
+            SettingKind::Integer(_, _, Unit::Megabytes) => Some("MB"),
+            SettingKind::Integer(_, _, Unit::Pages) => Some("8kB"),
             _ => None,
         };
-        let words = match known.kind {
-            Kind::Word(words) if words.len() > 1 => Some(words),
+        let words = match setting.kind {
+            SettingKind::Word(words) if words.len() > 1 => Some(words),
             _ => None,
         };
-        let is_fixed = matches!(known.kind, Kind::Fixed);
-        Facts { name: known.name, unit, ty, min, max, words, default: known.default, is_fixed }
+        let is_fixed = matches!(setting.kind, SettingKind::Fixed);
+        PgSettingsRow {
+            name: setting.name,
+            unit,
+            ty,
+            min,
+            max,
+            words,
+            default: setting.default,
+            is_fixed,
+        }
     })
 }

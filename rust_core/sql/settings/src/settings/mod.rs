@@ -30,12 +30,12 @@ pub use encoding::Encoding;
 pub use freshness::Freshness;
 use freshness::Reads;
 pub use known::{CLUSTER_SETTINGS, facts, is_foreign};
-use known::{IDEMPOTENCY_KEY, Kind, MAX_CONNECTIONS, SETTINGS, find};
+use known::{IDEMPOTENCY_KEY, MAX_CONNECTIONS, SETTINGS, SettingKind, find};
 pub use modes::READ_LISTENER_HINT;
 use modes::{Modes, TransactionProgress};
 pub use networks::{LOGIN_FROM, Networks};
 use path::{Path, Temporary};
-pub use routines::Replaced;
+pub use routines::SavedSettings;
 use routines::{REPLICATION_ROLE, SUPERUSER_SETTINGS};
 use value::{date_style, printed};
 
@@ -104,16 +104,16 @@ pub struct Settings {
     /// The modes that the next transaction starts with.
     modes: Modes,
     /// The values to restore when the transaction ends, if SET LOCAL changed any.
-    lasting: Option<Arc<Map<String, String>>>,
+    session_values: Option<Arc<Map<String, String>>>,
 
     /// The node's limit of sessions.
     sessions_max: usize,
     /// The number of SECURITY DEFINER routines that are running.
-    definers: u32,
+    definer_depth: u32,
     /// The values outside the first of those routines, which `role` and `is_superuser` go on showing.
     callers_values: Option<Arc<Map<String, String>>>,
-    /// The number of times that SET without LOCAL has changed each setting while `lasting` was kept.
-    lasting_changes: Map<String, u64>,
+    /// How often SET without LOCAL has changed each setting while `session_values` was set.
+    session_changes: Map<String, u64>,
     /// See `enter_restricted`.
     is_restricted: bool,
     /// Whether the session has called `setseed`. No rollback undoes that.
@@ -148,7 +148,7 @@ struct Timeouts {
     transaction: u64,
 }
 
-/// The values that RESET ALL leaves of the given ones.
+/// The values that remain of `given` after RESET ALL.
 fn after_reset(
     given: &Map<String, String>,
     startup: &Map<String, String>,
@@ -157,9 +157,11 @@ fn after_reset(
     values.remove("role");
     for (name, value) in given {
         if roles::is_role_setting(name) {
-            values.insert(name.clone(), value.clone()); // Only its own RESET takes it back.
+            // Only a RESET that names a role setting resets it.
+            values.insert(name.clone(), value.clone());
         } else if find(name).is_none() {
-            values.entry(name.clone()).or_default(); // It stays known once it was set.
+            // A custom setting stays defined once it has been set.
+            values.entry(name.clone()).or_default();
         }
     }
     Arc::new(values)
@@ -187,12 +189,12 @@ impl Settings {
             names_rest_on: Arc::default(),
             transaction: Modes::default(),
             modes: Modes::default(),
-            lasting: None,
+            session_values: None,
 
             sessions_max: 0,
-            definers: 0,
+            definer_depth: 0,
             callers_values: None,
-            lasting_changes: Map::new(),
+            session_changes: Map::new(),
             is_restricted: false,
             is_seeded: false,
         };
@@ -220,14 +222,16 @@ impl Settings {
         let is_of_caller = matches!(lower.as_str(), "role" | "is_superuser");
         let values = self.callers_values.as_ref().filter(|_| is_of_caller).unwrap_or(&self.values);
         if let Some(value) = values.get(&lower) {
-            return Ok(find(&lower).map_or_else(|| value.clone(), |known| printed(known, value)));
+            return Ok(
+                find(&lower).map_or_else(|| value.clone(), |setting| printed(setting, value))
+            );
         }
-        let known = find(&lower).ok_or_else(|| unknown(name))?;
-        Ok(printed(known, known.default))
+        let setting = find(&lower).ok_or_else(|| unknown(name))?;
+        Ok(printed(setting, setting.default))
     }
 
     fn reports_17(&self) -> bool {
-        self.values.get(known::REPORTED_VERSION).is_some_and(|it| it == "17")
+        self.values.get(known::REPORTED_VERSION).is_some_and(|version| version == "17")
     }
 
     /// The result of `version()` in this session.
@@ -259,13 +263,13 @@ impl Settings {
         let lower = name.to_ascii_lowercase();
         match (self.transaction.show(&lower), self.values.get(&lower), find(&lower)) {
             (Some(value), ..) => Ok(value),
-            (None, Some(value), Some(known))
-                if matches!(known.kind, Kind::Integer(..) | Kind::Delay(_)) =>
+            (None, Some(value), Some(setting))
+                if matches!(setting.kind, SettingKind::Integer(..) | SettingKind::Delay(_)) =>
             {
                 Ok(value.clone())
             }
-            (None, None, Some(known)) if matches!(known.kind, Kind::Integer(..)) => {
-                Ok(known.default.to_owned())
+            (None, None, Some(setting)) if matches!(setting.kind, SettingKind::Integer(..)) => {
+                Ok(setting.default.to_owned())
             }
             _ => self.show(name),
         }
@@ -275,15 +279,15 @@ impl Settings {
     pub fn show_all(&self) -> Vec<(&'static str, String)> {
         SETTINGS
             .iter()
-            .filter(|known| !known.hidden)
-            .map(|known| (known.name, self.show(known.name).expect("the setting is known")))
+            .filter(|setting| !setting.hidden)
+            .map(|setting| (setting.name, self.show(setting.name).expect("the setting is known")))
             .collect()
     }
 
     /// Like `set`, but also for the settings that only the cluster may change.
     fn set_any(&mut self, name: &str, value: Option<&str>) -> Result<()> {
         let lower = name.to_ascii_lowercase();
-        let Some(known) = find(&lower) else {
+        let Some(setting) = find(&lower) else {
             // PostgreSQL accepts any dotted name as a custom setting. Our own prefixes are
             // excluded.
             if !lower.contains('.') || lower.starts_with("phantom.") || lower.starts_with("citus.")
@@ -292,44 +296,45 @@ impl Settings {
             }
             check_custom_name(name)?;
             let start = || self.startup.get(&lower).cloned().unwrap_or_default();
-            self.keep(lower.clone(), value.map_or_else(start, str::to_owned));
+            self.store_value(lower.clone(), value.map_or_else(start, str::to_owned));
             return Ok(());
         };
 
         // Some settings have rules of their own.
-        if matches!(known.kind, Kind::Role) {
-            self.check_not_in_definer(known.name)?;
-            return self.set_role(known, value);
+        if matches!(setting.kind, SettingKind::Role) {
+            self.check_not_in_definer(setting.name)?;
+            return self.set_role(setting, value);
         }
-        if matches!(known.kind, Kind::Networks) {
-            let message = format!("parameter \"{}\" can only be set for a role", known.name);
+        if matches!(setting.kind, SettingKind::Networks) {
+            let message = format!("parameter \"{}\" can only be set for a role", setting.name);
             return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message)
                 .with_hint("Use ALTER ROLE .. SET."));
         }
-        if matches!(known.kind, Kind::Fixed) {
-            let message = format!("parameter \"{}\" cannot be changed", known.name);
+        if matches!(setting.kind, SettingKind::Fixed) {
+            let message = format!("parameter \"{}\" cannot be changed", setting.name);
             return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message));
         }
 
         // Validate the value. Without one, return to the value at startup.
         let value = match value {
             Some(value) => {
-                let value = value::read(known, value, &self.format)?;
-                self.transaction.check_time_of(&lower, &value)?;
-                if SUPERUSER_SETTINGS.contains(&known.name) && !self.is_default_again(known, &value)
+                let value = value::read(setting, value, &self.format)?;
+                self.transaction.check_still_settable(&lower, &value)?;
+                if SUPERUSER_SETTINGS.contains(&setting.name)
+                    && !self.is_default_again(setting, &value)
                 {
-                    self.check_superuser_sets(known.name)?;
+                    self.check_superuser_sets(setting.name)?;
                 }
                 value
             }
-            None => self.startup.get(&lower).cloned().unwrap_or_else(|| known.default.to_owned()),
+            None => self.startup.get(&lower).cloned().unwrap_or_else(|| setting.default.to_owned()),
         };
 
         if self.transaction.set(&lower, &value) {
             return Ok(()); // The value lasts only until the transaction ends.
         }
-        self.keep(lower, value);
-        self.read_again();
+        self.store_value(lower, value);
+        self.refresh_parsed_values();
         Ok(())
     }
 
@@ -339,26 +344,26 @@ impl Settings {
     /// As `set`.
     pub fn check_for_role(&self, name: &str, value: Option<&str>) -> Result<()> {
         match find(&name.to_ascii_lowercase()) {
-            Some(known) if matches!(known.kind, Kind::Networks) => {
-                value.map_or(Ok(()), |value| value::read(known, value, &self.format).map(drop))
+            Some(setting) if matches!(setting.kind, SettingKind::Networks) => {
+                value.map_or(Ok(()), |value| value::read(setting, value, &self.format).map(drop))
             }
-            Some(known) if SUPERUSER_SETTINGS.contains(&known.name) => {
-                self.check_superuser_sets(known.name)?;
+            Some(setting) if SUPERUSER_SETTINGS.contains(&setting.name) => {
+                self.check_superuser_sets(setting.name)?;
                 self.clone().set(name, value)
             }
             _ => self.clone().set(name, value),
         }
     }
 
-    /// Whether a value is a setting's default, which the session has already.
+    /// Whether a value is a setting's default, and the session already has that value.
     fn is_default_again(&self, known: &known::Setting, value: &str) -> bool {
-        value == known.default && self.values.get(known.name).is_none_or(|it| it == value)
+        value == known.default && self.values.get(known.name).is_none_or(|current| current == value)
     }
 
-    fn keep(&mut self, lower: String, value: String) {
-        if let Some(lasting) = &mut self.lasting {
+    fn store_value(&mut self, lower: String, value: String) {
+        if let Some(lasting) = &mut self.session_values {
             Arc::make_mut(lasting).insert(lower.clone(), value.clone());
-            *self.lasting_changes.entry(lower.clone()).or_default() += 1;
+            *self.session_changes.entry(lower.clone()).or_default() += 1;
         }
         Arc::make_mut(&mut self.values).insert(lower, value);
     }
@@ -368,15 +373,15 @@ impl Settings {
     /// # Errors
     /// As `set`.
     pub fn set_local(&mut self, name: &str, value: Option<&str>) -> Result<()> {
-        let lasting = self.lasting.take().unwrap_or_else(|| self.values.clone());
+        let lasting = self.session_values.take().unwrap_or_else(|| self.values.clone());
         let result = self.set(name, value);
-        self.lasting = Some(lasting);
+        self.session_values = Some(lasting);
         result
     }
 
     /// Ends a transaction, and discards its SET LOCAL values.
     pub fn end_transaction(&mut self) {
-        let Some(mut lasting) = self.lasting.take() else { return };
+        let Some(mut lasting) = self.session_values.take() else { return };
         // A custom setting stays known once it was set.
         for name in self.values.keys().filter(|name| find(name).is_none()) {
             if !lasting.contains_key(name) {
@@ -384,14 +389,14 @@ impl Settings {
             }
         }
         self.values = lasting;
-        self.lasting_changes.clear();
-        self.read_again();
+        self.session_changes.clear();
+        self.refresh_parsed_values();
     }
 
     /// Records that the transaction runs a query, and whether that writes.
     pub fn begin_query(&mut self, is_write: bool) {
-        self.transaction.course.has_queried = true;
-        self.transaction.course.has_written |= is_write;
+        self.transaction.progress.has_queried = true;
+        self.transaction.progress.has_written |= is_write;
     }
 
     /// Begins a transaction with the current default modes.
@@ -404,7 +409,7 @@ impl Settings {
         Modes {
             isolation: self.values.get("default_transaction_isolation").cloned(),
             is_read_only: is_on("default_transaction_read_only"),
-            is_read_only_for_good: self.modes.is_read_only_for_good,
+            is_always_read_only: self.modes.is_always_read_only,
             is_deferrable: is_on("default_transaction_deferrable"),
             ..Modes::default()
         }
@@ -412,13 +417,13 @@ impl Settings {
 
     /// Records whether the transaction has savepoints.
     pub fn nest(&mut self, is_nested: bool) {
-        self.transaction.course.is_nested = is_nested;
+        self.transaction.progress.is_nested = is_nested;
     }
 
     /// Restores the settings of an earlier point in the transaction. Whether it has queried,
     /// written or used temporary tables is kept.
     pub fn go_back(&mut self, before: Self) {
-        let (course, has_tables) = (self.transaction.course, self.temporary.is_used);
+        let (course, has_tables) = (self.transaction.progress, self.temporary.is_used);
         let undone = std::mem::replace(self, before);
         if self.catalog_version != undone.catalog_version {
             self.catalog_version = undone.catalog_version;
@@ -427,7 +432,7 @@ impl Settings {
         if undone.is_seeded {
             self.mark_seeded();
         }
-        self.transaction.course = course;
+        self.transaction.progress = course;
         if has_tables {
             self.use_temporary();
         }
@@ -449,7 +454,7 @@ impl Settings {
         self.timeouts.idle_session
     }
 
-    fn read_again(&mut self) {
+    fn refresh_parsed_values(&mut self) {
         self.format = Arc::new(self.read_format());
         self.format_key.take();
         self.timeouts = self.read_timeouts();
@@ -477,7 +482,7 @@ impl Settings {
         let (role, session) = (self.role(), self.session_role());
         let rest_on = format!("{path}\0{role}\0{session}\0{}", self.temporary.used());
         let rest_on = rest_on + &self.database.1.map_or_else(String::new, |oid| format!("|{oid}"));
-        // The role for triggers decides what a write is bound to.
+        // The replication role decides which triggers a write is bound with.
         let rest_on = rest_on + if self.is_replica() { "|replica" } else { "" };
         let rest_on = rest_on + if self.is_applying_changes() { "|apply" } else { "" };
         let rest_on = rest_on + if self.refuses_policies() { "|all rows" } else { "" };
@@ -504,39 +509,42 @@ impl Settings {
         Ok(())
     }
 
-    /// Like `set_at_startup`, for a value of the role or the database. Only those can change a fixed setting. The
-    /// role that has stored a value had the right to set it, so the session needs none.
+    /// Like `set_at_startup`, for a value that is stored for the role or the database. Only such a value can
+    /// change a fixed setting. The role that stored the value had the right to set it, so the session needs
+    /// no privilege.
     pub fn set_from_catalog(&mut self, name: &str, value: &str) -> Result<()> {
         let lower = name.to_ascii_lowercase();
         let value = match find(&lower) {
-            Some(known) if matches!(known.kind, Kind::Fixed) => value.to_owned(),
-            Some(known) if lower == REPLICATION_ROLE => value::read(known, value, &self.format)?,
+            Some(setting) if matches!(setting.kind, SettingKind::Fixed) => value.to_owned(),
+            Some(setting) if lower == REPLICATION_ROLE => {
+                value::read(setting, value, &self.format)?
+            }
             _ => return self.set_at_startup(name, value),
         };
         Arc::make_mut(&mut self.values).insert(lower.clone(), value.clone());
         Arc::make_mut(&mut self.startup).insert(lower, value);
-        self.read_again();
+        self.refresh_parsed_values();
         Ok(())
     }
 
     /// RESET ALL: restores the startup values, except the roles. It outlasts the transaction, as SET does.
     pub fn reset_all(&mut self) {
-        if let Some(lasting) = &mut self.lasting {
+        if let Some(lasting) = &mut self.session_values {
             *lasting = after_reset(lasting, &self.startup);
             for name in self.values.keys().filter(|name| !roles::is_role_setting(name)) {
-                *self.lasting_changes.entry(name.clone()).or_default() += 1;
+                *self.session_changes.entry(name.clone()).or_default() += 1;
             }
         }
         self.values = after_reset(&self.values, &self.startup);
-        self.read_again();
+        self.refresh_parsed_values();
     }
 
     /// The settings that ParameterStatus reports, with their values.
     pub fn reported(&self) -> Vec<(&'static str, String)> {
         SETTINGS
             .iter()
-            .filter(|known| known.reported)
-            .map(|known| (known.name, self.show(known.name).expect("the setting is known")))
+            .filter(|setting| setting.reported)
+            .map(|setting| (setting.name, self.show(setting.name).expect("the setting is known")))
             .collect()
     }
 
@@ -551,18 +559,21 @@ impl Settings {
             Arc::make_mut(&mut self.format).names = names;
             return self.read_path();
         }
-        let names = names.along(Some(Arc::clone(&self.path.schemas))).in_database(self.database.1);
+        let names = names
+            .with_search_path(Some(Arc::clone(&self.path.schemas)))
+            .in_database(self.database.1);
         let role = names.role(self.role());
         let is_superuser = role.is_some_and(|role| names.is_superuser(role));
         let shown = if is_superuser { "on" } else { "off" };
-        if self.values.get("is_superuser").is_none_or(|it| it != shown) {
+        if self.values.get("is_superuser").is_none_or(|current| current != shown) {
             Arc::make_mut(&mut self.values).insert("is_superuser".into(), shown.into());
         }
         let asker = role.unwrap_or(roles::NO_ROLE);
-        Arc::make_mut(&mut self.format).names = names.asked_by((!is_superuser).then_some(asker));
+        Arc::make_mut(&mut self.format).names = names.with_role((!is_superuser).then_some(asker));
     }
 
-    /// Looks the role up again if the catalog has changed. It may have lost SUPERUSER, or only now exist.
+    /// Looks the role up again if the catalog has changed. The role may have lost SUPERUSER, or may only now
+    /// exist.
     pub fn follow_catalog(&mut self, version: u64) {
         if self.catalog_version != version {
             self.catalog_version = version;
@@ -631,7 +642,7 @@ impl Settings {
 
     /// The next transaction begins with the modes of the last (AND CHAIN).
     pub fn chain_transaction(&mut self) {
-        self.transaction.course = TransactionProgress::default();
+        self.transaction.progress = TransactionProgress::default();
         self.transaction.constraints = Constraints::default();
     }
 
@@ -657,13 +668,13 @@ impl Settings {
 
     /// Makes all transactions of the session read-only, whatever its settings.
     pub fn refuse_writes(&mut self) {
-        self.modes.is_read_only_for_good = true;
-        self.transaction.is_read_only_for_good = true;
+        self.modes.is_always_read_only = true;
+        self.transaction.is_always_read_only = true;
     }
 
     /// Whether `refuse_writes` was called.
     pub fn refuses_writes(&self) -> bool {
-        self.modes.is_read_only_for_good
+        self.modes.is_always_read_only
     }
 
     /// The settings that a plan depends on, as text: `names_rest_on`, and those for reading literals. It is
@@ -708,7 +719,8 @@ impl Settings {
         if self.values.get("bytea_output").is_some_and(|output| output == "escape") {
             format.bytea_output = BytesOutput::Escape;
         }
-        format.quotes_all = self.values.get("quote_all_identifiers").is_some_and(|it| it == "on");
+        format.quotes_all =
+            self.values.get("quote_all_identifiers").is_some_and(|value| value == "on");
         let locale = |name: &str| self.values.get(name).map_or("C", String::as_str);
         format.locales =
             Locales::named(locale("lc_numeric"), locale("lc_time"), locale("lc_monetary"));

@@ -16,10 +16,10 @@ pub(super) struct Modes {
     pub(super) isolation: Option<String>,
     pub(super) is_read_only: bool,
     /// Whether no statement can end the read-only mode, as on a standby.
-    pub(super) is_read_only_for_good: bool,
+    pub(super) is_always_read_only: bool,
     pub(super) is_deferrable: bool,
     pub(super) constraints: Constraints,
-    pub(super) course: TransactionProgress,
+    pub(super) progress: TransactionProgress,
 }
 
 /// A transaction's progress, which decides whether its modes can still change.
@@ -36,7 +36,7 @@ impl Modes {
         let on_or_off = |is_on| Some(if is_on { "on" } else { "off" }.to_owned());
         match lower {
             "transaction_isolation" => self.isolation.clone(),
-            "transaction_read_only" => on_or_off(self.is_read_only || self.is_read_only_for_good),
+            "transaction_read_only" => on_or_off(self.is_read_only || self.is_always_read_only),
             "transaction_deferrable" => on_or_off(self.is_deferrable),
             _ => None,
         }
@@ -44,15 +44,15 @@ impl Modes {
 
     /// # Errors
     /// `25001` for a value that can be set only before the transaction's first query.
-    pub(super) fn check_time_of(&self, lower: &str, value: &str) -> Result<()> {
+    pub(super) fn check_still_settable(&self, lower: &str, value: &str) -> Result<()> {
         let isolation = self.isolation.as_deref().unwrap_or("read committed");
-        let TransactionProgress { has_queried, has_written, is_nested } = self.course;
+        let TransactionProgress { has_queried, has_written, is_nested } = self.progress;
         let message = match lower {
             // A retry would repeat the writes that were made before the key was set.
             IDEMPOTENCY_KEY if has_written => {
                 "phantom.idempotency_key must be set before the transaction writes"
             }
-            "transaction_read_only" if value != "on" && self.is_read_only_for_good => {
+            "transaction_read_only" if value != "on" && self.is_always_read_only => {
                 let message = "cannot set transaction read-write mode during recovery";
                 let error = Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message);
                 return Err(error.with_hint(READ_LISTENER_HINT));

@@ -31,21 +31,21 @@ impl Networks {
         let network = |text: &str| {
             let (address, bits) = text.split_once('/').map_or((text, None), |(a, b)| (a, Some(b)));
             let address: IpAddr = address.trim().parse().ok()?;
-            let (number, most) = bits_of(address);
-            let bits = bits.map_or(Some(most), |bits| bits.trim().parse().ok())?;
+            let (number, width) = bits_of(address);
+            let bits = bits.map_or(Some(width), |bits| bits.trim().parse().ok())?;
             let rest = number.checked_shl(bits).unwrap_or_default();
-            (bits <= most && rest == 0).then_some(Network { address, bits })
+            (bits <= width && rest == 0).then_some(Network { address, bits })
         };
         list.split(',').map(|text| network(text.trim())).collect::<Option<_>>().map(Self)
     }
 
     /// Whether any of the networks contains `address`.
     pub fn contain(&self, address: IpAddr) -> bool {
-        let (number, of) = bits_of(address.to_canonical());
+        let (number, address_width) = bits_of(address.to_canonical());
         self.0.iter().any(|network| {
-            let (start, most) = bits_of(network.address);
+            let (start, network_width) = bits_of(network.address);
             let differs = (number ^ start).checked_shr(128 - network.bits).unwrap_or_default();
-            of == most && differs == 0
+            address_width == network_width && differs == 0
         })
     }
 }

@@ -35,19 +35,19 @@ impl Temporary {
 pub(super) struct Path {
     pub schemas: Arc<[String]>,
     /// Whether the temporary schema comes first implicitly, because the setting does not list it.
-    pub is_led: bool,
+    pub has_implicit_temporary: bool,
 }
 
 impl Settings {
     /// The schemas that `search_path` lists. New objects go into the first that exists.
     pub fn named_path(&self) -> &[String] {
-        self.path.schemas.get(usize::from(self.path.is_led)..).unwrap_or_default()
+        self.path.schemas.get(usize::from(self.path.has_implicit_temporary)..).unwrap_or_default()
     }
 
     /// The temporary schema, if the path does not list it, so that it precedes even the system
     /// schema.
     pub fn leading_schema(&self) -> Option<&str> {
-        self.path.schemas.first().filter(|_| self.path.is_led).map(String::as_str)
+        self.path.schemas.first().filter(|_| self.path.has_implicit_temporary).map(String::as_str)
     }
 
     /// Sets the name of the session's temporary schema.
@@ -76,19 +76,20 @@ impl Settings {
 /// Parses a value of `search_path`. `"$user"` is the schema named after the role. The temporary
 /// schemas of other sessions are skipped.
 pub(super) fn schemas(value: &str, user: &str, temporary: &Temporary) -> Path {
-    let own = &*temporary.schema;
-    let meant = |name: String| match name.as_str() {
+    let temporary_schema = &*temporary.schema;
+    let expand = |name: String| match name.as_str() {
         "$user" => user.to_owned(),
-        TEMPORARY => own.to_owned(),
+        TEMPORARY => temporary_schema.to_owned(),
         _ => name,
     };
-    let names = path_names(value).unwrap_or_default().into_iter().map(meant);
-    let mut names: Vec<String> = names.filter(|it| it == own || !is_temporary(it)).collect();
-    let is_led = temporary.is_used && !names.iter().any(|name| name == own);
+    let names = path_names(value).unwrap_or_default().into_iter().map(expand);
+    let mut names: Vec<String> =
+        names.filter(|schema| schema == temporary_schema || !is_temporary(schema)).collect();
+    let is_led = temporary.is_used && !names.iter().any(|name| name == temporary_schema);
     if is_led {
-        names.insert(0, own.to_owned());
+        names.insert(0, temporary_schema.to_owned());
     }
-    Path { schemas: names.into(), is_led }
+    Path { schemas: names.into(), has_implicit_temporary: is_led }
 }
 
 /// Splits a list of names as PostgreSQL's `SplitIdentifierString` does; `None` if it is malformed.
@@ -164,7 +165,7 @@ mod tests {
     fn temporary_tables_come_first_unless_the_path_says_where() {
         let mut own = Temporary { schema: "pg_temp_1_2_3".into(), is_used: false };
         let path = |value, own: &Temporary| {
-            let Path { schemas, is_led } = schemas(value, "alice", own);
+            let Path { schemas, has_implicit_temporary: is_led } = schemas(value, "alice", own);
             (schemas.join(" "), is_led)
         };
         assert_eq!(path("public", &own), ("public".into(), false), "there are none");

@@ -40,7 +40,7 @@ pub(super) fn pinned_by_name(name: &str, names: &CatalogView) -> String {
 
 /// The OID of a stored role, or one that no role has.
 fn resolved(stored: Option<&String>, names: &CatalogView) -> u32 {
-    stored.and_then(|it| oid_of(it).or_else(|| names.role(it))).unwrap_or(NO_ROLE)
+    stored.and_then(|value| oid_of(value).or_else(|| names.role(value))).unwrap_or(NO_ROLE)
 }
 
 /// A name for a dropped role that no other role has.
@@ -78,14 +78,14 @@ pub(super) fn follow_renames(settings: &mut Settings, names: &CatalogView) -> bo
 }
 
 impl Settings {
-    /// Marks the refusal of a role, which a newer catalog may allow.
+    /// The routine name that marks the error for a refused role, which a newer catalog may allow.
     pub const ROLE_CHECK: &str = "check_role";
 
     /// Sets `in_hot_standby`. Call it between transactions, so that no rollback reverts it.
     pub fn stand_by(&mut self, is_standby: bool) {
         let shown = if is_standby { "on" } else { "off" };
         for values in [&mut self.values, &mut self.startup] {
-            if values.get("in_hot_standby").is_none_or(|it| it != shown) {
+            if values.get("in_hot_standby").is_none_or(|current| current != shown) {
                 Arc::make_mut(values).insert("in_hot_standby".into(), shown.into());
             }
         }
@@ -107,8 +107,8 @@ impl Settings {
         self.read_path();
     }
 
-    /// Pins the role as which a client has just logged in. Internal sessions keep to a name instead, because
-    /// their users are authenticated by name for each request.
+    /// Pins the role as which a client has just logged in. Internal sessions identify their role by name
+    /// instead, because their users are authenticated by name for each request.
     pub fn pin_login_role(&mut self, oid: u32) {
         let stored = pinned(self.login_role(), oid);
         for values in [&mut self.values, &mut self.startup] {
@@ -150,48 +150,48 @@ impl Settings {
 
         // Store the new role, or reset it.
         let role = match value {
-            None => self.startup.get("role").filter(|it| !it.is_empty()).cloned(),
+            None => self.startup.get("role").filter(|role| !role.is_empty()).cloned(),
             Some(name) if is_role && name != "none" => Some(stored.clone()),
             // A former SET ROLE does not apply to a new session user.
             Some(_) => None,
         };
         if !is_role {
-            self.keep(SESSION_USER.to_owned(), stored);
+            self.store_value(SESSION_USER.to_owned(), stored);
         }
         match role {
-            Some(role) => self.keep("role".to_owned(), role),
+            Some(role) => self.store_value("role".to_owned(), role),
             None => self.forget("role"),
         }
-        self.read_again();
+        self.refresh_parsed_values();
         Ok(())
     }
 
     fn forget(&mut self, lower: &str) {
         Arc::make_mut(&mut self.values).remove(lower);
-        if let Some(lasting) = &mut self.lasting {
+        if let Some(lasting) = &mut self.session_values {
             Arc::make_mut(lasting).remove(lower);
-            *self.lasting_changes.entry(lower.to_owned()).or_default() += 1;
+            *self.session_changes.entry(lower.to_owned()).or_default() += 1;
         }
     }
 
     /// The current role, whose privileges apply.
     pub fn role(&self) -> &str {
-        self.values.get("role").map_or_else(|| self.session_role(), |it| name_of(it))
+        self.values.get("role").map_or_else(|| self.session_role(), |role| name_of(role))
     }
 
     /// Whether `row_security` is off, so that a query fails if policies would apply to it.
     pub fn refuses_policies(&self) -> bool {
-        self.values.get("row_security").is_some_and(|it| it == "off")
+        self.values.get("row_security").is_some_and(|value| value == "off")
     }
 
     /// The session user.
     pub fn session_role(&self) -> &str {
-        self.values.get(SESSION_USER).map_or("", |it| name_of(it))
+        self.values.get(SESSION_USER).map_or("", |user| name_of(user))
     }
 
     /// The authenticated role.
     pub fn login_role(&self) -> &str {
-        self.startup.get(SESSION_USER).map_or("", |it| name_of(it))
+        self.startup.get(SESSION_USER).map_or("", |user| name_of(user))
     }
 
     /// The OID of the authenticated role, or one that no role has.

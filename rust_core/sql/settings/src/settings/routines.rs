@@ -15,11 +15,11 @@ pub(super) const SUPERUSER_SETTINGS: [&str; 3] =
 
 /// The values to restore when a routine ends.
 #[derive(Clone, Debug, Default)]
-pub struct Replaced {
+pub struct SavedSettings {
     values: Vec<(String, Option<String>)>,
     is_definer: bool,
-    /// `Settings::lasting_changes` when the routine began.
-    lasting_changes: Map<String, u64>,
+    /// `Settings::session_changes` when the routine began.
+    session_changes: Map<String, u64>,
 }
 
 impl Settings {
@@ -31,22 +31,22 @@ impl Settings {
         &mut self,
         definer: Option<&str>,
         clauses: &[(String, String)],
-    ) -> Result<Replaced> {
-        // The values that outlast the transaction must not include these.
-        if self.lasting.is_none() {
-            self.lasting = Some(self.values.clone());
+    ) -> Result<SavedSettings> {
+        // The values that outlast the transaction must not include the routine's role and `SET` clauses.
+        if self.session_values.is_none() {
+            self.session_values = Some(self.values.clone());
         }
-        let mut replaced = Replaced {
+        let mut replaced = SavedSettings {
             values: Vec::new(),
             is_definer: definer.is_some(),
-            lasting_changes: self.lasting_changes.clone(),
+            session_changes: self.session_changes.clone(),
         };
         if let Some(role) = definer {
             self.callers_values.get_or_insert_with(|| Arc::clone(&self.values));
             let role = pinned_by_name(role, &self.format.names);
             let before = Arc::make_mut(&mut self.values).insert("role".to_owned(), role);
             replaced.values.push(("role".to_owned(), before));
-            self.definers += 1;
+            self.definer_depth += 1;
             self.read_path();
         }
         for (name, value) in clauses {
@@ -82,7 +82,7 @@ impl Settings {
         self.is_seeded
     }
 
-    /// Makes it so, and thereby outdates the session's plans.
+    /// Records that the session has called `setseed`, which invalidates the session's plans.
     pub fn mark_seeded(&mut self) {
         if !std::mem::replace(&mut self.is_seeded, true) {
             self.read_path();
@@ -102,13 +102,13 @@ impl Settings {
     }
 
     /// Restores what `enter_routine` has replaced. A SET without LOCAL outlasts the routine.
-    pub fn leave_routine(&mut self, replaced: Replaced) {
-        self.definers -= u32::from(replaced.is_definer);
-        self.callers_values.take_if(|_| self.definers == 0);
+    pub fn leave_routine(&mut self, replaced: SavedSettings) {
+        self.definer_depth -= u32::from(replaced.is_definer);
+        self.callers_values.take_if(|_| self.definer_depth == 0);
         for (name, value) in replaced.values.into_iter().rev() {
             let is_definers_role = replaced.is_definer && name == "role";
             if !is_definers_role
-                && self.lasting_changes.get(&name) != replaced.lasting_changes.get(&name)
+                && self.session_changes.get(&name) != replaced.session_changes.get(&name)
             {
                 continue;
             }
@@ -117,7 +117,7 @@ impl Settings {
                 None => Arc::make_mut(&mut self.values).remove(&name),
             };
         }
-        self.read_again();
+        self.refresh_parsed_values();
     }
 
     /// Whether `session_replication_role` is `replica`. Ordinary triggers then do not fire.
@@ -128,7 +128,7 @@ impl Settings {
     /// Whether the session applies a subscription's changes. It may then update identity columns, and read a
     /// row's stored key as `ctid`. The switch needs the replica role.
     pub fn is_applying_changes(&self) -> bool {
-        self.is_replica() && self.values.get(APPLIES_CHANGES).is_some_and(|it| it == "on")
+        self.is_replica() && self.values.get(APPLIES_CHANGES).is_some_and(|value| value == "on")
     }
 
     /// Whether the session's writes skip the checks and actions of foreign keys. The replica role does, except in a
@@ -140,7 +140,7 @@ impl Settings {
 
     /// Whether a SECURITY DEFINER routine is running.
     pub fn is_in_definer(&self) -> bool {
-        self.definers > 0
+        self.definer_depth > 0
     }
 
     /// Refuses a change of the role inside a SECURITY DEFINER routine or a security-restricted operation.
@@ -155,7 +155,7 @@ impl Settings {
 
     /// Refuses a change of one of `SUPERUSER_SETTINGS` by another role.
     pub(super) fn check_superuser_sets(&self, name: &str) -> Result<()> {
-        if self.values.get("is_superuser").is_some_and(|it| it == "on") {
+        if self.values.get("is_superuser").is_some_and(|value| value == "on") {
             return Ok(());
         }
         let message = format!("permission denied to set parameter \"{name}\"");

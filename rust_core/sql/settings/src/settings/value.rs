@@ -3,7 +3,7 @@
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{DateOrder, DateOutput, Interval, SessionFormat, TimeZone};
 
-use super::known::{Kind, Setting, Unit};
+use super::known::{Setting, SettingKind, Unit};
 use super::networks::Networks;
 use super::path::path_names;
 
@@ -14,76 +14,79 @@ const NAME_BYTES_MAX: usize = 63;
 ///
 /// # Errors
 /// `22023` for an invalid value, `0A000` for one that PostgreSQL accepts but is unsupported here.
-pub(super) fn read(known: &Setting, value: &str, format: &SessionFormat) -> Result<String> {
-    match &known.kind {
-        Kind::Bool => boolean(known, value),
-        Kind::Off => match boolean(known, value)?.as_str() {
+pub(super) fn read(setting: &Setting, value: &str, format: &SessionFormat) -> Result<String> {
+    match &setting.kind {
+        SettingKind::Bool => boolean(setting, value),
+        SettingKind::Off => match boolean(setting, value)?.as_str() {
             "off" => Ok("off".into()),
-            on => Err(Error::unsupported(format!("{} = '{on}'", known.name))),
+            on => Err(Error::unsupported(format!("{} = '{on}'", setting.name))),
         },
-        Kind::Integer(from, to, unit) => integer(known, value, *from, *to, *unit),
-        Kind::Real(from, to) => real(known, value, *from, *to),
-        Kind::Delay(max) => delay(known, value, *max),
-        Kind::Short(bytes_max) if value.len() > *bytes_max => {
+        SettingKind::Integer(from, to, unit) => integer(setting, value, *from, *to, *unit),
+        SettingKind::Real(from, to) => real(setting, value, *from, *to),
+        SettingKind::Delay(max) => delay(setting, value, *max),
+        SettingKind::Short(bytes_max) if value.len() > *bytes_max => {
             let detail = format!("It can have at most {bytes_max} bytes.");
-            Err(invalid(known, value).with_detail(detail))
+            Err(invalid(setting, value).with_detail(detail))
         }
-        Kind::Text | Kind::Short(_) => Ok(value.to_owned()),
-        Kind::Name => Ok(value.split_at(value.floor_char_boundary(NAME_BYTES_MAX)).0.to_owned()),
-        Kind::TextConfig => {
+        SettingKind::Text | SettingKind::Short(_) => Ok(value.to_owned()),
+        SettingKind::Name => {
+            Ok(value.split_at(value.floor_char_boundary(NAME_BYTES_MAX)).0.to_owned())
+        }
+        SettingKind::TextConfig => {
             let name = value.trim().to_ascii_lowercase().replace('"', "");
             match phantom_text::config::Config::named(
                 name.strip_prefix("pg_catalog.").unwrap_or(&name),
             ) {
                 Ok(config) => Ok(format!("pg_catalog.{}", config.name)),
                 Err(error) if error.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED => Err(error),
-                Err(_) => Err(invalid(known, value)),
+                Err(_) => Err(invalid(setting, value)),
             }
         }
-        Kind::Networks => match Networks::read(value) {
+        SettingKind::Networks => match Networks::read(value) {
             Some(_) => Ok(value.to_owned()),
-            None => Err(invalid(known, value)
+            None => Err(invalid(setting, value)
                 .with_hint("It is a list of networks, such as 10.0.0.0/8, 192.168.1.7.")),
         },
-        Kind::Token => match value.parse::<i64>() {
+        SettingKind::Token => match value.parse::<i64>() {
             Ok(number) if number >= 0 => Ok(number.to_string()),
-            _ => Err(invalid(known, value).with_hint("phantom_session_token() returns one.")),
+            _ => Err(invalid(setting, value).with_hint("phantom_session_token() returns one.")),
         },
-        Kind::Path => path_names(value)
+        SettingKind::Path => path_names(value)
             .map(|_| value.to_owned())
-            .ok_or_else(|| invalid(known, value).with_detail("List syntax is invalid.")),
-        Kind::Word(words) => word(known, words, value),
-        Kind::DateStyle => {
+            .ok_or_else(|| invalid(setting, value).with_detail("List syntax is invalid.")),
+        SettingKind::Word(words) => word(setting, words, value),
+        SettingKind::DateStyle => {
             let (output, order) = date_style(value, format)
-                .map_err(|word| invalid(known, value).with_detail(word))?;
+                .map_err(|word| invalid(setting, value).with_detail(word))?;
             Ok(date_style_text(output, order))
         }
-        Kind::TimeZone => {
-            if value.eq_ignore_ascii_case("default") || value.eq_ignore_ascii_case("local") {
-                return Ok(known.default.to_owned());
-            }
-            if let Some(offset) = interval_zone(value) {
-                return offset
-                    .map(|zone| zone.name().to_owned())
-                    .map_err(|detail| invalid(known, value).with_detail(detail));
-            }
-            let zone = TimeZone::from_setting(value).ok_or_else(|| {
-                match value.trim_start().parse::<f64>() {
-                    Ok(_) => {
-                        invalid(known, value).with_detail("UTC timezone offset is out of range.")
-                    }
-                    Err(_) => invalid(known, value),
-                }
-            })?;
-            if !zone.has_whole_minutes() {
-                let message = format!("time zone \"{value}\" appears to use leap seconds");
-                return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
-                    .with_detail("PostgreSQL does not support leap seconds."));
-            }
-            Ok(zone.name().to_owned())
+        SettingKind::TimeZone => time_zone(setting, value),
+        SettingKind::Role | SettingKind::Fixed => {
+            unreachable!("the caller handles roles and fixed settings")
         }
-        Kind::Role | Kind::Fixed => unreachable!("the caller handles roles and fixed settings"),
     }
+}
+
+fn time_zone(setting: &Setting, value: &str) -> Result<String> {
+    if value.eq_ignore_ascii_case("default") || value.eq_ignore_ascii_case("local") {
+        return Ok(setting.default.to_owned());
+    }
+    if let Some(offset) = interval_zone(value) {
+        return offset
+            .map(|zone| zone.name().to_owned())
+            .map_err(|detail| invalid(setting, value).with_detail(detail));
+    }
+    let zone =
+        TimeZone::from_setting(value).ok_or_else(|| match value.trim_start().parse::<f64>() {
+            Ok(_) => invalid(setting, value).with_detail("UTC timezone offset is out of range."),
+            Err(_) => invalid(setting, value),
+        })?;
+    if !zone.has_whole_minutes() {
+        let message = format!("time zone \"{value}\" appears to use leap seconds");
+        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+            .with_detail("PostgreSQL does not support leap seconds."));
+    }
+    Ok(zone.name().to_owned())
 }
 
 /// The zone for `INTERVAL '+02:00'`, or the reason why it is invalid; `None` for any other form.
@@ -96,7 +99,7 @@ fn interval_zone(value: &str) -> Option<std::result::Result<TimeZone, &'static s
         Interval { months: 0, days: 0, micros } => {
             let seconds = i32::try_from(micros / 1_000_000)
                 .ok()
-                .filter(|it| (1 - WEEK_S..WEEK_S).contains(it));
+                .filter(|offset_s| (1 - WEEK_S..WEEK_S).contains(offset_s));
             seconds.map(TimeZone::fixed).ok_or("UTC timezone offset is out of range.")
         }
         Interval { months: 0, .. } => Err("Cannot specify days in time zone interval."),
@@ -104,12 +107,12 @@ fn interval_zone(value: &str) -> Option<std::result::Result<TimeZone, &'static s
     })
 }
 
-fn invalid(known: &Setting, value: &str) -> Error {
-    let message = format!("invalid value for parameter \"{}\": \"{value}\"", known.name);
+fn invalid(setting: &Setting, value: &str) -> Error {
+    let message = format!("invalid value for parameter \"{}\": \"{value}\"", setting.name);
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
-fn boolean(known: &Setting, value: &str) -> Result<String> {
+fn boolean(setting: &Setting, value: &str) -> Result<String> {
     let lower = value.trim().to_ascii_lowercase();
     let is = |word: &str, shortest: usize| lower.len() >= shortest && word.starts_with(&lower);
     if is("true", 1) || is("yes", 1) || lower == "on" || lower == "1" {
@@ -117,7 +120,7 @@ fn boolean(known: &Setting, value: &str) -> Result<String> {
     } else if is("false", 1) || is("no", 1) || is("off", 2) || lower == "0" {
         Ok("off".into())
     } else {
-        let message = format!("parameter \"{}\" requires a Boolean value", known.name);
+        let message = format!("parameter \"{}\" requires a Boolean value", setting.name);
         Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message))
     }
 }
@@ -160,15 +163,15 @@ fn units(unit: Unit) -> &'static [(&'static str, f64)] {
 
 /// Parses a number with an optional unit into base units, like PostgreSQL's `parse_int`. It accepts
 /// hexadecimal, octal and fractions, and rounds a fraction to the next smaller unit.
-fn in_base_units(known: &Setting, value: &str, unit: Unit) -> Result<f64> {
-    let (number, suffix) = leading_number(value).ok_or_else(|| invalid(known, value))?;
+fn in_base_units(setting: &Setting, value: &str, unit: Unit) -> Result<f64> {
+    let (number, suffix) = leading_number(value).ok_or_else(|| invalid(setting, value))?;
     let suffix = suffix.trim();
     let number = if suffix.is_empty() {
         number
     } else {
         let units = units(unit);
         let Some(at) = units.iter().position(|(name, _)| *name == suffix) else {
-            return Err(invalid(known, value).with_hint(units_hint(unit)));
+            return Err(invalid(setting, value).with_hint(units_hint(unit)));
         };
         let size = units.get(at).map_or(1.0, |(_, size)| *size);
         match units.get(at + 1) {
@@ -179,14 +182,14 @@ fn in_base_units(known: &Setting, value: &str, unit: Unit) -> Result<f64> {
     Ok(number)
 }
 
-fn delay(known: &Setting, value: &str, max: f64) -> Result<String> {
+fn delay(setting: &Setting, value: &str, max: f64) -> Result<String> {
     let number = match value.trim().parse::<f64>() {
-        Ok(number) if number.is_nan() => return Err(invalid(known, value)),
+        Ok(number) if number.is_nan() => return Err(invalid(setting, value)),
         Ok(number) => number,
-        Err(_) => in_base_units(known, value, Unit::Milliseconds)?,
+        Err(_) => in_base_units(setting, value, Unit::Milliseconds)?,
     };
     if !(0.0..=max).contains(&number) {
-        let name = known.name;
+        let name = setting.name;
         let message =
             format!("{number} ms is outside the valid range for parameter \"{name}\" (0 .. {max})");
         return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
@@ -199,11 +202,11 @@ fn six_digits(number: f64) -> f64 {
     format!("{number:.5e}").parse().unwrap_or(number)
 }
 
-fn integer(known: &Setting, value: &str, from: i64, to: i64, unit: Unit) -> Result<String> {
+fn integer(setting: &Setting, value: &str, from: i64, to: i64, unit: Unit) -> Result<String> {
     // The value must fit 32 bits, and then the setting's own range.
-    let number = in_base_units(known, value, unit)?.round_ties_even();
+    let number = in_base_units(setting, value, unit)?.round_ties_even();
     if number.abs() > f64::from(i32::MAX) {
-        return Err(invalid(known, value).with_hint("Value exceeds integer range."));
+        return Err(invalid(setting, value).with_hint("Value exceeds integer range."));
     }
     #[expect(clippy::cast_possible_truncation, reason = "it is whole and was compared above")]
     let number = number as i64;
@@ -220,7 +223,7 @@ fn integer(known: &Setting, value: &str, from: i64, to: i64, unit: Unit) -> Resu
     };
     let message = format!(
         "{number}{shown} is outside the valid range for parameter \"{}\" ({from} .. {to})",
-        known.name
+        setting.name
     );
     Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message))
 }
@@ -279,45 +282,46 @@ fn units_hint(unit: Unit) -> &'static str {
     }
 }
 
-fn real(known: &Setting, value: &str, from: f64, to: f64) -> Result<String> {
+fn real(setting: &Setting, value: &str, from: f64, to: f64) -> Result<String> {
     let number = value.trim().parse::<f64>().ok().filter(|number| number.is_finite());
-    let number = number.ok_or_else(|| invalid(known, value))?;
+    let number = number.ok_or_else(|| invalid(setting, value))?;
     if (from..=to).contains(&number) {
         return Ok(number.to_string());
     }
     let to = if to < f64::MAX { to.to_string() } else { "1.79769e+308".to_owned() };
     let message = format!(
         "{number} is outside the valid range for parameter \"{}\" ({from} .. {to})",
-        known.name
+        setting.name
     );
     Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message))
 }
 
 /// Maps PostgreSQL's undocumented aliases to the documented value: boolean spellings in enum
 /// settings, and the message level `debug`.
-fn undocumented<'a>(known: &Setting, words: &[&'static str], wanted: &'a str) -> &'a str {
+fn undocumented<'a>(setting: &Setting, words: &[&'static str], wanted: &'a str) -> &'a str {
     match wanted.to_ascii_lowercase().as_str() {
         "true" | "yes" | "1" if words.contains(&"on") => "on",
         "false" | "no" | "0" if words.contains(&"off") => "off",
-        "debug" if known.name == "client_min_messages" => "debug2",
+        "debug" if setting.name == "client_min_messages" => "debug2",
         _ => wanted,
     }
 }
 
-fn word(known: &Setting, words: &[&'static str], value: &str) -> Result<String> {
-    let wanted = undocumented(known, words, value.trim());
-    let encoding = (known.name == "client_encoding").then_some(wanted);
-    let wanted = encoding.and_then(super::Encoding::named).map_or(wanted, |it| it.name());
+fn word(setting: &Setting, words: &[&'static str], value: &str) -> Result<String> {
+    let wanted = undocumented(setting, words, value.trim());
+    let encoding = (setting.name == "client_encoding").then_some(wanted);
+    let wanted =
+        encoding.and_then(super::Encoding::named).map_or(wanted, |encoding| encoding.name());
     let found = words.iter().find(|word| word.eq_ignore_ascii_case(wanted));
     if let Some(found) = found {
         return Ok((*found).to_owned());
     }
-    if known.name == "client_min_messages" && wanted.eq_ignore_ascii_case("info") {
+    if setting.name == "client_min_messages" && wanted.eq_ignore_ascii_case("info") {
         return Ok("info".to_owned());
     }
     // PostgreSQL accepts these values, but ignoring them would change the meaning of statements.
     let lower = wanted.to_ascii_lowercase();
-    let is_absent = match known.name {
+    let is_absent = match setting.name {
         "backslash_quote" => matches!(lower.as_str(), "off" | "false" | "no" | "0"),
         "client_encoding"
         | "standard_conforming_strings"
@@ -329,10 +333,10 @@ fn word(known: &Setting, words: &[&'static str], value: &str) -> Result<String> 
         _ => false,
     };
     if is_absent {
-        return Err(Error::unsupported(format!("{} = '{wanted}'", known.name)));
+        return Err(Error::unsupported(format!("{} = '{wanted}'", setting.name)));
     }
     let hint = format!("Available values: {}.", words.join(", "));
-    Err(invalid(known, value).with_hint(hint))
+    Err(invalid(setting, value).with_hint(hint))
 }
 
 /// Parses a `DateStyle`. The error is the text for the DETAIL field.
@@ -378,10 +382,10 @@ fn date_style_text(output: DateOutput, order: DateOrder) -> String {
 
 /// A value as SHOW prints it, in the largest unit that divides it.
 pub(super) fn printed(known: &Setting, value: &str) -> String {
-    if matches!(known.kind, Kind::Role) {
+    if matches!(known.kind, SettingKind::Role) {
         return super::roles::name_of(value).to_owned();
     }
-    if let (Kind::Delay(_), Ok(number)) = (&known.kind, value.parse::<f64>())
+    if let (SettingKind::Delay(_), Ok(number)) = (&known.kind, value.parse::<f64>())
         && number > 0.0
     {
         return if value.contains('.') {
@@ -390,7 +394,7 @@ pub(super) fn printed(known: &Setting, value: &str) -> String {
             format!("{value}ms")
         };
     }
-    let Kind::Integer(_, _, unit) = known.kind else { return value.to_owned() };
+    let SettingKind::Integer(_, _, unit) = known.kind else { return value.to_owned() };
     let Ok(number) = value.parse::<i64>() else { return value.to_owned() };
     let units: &[(i64, &str)] = match unit {
         Unit::None => return value.to_owned(),

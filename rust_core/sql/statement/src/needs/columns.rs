@@ -14,13 +14,14 @@ use super::{Extent, Need};
 /// The columns that a statement reads and assigns.
 #[derive(Debug, Default)]
 pub struct ColumnUses {
-    /// Each with the number of its relation in the statement.
+    /// The columns that are read, each with the number of its relation in the statement.
     pub read: Set<(u16, u16)>,
-    /// Each with the OID of its table or view.
+    /// The columns that are inserted, each with the OID of its table or view.
     pub inserted: Set<(u32, u16)>,
-    /// Likewise.
+    /// The columns that are updated, each with the OID of its table or view.
     pub updated: Set<(u32, u16)>,
-    /// Likewise, those that an INSERT fills with the DEFAULT of a view above them.
+    /// The columns that an INSERT fills with the DEFAULT of a view above them, in the same form as
+    /// `inserted`.
     pub defaulted: Set<(u32, u16)>,
     /// The table's column behind each column of a TABLESAMPLE, both as in `read`.
     pub sampled: Map<(u16, u16), (u16, u16)>,
@@ -28,8 +29,8 @@ pub struct ColumnUses {
 }
 
 fn for_each_column(expr: &Expr, mut visit: impl FnMut((u16, u16))) {
-    expr.any(&mut |it| {
-        if let ExprKind::Column { relation, attnum } = it.kind {
+    expr.any(&mut |part| {
+        if let ExprKind::Column { relation, attnum } = part.kind {
             visit((relation, attnum));
         }
         false
@@ -44,8 +45,9 @@ impl ColumnUses {
 
     /// Adds the columns that a query reads without naming them, as through USING.
     pub(super) fn complete(&mut self, query: &Query, catalog: &CatalogSnapshot) {
-        let mut tables = query.relations.iter().filter_map(|it| catalog.table_by_oid(it.table));
-        if tables.any(|it| it.access.columns.is_some()) {
+        let mut tables =
+            query.relations.iter().filter_map(|relation| catalog.table_by_oid(relation.table));
+        if tables.any(|table| table.access.columns.is_some()) {
             self.note_query(query);
             for (shown, column) in &self.sampled {
                 if self.read.contains(shown) {
@@ -58,31 +60,31 @@ impl ColumnUses {
     fn note_query(&mut self, query: &Query) {
         // A sample passes on all columns, and its reader decides which of them count.
         if let [JoinTree::Relation(table)] = query.from[..]
-            && self.sampled.values().any(|(it, _)| *it == table)
+            && self.sampled.values().any(|(sampled, _)| *sampled == table)
         {
             return query.for_each_query(&mut |inside| self.note_query(inside));
         }
         query.for_each_expr(&mut |expr| {
-            self.reads_ctid |= expr.any(&mut |it| matches!(it.kind, ExprKind::Call(TID_OF_KEY, _)));
+            self.reads_ctid |=
+                expr.any(&mut |part| matches!(part.kind, ExprKind::Call(TID_OF_KEY, _)));
         });
         let mut counts: Map<_, i32> = Map::new();
         query.for_each_expr(&mut |expr| {
-            for_each_column(expr, |it| *counts.entry(it).or_default() += 1);
+            for_each_column(expr, |column| *counts.entry(column).or_default() += 1);
         });
 
         // Constraints, generated columns and the rows that are passed to MERGE's actions or a view's triggers need no privilege.
         let rules = query
             .checks
             .iter()
-            .map(|it| &it.condition)
+            .map(|check| &check.condition)
             .chain(query.generated.iter().map(|(_, value)| value));
-        let is_merged_row = |it: &Expr| matches!(it.kind, ExprKind::Column { relation, .. } if query.is_merge() && query.locks.iter().any(|lock| lock.relation == relation));
-        let passed = query
-            .targets
-            .iter()
-            .filter(|it| is_merged_row(&it.expr) || it.hidden && query.command != Command::Select);
-        for exempt in rules.chain(passed.map(|it| &it.expr)) {
-            for_each_column(exempt, |it| *counts.entry(it).or_default() -= 1);
+        let is_merged_row = |expr: &Expr| matches!(expr.kind, ExprKind::Column { relation, .. } if query.is_merge() && query.locks.iter().any(|lock| lock.relation == relation));
+        let passed = query.targets.iter().filter(|target| {
+            is_merged_row(&target.expr) || target.hidden && query.command != Command::Select
+        });
+        for exempt in rules.chain(passed.map(|target| &target.expr)) {
+            for_each_column(exempt, |column| *counts.entry(column).or_default() -= 1);
         }
 
         self.read
@@ -98,21 +100,23 @@ impl ColumnUses {
         catalog: &CatalogSnapshot,
         needs: &mut Vec<Need>,
     ) {
-        let Some(table) = catalog.table_by_oid(need.of).filter(|it| it.access.columns.is_some())
+        let Some(table) =
+            catalog.table_by_oid(need.object).filter(|table| table.access.columns.is_some())
         else {
             return needs.push(need);
         };
         needs.push(Need { rights: need.rights & !Right::OF_COLUMNS, ..need });
 
-        let read = relations.into_iter().flat_map(|it| columns_of(&self.read, it)).collect();
+        let read =
+            relations.into_iter().flat_map(|relation| columns_of(&self.read, relation)).collect();
         let uses = [
             (Right::Select, read),
             (
                 Right::Insert,
-                [columns_of(&self.inserted, need.of), columns_of(&self.defaulted, need.of)]
+                [columns_of(&self.inserted, need.object), columns_of(&self.defaulted, need.object)]
                     .concat(),
             ),
-            (Right::Update, columns_of(&self.updated, need.of)),
+            (Right::Update, columns_of(&self.updated, need.object)),
         ];
         for (right, mut columns) in
             uses.into_iter().filter(|(right, _)| need.rights & *right as u16 != 0)
@@ -121,7 +125,7 @@ impl ColumnUses {
             if right == Right::Select && self.reads_ctid && columns.contains(&ROW_KEY) {
                 needs.push(Need { rights: right as u16, ..need });
             }
-            columns.retain(|it| table.column(*it).is_some_and(|it| !it.is_dropped));
+            columns.retain(|attnum| table.column(*attnum).is_some_and(|column| !column.is_dropped));
             let extents = columns.into_iter().map(Extent::Column).chain([Extent::AnyColumn]);
             needs.extend(extents.map(|extent| Need { rights: right as u16, extent, ..need }));
         }

@@ -17,18 +17,18 @@ use phantom_types::{CatalogView, Datum, Right, Securable};
 /// The privileges that a statement requires on a table, sequence or routine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Need {
-    /// Its OID.
-    pub of: u32,
+    /// The OID of the table, sequence or routine.
+    pub object: u32,
     /// The required privileges, as a bitmask of `Right`.
     pub rights: u16,
-    /// Whether one of them is enough.
+    /// Whether any one of `rights` is enough.
     pub any: bool,
     /// The role to check: the owner of the view that makes the access, or `None` for the current
     /// role.
     pub by: Option<u32>,
     /// Whether the statement looks the relation up by name, which requires USAGE on its schema.
     pub is_named: bool,
-    /// The part of a table on which it is enough to have them.
+    /// The part of a table on which it is enough to have the privileges.
     pub extent: Extent,
 }
 
@@ -45,9 +45,9 @@ pub enum Extent {
 
 impl Need {
     /// The privileges for `nextval`.
-    pub fn draw(sequence: u32) -> Self {
+    pub fn for_nextval(sequence: u32) -> Self {
         Self {
-            of: sequence,
+            object: sequence,
             rights: Right::Usage as u16 | Right::Update as u16,
             any: true,
             by: None,
@@ -57,14 +57,14 @@ impl Need {
     }
 
     /// The privileges for `currval` and `lastval`.
-    pub fn last_drawn(sequence: u32) -> Self {
-        Self { rights: Right::Usage as u16 | Right::Select as u16, ..Self::draw(sequence) }
+    pub fn for_currval(sequence: u32) -> Self {
+        Self { rights: Right::Usage as u16 | Right::Select as u16, ..Self::for_nextval(sequence) }
     }
 
     /// EXECUTE on a routine. As in PostgreSQL, the current role needs it even for a call in a view.
     pub fn execute(routine: u32) -> Self {
         Self {
-            of: routine,
+            object: routine,
             rights: Right::Execute as u16,
             any: false,
             by: None,
@@ -99,7 +99,7 @@ impl SchemaUsage {
 }
 
 fn has_usage(catalog: &CatalogSnapshot, role: &str, schema: &str) -> bool {
-    let role = catalog.role(role).map_or(u32::MAX, |it| it.oid);
+    let role = catalog.role(role).map_or(u32::MAX, |role| role.oid);
     catalog.rights_of(role, &catalog.access_of_schema(schema), Right::OF_SCHEMAS)
         & Right::Usage as u16
         != 0
@@ -107,7 +107,7 @@ fn has_usage(catalog: &CatalogSnapshot, role: &str, schema: &str) -> bool {
 
 /// Facts for privilege checks that the binder knows and the bound tree does not record.
 #[derive(Debug, Default)]
-pub struct Seen {
+pub struct PrivilegeFacts {
     /// The written relations whose rows are compared with new ones, as ON CONFLICT does.
     pub compared: Vec<u16>,
     /// The written relations whose rows only the conditions of views or the join of MERGE read.
@@ -126,8 +126,9 @@ pub struct Seen {
     pub columns: ColumnUses,
 }
 
-impl Seen {
-    /// Records a call that is written out. Unlike a default, it needs the privilege on an identity column's sequence.
+impl PrivilegeFacts {
+    /// Records a call that the statement spells out. Unlike a default, such a call needs the privilege on an
+    /// identity column's sequence.
     pub fn note_call(&mut self, call: &Expr) {
         let need = sequence_of(call).filter(|need| !self.others.contains(need));
         self.others.extend(need);
@@ -150,18 +151,20 @@ pub fn check(needs: &[Need], names: &CatalogView) -> Result<()> {
         let message = format!("permission denied for {kind} {name}");
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
     };
-    for Need { of, rights, any, by, is_named, extent } in needs {
+    for Need { object: of, rights, any, by, is_named, extent } in needs {
         if *rights == Right::Execute as u16 {
             let is_held = |(held, _)| held & rights != 0;
             match names.user_routine(*of) {
-                Some(it) if !names.rights(*by, Securable::Routine(*of)).is_some_and(is_held) => {
-                    return denied(it.kind, &it.name);
+                Some(routine)
+                    if !names.rights(*by, Securable::Routine(*of)).is_some_and(is_held) =>
+                {
+                    return denied(routine.kind, &routine.name);
                 }
                 _ => continue,
             }
         }
         // A dropped relation is reported when the statement looks it up.
-        let Some((schema, name)) = names.whole_name(*of) else { continue };
+        let Some((schema, name)) = names.schema_and_name(*of) else { continue };
         let of_schema = Securable::Schema(names.schema(&schema).unwrap_or_default());
         let usage = names.rights(*by, of_schema).map_or(0, |(held, _)| held & Right::Usage as u16);
         if *is_named && usage == 0 {
@@ -181,7 +184,7 @@ pub fn check(needs: &[Need], names: &CatalogView) -> Result<()> {
 }
 
 /// The privileges that a query requires.
-pub fn of(query: &Query, mut seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
+pub fn of(query: &Query, mut seen: PrivilegeFacts, catalog: &CatalogSnapshot) -> Vec<Need> {
     let compared = seen.compared.iter().map(|relation| (*relation, Right::Select as u16));
     let mut tables: Map<u16, u16> = compared.collect();
     let mut needs: Vec<Need> = Vec::new();
@@ -189,20 +192,24 @@ pub fn of(query: &Query, mut seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need>
     for relation in &seen.unread {
         tables.entry(*relation).and_modify(|rights| *rights &= !(Right::Select as u16));
     }
-    // Writers of a table draw from its identity columns without a privilege on the sequences.
+    // Writers of a table take values for its identity columns without a privilege on the sequences.
     let writes = Right::Insert as u16 | Right::Update as u16;
-    let is_written = |table: u32| {
+    let is_plain_values = |table: u32| {
         let mut targets = tables.iter().filter(|(_, rights)| **rights & writes != 0);
         query.is_write() && targets.any(|(at, _)| query.relations[usize::from(*at)].table == table)
     };
     needs.retain(|need| {
-        *need != Need::draw(need.of) || !table_of_identity(catalog, need.of).is_some_and(is_written)
+        *need != Need::for_nextval(need.object)
+            || !table_of_identity(catalog, need.object).is_some_and(is_plain_values)
     });
     needs.extend(seen.others);
     seen.columns.complete(query, catalog);
     for (place, need) in seen.views.iter().enumerate() {
-        let relations =
-            seen.view_places.iter().filter(|(_, it)| **it == place).map(|(relation, _)| *relation);
+        let relations = seen
+            .view_places
+            .iter()
+            .filter(|(_, view_place)| **view_place == place)
+            .map(|(relation, _)| *relation);
         seen.columns.add_needs(*need, relations, catalog, &mut needs);
     }
     needs.extend(seen.routines.into_iter().map(Need::execute));
@@ -210,7 +217,7 @@ pub fn of(query: &Query, mut seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need>
         let relation = query.relations.get(usize::from(at)).expect("the relation is in the query");
         let by = seen.owners.get(&at).copied();
         let need = Need {
-            of: relation.table,
+            object: relation.table,
             rights,
             any: false,
             by,
@@ -226,7 +233,7 @@ pub fn of(query: &Query, mut seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need>
 pub fn reads_target(write: &Query) -> bool {
     let mut read = 0;
     write.for_each_expr(&mut |expr| read += columns_of(write.target, expr));
-    let rules = write.checks.iter().map(|it| &it.condition);
+    let rules = write.checks.iter().map(|check| &check.condition);
     let rules = rules.chain(write.generated.iter().map(|(_, value)| value));
     read > rules.map(|rule| columns_of(write.target, rule)).sum()
 }
@@ -283,7 +290,7 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
 pub fn of_sequences(query: &Query, exempt: &Set<u32>) -> Vec<Need> {
     let mut needs = Vec::new();
     add(query, &mut Map::new(), &mut needs);
-    needs.retain(|need| *need != Need::draw(need.of) || !exempt.contains(&need.of));
+    needs.retain(|need| *need != Need::for_nextval(need.object) || !exempt.contains(&need.object));
     needs
 }
 
@@ -319,7 +326,7 @@ pub(crate) fn sequence_of(expr: &Expr) -> Option<Need> {
     };
     match arguments.first().map(|argument| &argument.kind) {
         Some(ExprKind::Const(Datum::Registered(_, of))) => Some(Need {
-            of: *of,
+            object: *of,
             rights,
             any,
             by: None,

@@ -51,7 +51,10 @@ const fn action(
     ClusterFunction { name, parameters, required, is_action: true }
 }
 
-const fn inquiry(name: &'static str, parameters: &'static [Parameter]) -> ClusterFunction {
+const fn read_only_function(
+    name: &'static str,
+    parameters: &'static [Parameter],
+) -> ClusterFunction {
     ClusterFunction { name, parameters, required: 0, is_action: false }
 }
 
@@ -98,17 +101,17 @@ pub static ALTER_SUBSCRIPTION: ClusterFunction = action("ALTER SUBSCRIPTION", &[
 /// DROP SUBSCRIPTION.
 pub static DROP_SUBSCRIPTION: ClusterFunction = action("DROP SUBSCRIPTION", &[TREE], 1);
 /// Returns all `SUBSCRIPTION_VIEWS`, so that a query can join them. Each row begins with the name of its view.
-pub static SUBSCRIPTIONS: ClusterFunction = inquiry("pg_subscription", &[]);
+pub static SUBSCRIPTIONS: ClusterFunction = read_only_function("pg_subscription", &[]);
 
 /// A call means the first function of its name whose parameters fit its arguments.
 #[rustfmt::skip] // A line a function.
 static FUNCTIONS: [ClusterFunction; 26] = [
     action("citus_rebalance_start", &[STRATEGY, DRAIN_ONLY, MODE], 0),
-    inquiry("citus_rebalance_status", &[("raw", TypeId::BOOL)]),
-    inquiry("citus_rebalance_wait", &[]),
+    read_only_function("citus_rebalance_status", &[("raw", TypeId::BOOL)]),
+    read_only_function("citus_rebalance_wait", &[]),
     action("citus_rebalance_stop", &[], 0),
     action("rebalance_table_shards", &[RELATION, THRESHOLD, MOVES_MAX, EXCLUDED, MODE, DRAIN_ONLY, STRATEGY], 0),
-    inquiry("get_rebalance_table_shards_plan", &[RELATION, THRESHOLD, MOVES_MAX, EXCLUDED, DRAIN_ONLY, STRATEGY]),
+    read_only_function("get_rebalance_table_shards_plan", &[RELATION, THRESHOLD, MOVES_MAX, EXCLUDED, DRAIN_ONLY, STRATEGY]),
     action("citus_move_shard_placement", &[SHARD, ("source_node_name", TypeId::TEXT), ("source_node_port", TypeId::INT4), ("target_node_name", TypeId::TEXT), ("target_node_port", TypeId::INT4), MODE], 5),
     action("citus_move_shard_placement", &[SHARD, ("source_node_id", TypeId::INT4), ("target_node_id", TypeId::INT4), MODE], 3),
     action("citus_schema_move", &[SCHEMA, ("target_node_name", TypeId::TEXT), ("target_node_port", TypeId::INT4), MODE], 3),
@@ -117,9 +120,9 @@ static FUNCTIONS: [ClusterFunction; 26] = [
     action("citus_remove_node", &[HOST, PORT], 2),
     action("pg_reload_conf", &[], 0),
     action("phantom_prepare_large_objects", &[], 0),
-    inquiry("citus_stat_activity", &[]),
-    inquiry("pg_prepared_xacts", &[]),
-    inquiry("pg_stat_statements", &[("showtext", TypeId::BOOL)]),
+    read_only_function("citus_stat_activity", &[]),
+    read_only_function("pg_prepared_xacts", &[]),
+    read_only_function("pg_stat_statements", &[("showtext", TypeId::BOOL)]),
     action("pg_stat_statements_reset", &[], 0),
     of_slot("pg_create_logical_replication_slot", &[SLOT, ("plugin", TypeId::TEXT), ("temporary", TypeId::BOOL), ("twophase", TypeId::BOOL)], 2),
     of_slot("pg_drop_replication_slot", &[SLOT], 1),
@@ -145,12 +148,12 @@ impl ClusterFunction {
 
     /// Whether it returns one value or record, and so can stand in a select list.
     pub fn is_scalar(&self) -> bool {
-        self.parameters.first().is_some_and(|it| [SLOT, SOURCE_SLOT].contains(it))
+        self.parameters.first().is_some_and(|parameter| [SLOT, SOURCE_SLOT].contains(parameter))
             && self.parameters != OF_CHANGES
             || named("pg_catalog", self.name).is_some_and(|result| result.table.columns.len() == 1)
     }
 
-    /// Whether it is a statement without a result. Its name is then the command tag.
+    /// Whether the function stands for a statement without a result. Its name is then the command tag.
     pub fn is_statement(&self) -> bool {
         self.name.starts_with(char::is_uppercase)
     }
@@ -180,7 +183,7 @@ pub struct ClusterCall {
 }
 
 impl ClusterCall {
-    /// Whether it only reads views, so that a statement may make it late, or not at all.
+    /// Whether the call only reads views, so that a statement may make the call late, or not at all.
     pub fn is_view(&self) -> bool {
         *self.function == SUBSCRIPTIONS
             || self.arguments.is_empty() && VIEWS.contains(&self.function.name)

@@ -11,7 +11,7 @@ use super::{Prepared, ResultColumn};
 
 /// The OIDs of a type's parts.
 #[derive(Debug, PartialEq, Eq)]
-enum Parts {
+enum TypeParts {
     Base(u32),
     Element(u32),
     Fields(Vec<u32>),
@@ -22,7 +22,7 @@ enum Parts {
 pub struct DescribedType {
     oid: u32,
     /// The parts of that type, and of all types within it.
-    parts: Map<u32, Parts>,
+    parts: Map<u32, TypeParts>,
 }
 
 /// The domain of a parameter, or the array type of one.
@@ -34,23 +34,25 @@ pub struct ParameterDomain {
     pub is_declared: bool,
 }
 
-fn parts_of(catalog: &CatalogSnapshot, oid: u32) -> Option<Parts> {
+fn parts_of(catalog: &CatalogSnapshot, oid: u32) -> Option<TypeParts> {
     let type_of = |column: &Column| column.declared_type().shown_oid();
     let fields = |columns: &[Column]| {
-        Parts::Fields(columns.iter().filter(|it| !it.is_dropped).map(type_of).collect())
+        TypeParts::Fields(columns.iter().filter(|column| !column.is_dropped).map(type_of).collect())
     };
     TypeId(oid).user_type()?;
     if let Some(table) = catalog.table_by_oid(oid) {
         return Some(fields(&table.columns));
     }
-    if let Some(element) = row_array::element(oid).or(TypeId(oid).element().map(|it| it.0)) {
-        return Some(Parts::Element(element));
+    if let Some(element) =
+        row_array::element(oid).or(TypeId(oid).element().map(|element| element.0))
+    {
+        return Some(TypeParts::Element(element));
     }
-    let ty = catalog.user_type_by_oid(oid).filter(|it| !it.ty().is_enum())?;
-    Some(ty.base().map_or_else(|| fields(&ty.columns), |it| Parts::Base(type_of(it))))
+    let ty = catalog.user_type_by_oid(oid).filter(|ty| !ty.ty().is_enum())?;
+    Some(ty.base().map_or_else(|| fields(&ty.columns), |base| TypeParts::Base(type_of(base))))
 }
 
-/// The end of a value.
+/// The bytes of a value that have not been read yet.
 struct Rest<'b>(&'b mut [u8]);
 
 impl Rest<'_> {
@@ -61,10 +63,10 @@ impl Rest<'_> {
 }
 
 impl DescribedType {
-    /// Describes values that are held as `held`; `None` if that type describes them already.
-    pub fn of(catalog: &CatalogSnapshot, mut oid: u32, held: TypeId) -> Option<Self> {
+    /// Describes values that are represented as `value_type`; `None` if that type describes them already.
+    pub fn of(catalog: &CatalogSnapshot, mut oid: u32, value_type: TypeId) -> Option<Self> {
         // PostgreSQL describes a domain itself by its base type.
-        while let Some(Parts::Base(base)) = parts_of(catalog, oid) {
+        while let Some(TypeParts::Base(base)) = parts_of(catalog, oid) {
             oid = base;
         }
         TypeId(oid).user_type()?;
@@ -76,14 +78,14 @@ impl DescribedType {
                 && let Some(found) = parts_of(catalog, next)
             {
                 match &found {
-                    Parts::Base(part) | Parts::Element(part) => pending.push(*part),
-                    Parts::Fields(fields) => pending.extend(fields),
+                    TypeParts::Base(part) | TypeParts::Element(part) => pending.push(*part),
+                    TypeParts::Fields(fields) => pending.extend(fields),
                 }
                 parts.insert(next, found);
             }
         }
-        let has_domain = parts.values().any(|it| matches!(it, Parts::Base(_)));
-        (has_domain || oid != held.0).then_some(Self { oid, parts })
+        let has_domain = parts.values().any(|type_parts| matches!(type_parts, TypeParts::Base(_)));
+        (has_domain || oid != value_type.0).then_some(Self { oid, parts })
     }
 
     /// Writes the types of its parts into a value in the binary format.
@@ -95,8 +97,8 @@ impl DescribedType {
     fn relabel_as(&self, oid: u32, value: &mut [u8]) -> Option<()> {
         let rest = &mut Rest(value);
         match self.parts.get(&oid)? {
-            Parts::Base(base) => self.relabel_as(*base, rest.0),
-            Parts::Element(element) => {
+            TypeParts::Base(base) => self.relabel_as(*base, rest.0),
+            TypeParts::Element(element) => {
                 let dimensions = u32::from_be_bytes(*rest.word()?) as usize;
                 let _has_nulls = rest.word()?;
                 *rest.word()? = element.to_be_bytes();
@@ -105,7 +107,7 @@ impl DescribedType {
                     self.relabel_next(*element, rest)?;
                 }
             }
-            Parts::Fields(fields) => {
+            TypeParts::Fields(fields) => {
                 let _count = rest.word()?;
                 fields.iter().try_for_each(|field| {
                     *rest.word()? = field.to_be_bytes();
@@ -138,7 +140,9 @@ impl Prepared {
     pub fn described_parameters(&self) -> Vec<u32> {
         let types = self.parameters.iter().enumerate();
         types
-            .map(|(at, ty)| self.parameter_domains.get(&at).map_or(ty.shown_oid(), |it| it.oid))
+            .map(|(at, ty)| {
+                self.parameter_domains.get(&at).map_or(ty.shown_oid(), |domain| domain.oid)
+            })
             .collect()
     }
 }

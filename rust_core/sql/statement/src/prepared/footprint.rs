@@ -97,7 +97,7 @@ impl Footprint {
         self.last_effect > step
     }
 
-    /// Whether it matters if the steps after `step` precede or follow `other`.
+    /// Whether the result depends on whether the steps after `step` run before or after `other`.
     pub fn conflicts_after(&self, step: u64, other: &Self) -> bool {
         self.read.overlaps_after(step, &other.written)
             || self.has_effect_after(step)
@@ -128,7 +128,7 @@ impl Footprint {
     }
 
     /// Adds a call of `setseed`, or a later one of `random()`.
-    pub fn add_seeded_draw(&mut self) {
+    pub fn add_seeded_random(&mut self) {
         self.write(Object::Random, None);
     }
 
@@ -163,7 +163,9 @@ impl Footprint {
             self.read(Object::Table(table.oid), row_of(relation));
         }
         // A plan that has yet to choose its partitions scans only their parent.
-        for table in tables.iter().filter(|it| planned.choice.is_some() && it.partition.is_some()) {
+        for table in
+            tables.iter().filter(|table| planned.choice.is_some() && table.partition.is_some())
+        {
             self.read(Object::Table(table.oid), None);
         }
 
@@ -174,7 +176,7 @@ impl Footprint {
         for (relation, table) in (0..).zip(tables) {
             let is_reached = cascades
                 || table.partition.is_some()
-                || planned.written_tables().any(|it| it.oid == table.oid);
+                || planned.written_tables().any(|written| written.oid == table.oid);
             if is_reached && planned.may_change(table) {
                 self.write(Object::Table(table.oid), row_of(relation).filter(|_| is_by_key));
             }
@@ -193,7 +195,7 @@ impl Footprint {
 
     fn add_call(&mut self, call: &Expr, parameters: &[Datum]) {
         let ExprKind::Call(oid, arguments) = &call.kind else { return };
-        let first = arguments.first().and_then(|it| it.known_value(parameters));
+        let first = arguments.first().and_then(|argument| argument.known_value(parameters));
         let sequence =
             if let Some(Datum::Registered(_, of)) = first { Some(u64::from(*of)) } else { None };
         let name = || first?.as_str().map(setting);

@@ -40,9 +40,9 @@ pub enum InternalRequest {
         is_shared: bool,
         /// Whether to wait for it. Otherwise the call returns whether it was acquired.
         waits: bool,
-        /// Whether it is released with the transaction. Otherwise it lasts until it is unlocked or
-        /// the session ends.
-        is_transactions: bool,
+        /// Whether the lock is released with the transaction. Otherwise it lasts until it is unlocked or the
+        /// session ends.
+        is_transaction_level: bool,
     },
     /// Release a session-level lock.
     Unlock {
@@ -100,8 +100,8 @@ pub(super) const EMIT_BYTES: u32 = 3578;
 /// A placeholder until the arguments supply the key.
 const NO_KEY: AdvisoryKey = AdvisoryKey { class: 0, object: 0, kind: 0 };
 
-const fn lock(is_shared: bool, waits: bool, is_transactions: bool) -> InternalRequest {
-    InternalRequest::Lock { key: NO_KEY, is_shared, waits, is_transactions }
+const fn lock(is_shared: bool, waits: bool, is_transaction_level: bool) -> InternalRequest {
+    InternalRequest::Lock { key: NO_KEY, is_shared, waits, is_transaction_level }
 }
 
 /// The internal request for a function, with its arguments not yet filled in.
@@ -129,7 +129,7 @@ pub(super) fn outlasts_transaction(oid: u32) -> bool {
     !matches!(
         of_call(oid),
         None | Some(
-            InternalRequest::Lock { is_transactions: true, .. }
+            InternalRequest::Lock { is_transaction_level: true, .. }
                 | InternalRequest::HoldRole(_)
                 | InternalRequest::Sleep(_)
         )
@@ -144,7 +144,7 @@ pub fn locks_for_transaction(query: &Query) -> bool {
         matches!(
             of_call(*oid),
             Some(
-                InternalRequest::Lock { is_transactions: true, .. }
+                InternalRequest::Lock { is_transaction_level: true, .. }
                     | InternalRequest::Emit(_)
                     | InternalRequest::HoldRole(_)
             )
@@ -157,7 +157,7 @@ pub fn locks_for_transaction(query: &Query) -> bool {
 
 impl InternalRequest {
     /// Fills in the arguments; `None` if one is NULL, in which case there is nothing to do.
-    fn about(self, arguments: &[Datum]) -> Option<Self> {
+    fn with_arguments(self, arguments: &[Datum]) -> Option<Self> {
         let about = match arguments {
             [] => NO_KEY,
             [Datum::Bool(is_transactional), Datum::Text(prefix), content] => {
@@ -188,8 +188,8 @@ impl InternalRequest {
             _ => return None,
         };
         Some(match self {
-            Self::Lock { is_shared, waits, is_transactions, .. } => {
-                Self::Lock { key: about, is_shared, waits, is_transactions }
+            Self::Lock { is_shared, waits, is_transaction_level: is_transactions, .. } => {
+                Self::Lock { key: about, is_shared, waits, is_transaction_level: is_transactions }
             }
             Self::Unlock { is_shared, .. } => Self::Unlock { key: about, is_shared },
             Self::UnlockAll
@@ -260,7 +260,9 @@ impl Prepared {
             }
             let known = arguments.iter().map(|argument| values.value(argument, &NoColumns));
             found.push(
-                known.collect::<Result<Vec<_>>>().map(|known| internal_request.about(&known)),
+                known
+                    .collect::<Result<Vec<_>>>()
+                    .map(|known| internal_request.with_arguments(&known)),
             );
         };
         visit_query(&mut Query::clone(&planned.query), true, &mut look);
@@ -327,13 +329,14 @@ pub fn needs_pauses(query: &mut Query, reader: RowReader) -> bool {
     let mut reads_drawn = false;
     let mut uses_sequence = false;
     let mut sets_sequence = false;
-    let is_setval = |it: &Expr| matches!(&it.kind, ExprKind::Call(oid, _) if SETVAL.contains(oid));
+    let is_setval =
+        |expr: &Expr| matches!(&expr.kind, ExprKind::Call(oid, _) if SETVAL.contains(oid));
     let is_alone = matches!(query.targets.as_slice(), [only] if is_setval(&only.expr));
     // The step that moves a sequence has no columns, and one row.
     let is_move = query.targets.is_empty() && reader == RowReader::Step;
     let reads_all_rows = query.is_write()
         || reader == RowReader::Perform && query.limit.is_none()
-        || query.grouping.as_ref().is_some_and(|it| it.keys.is_empty());
+        || query.grouping.as_ref().is_some_and(|grouping| grouping.keys.is_empty());
     // A limit, EXISTS or a join may leave the rows of a nested query unread.
     let mut runs_to_its_end = reads_all_rows;
     query.for_each_query_mut(&mut |inside| {
@@ -364,43 +367,45 @@ pub fn needs_pauses(query: &mut Query, reader: RowReader) -> bool {
 
     // The effect of `setval` is written only after its statement, when a write may have committed.
     found |= sets_sequence && (uses_sequence || query.is_write());
-    // A batch would draw all its values before `currval` has read the first.
+    // A batch would allocate all its sequence values before `currval` has read the first.
     found
         || draws_repeatedly
             && (reads_drawn
                 || reader == RowReader::Cursor && !reads_all_rows
-                || draws_twice_for_a_row(query))
+                || calls_nextval_twice_per_row(query))
 }
 
 /// Visits again, as uncertain, the calls that a condition without columns may prevent. Returns whether the query has such a
 /// condition at any depth.
 fn visit_gated(query: &mut Query, visit: &mut Visit<'_>) -> bool {
     let mut conditions = query.filter.iter().flat_map(Expr::conjuncts);
-    let mut has_gate =
-        !query.from.is_empty() && conditions.any(|it| !it.reads_columns() && !it.is_volatile());
+    let mut has_gate = !query.from.is_empty()
+        && conditions.any(|condition| !condition.reads_columns() && !condition.is_volatile());
     if has_gate {
         query.from.iter_mut().for_each(|tree| visit_tree(tree, false, visit));
     }
     query.for_each_query_mut(&mut |inside| has_gate |= visit_gated(inside, visit));
     if has_gate {
-        query.with.iter_mut().for_each(|it| visit_query(&mut it.query, false, visit));
+        query.with.iter_mut().for_each(|cte| visit_query(&mut cte.query, false, visit));
     }
     has_gate
 }
 
-/// Whether a query draws from one sequence in two places. A batch would number its rows column by column.
-fn draws_twice_for_a_row(query: &Query) -> bool {
-    let mut draws = Vec::new();
-    let mut is_repeated = |it: &Expr| {
-        let ExprKind::Call(NEXTVAL, arguments) = &it.kind else { return false };
+/// Whether a query calls `nextval` on one sequence in two places. A batch would number its rows column by
+/// column.
+fn calls_nextval_twice_per_row(query: &Query) -> bool {
+    let mut sequences = Vec::new();
+    let mut is_repeated = |expr: &Expr| {
+        let ExprKind::Call(NEXTVAL, arguments) = &expr.kind else { return false };
         // A computed name may mean any sequence.
         let sequence = match arguments.first().map(|argument| &argument.kind) {
             Some(ExprKind::Const(Datum::Registered(_, oid))) => Some(*oid),
             _ => None,
         };
-        let is_known =
-            draws.iter().any(|known: &Option<u32>| known.zip(sequence).is_none_or(|(a, b)| a == b));
-        draws.push(sequence);
+        let is_known = sequences
+            .iter()
+            .any(|known: &Option<u32>| known.zip(sequence).is_none_or(|(a, b)| a == b));
+        sequences.push(sequence);
         is_known
     };
     let mut found = false;
@@ -412,7 +417,7 @@ fn draws_twice_for_a_row(query: &Query) -> bool {
             }
         }
     }
-    query.for_each_query(&mut |inside| found = found || draws_twice_for_a_row(inside));
+    query.for_each_query(&mut |inside| found = found || calls_nextval_twice_per_row(inside));
     found
 }
 
@@ -422,7 +427,7 @@ type Visit<'a> = dyn FnMut(&mut Expr, bool) + 'a;
 /// Calls `visit` for the calls of a query that use the session, always in the same order. `is_certain` says
 /// whether the query runs exactly once.
 fn visit_query(query: &mut Query, is_certain: bool, visit: &mut Visit<'_>) {
-    let scanned = scanned_commons(query);
+    let scanned = scanned_ctes(query);
     for common in &mut query.with {
         let runs_once = common.recursion.is_none() && scanned.contains(&common.number);
         visit_query(&mut common.query, is_certain && runs_once, visit);
@@ -438,7 +443,7 @@ fn visit_query(query: &mut Query, is_certain: bool, visit: &mut Visit<'_>) {
         visit_tree(tree, reads_all, visit);
     }
     let is_grouped = query.grouping.is_some() || !query.windows.is_empty();
-    let is_one_row = |tree: &JoinTree| matches!(tree, JoinTree::Derived(it) if matches!(&it.rows, Rows::Values(rows) if rows.len() == 1));
+    let is_one_row = |tree: &JoinTree| matches!(tree, JoinTree::Derived(derived) if matches!(&derived.rows, Rows::Values(rows) if rows.len() == 1));
     let has_one_row = is_certain && from.iter().all(is_one_row) && !is_grouped && !has_limit;
     let mut filter = query.filter.take();
     if let Some(filter) = &mut filter {
@@ -450,7 +455,7 @@ fn visit_query(query: &mut Query, is_certain: bool, visit: &mut Visit<'_>) {
 }
 
 /// The numbers of a query's WITH queries that write, or that a FROM reads. Expressions may never reach the others.
-fn scanned_commons(query: &Query) -> Vec<u16> {
+fn scanned_ctes(query: &Query) -> Vec<u16> {
     fn add_scanned(query: &Query, numbers: &mut Vec<u16>) {
         for derived in query.derived() {
             match &derived.rows {
@@ -491,7 +496,11 @@ fn visit_tree(tree: &mut JoinTree, is_certain: bool, visit: &mut Visit<'_>) {
                 outer.for_each(|value| visit_expr(value, false, visit));
                 visit_query(&mut nested.query, is_certain, visit);
             }
-            Rows::Set { of, .. } => of.iter_mut().for_each(|it| visit_query(it, is_certain, visit)),
+            Rows::Set { of, .. } => {
+                for arm in of.iter_mut() {
+                    visit_query(arm, is_certain, visit);
+                }
+            }
             Rows::Values(rows) => {
                 rows.iter_mut().flatten().for_each(|value| visit_expr(value, is_certain, visit));
             }

@@ -29,7 +29,7 @@ pub(super) fn reinserted_tables(
         let writes = query.writes().filter(|write| is_wanted(&write.command));
         writes
             .filter_map(|write| tables.get(usize::from(write.target)))
-            .any(|it| may_reach(it, table))
+            .any(|written| may_reach(written, table))
     };
     let is_update = |command: &Command| {
         matches!(command, Command::Update { .. } | Command::Insert(Insert { update: Some(_), .. }))
@@ -40,9 +40,9 @@ pub(super) fn reinserted_tables(
     };
 
     let mut found = Vec::new();
-    for table in tables.iter().filter(|it| !it.primary_key.is_empty()) {
-        if has_write(table, |it| matches!(it, Command::Delete))
-            && has_write(table, |it| matches!(it, Command::Insert(_)))
+    for table in tables.iter().filter(|table| !table.primary_key.is_empty()) {
+        if has_write(table, |command| matches!(command, Command::Delete))
+            && has_write(table, |command| matches!(command, Command::Insert(_)))
         {
             let may_update =
                 has_write(table, is_update) || table.foreign_keys.iter().any(may_assign);
@@ -66,26 +66,28 @@ pub(super) fn rekeyed_tables(query: &Query, tables: &[Arc<Table>]) -> Vec<Arc<Ta
                 && table
                     .primary_key
                     .iter()
-                    .filter_map(|it| target.column_like(table, *it))
-                    .any(|it| assigned.contains(&it))
+                    .filter_map(|attnum| target.column_like(table, *attnum))
+                    .any(|attnum| assigned.contains(&attnum))
         };
         let may_act = |key: &ForeignKey| {
             let is_updated = if key.parent == target.oid {
-                key.parent_columns.iter().any(|it| assigned.contains(it))
+                key.parent_columns.iter().any(|attnum| assigned.contains(attnum))
             } else {
                 !assigned.is_empty()
             };
-            tables.iter().any(|it| it.oid == key.parent)
+            tables.iter().any(|table| table.oid == key.parent)
                 && (is_updated
                     && matches!(key.on_update, Referential::Cascade | Referential::SetDefault)
                     || is_delete && key.on_delete == Referential::SetDefault)
         };
         let is_cascaded = |table: &Table| {
             table.foreign_keys.iter().any(|key| {
-                key.columns.iter().any(|it| table.primary_key.contains(it)) && may_act(key)
+                key.columns.iter().any(|attnum| table.primary_key.contains(attnum)) && may_act(key)
             })
         };
-        found.extend(tables.iter().filter(|it| is_assigned(it) || is_cascaded(it)).cloned());
+        found.extend(
+            tables.iter().filter(|table| is_assigned(table) || is_cascaded(table)).cloned(),
+        );
     }
     found
 }
@@ -102,7 +104,12 @@ fn assigned_columns(write: &Query, target: &Table) -> Vec<u16> {
                     && target.primary_key.contains(attnum)
                     && value.kind == ExprKind::Column { relation: update.excluded, attnum: *attnum }
             };
-            update.assignments.iter().filter(|it| !is_kept(it)).map(|(attnum, _)| *attnum).collect()
+            update
+                .assignments
+                .iter()
+                .filter(|assignment| !is_kept(assignment))
+                .map(|(attnum, _)| *attnum)
+                .collect()
         }
         _ => Vec::new(),
     }

@@ -39,10 +39,11 @@ impl<'q> LateParts<'q> {
         parts
     }
 
-    /// Whether a constant may be among them. The binder makes one of `current_user`, for example.
+    /// Whether a constant may be among the late parts. The binder turns `current_user` into a constant, for
+    /// example.
     pub fn has_constant(&self) -> bool {
         !self.whole_queries.is_empty()
-            || self.nodes.iter().any(|it| matches!(it.kind, ExprKind::Const(_)))
+            || self.nodes.iter().any(|node| matches!(node.kind, ExprKind::Const(_)))
     }
 
     /// Adds the late parts of a query that starts at the first fetch.
@@ -51,21 +52,22 @@ impl<'q> LateParts<'q> {
             return;
         }
         let is_unordered = |key: &Expr| !may_be_ordered(planned, query, key);
-        if query.distinct && query.targets.iter().all(|it| is_unordered(&it.expr)) {
+        if query.distinct && query.targets.iter().all(|target| is_unordered(&target.expr)) {
             return;
         }
         let fetch =
             LaterFetch { is_of_cursor: fetch.is_of_cursor || query.limit.is_some(), ..fetch };
-        if query.sort.first().is_some_and(|it| is_unordered(target_of(query, it.target))) {
+        if query.sort.first().is_some_and(|key| is_unordered(target_of(query, key.target))) {
             return self.add_postponed_targets(query, fetch);
         }
 
         // A last fetch that finds no row computes no target, and groups may need their whole input first.
         let mut early: Vec<&Expr> = Vec::new();
         if fetch.total_rows.is_some() && !query.distinct {
-            early.extend(query.targets.iter().map(|it| &it.expr));
+            early.extend(query.targets.iter().map(|target| &target.expr));
         }
-        let grouping = query.grouping.as_ref().filter(|it| it.keys.iter().all(is_unordered));
+        let grouping =
+            query.grouping.as_ref().filter(|grouping| grouping.keys.iter().all(is_unordered));
         if let Some(grouping) = grouping {
             early.extend(grouping.keys.iter().chain(&query.filter));
         }
@@ -77,15 +79,17 @@ impl<'q> LateParts<'q> {
         self.streamed_queries.push(query);
         let plain_filter = query.filter.as_ref().filter(|_| !may_append(planned, query));
         query.for_each_expr(&mut |expr| {
-            if early.iter().any(|it| std::ptr::eq(*it, expr)) {
+            if early.iter().any(|early_expr| std::ptr::eq(*early_expr, expr)) {
                 return;
             }
-            if !plain_filter.is_some_and(|it| std::ptr::eq(it, expr)) {
+            if !plain_filter.is_some_and(|filter| std::ptr::eq(filter, expr)) {
                 return self.add_expr(expr, true);
             }
             // PostgreSQL checks the other conjuncts once, before the first row.
-            for conjunct in
-                expr.conjuncts().iter().filter(|it| it.reads_columns() || it.is_volatile())
+            for conjunct in expr
+                .conjuncts()
+                .iter()
+                .filter(|conjunct| conjunct.reads_columns() || conjunct.is_volatile())
             {
                 self.add_expr(conjunct, true);
             }
@@ -95,7 +99,7 @@ impl<'q> LateParts<'q> {
     /// Adds the targets that PostgreSQL computes above a sort: volatile ones, and costly ones if it expects few rows.
     fn add_postponed_targets(&mut self, query: &'q Query, fetch: LaterFetch) {
         for (at, target) in (0..).zip(&query.targets) {
-            let is_key = query.sort.iter().any(|it| it.target == at);
+            let is_key = query.sort.iter().any(|key| key.target == at);
             let is_postponed = target.expr.is_volatile()
                 || fetch.is_of_cursor && !matches!(target.expr.kind, ExprKind::Const(_));
             if is_postponed && !is_key && fetch.total_rows.is_none() {
@@ -124,9 +128,9 @@ impl<'q> LateParts<'q> {
                 }
                 Rows::Query(nested) => self.whole_queries.push(&nested.query),
                 Rows::Calls { of, .. } => {
-                    let arguments = || of.iter().flat_map(|it| &it.arguments);
+                    let arguments = || of.iter().flat_map(|call| &call.arguments);
                     let is_repeated = arguments().any(Expr::reads_columns);
-                    self.set_calls.extend(of.iter().map(|it| (it, is_repeated)));
+                    self.set_calls.extend(of.iter().map(|call| (call, is_repeated)));
                     early.extend(arguments().filter(|_| is_alone));
                 }
                 _ => {}
@@ -163,13 +167,15 @@ fn ends_early(query: &Query, fetch: LaterFetch) -> bool {
         _ => false,
     };
     query.from.is_empty()
-        || query.grouping.as_ref().is_some_and(|it| it.keys.is_empty())
+        || query.grouping.as_ref().is_some_and(|grouping| grouping.keys.is_empty())
         || !query.with_ties && query.limit.as_ref().is_some_and(is_reached)
 }
 
 /// Whether some plan may give rows in the order of a key without a sort above all other work.
 fn may_be_ordered(planned: &Planned, query: &Query, key: &Expr) -> bool {
-    if query.grouping.is_some() && key.any(&mut |it| matches!(it.kind, ExprKind::AggregateRef(_))) {
+    if query.grouping.is_some()
+        && key.any(&mut |part| matches!(part.kind, ExprKind::AggregateRef(_)))
+    {
         return false;
     }
     let has_later_step = !query.windows.is_empty()
@@ -184,9 +190,9 @@ fn may_be_ordered(planned: &Planned, query: &Query, key: &Expr) -> bool {
         let ExprKind::Column { relation, attnum } = node.kind else { return false };
         match planned.tables.get(usize::from(relation)) {
             Some(table) => may_have_index(table, if is_column { attnum } else { 0 }),
-            None => {
-                !query.derived().all(|it| matches!(it.rows, Rows::Calls { counted: false, .. }))
-            }
+            None => !query
+                .derived()
+                .all(|derived| matches!(derived.rows, Rows::Calls { counted: false, .. })),
         }
     })
 }
@@ -198,18 +204,20 @@ fn may_have_index(table: &Table, attnum: u16) -> bool {
         || table.partitioning.is_some()
         || table.partition.is_some()
         || table.primary_key.contains(&attnum)
-        || table.indexes.iter().flat_map(|it| &it.keys).any(|it| it.column == attnum)
+        || table.indexes.iter().flat_map(|index| &index.keys).any(|key| key.column == attnum)
 }
 
 /// Whether an equality may make a key constant, or the key of a merge join.
 fn is_equated(query: &Query, key: &Expr) -> bool {
     let mut is_equality_of_key = |node: &Expr| {
         let is_equality = match node.kind {
-            ExprKind::Call(oid, _) => signature(oid).is_some_and(|it| it.name.contains("eq")),
+            ExprKind::Call(oid, _) => {
+                signature(oid).is_some_and(|signature| signature.name.contains("eq"))
+            }
             ExprKind::In { .. } | ExprKind::Subquery(_) => true,
             _ => false,
         };
-        is_equality && node.operands().iter().any(|operand| operand.any(&mut |it| it == key))
+        is_equality && node.operands().iter().any(|operand| operand.any(&mut |part| part == key))
     };
     let mut found = false;
     query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_equality_of_key));
@@ -222,5 +230,5 @@ fn may_append(planned: &Planned, query: &Query) -> bool {
         || planned
             .tables
             .iter()
-            .any(|it| it.partitioning.is_some() || !it.inheritance.parents.is_empty())
+            .any(|table| table.partitioning.is_some() || !table.inheritance.parents.is_empty())
 }

@@ -39,14 +39,19 @@ impl LiteralReading {
     ) -> Self {
         // A kept statement must not keep a catalog alive through its names.
         let names = built_in_view();
-        let has_policies = relations.iter().any(|it| it.security.is_enabled);
+        let has_policies = relations.iter().any(|table| table.security.is_enabled);
         Self {
             format: SessionFormat { names, ..SessionFormat::clone(&eval.format) },
             format_key: Arc::clone(settings.format_key()),
             time: eval.transaction_time,
             relations,
             routines,
-            path: settings.path().iter().filter(|it| catalog.has_schema(it)).cloned().collect(),
+            path: settings
+                .path()
+                .iter()
+                .filter(|schema| catalog.has_schema(schema))
+                .cloned()
+                .collect(),
             is_replica: settings.is_replica(),
             identity: has_policies.then(|| Arc::clone(settings.names_rest_on())),
         }
@@ -54,11 +59,11 @@ impl LiteralReading {
 
     /// Whether the literals keep their values.
     pub fn is_current(&self, catalog: &CatalogSnapshot, settings: &Settings) -> bool {
-        self.relations.iter().all(|it| catalog.holds(it))
-            && self.routines.iter().all(|it| catalog.routine(it.oid) == Some(it))
-            && settings.path().iter().filter(|it| catalog.has_schema(it)).eq(&self.path)
+        self.relations.iter().all(|table| catalog.holds(table))
+            && self.routines.iter().all(|routine| catalog.routine(routine.oid) == Some(routine))
+            && settings.path().iter().filter(|schema| catalog.has_schema(schema)).eq(&self.path)
             && self.is_replica == settings.is_replica()
-            && self.identity.as_ref().is_none_or(|it| it == settings.names_rest_on())
+            && self.identity.as_ref().is_none_or(|identity| identity == settings.names_rest_on())
     }
 
     /// Whether a session has the formats of this reading.

@@ -1,5 +1,6 @@
 //! A prepared statement: the binder's output, which a session can store under a name.
 
+mod calls;
 pub mod cluster_calls;
 pub mod described;
 mod footprint;
@@ -20,9 +21,10 @@ mod utility;
 
 use std::borrow::Cow;
 
+use calls::{BLOCKING, Calls};
 use cluster_calls::ClusterCall;
 pub use footprint::Footprint;
-use internal_requests::{is_internal_request, locks_for_transaction};
+use internal_requests::locks_for_transaction;
 pub use key_changes::KeyReuse;
 pub use late_parts::LaterFetch;
 pub use literals::LiteralReading;
@@ -30,18 +32,17 @@ use partition_choice::PartitionChoice;
 use phantom_base::Error;
 use phantom_base::sync::Arc;
 use phantom_catalog::system::LOCKS;
-use phantom_catalog::{LAST_VALUE, NEXTVAL, SETVAL, STATE, Table, UserType};
+use phantom_catalog::{NEXTVAL, SETVAL, Table, UserType};
 use phantom_executor::ForeignKeyChecks;
 use phantom_executor::point::{self, KeyPrefixes, PointPlan};
-use phantom_functions::catalog::asks_catalog;
 use phantom_ir::bound::{
     self, Command, CursorLocks, Expr, ExprKind, IndexFormulas, JoinTree, Query, Relation, RowLock,
 };
 use phantom_settings::{Constraints, Settings};
-use phantom_types::{Datum, TypeId, is_temporary};
+use phantom_types::{TypeId, is_temporary};
 use routine::NestedUse;
 use routine::staged::{Staged, Verb};
-pub use session_calls::{Fact, LastValues, RAW, SessionRequest, SessionUse, is_asked};
+pub use session_calls::{Fact, LastValues, RAW, SessionRequest, SessionUse, is_session_call};
 pub use settings_read::{LoopSettings, SettingsRead, check_unchanged, settings_read_by};
 pub use shared_plan::SharedPlan;
 pub use table_locks::{LockTables, TableLockMode};
@@ -50,16 +51,11 @@ pub use utility::{
     Direction, Discard, ExecutedValue, FetchRows, TransactionVerb, TwoPhaseVerb, Utility,
 };
 
-use crate::copy::{Copy, CopyWith};
+use crate::copy::{Copy, CopyEndpoint};
 use crate::needs::{Need, SchemaUsage};
 use crate::schema::{
     Exemptions, NamespaceChange, Password, SchemaChange, Step, StepKind, TableName,
 };
-
-/// The OID of `pg_blocking_pids`, which needs the holders of locks.
-const BLOCKING: u32 = 2561;
-/// `pg_cancel_backend`, and `pg_terminate_backend` without a timeout.
-const SIGNALS: [u32; 2] = [2171, 9064];
 
 /// A statement that was parsed and bound. Immutable and shared.
 #[derive(Clone, Debug)]
@@ -98,12 +94,13 @@ pub struct Prepared {
     pub schema_usage: SchemaUsage,
     /// The OIDs of objects that literals in it name.
     pub named: Vec<u32>,
-    /// Its dependencies besides the range table: the views that it reads, every relation that a
+    /// The statement's dependencies besides the range table: the views that it reads, every relation that a
     /// schema change has read, or the table of a COPY.
     pub view_dependencies: Vec<Arc<Table>>,
     /// The enum types that it uses. If one changes, its labels may mean other values.
     pub types: Vec<Arc<UserType>>,
-    /// The feature word that its expressions need, also those that a schema change only stores.
+    /// The feature word that the statement's expressions need, including expressions that a schema change
+    /// only stores.
     pub additions: u64,
     /// The privileges that a role needs to run it.
     pub needs: Vec<Need>,
@@ -179,7 +176,7 @@ pub struct Declare {
     /// Whether its rows are in binary format, unless the client requests a format.
     pub is_binary: bool,
     /// WITH HOLD: whether it lasts as long as its session, once its transaction has committed.
-    pub outlives: bool,
+    pub is_with_hold: bool,
     /// True for SCROLL, and false for NO SCROLL.
     pub scroll: Option<bool>,
     /// The query, as if it stood alone.
@@ -218,13 +215,14 @@ pub struct Planned {
     pub locks: Vec<RowLock>,
     /// The tables in which it may change primary keys. Its commit must tell their locking cursors.
     pub rekeyed: Vec<Arc<Table>>,
-    /// The tables in which it may delete a row and insert another with the same key. Its commit must tell them too.
+    /// The tables in which the query may delete a row and insert another with the same key. Its commit must
+    /// tell their locking cursors too.
     pub reinserted: Vec<(Arc<Table>, KeyReuse)>,
     /// The CBOR form of the query.
     pub encoded: Arc<[u8]>,
     /// A hash of that form, by which nodes identify the query to each other.
     pub hash: u128,
-    /// The sequences that it draws values from, each with its number of calls.
+    /// The sequences that the statement allocates values from, each with its number of calls.
     pub sequences: Vec<(u32, u32)>,
     /// Whether it has calls whose effects reach the session only when it ends (`SessionUse::Reported`).
     pub reports_effects: bool,
@@ -236,8 +234,8 @@ pub struct Planned {
     pub signals_sessions: bool,
     /// The feature word that all members need before it runs. See `Query::additions`.
     pub additions: u64,
-    /// Of a plain EXPLAIN, whose query lists the plan for one node: the statement that it explains.
-    /// That runs in its place, without reading rows, if it has a distributed plan.
+    /// For a plain EXPLAIN, whose query lists the plan for one node: the statement that is explained. If that
+    /// statement has a distributed plan, it runs instead, without reading rows.
     pub explained: Option<Arc<Planned>>,
     /// The plan that runs in its place, if its policies read settings.
     pub shared: Option<SharedPlan>,
@@ -265,7 +263,7 @@ impl Planned {
 
     /// The OID of the first table that it reads with SKIP LOCKED.
     pub fn queue(&self) -> Option<u32> {
-        let lock = self.locks.iter().find(|lock| lock.taken == bound::WaitPolicy::Skip)?;
+        let lock = self.locks.iter().find(|lock| lock.wait_policy == bound::WaitPolicy::Skip)?;
         self.tables.get(usize::from(lock.relation)).map(|table| table.oid)
     }
 
@@ -350,14 +348,14 @@ impl Planned {
 
     /// Whether it uses both distributed tables and others.
     pub fn mixes_shards_and_references(&self) -> bool {
-        self.tables.windows(2).any(|it| it[0].is_distributed() != it[1].is_distributed())
+        self.tables.windows(2).any(|pair| pair[0].is_distributed() != pair[1].is_distributed())
     }
 
     /// The local and reference tables that it scans, and those that hold parents of the rows that it writes.
     pub fn read_references(&self) -> impl Iterator<Item = &Arc<Table>> {
         let checks_parents = self.tables.iter().any(|table| !table.is_distributed())
             && ForeignKeyChecks::of_statement(&self.query, &self.tables).parents;
-        let parents = self.tables.iter().filter(move |it| checks_parents && it.has_proxies());
+        let parents = self.tables.iter().filter(move |table| checks_parents && table.has_proxies());
         self.scanned_references().chain(parents)
     }
 
@@ -368,14 +366,16 @@ impl Planned {
 
     /// Whether it may write one of its tables, also as a partition or through a foreign key's action.
     pub fn may_change(&self, table: &Table) -> bool {
-        let is_referenced = |it: &Arc<Table>| {
-            !it.referenced_by.is_empty() || it.partition.is_some() || it.partitioning.is_some()
+        let is_referenced = |parent: &Arc<Table>| {
+            !parent.referenced_by.is_empty()
+                || parent.partition.is_some()
+                || parent.partitioning.is_some()
         };
-        self.written_tables().any(|it| {
-            it.oid == table.oid
+        self.written_tables().any(|written| {
+            written.oid == table.oid
                 || table.partition.is_some()
-                    && (it.partitioning.is_some() || it.partition.is_some())
-                || !table.foreign_keys.is_empty() && is_referenced(it)
+                    && (written.partitioning.is_some() || written.partition.is_some())
+                || !table.foreign_keys.is_empty() && is_referenced(written)
         })
     }
 
@@ -387,18 +387,18 @@ impl Planned {
     /// The storage ids in which a conflict waits for a transaction that is removing the other key: those of
     /// EXCLUDE constraints, and the rows and unique indexes under ON CONFLICT DO NOTHING.
     pub fn awaited_conflicts(&self) -> impl Iterator<Item = u32> {
-        let skipping = self
-            .query
-            .writes()
-            .filter(|write| matches!(&write.command, Command::Insert(it) if it.skip_conflicts));
-        let skipped =
-            skipping.filter_map(|it| self.tables.get(usize::from(it.target))).flat_map(|table| {
-                let unique = table.indexes.iter().filter(|it| it.is_unique);
-                unique.map(|it| it.storage_id).chain([table.storage_id])
+        let skipping = self.query.writes().filter(
+            |write| matches!(&write.command, Command::Insert(insert) if insert.skip_conflicts),
+        );
+        let skipped = skipping
+            .filter_map(|write| self.tables.get(usize::from(write.target)))
+            .flat_map(|table| {
+                let unique = table.indexes.iter().filter(|index| index.is_unique);
+                unique.map(|index| index.storage_id).chain([table.storage_id])
             });
-        let indexes = self.tables.iter().flat_map(|it| &it.indexes);
-        let exclusions = indexes.filter(|it| it.exclusion.is_some() && self.query.is_write());
-        skipped.chain(exclusions.map(|it| it.storage_id))
+        let indexes = self.tables.iter().flat_map(|table| &table.indexes);
+        let exclusions = indexes.filter(|index| index.exclusion.is_some() && self.query.is_write());
+        skipped.chain(exclusions.map(|index| index.storage_id))
     }
 }
 
@@ -422,54 +422,6 @@ fn calls_any(query: &Query, functions: &[u32]) -> bool {
     query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_call));
     query.for_each_query(&mut |inside| found = found || calls_any(inside, functions));
     found
-}
-
-/// The calls of a query that involve more than its own evaluation.
-#[derive(Default)]
-struct Calls {
-    sequences: Vec<(u32, u32)>,
-    reports_effects: bool,
-    asks: StateReads,
-    has_internal_requests: bool,
-    signals_sessions: bool,
-}
-
-impl Calls {
-    /// Counts the `nextval` calls per sequence, including sequences that are only read, and finds
-    /// the calls that need the session.
-    fn count(&mut self, query: &Query) {
-        query.for_each_expr(&mut |expr| {
-            expr.any(&mut |expr| {
-                self.note(expr);
-                false
-            });
-        });
-        query.for_each_query(&mut |inside| self.count(inside));
-    }
-
-    fn note(&mut self, expr: &Expr) {
-        self.reports_effects |= SessionUse::of(expr) == Some(SessionUse::Reported);
-        self.asks.session |= is_asked(expr);
-        self.asks.position |= session_calls::is_position(expr);
-        self.asks.catalog |= matches!(&expr.kind, ExprKind::Call(oid, _) if asks_catalog(*oid));
-        self.has_internal_requests |= is_internal_request(expr);
-        self.signals_sessions |=
-            matches!(&expr.kind, ExprKind::Call(oid, _) if SIGNALS.contains(oid));
-        if let ExprKind::Call(BLOCKING, _) = expr.kind {
-            (self.has_internal_requests, self.signals_sessions) = (true, true);
-        }
-        if let ExprKind::Call(oid, arguments) = &expr.kind
-            && (matches!(*oid, NEXTVAL | LAST_VALUE) || STATE.contains(oid))
-            && let Some(ExprKind::Const(Datum::Registered(_, of))) =
-                arguments.first().map(|argument| &argument.kind)
-        {
-            let drawn = u32::from(*oid == NEXTVAL);
-            match self.sequences.iter_mut().find(|(known, _)| known == of) {
-                Some((_, count)) => *count += drawn,
-                None => self.sequences.push((*of, drawn)),
-            }
-        }
-    }
 }
 
 impl Prepared {
@@ -520,16 +472,16 @@ impl Prepared {
     pub fn is_bound_for(&self, settings: &Settings) -> bool {
         matches!(self.body, Body::Empty)
             || self.search_path == *settings.names_rest_on()
-                && self.format_key.as_ref().is_none_or(|it| it == settings.format_key())
+                && self.format_key.as_ref().is_none_or(|key| key == settings.format_key())
     }
 
     /// Whether its literals were read in other formats than the session's, so that the plan cache does not apply.
     pub fn has_former_literals(&self, settings: &Settings) -> bool {
-        self.literals.as_ref().is_some_and(|it| !it.has_formats_of(settings))
+        self.literals.as_ref().is_some_and(|literals| !literals.has_formats_of(settings))
     }
 
-    /// Whether binding has done a part of its work, so that it must be bound again before it runs again: it has
-    /// read the clock, say, or checked an owner.
+    /// Whether binding has done a part of the statement's work, such as reading the clock or checking an
+    /// owner. The statement must then be bound again before each run.
     pub fn is_bound_for_one_run(&self) -> bool {
         match self.body {
             Body::Schema(_) => true,
@@ -540,19 +492,22 @@ impl Prepared {
 
     /// Its purpose, if it is a step with exemptions.
     pub fn step_kind(&self) -> Option<StepKind> {
-        self.exemptions.as_ref().map(|it| it.kind)
+        self.exemptions.as_ref().map(|exemptions| exemptions.kind)
     }
 
     /// The transaction's timing of foreign keys, with this statement's exemptions.
     pub fn constraints<'c>(&self, of_transaction: &'c Constraints) -> Cow<'c, Constraints> {
-        self.exemptions.as_ref().map_or(Cow::Borrowed(of_transaction), |it| {
-            Cow::Owned(of_transaction.for_step(&it.untouched, it.kind == StepKind::Copy))
+        self.exemptions.as_ref().map_or(Cow::Borrowed(of_transaction), |exemptions| {
+            Cow::Owned(
+                of_transaction
+                    .for_step(&exemptions.skipped_foreign_keys, exemptions.kind == StepKind::Copy),
+            )
         })
     }
 
     /// Whether it is a MERGE that runs as one query.
     fn is_merge(&self) -> bool {
-        self.query().is_some_and(|it| it.query.is_merge())
+        self.query().is_some_and(|planned| planned.query.is_merge())
     }
 
     /// The command tag, if the control plane runs the whole statement.
@@ -563,10 +518,16 @@ impl Prepared {
 
     /// The DECLARE of a cursor for this query.
     #[must_use]
-    pub fn declared(self, declared: Declared) -> Self {
-        let Declared { name, is_binary, outlives, scroll, query } = declared;
+    pub fn declared(self, declared: CursorDeclaration) -> Self {
+        let CursorDeclaration { name, is_binary, is_with_hold: outlives, scroll, query } = declared;
         let query = Arc::new(Self { text: query.into(), ..self.clone() });
-        let body = Body::Declare(Arc::new(Declare { name, is_binary, outlives, scroll, query }));
+        let body = Body::Declare(Arc::new(Declare {
+            name,
+            is_binary,
+            is_with_hold: outlives,
+            scroll,
+            query,
+        }));
         Self { body, columns: Vec::new(), cursor: None, ..self }
     }
 
@@ -607,7 +568,7 @@ impl Prepared {
     /// The types of all values in its rows.
     pub fn row_types(&self) -> Vec<TypeId> {
         let of_keys = self.cursor_tables.iter().flat_map(|_| [TypeId::OID, TypeId::BYTEA]);
-        self.columns.iter().map(|it| it.ty).chain(of_keys).collect()
+        self.columns.iter().map(|column| column.ty).chain(of_keys).collect()
     }
 
     /// Whether it returns rows, even ones without columns (`SELECT FROM t`).
@@ -630,7 +591,7 @@ impl Prepared {
             Body::Query(planned) => planned.query.is_write(),
             Body::Staged(staged) => staged.main_write().is_some(),
             Body::Schema(_) => true,
-            Body::Copy(copy) => matches!(copy.with, CopyWith::Table { .. }),
+            Body::Copy(copy) => matches!(copy.endpoint, CopyEndpoint::Table { .. }),
             Body::Empty | Body::Declare(_) | Body::Lock(_) | Body::Utility(_) => false,
         }
     }
@@ -689,7 +650,7 @@ impl Prepared {
         }
         match &self.body {
             Body::Schema(change) if change.reindex().is_some() => None,
-            Body::Query(planned) if matches!(&planned.query.command, Command::Analyze(it) if it.is_given()) => {
+            Body::Query(planned) if matches!(&planned.query.command, Command::Analyze(analyze) if analyze.is_given()) => {
                 Some("UPDATE".to_owned())
             }
             Body::Utility(Utility::Vacuum { tag, .. }) if tag.starts_with("DROP") => {
@@ -702,7 +663,7 @@ impl Prepared {
                 planned.query.command.tag(0).split(' ').next().map(str::to_owned)
             }
             Body::Query(planned)
-                if planned.sequences.iter().any(|(_, drawn)| *drawn > 0)
+                if planned.sequences.iter().any(|(_, nextval_calls)| *nextval_calls > 0)
                     || calls_any(&planned.query, &[NEXTVAL]) =>
             {
                 Some("nextval()".to_owned())
@@ -719,7 +680,12 @@ impl Prepared {
             | Body::Schema(SchemaChange::Namespace(NamespaceChange::Clear(_))) => None,
             Body::Staged(staged) => staged.main_write()?.name_of_write(),
             Body::Schema(change) => Some(change.tag().to_owned()),
-            Body::Copy(_) if self.view_dependencies.iter().any(|it| is_temporary(&it.schema)) => {
+            Body::Copy(_)
+                if self
+                    .view_dependencies
+                    .iter()
+                    .any(|dependency| is_temporary(&dependency.schema)) =>
+            {
                 None
             }
             Body::Copy(_) => self.is_write().then(|| "COPY FROM".to_owned()),
@@ -783,7 +749,7 @@ impl Prepared {
 }
 
 /// The options and query of a DECLARE.
-pub struct Declared {
+pub struct CursorDeclaration {
     /// The cursor's name.
     pub name: String,
     /// BINARY.
@@ -791,7 +757,7 @@ pub struct Declared {
     /// See `Declare::scroll`.
     pub scroll: Option<bool>,
     /// WITH HOLD.
-    pub outlives: bool,
+    pub is_with_hold: bool,
 
     /// The text of its query alone.
     pub query: String,

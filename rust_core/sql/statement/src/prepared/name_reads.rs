@@ -47,7 +47,7 @@ impl NameRead {
     pub fn of_catalog_call(expr: &Expr) -> Option<Self> {
         let ExprKind::Call(oid, arguments) = &expr.kind else { return None };
         let name = signature(*oid).filter(|_| asks_catalog(*oid))?.name;
-        if INDEPENDENT.iter().any(|it| name.starts_with(it)) {
+        if INDEPENDENT.iter().any(|prefix| name.starts_with(prefix)) {
             return Some(Self::Nothing);
         }
         // The role needs USAGE on the schema.
@@ -61,7 +61,7 @@ impl NameRead {
         // The arguments are an optional role, the object, perhaps a column, and the privilege.
         let object = arguments.len() - if name == "has_column_privilege" { 3 } else { 2 };
         let is_looked_up = arguments[object].ty == TypeId::TEXT
-            && KINDS_IN_SCHEMAS.iter().any(|it| name.contains(&format!("_{it}_")));
+            && KINDS_IN_SCHEMAS.iter().any(|kind| name.contains(&format!("_{kind}_")));
         Some(match object {
             _ if is_looked_up => Self::Path,
             0 => Self::Role,
@@ -77,9 +77,9 @@ impl NameRead {
             }
             ExprKind::CastByText(of) => has_qualified_text(of.ty) || has_qualified_text(expr.ty),
             ExprKind::Call(oid, arguments) if expr.is_mutable_node() => {
-                let is_generic =
-                    signature(*oid).is_some_and(|it| it.args.iter().any(|ty| ty.is_pseudo()));
-                is_generic && arguments.iter().any(|it| has_qualified_text(it.ty))
+                let is_generic = signature(*oid)
+                    .is_some_and(|signature| signature.args.iter().any(|ty| ty.is_pseudo()));
+                is_generic && arguments.iter().any(|argument| has_qualified_text(argument.ty))
             }
             _ => false,
         };
@@ -91,12 +91,12 @@ impl NameRead {
 fn is_qualified(name: &Expr) -> bool {
     match &name.kind {
         ExprKind::Const(text) => {
-            text.as_str().is_some_and(|it| it.contains('.') && !it.contains('"'))
+            text.as_str().is_some_and(|text| text.contains('.') && !text.contains('"'))
         }
         ExprKind::Relabel(of) => is_qualified(of),
         ExprKind::Call(oid, parts) => {
             let joins = ["textcat", "anytextcat", "textanycat", "concat", "format"];
-            signature(*oid).is_some_and(|it| joins.contains(&it.name))
+            signature(*oid).is_some_and(|signature| joins.contains(&signature.name))
                 && parts.iter().any(is_qualified)
         }
         _ => false,

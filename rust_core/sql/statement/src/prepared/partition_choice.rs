@@ -18,7 +18,7 @@ use super::Prepared;
 
 /// The most plans of a statement. Further selections share the plan for all partitions.
 const PLANS_MAX: usize = 2_048;
-/// The same for plans with several partitions of a table, whose combinations may never repeat.
+/// The most plans with several partitions of a table, whose combinations may never repeat.
 const COMBINATIONS_MAX: usize = 32;
 
 /// A use of a partitioned table, with its relation.
@@ -33,7 +33,7 @@ pub enum PartitionUse {
 /// The OIDs of the partitions that an execution needs. A use without an entry may need all.
 pub type Selection = Map<PartitionUse, Set<u32>>;
 
-/// The numbers of things that a query has before its partitions are added.
+/// The numbers of relations and CTEs that a query has before its partitions are added.
 #[derive(Clone, Copy, Debug)]
 pub struct QueryCounts {
     /// Its tables.
@@ -41,7 +41,7 @@ pub struct QueryCounts {
     /// Its derived relations.
     pub derived: u16,
     /// Its queries of WITH.
-    pub common: u16,
+    pub ctes: u16,
 }
 
 /// The selectors of a statement, and its plans so far. All sessions share them.
@@ -86,7 +86,8 @@ impl PartitionChoice {
             contain("pruning", || Scope::new(parameters, &eval).value::<[Datum]>(expr, &[])).ok()
         };
         let select = |(usage, selectors): (&PartitionUse, &Vec<Selector>)| {
-            let each: Option<Vec<_>> = selectors.iter().map(|it| it.select(&evaluate)).collect();
+            let each: Option<Vec<_>> =
+                selectors.iter().map(|selector| selector.select(&evaluate)).collect();
             Some((*usage, each?.into_iter().flatten().collect()))
         };
         self.selectors.iter().filter_map(select).collect()
@@ -108,7 +109,8 @@ impl PartitionChoice {
     /// The plan for all partitions. If there is none that `is_current`, the next execution binds it.
     pub fn request_whole(&self, is_current: impl Fn(&Prepared) -> bool) -> Option<Arc<Prepared>> {
         let mut plans = self.plans.lock();
-        let whole = plans.by_selection.get(&Selection::new()).filter(|it| is_current(it)).cloned();
+        let whole =
+            plans.by_selection.get(&Selection::new()).filter(|plan| is_current(plan)).cloned();
         plans.is_whole_needed = whole.is_none();
         whole
     }

@@ -54,11 +54,11 @@ const FACTS: [(u32, Fact); 22] = [
 ];
 pub(super) const CURRVAL: u32 = 1575;
 pub(super) const LASTVAL: u32 = 2559;
-/// The OID that `currval` and `lastval` are rewritten to. A value that the statement itself has
-/// drawn takes precedence over the session's.
-const DRAWN: u32 = 9062;
+/// The OID that `currval` and `lastval` are rewritten to. A value that the statement itself has allocated
+/// takes precedence over the session's.
+const LAST_ALLOCATED: u32 = 9062;
 
-/// The sequence values that a session has drawn or set last.
+/// The sequence values that a session has allocated or set last.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LastValues {
     /// The result of `currval`, by the OIDs of sequences.
@@ -110,10 +110,10 @@ pub enum SessionRequest<'a> {
     Show(&'a str),
     /// Read a setting in its base unit.
     ShowRaw(&'a str),
-    /// Read the last value drawn from a sequence, or from any; `55000` if there is none.
-    Drawn(Option<u32>),
+    /// Read the last value allocated from a sequence, or from any; `55000` if there is none.
+    LastValue(Option<u32>),
     /// Read a `Fact`.
-    Know(Fact),
+    ReadFact(Fact),
     /// An identifier by which other sessions can use the transaction's snapshot.
     ExportSnapshot,
     /// The snapshot of an identifier, for the session's transaction.
@@ -132,13 +132,13 @@ pub enum SessionRequest<'a> {
 /// The way in which a built-in function uses its session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionUse {
-    /// It reads a setting.
+    /// The call reads a setting.
     ReadSetting,
-    /// It changes a setting.
+    /// The call changes a setting.
     SetSetting,
-    /// It draws from a sequence, or returns the value that was drawn last.
+    /// The call allocates a value from a sequence, or returns the value that was allocated last.
     Sequence,
-    /// It is an internal request, such as an advisory lock.
+    /// The call is an internal request, such as an advisory lock.
     Request,
     /// The executor reports its effect when the statement ends: `setval` and `pg_notify`.
     Reported,
@@ -159,7 +159,7 @@ impl SessionUse {
 }
 
 /// Whether an expression is a call that depends on the session.
-pub fn is_asked(expr: &Expr) -> bool {
+pub fn is_session_call(expr: &Expr) -> bool {
     let ExprKind::Call(oid, arguments) = &expr.kind else { return false };
     let is_looked_up = || !matches!(arguments.as_slice(), [Expr { kind: ExprKind::Const(_), .. }]);
     CALLS.contains(oid)
@@ -274,7 +274,7 @@ impl CallResolver<'_> {
 
     fn answer(&mut self, expr: &mut Expr) {
         expr.for_each_operand_mut(&mut |operand| self.answer(operand));
-        if !is_asked(expr) || self.failed.is_some() {
+        if !is_session_call(expr) || self.failed.is_some() {
             return;
         }
         let ExprKind::Call(oid, arguments) = &expr.kind else { return };
@@ -282,7 +282,9 @@ impl CallResolver<'_> {
         let answered = match *oid {
             oid if fact(oid).is_some() => self.fact(fact(oid), expr.ty),
             NEXTVAL | CURRVAL | LASTVAL | LAST_VALUE => self.of_sequence(*oid, arguments),
-            SET_LIMIT => self.set_limit(arguments).map(|it| Expr::constant(it, TypeId::FLOAT4)),
+            SET_LIMIT => {
+                self.set_limit(arguments).map(|limit| Expr::constant(limit, TypeId::FLOAT4))
+            }
             oid => self.value(oid, arguments).map(|value| Expr::constant(value, TypeId::TEXT)),
         };
         match answered {
@@ -303,7 +305,8 @@ impl CallResolver<'_> {
     }
 
     fn fact(&mut self, fact: Option<Fact>, ty: TypeId) -> Result<Expr> {
-        let known = (self.session)(SessionRequest::Know(fact.expect("the function reads a fact")))?;
+        let known =
+            (self.session)(SessionRequest::ReadFact(fact.expect("the function reads a fact")))?;
         if known.is_empty() {
             return Ok(Expr::null(ty));
         }
@@ -346,9 +349,9 @@ impl CallResolver<'_> {
             return Ok(call);
         }
         if oid == NEXTVAL {
-            needs::check(of.map(Need::draw).as_slice(), &self.eval.format.names)?;
+            needs::check(of.map(Need::for_nextval).as_slice(), &self.eval.format.names)?;
         } else {
-            let known = match (self.session)(SessionRequest::Drawn(of)) {
+            let known = match (self.session)(SessionRequest::LastValue(of)) {
                 Err(error) if error.sqlstate == sqlstate::INSUFFICIENT_PRIVILEGE => {
                     return Err(error);
                 }
@@ -359,7 +362,7 @@ impl CallResolver<'_> {
             call.push(Expr::constant(value.map_or(Datum::Null, Datum::Int8), TypeId::INT8));
             call.push(Expr::constant(Datum::text(&why), TypeId::TEXT));
         }
-        let oid = if oid == NEXTVAL { NEXTVAL } else { DRAWN };
+        let oid = if oid == NEXTVAL { NEXTVAL } else { LAST_ALLOCATED };
         Ok(Expr { kind: ExprKind::Call(oid, call), ty: TypeId::INT8, typmod: NO_TYPMOD })
     }
 

@@ -15,7 +15,7 @@ use phantom_types::{Datum, TypeId};
 use super::late_parts::{LateParts, LaterFetch};
 use super::name_reads::{NameRead, has_qualified_text};
 use super::routine::staged::{Callable, Input, Staged};
-use super::session_calls::{CURRENT_SETTING, CURRVAL, LASTVAL, LastValues, RAW, is_asked};
+use super::session_calls::{CURRENT_SETTING, CURRVAL, LASTVAL, LastValues, RAW, is_session_call};
 use super::{Body, Planned, Prepared};
 
 /// The OID of `now()`, which is stable but reads no setting.
@@ -39,13 +39,14 @@ const PLAIN_TYPES: [TypeId; 9] = [
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 struct Dependencies {
-    /// Whether they are those of the first fetch.
+    /// Whether these are the dependencies of the first fetch.
     is_unfetched: bool,
     /// The settings that the query reads by a constant name.
     names: Vec<String>,
     /// Whether it may depend on formats, such as the time zone.
     has_formats: bool,
-    /// Whether it may read any: it has a computed name, or a routine that runs ahead of the fetch.
+    /// Whether the query may read any setting: it has a computed name, or a routine that runs ahead of the
+    /// fetch.
     is_opaque: bool,
     /// Whether it may depend on the current role or the search path.
     identity: NameRead,
@@ -59,7 +60,8 @@ struct Dependencies {
     sequences: Set<Option<u32>>,
     /// Whether it calls `random()`, which `setseed` would affect.
     has_random: bool,
-    /// Whether volatile routines decide its rows, and have all run at its start in order to lock those.
+    /// Whether volatile routines decide the query's rows, and have all run at its start so that those rows
+    /// could be locked.
     has_early_calls: bool,
 }
 
@@ -75,7 +77,7 @@ impl Dependencies {
         }
         if let Some(planned) = statement.main_query() {
             all.add_query(&planned.query);
-            all.forget_own_draws(planned);
+            all.forget_allocated_sequences(planned);
             all.has_formats |= !all.calls.is_empty();
             all.has_early_calls = planned.takes_locks()
                 && planned.query.has_volatile_call()
@@ -92,14 +94,15 @@ impl Dependencies {
         if late.has_constant() {
             rest.add_constants(statement);
         }
-        late.nodes.iter().for_each(|it| rest.add_node(it));
-        late.whole_queries.iter().for_each(|it| rest.add_query(it));
-        late.streamed_queries.iter().for_each(|it| rest.add_json_aggregates(it));
-        rest.set_calls.extend(late.set_calls.iter().map(|(it, is_late)| (it.procedure, *is_late)));
+        late.nodes.iter().for_each(|node| rest.add_node(node));
+        late.whole_queries.iter().for_each(|query| rest.add_query(query));
+        late.streamed_queries.iter().for_each(|query| rest.add_json_aggregates(query));
+        rest.set_calls
+            .extend(late.set_calls.iter().map(|(call, is_late)| (call.procedure, *is_late)));
         if let Body::Staged(staged) = &statement.body {
             rest.add_calls(staged, planned, statement.parameters.len());
         }
-        rest.forget_own_draws(planned);
+        rest.forget_allocated_sequences(planned);
         rest
     }
 
@@ -112,21 +115,22 @@ impl Dependencies {
         }
     }
 
-    /// Removes the sequences from which a query draws, because it keeps track of those values.
-    fn forget_own_draws(&mut self, planned: &Planned) {
-        for (drawn, _) in planned.sequences.iter().filter(|(_, calls)| *calls > 0) {
-            self.sequences.retain(|it| it.is_some_and(|oid| oid != *drawn));
+    /// Removes the sequences from which a query allocates values, because the query keeps track of those
+    /// values itself.
+    fn forget_allocated_sequences(&mut self, planned: &Planned) {
+        for (allocated, _) in planned.sequences.iter().filter(|(_, calls)| *calls > 0) {
+            self.sequences.retain(|sequence| sequence.is_some_and(|oid| oid != *allocated));
         }
     }
 
-    /// Adds the code behind the calls that run ahead of their fetch. A volatile routine waits for it.
+    /// Adds the code behind the calls that run ahead of their fetch. A volatile routine waits for its fetch.
     fn add_calls(&mut self, staged: &Staged, planned: &Planned, given_parameters: usize) {
         let mut positions: Vec<usize> =
-            self.calls.iter().filter_map(|it| call_position(*it)).collect();
+            self.calls.iter().filter_map(|call| call_position(*call)).collect();
         if self.parameter_count > given_parameters {
             for Input { arguments, callable } in &staged.inputs {
-                let computed = arguments.iter().filter_map(|it| it.statement.query());
-                computed.for_each(|it| self.add_query(&it.query));
+                let computed = arguments.iter().filter_map(|argument| argument.statement.query());
+                computed.for_each(|planned| self.add_query(&planned.query));
                 positions.extend(callable);
             }
         }
@@ -134,7 +138,10 @@ impl Dependencies {
             match callable {
                 Callable::Routine(callee) => self.is_opaque |= callee.shares_view(),
                 Callable::BuiltIn(part) if !planned.query.pauses_for_effects() => {
-                    part.statement.query().into_iter().for_each(|it| self.add_query(&it.query));
+                    part.statement
+                        .query()
+                        .into_iter()
+                        .for_each(|planned| self.add_query(&planned.query));
                 }
                 Callable::BuiltIn(_) | Callable::BeforeRow(_) => {}
             }
@@ -144,7 +151,7 @@ impl Dependencies {
         for (number, starts_late) in &self.set_calls {
             let callable = call_position(*number).and_then(|at| staged.callables.get(at));
             let Some(Callable::Routine(callee)) = callable else { continue };
-            let is_sql = callee.routine().is_some_and(|it| it.language == Language::Sql);
+            let is_sql = callee.routine().is_some_and(|routine| routine.language == Language::Sql);
             let is_listed = staged.listed_sets.contains(number);
             self.is_opaque |= if callee.is_stable() {
                 is_sql || *starts_late || is_listed && planned.query.from.len() > 1
@@ -158,7 +165,7 @@ impl Dependencies {
         self.add_json_aggregates(query);
         for derived in query.derived() {
             if let Rows::Calls { of, .. } = &derived.rows {
-                self.set_calls.extend(of.iter().map(|it| (it.procedure, true)));
+                self.set_calls.extend(of.iter().map(|call| (call.procedure, true)));
             }
         }
         query.for_each_expr(&mut |expr| self.add_expr(expr));
@@ -166,9 +173,16 @@ impl Dependencies {
     }
 
     fn add_json_aggregates(&mut self, query: &Query) {
-        let aggregates =
-            query.grouping.iter().flat_map(|it| &it.aggregates).map(|it| (it.ty, &it.arguments));
-        let calls = query.windows.iter().flat_map(|it| &it.calls).map(|it| (it.ty, &it.arguments));
+        let aggregates = query
+            .grouping
+            .iter()
+            .flat_map(|grouping| &grouping.aggregates)
+            .map(|aggregate| (aggregate.ty, &aggregate.arguments));
+        let calls = query
+            .windows
+            .iter()
+            .flat_map(|window| &window.calls)
+            .map(|call| (call.ty, &call.arguments));
         let as_json =
             aggregates.chain(calls).filter(|(ty, _)| matches!(*ty, TypeId::JSON | TypeId::JSONB));
         for argument in as_json.flat_map(|(_, arguments)| arguments) {
@@ -201,7 +215,8 @@ impl Dependencies {
                 }
             }
             ExprKind::Call(oid, arguments) if JOINS_TEXTS.contains(oid) => {
-                self.has_formats |= arguments.iter().any(|it| !PLAIN_TYPES.contains(&it.ty));
+                self.has_formats |=
+                    arguments.iter().any(|argument| !PLAIN_TYPES.contains(&argument.ty));
             }
             ExprKind::Call(CURRVAL | LASTVAL, arguments) => self.add_sequence(arguments),
             // After the first fetch, it depends on the plan when PostgreSQL reads a sequence's state.
@@ -230,13 +245,13 @@ impl Dependencies {
     }
 
     fn add_sequence(&mut self, arguments: &[Expr]) {
-        self.sequences.insert(match arguments.first().map(|it| &it.kind) {
+        self.sequences.insert(match arguments.first().map(|argument| &argument.kind) {
             Some(ExprKind::Const(Datum::Registered(_, oid))) => Some(*oid),
             _ => None,
         });
     }
 
-    fn values(&self, settings: &Settings, drawn: &LastValues) -> Map<String, String> {
+    fn values(&self, settings: &Settings, session_values: &LastValues) -> Map<String, String> {
         let mut names: Vec<&str> = self.names.iter().map(String::as_str).collect();
         if self.has_formats || self.is_opaque {
             names.extend(FORMATS);
@@ -247,16 +262,16 @@ impl Dependencies {
         let identity = if self.is_opaque { NameRead::Path } else { self.identity };
         names.extend((identity == NameRead::Path).then_some("search_path"));
         let shown =
-            names.into_iter().filter_map(|it| Some((it.to_owned(), settings.show(it).ok()?)));
+            names.into_iter().filter_map(|name| Some((name.to_owned(), settings.show(name).ok()?)));
         // The setting `role` can change although the current role does not, and the reverse.
-        let reads_setting = self.is_opaque || self.names.iter().any(|it| it == "role");
+        let reads_setting = self.is_opaque || self.names.iter().any(|name| name == "role");
         let setting = settings.show("role").ok().filter(|_| reads_setting).unwrap_or_default();
         let role = (identity != NameRead::Nothing)
             .then(|| ("role".to_owned(), format!("{}\0{setting}", settings.role())));
         let seed = self.has_random.then(|| ("seed".to_owned(), settings.is_seeded().to_string()));
         let last_value = |sequence: &Option<u32>| match sequence {
-            Some(oid) => format!("{:?}", drawn.of_sequences.get(oid)),
-            None => format!("{drawn:?}"),
+            Some(oid) => format!("{:?}", session_values.of_sequences.get(oid)),
+            None => format!("{session_values:?}"),
         };
         let last_values = (!self.sequences.is_empty())
             .then(|| ("currval".to_owned(), self.sequences.iter().map(last_value).collect()));
@@ -282,8 +297,9 @@ fn may_use_formats(expr: &Expr) -> bool {
     let ExprKind::Call(oid, arguments) = &expr.kind else { return true };
     !matches!(*oid, catalog::POLICY | catalog::REQUIRE)
         && !arguments.is_empty()
-        && !is_asked(expr)
-        && catalog::procedure(*oid).is_some_and(|it| it.volatility == Volatility::Stable)
+        && !is_session_call(expr)
+        && catalog::procedure(*oid)
+            .is_some_and(|procedure| procedure.volatility == Volatility::Stable)
 }
 
 /// Checks that the calls of a statement have changed none of the settings that its query has read at its start.
@@ -319,8 +335,8 @@ pub struct SettingsRead {
 
 impl SettingsRead {
     /// Records the present values for a query.
-    pub fn of(statement: &Prepared, settings: &Settings, drawn: &LastValues) -> Self {
-        Self::new(Dependencies::of_whole(statement), settings, drawn)
+    pub fn of(statement: &Prepared, settings: &Settings, last_values: &LastValues) -> Self {
+        Self::new(Dependencies::of_whole(statement), settings, last_values)
     }
 
     /// Like `of`, after a fetch. `None` if PostgreSQL has computed all rows by then.
@@ -328,15 +344,15 @@ impl SettingsRead {
         statement: &Prepared,
         next: LaterFetch,
         settings: &Settings,
-        drawn: &LastValues,
+        last_values: &LastValues,
     ) -> Option<Self> {
         let planned = statement.main_query().filter(|_| !statement.is_write())?;
-        Some(Self::new(Dependencies::of_rest(statement, planned, next), settings, drawn))
+        Some(Self::new(Dependencies::of_rest(statement, planned, next), settings, last_values))
     }
 
-    fn new(dependencies: Dependencies, settings: &Settings, drawn: &LastValues) -> Self {
+    fn new(dependencies: Dependencies, settings: &Settings, last_values: &LastValues) -> Self {
         Self {
-            values: dependencies.values(settings, drawn),
+            values: dependencies.values(settings, last_values),
             is_unfetched: dependencies.is_unfetched,
             dependencies,
             has_missed_write: false,
@@ -348,11 +364,11 @@ impl SettingsRead {
         self.has_missed_write |= self.dependencies.has_early_calls;
     }
 
-    /// Compares them with the values at the next fetch.
+    /// Compares the recorded values with those at the next fetch.
     ///
     /// # Errors
     /// `0A000` if one has changed.
-    pub fn check(&self, settings: &Settings, drawn: &LastValues) -> Result<()> {
+    pub fn check(&self, settings: &Settings, last_values: &LastValues) -> Result<()> {
         if self.has_missed_write {
             let error = Error::unsupported(
                 "writing before the first fetch from a locking cursor whose rows a volatile function decides",
@@ -360,7 +376,7 @@ impl SettingsRead {
             return Err(error
                 .with_hint("Write before the cursor is opened, or declare the function STABLE."));
         }
-        let Some(name) = self.changed(settings, drawn) else { return Ok(()) };
+        let Some(name) = self.changed(settings, last_values) else { return Ok(()) };
         let fetch = if self.is_unfetched { "first" } else { "last" };
         let error = Error::unsupported(format!(
             "changing \"{name}\" between opening a cursor and its {fetch} fetch"
@@ -369,11 +385,11 @@ impl SettingsRead {
     }
 
     /// The name of a value that has changed.
-    fn changed(&self, settings: &Settings, drawn: &LastValues) -> Option<String> {
-        let now = self.dependencies.values(settings, drawn);
+    fn changed(&self, settings: &Settings, last_values: &LastValues) -> Option<String> {
+        let now = self.dependencies.values(settings, last_values);
         now.keys()
             .chain(self.values.keys())
-            .find(|it| now.get(*it) != self.values.get(*it))
+            .find(|name| now.get(*name) != self.values.get(*name))
             .cloned()
     }
 }
@@ -383,17 +399,17 @@ impl SettingsRead {
 pub struct LoopSettings {
     settings: Settings,
     /// The values of `currval`, if the query may read any.
-    drawn: Option<LastValues>,
+    last_values: Option<LastValues>,
 }
 
 impl LoopSettings {
     /// Records the present values for a query.
-    pub fn of(statement: &Prepared, settings: &Settings, drawn: &LastValues) -> Self {
-        let asks_session = statement.main_query().is_some_and(|it| it.asks.session);
-        Self { settings: settings.clone(), drawn: asks_session.then(|| drawn.clone()) }
+    pub fn of(statement: &Prepared, settings: &Settings, last_values: &LastValues) -> Self {
+        let asks_session = statement.main_query().is_some_and(|planned| planned.asks.session);
+        Self { settings: settings.clone(), last_values: asks_session.then(|| last_values.clone()) }
     }
 
-    /// Compares them with the values at a later fetch.
+    /// Compares the recorded values with those at a later fetch.
     ///
     /// # Errors
     /// `0A000` if that fetch depends on one that has changed.
@@ -402,16 +418,18 @@ impl LoopSettings {
         statement: &Prepared,
         fetch: LaterFetch,
         settings: &Settings,
-        drawn: &LastValues,
+        last_values: &LastValues,
     ) -> Result<()> {
-        let drawn_before = self.drawn.as_ref().unwrap_or(drawn);
+        let values_before = self.last_values.as_ref().unwrap_or(last_values);
         if settings.has_values_of(&self.settings)
-            && self.drawn.as_ref().is_none_or(|it| it == drawn)
+            && self.last_values.as_ref().is_none_or(|recorded| recorded == last_values)
         {
             return Ok(());
         }
-        let read = SettingsRead::after_fetch(statement, fetch, &self.settings, drawn_before);
-        let Some(name) = read.and_then(|it| it.changed(settings, drawn)) else { return Ok(()) };
+        let read = SettingsRead::after_fetch(statement, fetch, &self.settings, values_before);
+        let Some(name) = read.and_then(|read| read.changed(settings, last_values)) else {
+            return Ok(());
+        };
         let error = Error::unsupported(format!(
             "changing \"{name}\" in a FOR loop whose query depends on it"
         ));

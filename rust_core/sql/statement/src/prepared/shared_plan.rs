@@ -22,7 +22,7 @@ pub struct SharedPlan {
 impl SharedPlan {
     /// `None` unless the query has policies, and needs nothing else of its session.
     pub(super) fn of(query: &Query, tables: &[Arc<Table>]) -> Option<Self> {
-        if !tables.iter().any(|it| it.security.is_enabled) {
+        if !tables.iter().any(|table| table.security.is_enabled) {
             return None;
         }
         let (mut query, mut calls) = (query.clone(), Vec::new());
@@ -47,11 +47,11 @@ fn lift_all(query: &mut Query, first: usize, calls: &mut Vec<Expr>) {
 
 fn lift(expr: &mut Expr, first: usize, calls: &mut Vec<Expr>) {
     let is_setting = matches!(&expr.kind, ExprKind::Call(oid, arguments)
-        if CURRENT_SETTING.contains(oid) && arguments.iter().all(|it| matches!(it.kind, ExprKind::Const(_))));
+        if CURRENT_SETTING.contains(oid) && arguments.iter().all(|argument| matches!(argument.kind, ExprKind::Const(_))));
     if !is_setting {
         return expr.for_each_operand_mut(&mut |operand| lift(operand, first, calls));
     }
-    let at = calls.iter().position(|it| it == expr).unwrap_or_else(|| {
+    let at = calls.iter().position(|call| call == expr).unwrap_or_else(|| {
         calls.push(expr.clone());
         calls.len() - 1
     });

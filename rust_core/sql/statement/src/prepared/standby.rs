@@ -8,7 +8,7 @@ use super::{Body, Prepared, TableLockMode, TransactionVerb, Utility, calls_any};
 impl Prepared {
     /// Its name in the error of a standby; `None` if a standby may run it, or if `name_of_write` has a name.
     pub fn name_on_standby(&self) -> Option<String> {
-        if let Some(call) = self.cluster_call.as_ref().filter(|it| it.function.changes_slot()) {
+        if let Some(call) = self.cluster_call.as_ref().filter(|call| call.function.changes_slot()) {
             return Some(call.function.shown());
         }
         match &self.body {

@@ -28,7 +28,7 @@ impl LockTables {
             TableLockMode::RowExclusive => changes | Right::Insert as u16,
             _ => changes,
         } | Right::Maintain as u16;
-        self.checked.iter().map(|it| Need { rights, ..*it }).collect()
+        self.checked.iter().map(|need| Need { rights, ..*need }).collect()
     }
 }
 

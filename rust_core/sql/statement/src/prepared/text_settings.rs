@@ -27,9 +27,9 @@ pub fn is_relative_time(ty: TypeId, text: &[u8]) -> bool {
     }
 
     // Arrays, ranges and rows may quote or escape any letter.
-    let letters = text.iter().filter(|it| !matches!(it, b'"' | b'\\'));
+    let letters = text.iter().filter(|byte| !matches!(byte, b'"' | b'\\'));
     let unquoted: Vec<u8> = letters.map(u8::to_ascii_lowercase).collect();
-    let mut words = unquoted.split(|it| !it.is_ascii_alphabetic());
+    let mut words = unquoted.split(|byte| !byte.is_ascii_alphabetic());
     words.any(|word| matches!(word, b"now" | b"today" | b"tomorrow" | b"yesterday"))
 }
 

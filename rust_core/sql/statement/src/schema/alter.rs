@@ -12,13 +12,13 @@ use phantom_types::TypeId;
 use serde::Serialize;
 
 use super::foreign_keys::NewForeignKey;
-use super::{Kind, NewIndex, NewIndexKey, Step, TableName};
+use super::{NewIndex, NewIndexKey, RelationKind, Step, TableName};
 
 /// ALTER TABLE.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AlterTable {
     /// The kind of relation that the statement names. ALTER TABLE also accepts views and sequences.
-    pub specified: Kind,
+    pub specified: RelationKind,
     /// The table's name, followed by its new name if it gets one.
     pub names: Vec<TableName>,
     /// The table at bind time, if it existed.
@@ -42,7 +42,7 @@ impl AlterTable {
     pub fn only(names: Vec<TableName>, bound: Option<Arc<Table>>, action: Action) -> Self {
         let (actions, steps) = (vec![action], Vec::new());
         Self {
-            specified: Kind::Table,
+            specified: RelationKind::Table,
             names,
             bound,
             actions,
@@ -64,11 +64,11 @@ impl AlterTable {
             _ => {}
         }
         match self.specified {
-            Kind::MaterializedView => "ALTER MATERIALIZED VIEW",
-            Kind::View => "ALTER VIEW",
-            Kind::Sequence => "ALTER SEQUENCE",
-            Kind::Index => "ALTER INDEX",
-            Kind::Table => "ALTER TABLE",
+            RelationKind::MaterializedView => "ALTER MATERIALIZED VIEW",
+            RelationKind::View => "ALTER VIEW",
+            RelationKind::Sequence => "ALTER SEQUENCE",
+            RelationKind::Index => "ALTER INDEX",
+            RelationKind::Table => "ALTER TABLE",
         }
     }
 }
@@ -286,14 +286,16 @@ impl Action {
                 table.columns.push(column.clone());
             }
             Self::DropColumn { name, .. } => drop_column(table, name),
-            Self::SetType(new) => change(table, &new.column, |it| {
-                (it.ty, it.typmod, it.collation) = (new.ty, new.typmod, new.collation);
-                it.domain = new.domain;
+            Self::SetType(new) => change(table, &new.column, |column| {
+                (column.ty, column.typmod, column.collation) = (new.ty, new.typmod, new.collation);
+                column.domain = new.domain;
             }),
             Self::SetDefault(column, None) | Self::DropIdentity { column, .. } => {
-                change(table, column, |it| it.default = None);
+                change(table, column, |column| column.default = None);
             }
-            Self::DropExpression { column, .. } => change(table, column, |it| it.generated = None),
+            Self::DropExpression { column, .. } => {
+                change(table, column, |column| column.generated = None);
+            }
             Self::AddCheck(check) => table.checks.push(check.clone()),
             Self::AddIndex(index) => {
                 let key = |key: &NewIndexKey| {
@@ -311,12 +313,12 @@ impl Action {
                 table.indexes.push(Index { name, keys, ..unique });
             }
             Self::UseIndex { index, name, .. } => {
-                for index in table.indexes.iter_mut().filter(|it| it.name == *index) {
+                for index in table.indexes.iter_mut().filter(|candidate| candidate.name == *index) {
                     (index.name, index.is_constraint) = (name.clone(), true);
                 }
             }
             Self::AddKey { name, columns, .. } => {
-                table.primary_key = columns.iter().filter_map(|it| table.attnum(it)).collect();
+                table.primary_key = columns.iter().filter_map(|name| table.attnum(name)).collect();
                 table.primary_key_name.clone_from(name);
             }
             Self::DropConstraint { name, .. } => {
@@ -338,7 +340,9 @@ impl Action {
 }
 
 fn change(table: &mut Table, name: &str, change: impl FnOnce(&mut Column)) {
-    if let Some(column) = table.columns.iter_mut().find(|it| it.name == name && !it.is_dropped) {
+    if let Some(column) =
+        table.columns.iter_mut().find(|column| column.name == name && !column.is_dropped)
+    {
         change(column);
     }
 }
@@ -349,7 +353,9 @@ fn drop_column(table: &mut Table, name: &str) {
     change(table, name, |column| column.is_dropped = true);
     table.checks.retain(|check| !check.columns().contains(&attnum));
     table.foreign_keys.retain(|key| !key.columns.contains(&attnum));
-    table.indexes.retain(|it| !it.reads().contains(&attnum) && !it.included.contains(&attnum));
+    table
+        .indexes
+        .retain(|index| !index.reads().contains(&attnum) && !index.included.contains(&attnum));
     if table.is_in_key(attnum) {
         (table.primary_key, table.primary_key_name) = Default::default();
     }

@@ -76,7 +76,7 @@ impl SchemaChange {
 
     /// The OIDs of the indexes that it builds again.
     pub fn rebuilt_indexes(&self) -> &[u32] {
-        self.reindex().map_or(&[], |it| &it.indexes)
+        self.reindex().map_or(&[], |reindex| &reindex.indexes)
     }
 
     /// Whether it is a CREATE INDEX or a REINDEX.
@@ -86,7 +86,7 @@ impl SchemaChange {
 
     /// The bound expressions and predicates of the new indexes of a table, which have these OIDs.
     pub fn index_formulas(&self, table: &Table, oids: &[u32]) -> Vec<IndexFormulas> {
-        let new = table.indexes.iter().filter(|it| oids.contains(&it.oid));
+        let new = table.indexes.iter().filter(|index| oids.contains(&index.oid));
         let bound = new.filter_map(|index| {
             let formulas = match self {
                 Self::CreateIndex(CreateIndex { over, .. }) => &over.as_ref()?.1,
@@ -130,7 +130,7 @@ pub enum Password {
     /// The plain text, which must not be exposed.
     Plaintext(String),
     /// The stored form.
-    Kept(String),
+    Hashed(String),
 }
 
 impl fmt::Debug for Password {
@@ -144,20 +144,23 @@ impl Delegated {
     pub(super) fn locked(&self, catalog: &CatalogSnapshot) -> Vec<Object> {
         let owned = catalog.find_any(self.dropped_owners.iter().copied().map(Term::Owner));
         let objects = owned.into_iter().filter_map(|oid| catalog.object_by_oid(oid));
-        objects.filter(|it| !matches!(it, Object::Table(_) | Object::Database(_))).collect()
+        objects.filter(|object| !matches!(object, Object::Table(_) | Object::Database(_))).collect()
     }
 
     /// Whether the relations and routines that it names still exist, and no table that it must search has appeared.
     pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
         if !self.dropped_roles.is_empty() {
             let mut tables = large_objects::object_tables(catalog);
-            return tables.all(|it| self.searched_tables.contains(&it.oid));
+            return tables.all(|table| self.searched_tables.contains(&table.oid));
         }
         if let Some(table) = &self.keyed_table {
             return catalog.holds(table);
         }
         if let Some(reindex) = &self.reindex {
-            return reindex.tables.iter().all(|it| catalog.table(&it.schema, &it.name) == Some(it));
+            return reindex
+                .tables
+                .iter()
+                .all(|table| catalog.table(&table.schema, &table.name) == Some(table));
         }
         self.names.iter().all(|(schema, name)| {
             catalog.holder(schema, name).is_some()

@@ -41,13 +41,13 @@ impl AlterDomain {
     /// Whether a column's values, or parts of them, have a domain.
     pub fn is_within(domain: u32, column: &Column, catalog: &CatalogSnapshot) -> bool {
         !column.is_dropped
-            && catalog.types_within(column.declared_type()).iter().any(|it| it.oid == domain)
+            && catalog.types_within(column.declared_type()).iter().any(|ty| ty.oid == domain)
     }
 
     /// The tables with such columns.
     pub fn users_of(domain: u32, catalog: &CatalogSnapshot) -> impl Iterator<Item = &Arc<Table>> {
         catalog.tables().filter(move |table| {
-            table.columns.iter().any(|it| Self::is_within(domain, it, catalog))
+            table.columns.iter().any(|column| Self::is_within(domain, column, catalog))
         })
     }
 

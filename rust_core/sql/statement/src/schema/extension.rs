@@ -72,8 +72,8 @@ impl Extension {
         if ty.has_vectors() {
             return Self::vector_providers(catalog).next();
         }
-        let marker = marker_of_type(ty).filter(|it| catalog.has_schema(it))?;
-        EXTENSIONS.iter().find(|it| it.marker == marker)
+        let marker = marker_of_type(ty).filter(|marker| catalog.has_schema(marker))?;
+        EXTENSIONS.iter().find(|extension| extension.marker == marker)
     }
 
     /// Whether a type exists only once its extension is created, and that has not happened. Drivers and ORMs look
@@ -94,8 +94,9 @@ impl Extension {
 
     /// Whether an index of a table uses one of its operator classes.
     fn has_class_of(&self, table: &Table) -> bool {
-        let has_trigrams =
-            |index: &Index| index.classes(table).is_ok_and(|it| it.contains(&Class::Trigram));
+        let has_trigrams = |index: &Index| {
+            index.classes(table).is_ok_and(|classes| classes.contains(&Class::Trigram))
+        };
         table.uses_classes_of(self.marker)
             || self.marker == PG_TRGM_MARKER && table.indexes.iter().any(has_trigrams)
     }
@@ -108,11 +109,11 @@ impl Extension {
             table.schema == self.marker
                 || self.has_class_of(table)
                 || self.marker == CITUS_SCHEMA && !table.is_plain()
-                || columns.any(|it| {
-                    if it.ty.has_vectors() {
+                || columns.any(|column| {
+                    if column.ty.has_vectors() {
                         is_last_of_vectors
                     } else {
-                        marker_of_type(it.ty) == Some(self.marker)
+                        marker_of_type(column.ty) == Some(self.marker)
                     }
                 })
         })

@@ -63,7 +63,8 @@ pub fn due(keys: &Set<u32>) -> Step {
     immediate(BY_OID, keys)
 }
 
-/// The step that runs the deferred firings of these triggers, and checks those of the keys whose turn comes earlier.
+/// The step that runs the deferred firings of these triggers, and checks each of `keys` whose turn comes
+/// earlier.
 pub fn due_triggers(triggers: &Set<u32>, keys: &Set<u32>) -> Step {
     immediate(TRIGGERS_BY_OID, &(triggers | keys))
 }
@@ -83,7 +84,7 @@ struct TableOutline {
     /// The deferrable keys, which cannot be referenced.
     deferrable: Vec<(DeferrableKey, Vec<u16>)>,
     /// Names of constraints.
-    taken: Vec<String>,
+    constraint_names: Vec<String>,
 }
 
 impl SchemaChange {
@@ -99,11 +100,11 @@ impl SchemaChange {
                 own.name = create.name.clone();
                 own.columns.clone_from(&create.columns);
                 own.primary_key.clone_from(&create.primary_key);
-                own.taken.push(create.primary_key_name.clone());
+                own.constraint_names.push(create.primary_key_name.clone());
                 for index in create
                     .indexes
                     .iter()
-                    .filter(|it| it.is_constraint || it.is_unique && it.is_plain())
+                    .filter(|index| index.is_constraint || index.is_unique && index.is_plain())
                 {
                     own.add_unique(index);
                 }
@@ -118,7 +119,8 @@ impl SchemaChange {
                 for action in &alter.actions {
                     if let Action::AddForeignKey(key) = action {
                         own = TableOutline::of(&table, name.clone());
-                        own.taken.extend(resolved.iter().map(|it: &ResolvedKey| it.name.clone()));
+                        own.constraint_names
+                            .extend(resolved.iter().map(|key: &ResolvedKey| key.name.clone()));
                         resolved.push(own.resolve(key, catalog)?);
                     }
                     action.apply(&mut table);
@@ -132,11 +134,11 @@ impl SchemaChange {
 
 impl TableOutline {
     fn of(table: &Table, name: TableName) -> Self {
-        let unique = table.indexes.iter().filter(|index| index.keeps_columns());
+        let unique = table.indexes.iter().filter(|index| index.is_referenceable());
         let constraints = table.indexes.iter().filter(|index| index.is_constraint);
         let keys = table.foreign_keys.iter().map(|key| key.name.clone());
         let keys = keys.chain(table.checks.iter().map(|check| check.name.clone()));
-        let keys = keys.chain(table.constraint_triggers().map(|(_, it)| it.name.clone()));
+        let keys = keys.chain(table.constraint_triggers().map(|(_, trigger)| trigger.name.clone()));
         let names = [table.primary_key_name.clone()].into_iter();
         let names = names.chain(constraints.map(|index| index.name.clone())).chain(keys);
         Self {
@@ -147,10 +149,10 @@ impl TableOutline {
             deferrable: table
                 .indexes
                 .iter()
-                .filter(|it| it.exclusion.is_none())
-                .filter_map(|it| Some((it.deferrable?, it.columns().collect())))
+                .filter(|index| index.exclusion.is_none())
+                .filter_map(|index| Some((index.deferrable?, index.columns().collect())))
                 .collect(),
-            taken: names.filter(|name| !name.is_empty()).collect(),
+            constraint_names: names.filter(|name| !name.is_empty()).collect(),
         }
     }
 
@@ -162,7 +164,7 @@ impl TableOutline {
             Some(key) => self.deferrable.push((key, numbers)),
             None => self.unique.push(numbers),
         }
-        self.taken.push(index.name.clone());
+        self.constraint_names.push(index.name.clone());
     }
 
     fn resolve(&mut self, key: &NewForeignKey, catalog: &CatalogSnapshot) -> Result<ResolvedKey> {
@@ -202,7 +204,7 @@ impl TableOutline {
             check_types(&name, column, column_of(&of.columns, *referenced), catalog)?;
         }
 
-        self.taken.push(name.clone());
+        self.constraint_names.push(name.clone());
         let columns = key.columns.clone();
         let NewForeignKey { deferral, is_full, is_not_valid, .. } = *key;
         let specified = ForeignKey { deferral, is_full, is_not_valid, ..ForeignKey::default() };
@@ -272,7 +274,7 @@ impl TableOutline {
     fn name_of(&self, key: &NewForeignKey) -> Result<String> {
         let table = &self.name.1;
         if !key.name.is_empty() {
-            if self.taken.contains(&key.name) {
+            if self.constraint_names.contains(&key.name) {
                 let name = &key.name;
                 let message =
                     format!("constraint \"{name}\" for relation \"{table}\" already exists");
@@ -285,7 +287,9 @@ impl TableOutline {
             let label = if n == 0 { "fkey".to_owned() } else { format!("fkey{n}") };
             object_name(table, &columns, &label)
         });
-        Ok(names.find(|name| !self.taken.contains(name)).expect("some numbered name is unused"))
+        Ok(names
+            .find(|name| !self.constraint_names.contains(name))
+            .expect("some numbered name is unused"))
     }
 }
 
@@ -294,11 +298,11 @@ impl TableOutline {
 ///
 /// # Errors
 /// `42P16` if it does.
-fn check_lifetimes(own: &str, parent: &str) -> Result<()> {
-    let message = match (is_temporary(own), is_temporary(parent)) {
+fn check_lifetimes(child: &str, parent: &str) -> Result<()> {
+    let message = match (is_temporary(child), is_temporary(parent)) {
         (false, true) => "constraints on permanent tables may reference only permanent tables",
         (true, false) => "constraints on temporary tables may reference only temporary tables",
-        (true, true) if own != parent => {
+        (true, true) if child != parent => {
             "constraints on temporary tables must involve temporary tables of this session"
         }
         _ => return Ok(()),

@@ -56,12 +56,13 @@ impl fmt::Display for Label<'_> {
 /// The first table of each colocation of `count` shards, in the order of a dump.
 pub fn colocations(catalog: &CatalogSnapshot, count: u32) -> Vec<&Table> {
     let has_count = |table: &&Table| {
-        table.sharding().is_some_and(|it| it.map.count() == count) && !is_at_home(catalog, table)
+        table.sharding().is_some_and(|sharding| sharding.map.count() == count)
+            && !is_at_home(catalog, table)
     };
     let mut tables: Vec<&Table> = catalog
         .tables()
         .map(|table| &**table)
-        .filter(|it| it.sequence.is_none())
+        .filter(|table| table.sequence.is_none())
         .filter(has_count)
         .collect();
     tables.sort_by(|a, b| (&a.schema, &a.name).cmp(&(&b.schema, &b.name)));

@@ -172,8 +172,10 @@ impl NewIndex {
             let expression = if column.is_empty() { expressions.next() } else { None };
             let name = expression.map_or(column, |expression| &expression.name);
             let numbered = (1..).map(|n| format!("{name}{n}"));
-            let mut free =
-                [name.clone()].into_iter().chain(numbered).filter(|it| !names.contains(it));
+            let mut free = [name.clone()]
+                .into_iter()
+                .chain(numbered)
+                .filter(|candidate| !names.contains(candidate));
             let free = free.next().expect("some numbered name is unused");
             names.push(free);
         }
@@ -342,7 +344,7 @@ pub struct Truncate {
 
 /// A kind of relation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum RelationKind {
     /// A table.
     Table,
     /// A sequence.
@@ -355,7 +357,7 @@ pub enum Kind {
     MaterializedView,
 }
 
-impl Kind {
+impl RelationKind {
     /// The SQL word for the kind.
     pub fn name(self) -> &'static str {
         match self {
@@ -372,7 +374,7 @@ impl Kind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Drop {
     /// The expected kind of the relations.
-    pub kind: Kind,
+    pub kind: RelationKind,
     /// The names to drop.
     pub names: Vec<TableName>,
     /// IF EXISTS.
@@ -395,12 +397,14 @@ impl SchemaChange {
             Self::CreateIndex(_) => "CREATE INDEX",
             Self::RenameIndex { .. } => "ALTER INDEX",
             Self::Truncate(..) => "TRUNCATE TABLE",
-            Self::Drop(Drop { kind: Kind::Table, .. }) => "DROP TABLE",
-            Self::Drop(Drop { kind: Kind::Sequence, .. }) => "DROP SEQUENCE",
-            Self::Drop(Drop { kind: Kind::Index, .. }) => "DROP INDEX",
-            Self::Drop(Drop { kind: Kind::View, .. }) => "DROP VIEW",
-            Self::Drop(Drop { kind: Kind::MaterializedView, .. }) => "DROP MATERIALIZED VIEW",
-            Self::CreateView(it) if it.filling.is_some() => "CREATE MATERIALIZED VIEW",
+            Self::Drop(Drop { kind: RelationKind::Table, .. }) => "DROP TABLE",
+            Self::Drop(Drop { kind: RelationKind::Sequence, .. }) => "DROP SEQUENCE",
+            Self::Drop(Drop { kind: RelationKind::Index, .. }) => "DROP INDEX",
+            Self::Drop(Drop { kind: RelationKind::View, .. }) => "DROP VIEW",
+            Self::Drop(Drop { kind: RelationKind::MaterializedView, .. }) => {
+                "DROP MATERIALIZED VIEW"
+            }
+            Self::CreateView(create) if create.filling.is_some() => "CREATE MATERIALIZED VIEW",
             Self::CreateView(_) => "CREATE VIEW",
             Self::Namespace(change) => change.tag(),
             Self::Delegated(statement) => statement.tag,
@@ -420,7 +424,7 @@ impl SchemaChange {
             Self::CreateView(create) => create.filling.as_deref().unwrap_or_default(),
             Self::Distribution(change) => change.steps(),
             Self::Routine(change) => change.steps(),
-            Self::UserType(change) => change.of_domain().map_or(&[], |it| &it.steps),
+            Self::UserType(change) => change.of_domain().map_or(&[], |alter| &alter.steps),
             Self::CreateTable(create) => create.of_query.as_deref().unwrap_or_default(),
             _ => &[],
         }
@@ -460,7 +464,9 @@ impl SchemaChange {
             Self::Delegated(change) => return change.is_current(catalog),
             Self::Routine(change) => return change.is_current(catalog),
             Self::Trigger(change) => return change.is_current(catalog),
-            Self::UserType(it) => return it.of_domain().is_none_or(|it| it.is_current(catalog)),
+            Self::UserType(change) => {
+                return change.of_domain().is_none_or(|alter| alter.is_current(catalog));
+            }
             _ => {}
         }
         let (Self::AlterTable(AlterTable { names, bound, .. })
@@ -482,7 +488,7 @@ impl SchemaChange {
             Self::Routine(change) => change.new_schema()?,
             _ => return None,
         };
-        Some(schema).filter(|it| is_temporary(it) && !catalog.has_schema(it))
+        Some(schema).filter(|schema| is_temporary(schema) && !catalog.has_schema(schema))
     }
 
     /// The names that the change refers to. The control plane receives their descriptors in this
@@ -490,7 +496,8 @@ impl SchemaChange {
     pub fn names(&self) -> Vec<TableName> {
         match self {
             Self::CreateTable(create) => {
-                let indexes = create.indexes.iter().filter_map(|it| it.explicit_name(&create.name));
+                let indexes =
+                    create.indexes.iter().filter_map(|index| index.explicit_name(&create.name));
                 [create.name.clone()].into_iter().chain(indexes).collect()
             }
             Self::CreateSequence(create) => vec![create.name.clone()],
@@ -524,11 +531,11 @@ impl SchemaChange {
 
     /// The tables that the change affects besides those that it names.
     pub fn contents<'c>(&'c self, catalog: &'c CatalogSnapshot) -> Vec<&'c Table> {
-        let mut contents = self.resting_on_types(catalog);
+        let mut contents = self.depending_on_types(catalog);
         if let Self::Namespace(change) = self {
             contents.extend(change.contents(catalog));
         }
-        contents.extend(self.resting_on_relations(catalog));
+        contents.extend(self.depending_on_relations(catalog));
         let other = |action: &Action| match action {
             Action::SetPartition { child: oid, .. } | Action::SetParent { parent: oid, .. } => {
                 Some(*oid)
@@ -546,7 +553,7 @@ impl SchemaChange {
 
     /// The tables with a default that names a relation which may be dropped, and the relations that defaults or
     /// routines name.
-    fn resting_on_relations<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Table> {
+    fn depending_on_relations<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Table> {
         let drops_column = |action: &Action| matches!(action, Action::DropColumn { .. });
         let (names, schemas): (&[TableName], &[String]) = match self {
             Self::Drop(drop) => (&drop.names, &[]),
@@ -560,10 +567,11 @@ impl SchemaChange {
             names.iter().any(|(schema, name)| (schema, name) == (&table.schema, &table.name))
         };
         let may_go = |relation: &&Table| {
-            let owner = relation.sequence.and_then(|it| catalog.table_by_oid(it.owner?.0));
+            let owner =
+                relation.sequence.and_then(|sequence| catalog.table_by_oid(sequence.owner?.0));
             is_named(relation)
                 || schemas.contains(&relation.schema)
-                || owner.is_some_and(|it| is_named(it))
+                || owner.is_some_and(|owner| is_named(owner))
         };
 
         // The dependents of a named table include its sequences.
@@ -574,19 +582,22 @@ impl SchemaChange {
 
         // A routine may name such a sequence.
         let relations =
-            candidates.iter().filter_map(|oid| catalog.table_by_oid(*oid)).map(|it| &**it);
+            candidates.iter().filter_map(|oid| catalog.table_by_oid(*oid)).map(|table| &**table);
         let has_routine = |relation: &&Table| {
             catalog.find(Term::DependsOn(relation.oid)).any(|oid| catalog.routine(oid).is_some())
         };
         let mut found: Vec<&Table> = relations.filter(may_go).filter(has_routine).collect();
 
         for table in catalog.dependent_tables(candidates) {
-            let drawn = table.columns.iter().filter_map(Column::sequence);
+            let sequences = table.columns.iter().filter_map(Column::sequence);
             // A table's own sequences are dropped with it.
-            let drawn = drawn.filter(|_| !is_named(table) && !schemas.contains(&table.schema));
-            let oids = table.columns.iter().flat_map(Column::default_relations).chain(drawn);
-            for relation in
-                oids.filter_map(|oid| catalog.table_by_oid(oid)).map(|it| &**it).filter(may_go)
+            let sequences =
+                sequences.filter(|_| !is_named(table) && !schemas.contains(&table.schema));
+            let oids = table.columns.iter().flat_map(Column::default_relations).chain(sequences);
+            for relation in oids
+                .filter_map(|oid| catalog.table_by_oid(oid))
+                .map(|table| &**table)
+                .filter(may_go)
             {
                 found.extend([&**table, relation]);
             }
@@ -599,9 +610,9 @@ impl SchemaChange {
     pub fn adds_rules(&self) -> bool {
         match self {
             Self::AlterTable(alter) => {
-                let adds = |it: &Action| {
-                    let is_rule = matches!(it, Action::AddIndex(_) | Action::AddForeignKey(_));
-                    is_rule || matches!(it, Action::ValidateConstraint(_))
+                let adds = |action: &Action| {
+                    let is_rule = matches!(action, Action::AddIndex(_) | Action::AddForeignKey(_));
+                    is_rule || matches!(action, Action::ValidateConstraint(_))
                 };
                 alter.actions.iter().any(adds)
             }
@@ -611,7 +622,7 @@ impl SchemaChange {
 
     /// Whether the change concerns cluster-wide objects: roles or databases.
     pub fn is_of_cluster(&self) -> bool {
-        matches!(self, Self::Delegated(it) if it.scope != Scope::Database)
+        matches!(self, Self::Delegated(statement) if statement.scope != Scope::Database)
     }
 
     /// Whether it splits a shard.
@@ -625,9 +636,9 @@ impl SchemaChange {
             Self::CreateIndex(create) => create.is_concurrent,
             Self::Drop(drop) => drop.is_concurrent,
             Self::AlterTable(alter) => alter.is_concurrent,
-            Self::Delegated(it) => {
-                it.scope == Scope::ClusterOutsideTransaction
-                    || self.reindex().is_some_and(|it| it.is_concurrent)
+            Self::Delegated(statement) => {
+                statement.scope == Scope::ClusterOutsideTransaction
+                    || self.reindex().is_some_and(|reindex| reindex.is_concurrent)
             }
             Self::Distribution(call) => {
                 call.function == DistributionFunction::DistributeConcurrently

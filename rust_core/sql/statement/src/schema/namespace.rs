@@ -78,7 +78,7 @@ impl NamespaceChange {
         };
         let terms = schemas
             .iter()
-            .flat_map(|it| [Term::Schema(it.clone()), Term::StatisticsIn(it.clone())]);
+            .flat_map(|schema| [Term::Schema(schema.clone()), Term::StatisticsIn(schema.clone())]);
         let inside = catalog.find_any(terms);
         inside.into_iter().filter_map(|oid| catalog.table_by_oid(oid)).map(|table| &**table)
     }

@@ -10,8 +10,9 @@ use serde::Deserialize;
 
 use super::distribution::Unit;
 use super::{
-    Action, AlterTable, Drop, Kind, NamespaceChange, RoutineAction, RoutineChange, SchemaChange,
-    TableName, TriggerAction, TriggerChange, Truncate, UserTypeAction, UserTypeChange,
+    Action, AlterTable, Drop, NamespaceChange, RelationKind, RoutineAction, RoutineChange,
+    SchemaChange, TableName, TriggerAction, TriggerChange, Truncate, UserTypeAction,
+    UserTypeChange,
 };
 use crate::schema::foreign_keys::NewForeignKey;
 
@@ -75,13 +76,13 @@ impl Privilege {
 }
 
 impl SchemaChange {
-    /// Checks that a role may lock the objects of `taken`, since even a waiting lock delays others.
+    /// Checks that a role may lock the objects of `objects_to_lock`, since even a waiting lock delays others.
     ///
     /// # Errors
     /// `42501` if it may not.
     pub fn check_locking(&self, catalog: &CatalogSnapshot, role: u32) -> Result<()> {
         let manages = catalog.is_superuser(role)
-            || catalog.role_by_oid(role).is_some_and(|it| it.has(Attribute::CreateRole));
+            || catalog.role_by_oid(role).is_some_and(|role| role.has(Attribute::CreateRole));
         if !manages && !self.dropped_roles().is_empty() {
             return Err(Error::new(
                 sqlstate::INSUFFICIENT_PRIVILEGE,
@@ -110,7 +111,7 @@ impl SchemaChange {
             }
             Self::CreateView(create) => {
                 asked.may_create(&create.name.0)?;
-                asked.owns(Some(&create.name), Kind::View)
+                asked.owns(Some(&create.name), RelationKind::View)
             }
             Self::Namespace(NamespaceChange::Create { owner: Some(owner), .. }) => {
                 asked.may_make_schemas()?;
@@ -121,22 +122,25 @@ impl SchemaChange {
                 asked.may_link(&create.sequence)
             }
             Self::AlterSequence(alter) => {
-                asked.owns(alter.names.first(), Kind::Sequence)?;
+                asked.owns(alter.names.first(), RelationKind::Sequence)?;
                 asked.may_link(&alter.sequence)
             }
             Self::AlterTable(alter) => asked.may_alter(alter),
             Self::CreateIndex(create) => {
-                asked.owns(Some(&create.table), Kind::Table)?;
+                asked.owns(Some(&create.table), RelationKind::Table)?;
                 asked.may_create(&create.table.0)
             }
-            Self::RenameIndex { names, .. } => asked.owns(names.first(), Kind::Index),
+            Self::RenameIndex { names, .. } => asked.owns(names.first(), RelationKind::Index),
             Self::Truncate(truncate) => asked.may_truncate(truncate),
             Self::Drop(Drop { kind, names, .. }) => {
                 names.iter().try_for_each(|name| asked.may_drop(name, *kind))
             }
             Self::Distribution(change) => {
                 change.unit().map_or(Ok(()), |unit| asked.owns_unit(unit))?;
-                change.names().iter().try_for_each(|name| asked.owns(Some(name), Kind::Table))
+                change
+                    .names()
+                    .iter()
+                    .try_for_each(|name| asked.owns(Some(name), RelationKind::Table))
             }
             Self::Namespace(NamespaceChange::Create { .. }) => asked.may_make_schemas(),
             Self::Namespace(NamespaceChange::SetOwner(name, owner)) => {
@@ -162,11 +166,11 @@ impl PrivilegeCheck<'_> {
         self.catalog.holder(schema, name).map(|table| &**table)
     }
 
-    fn owns(&self, name: Option<&TableName>, kind: Kind) -> Result<()> {
+    fn owns(&self, name: Option<&TableName>, kind: RelationKind) -> Result<()> {
         let Some(name) = name else { return Ok(()) };
         match self.holder(name) {
             Some(table) if !self.catalog.acts_for(self.role, table.access.owner) => {
-                let kind = if kind == Kind::Index { kind.name() } else { table.kind() };
+                let kind = if kind == RelationKind::Index { kind.name() } else { table.kind() };
                 Err(no_owner(kind, &name.1))
             }
             _ => Ok(()),
@@ -175,9 +179,11 @@ impl PrivilegeCheck<'_> {
 
     fn owns_unit(&self, unit: &Unit) -> Result<()> {
         match unit {
-            Unit::Schema(it) => self.owns_schema(&it.name),
-            Unit::Database(it) if self.catalog.acts_for(self.role, it.access.owner) => Ok(()),
-            Unit::Database(it) => Err(no_owner("database", &it.name)),
+            Unit::Schema(schema) => self.owns_schema(&schema.name),
+            Unit::Database(database) if self.catalog.acts_for(self.role, database.access.owner) => {
+                Ok(())
+            }
+            Unit::Database(database) => Err(no_owner("database", &database.name)),
         }
     }
 
@@ -192,7 +198,7 @@ impl PrivilegeCheck<'_> {
     }
 
     fn may_create_databases(&self, action: &str) -> Result<()> {
-        if self.catalog.role_by_oid(self.role).is_some_and(|it| it.has(Attribute::CreateDb)) {
+        if self.catalog.role_by_oid(self.role).is_some_and(|role| role.has(Attribute::CreateDb)) {
             return Ok(());
         }
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("permission denied to {action}")))
@@ -201,10 +207,12 @@ impl PrivilegeCheck<'_> {
     /// Checks that the role may change the settings of another.
     fn may_configure(&self, other: &str) -> Result<()> {
         let manages =
-            self.catalog.role_by_oid(self.role).is_some_and(|it| it.has(Attribute::CreateRole));
+            self.catalog.role_by_oid(self.role).is_some_and(|role| role.has(Attribute::CreateRole));
         let message = match self.catalog.role(other) {
-            Some(it) if it.has(Attribute::Superuser) => "must be superuser to alter superusers",
-            Some(it) if it.oid != self.role && !manages => "permission denied",
+            Some(target) if target.has(Attribute::Superuser) => {
+                "must be superuser to alter superusers"
+            }
+            Some(target) if target.oid != self.role && !manages => "permission denied",
             _ => return Ok(()),
         };
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
@@ -249,7 +257,7 @@ impl PrivilegeCheck<'_> {
             };
             if !is_exempt && !self.catalog.acts_for(self.role, routine.access.owner) {
                 let qualified = format!("{}.{}", routine.schema, routine.name);
-                let name = change.qualified.iter().find(|it| **it == qualified);
+                let name = change.qualified.iter().find(|name| **name == qualified);
                 return Err(no_owner(routine.kind(), name.unwrap_or(&routine.name)));
             }
             if let RoutineAction::SetOwner(owner) = &change.action {
@@ -261,21 +269,25 @@ impl PrivilegeCheck<'_> {
 
     fn may_change_trigger(&self, change: &TriggerChange) -> Result<()> {
         let TriggerAction::Create { trigger, .. } = &change.action else {
-            let owns = self.owns(Some(&change.table), Kind::Table);
+            let owns = self.owns(Some(&change.table), RelationKind::Table);
             let is_renamed = matches!(change.action, TriggerAction::Rename(_));
             let kind = if is_renamed { "table" } else { "relation" };
             return owns.map_err(|_| no_owner(kind, &change.table.1));
         };
         self.may(&change.table, Right::Trigger)?;
-        if let Some(other) =
-            trigger.constraint.as_ref().and_then(|it| self.catalog.table_by_oid(it.referenced))
+        if let Some(other) = trigger
+            .constraint
+            .as_ref()
+            .and_then(|constraint| self.catalog.table_by_oid(constraint.referenced))
         {
             self.may(&(other.schema.clone(), other.name.clone()), Right::Trigger)?;
         }
         let execute = Right::Execute as u16;
         match self.catalog.routine(trigger.function) {
-            Some(it) if self.catalog.rights_of(self.role, &it.granted_access(), execute) == 0 => {
-                Err(denied("function", &it.name))
+            Some(routine)
+                if self.catalog.rights_of(self.role, &routine.granted_access(), execute) == 0 =>
+            {
+                Err(denied("function", &routine.name))
             }
             _ => Ok(()),
         }
@@ -288,25 +300,27 @@ impl PrivilegeCheck<'_> {
         let mut emptied = Set::new();
         while let Some(name) = pending.pop() {
             let table = self.catalog.table(&name.0, &name.1);
-            if !table.is_some_and(|it| {
-                it.inheritance.parents.iter().any(|parent| emptied.contains(parent))
+            if !table.is_some_and(|table| {
+                table.inheritance.parents.iter().any(|parent| emptied.contains(parent))
             }) {
                 self.may(&name, Right::Truncate)?;
             }
             let Some(table) = table else { continue };
             for member in self.catalog.partition_tree(table) {
                 if emptied.insert(member.oid) && truncate.cascades {
-                    let children =
-                        member.referenced_by.iter().filter_map(|it| self.catalog.table_by_oid(*it));
-                    let is_top = |it: &Table| {
-                        it.partition
-                            .as_ref()
-                            .is_none_or(|it| !member.referenced_by.contains(&it.parent))
+                    let children = member
+                        .referenced_by
+                        .iter()
+                        .filter_map(|oid| self.catalog.table_by_oid(*oid));
+                    let is_top = |child: &Table| {
+                        child.partition.as_ref().is_none_or(|partition| {
+                            !member.referenced_by.contains(&partition.parent)
+                        })
                     };
                     pending.extend(
                         children
-                            .filter(|it| is_top(it))
-                            .map(|it| (it.schema.clone(), it.name.clone())),
+                            .filter(|child| is_top(child))
+                            .map(|child| (child.schema.clone(), child.name.clone())),
                     );
                 }
             }
@@ -316,7 +330,7 @@ impl PrivilegeCheck<'_> {
         }
 
         for sequence in self.catalog.dependent_tables(emptied.iter().copied()) {
-            let column = sequence.sequence.and_then(|it| it.owner);
+            let column = sequence.sequence.and_then(|sequence| sequence.owner);
             if column.is_some_and(|(table, _)| emptied.contains(&table))
                 && !self.catalog.acts_for(self.role, sequence.access.owner)
             {
@@ -329,14 +343,14 @@ impl PrivilegeCheck<'_> {
     /// Checks the table of a sequence's OWNED BY.
     fn may_link(&self, sequence: &Sequence) -> Result<()> {
         let table = sequence.owner.and_then(|(table, _)| self.catalog.table_by_oid(table));
-        if table.is_none_or(|it| self.catalog.acts_for(self.role, it.access.owner)) {
+        if table.is_none_or(|table| self.catalog.acts_for(self.role, table.access.owner)) {
             return Ok(());
         }
         let message = "sequence must have same owner as table it is linked to";
         Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
     }
 
-    fn may_drop(&self, name: &TableName, kind: Kind) -> Result<()> {
+    fn may_drop(&self, name: &TableName, kind: RelationKind) -> Result<()> {
         let schema = self.catalog.access_of_schema(&name.0).owner;
         if self.catalog.acts_for(self.role, schema) {
             return Ok(()); // A schema's owner may drop anything in it.
@@ -370,12 +384,12 @@ impl PrivilegeCheck<'_> {
         keys.into_iter().try_for_each(|key| {
             let has_columns = self.holder(&key.parent).is_some_and(|parent| {
                 let named: Vec<_> =
-                    key.parent_columns.iter().filter_map(|it| parent.attnum(it)).collect();
+                    key.parent_columns.iter().filter_map(|name| parent.attnum(name)).collect();
                 let columns =
                     if key.parent_columns.is_empty() { &parent.primary_key } else { &named };
                 !columns.is_empty()
-                    && columns.iter().all(|it| {
-                        self.catalog.has_column_right(self.role, parent, *it, Right::References)
+                    && columns.iter().all(|attnum| {
+                        self.catalog.has_column_right(self.role, parent, *attnum, Right::References)
                     })
             });
             if has_columns { Ok(()) } else { self.may(&key.parent, Right::References) }
@@ -384,12 +398,12 @@ impl PrivilegeCheck<'_> {
 
     fn may_alter(&self, alter: &AlterTable) -> Result<()> {
         let Some(name) = alter.names.first() else { return Ok(()) };
-        match self.owns(Some(name), Kind::Table) {
+        match self.owns(Some(name), RelationKind::Table) {
             Err(_)
                 if matches!(alter.actions[..], [Action::Refresh { .. }])
                     && self
                         .holder(name)
-                        .is_some_and(|it| self.catalog.may_maintain(self.role, it)) => {}
+                        .is_some_and(|table| self.catalog.may_maintain(self.role, table)) => {}
             Err(_) if alter.tag() == "DROP POLICY" => return Err(no_owner("relation", &name.1)),
             result => result?,
         }
@@ -398,7 +412,7 @@ impl PrivilegeCheck<'_> {
                 Action::Rename(_) | Action::AddIndex(_) => self.may_create(&name.0)?,
                 Action::SetSchema(schema) => self.may_create(schema)?,
                 Action::SetPartition { child: oid, bound: Some(_), .. } => {
-                    self.owns(self.catalog.relation_name(*oid).as_ref(), Kind::Table)?;
+                    self.owns(self.catalog.relation_name(*oid).as_ref(), RelationKind::Table)?;
                 }
                 Action::AddForeignKey(key) => self.may_refer([key])?,
                 Action::SetOwner(owner) => self.may_give(&name.0, owner)?,

@@ -4,7 +4,7 @@
 use phantom_base::Set;
 use phantom_base::sync::Arc;
 use phantom_catalog::{CatalogSnapshot, Index, Routine, Table, Term};
-use phantom_types::kept_calls;
+use phantom_types::stored_calls;
 
 use super::{Action, NamespaceChange, SchemaChange, Step, TableName};
 
@@ -106,7 +106,11 @@ impl SchemaChange {
     pub fn named_routines<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Arc<Routine>> {
         let schemas = match self {
             Self::Routine(change) => {
-                return change.targets.iter().filter_map(|it| catalog.routine(it.oid)).collect();
+                return change
+                    .targets
+                    .iter()
+                    .filter_map(|target| catalog.routine(target.oid))
+                    .collect();
             }
             Self::Namespace(NamespaceChange::Clear(name)) => std::slice::from_ref(name),
             _ => self.moved_schemas(),
@@ -122,9 +126,10 @@ impl SchemaChange {
     pub fn reaches_routines(&self) -> bool {
         match self {
             Self::Routine(_) | Self::Drop(_) | Self::Namespace(NamespaceChange::Clear(_)) => true,
-            Self::AlterTable(alter) => {
-                alter.actions.iter().any(|it| it.is_drop() || matches!(it, Action::SetType(_)))
-            }
+            Self::AlterTable(alter) => alter
+                .actions
+                .iter()
+                .any(|action| action.is_drop() || matches!(action, Action::SetType(_))),
             _ => self.takes_first(),
         }
     }
@@ -132,14 +137,16 @@ impl SchemaChange {
 
 /// Whether an index's expressions or predicate call a routine.
 pub fn index_calls(index: &Index, routine: u32) -> bool {
-    index.formulas().any(|it| kept_calls(&it.text).iter().any(|(_, oid)| *oid == routine))
+    index
+        .formulas()
+        .any(|formula| stored_calls(&formula.text).iter().any(|(_, oid)| *oid == routine))
 }
 
 /// The tables with an index that calls a routine.
 pub fn indexed_by(catalog: &CatalogSnapshot, routine: u32) -> impl Iterator<Item = &Arc<Table>> {
     catalog
         .tables_with(Term::DependsOn(routine))
-        .filter(move |table| table.indexes.iter().any(|it| index_calls(it, routine)))
+        .filter(move |table| table.indexes.iter().any(|index| index_calls(index, routine)))
 }
 
 /// Adds the routines that depend on `reached` to it, and returns the tables that call any of its
@@ -154,6 +161,6 @@ pub fn callers<'c>(catalog: &'c CatalogSnapshot, reached: &mut Set<u32>) -> Vec<
         reached.extend(dependent);
     }
     let dependents = catalog.dependent_tables(reached.iter().copied());
-    let others = dependents.into_iter().filter(|it| !reached.contains(&it.oid));
-    others.filter(|it| !it.routines().is_disjoint(reached)).collect()
+    let others = dependents.into_iter().filter(|dependent| !reached.contains(&dependent.oid));
+    others.filter(|dependent| !dependent.routines().is_disjoint(reached)).collect()
 }

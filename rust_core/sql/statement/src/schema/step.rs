@@ -16,7 +16,7 @@ pub struct Step {
     /// begins with a text, that is the error's detail.
     pub refusal: Option<Error>,
     /// The OIDs of foreign keys to skip for the rows that it writes, since those are only moved.
-    pub untouched: Vec<u32>,
+    pub skipped_foreign_keys: Vec<u32>,
     /// The OID of the table whose rows are missing until this step or a later one has filled its new storage.
     pub emptied: Option<u32>,
     /// Whether it copies a table's rows. It then skips triggers, CHECK constraints and foreign keys that are
@@ -26,15 +26,15 @@ pub struct Step {
     pub reads_misplaced: bool,
     /// The owner of its materialized view or of the tables of large objects, as whom it runs.
     pub owner: Option<String>,
-    /// Its purpose, if it has such an owner.
+    /// The step's purpose, if `owner` is set.
     pub owners_purpose: StepKind,
-    /// The name and the OID of the database that such an owner reads, unless it is the session's.
+    /// The name and the OID of the database that `owner` reads, unless it is the session's.
     pub database: Option<(String, u32)>,
     /// Whether it is maintenance that commits by itself, unless its statement is part of a larger transaction.
     pub commits: bool,
     /// Whether it runs as if the client had sent it, without exemptions.
     pub is_ordinary: bool,
-    /// Set if its statement goes on without it when its table is missing.
+    /// Set if the statement goes on without this step when the step's table is missing.
     pub skip: Option<Skip>,
     /// Set if it is an element of CREATE SCHEMA.
     pub element_of: Option<NewSchema>,
@@ -79,7 +79,7 @@ impl Step {
         Self {
             text,
             refusal: None,
-            untouched: Vec::new(),
+            skipped_foreign_keys: Vec::new(),
             emptied: None,
             is_copy: false,
             reads_misplaced: false,
@@ -104,7 +104,7 @@ impl Step {
         };
         Some(Exemptions {
             kind,
-            untouched: self.untouched.clone(),
+            skipped_foreign_keys: self.skipped_foreign_keys.clone(),
             emptied: self.emptied,
             reads_misplaced: self.reads_misplaced,
         })
@@ -116,8 +116,8 @@ impl Step {
 pub struct Exemptions {
     /// The step's purpose.
     pub kind: StepKind,
-    /// See `Step::untouched`.
-    pub untouched: Vec<u32>,
+    /// See `Step::skipped_foreign_keys`.
+    pub skipped_foreign_keys: Vec<u32>,
     /// See `Step::emptied`.
     pub emptied: Option<u32>,
     /// See `Step::reads_misplaced`.
@@ -127,11 +127,11 @@ pub struct Exemptions {
 /// The purpose of a step that has exemptions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepKind {
-    /// It validates or maintains the rows of its first table, or repeats a change on a partition.
+    /// The step validates or maintains the rows of its first table, or repeats a change on a partition.
     Maintenance,
-    /// It copies the rows of its first table.
+    /// The step copies the rows of its first table.
     Copy,
-    /// It fills a materialized view, from the transaction's snapshot.
+    /// The step fills a materialized view, from the transaction's snapshot.
     Refresh,
 }
 

@@ -66,8 +66,8 @@ impl UserTypeChange {
         match &self.action {
             UserTypeAction::Create(_) | UserTypeAction::CreateComposite(_) => "CREATE TYPE",
             UserTypeAction::Comment(_) => "COMMENT",
-            UserTypeAction::AlterDomain(it)
-                if matches!(it.action, super::DomainAction::CommentCheck(..)) =>
+            UserTypeAction::AlterDomain(alter)
+                if matches!(alter.action, super::DomainAction::CommentCheck(..)) =>
             {
                 "COMMENT"
             }
@@ -128,27 +128,32 @@ impl UserTypeChange {
     ) -> impl Iterator<Item = &'c UserType> {
         let reaches = self.reaches_columns();
         let found = self.names.iter().filter_map(|(schema, name)| catalog.user_type(schema, name));
-        catalog.types_depending_on(found.filter(|_| reaches).map(|it| it.oid).collect()).into_iter()
+        catalog.types_depending_on(found.filter(|_| reaches).map(|ty| ty.oid).collect()).into_iter()
     }
 }
 
 impl SchemaChange {
     /// The objects that the change locks before it looks for dependents: affected schemas,
     /// dropped types and roles, and changed routines.
-    pub fn taken(&self, catalog: &CatalogSnapshot) -> Vec<Object> {
+    pub fn objects_to_lock(&self, catalog: &CatalogSnapshot) -> Vec<Object> {
         let schemas = self.moved_schemas().iter().filter_map(|name| catalog.namespace(name));
-        let schemas = schemas.map(|it| (**it).clone().into());
+        let schemas = schemas.map(|schema| (**schema).clone().into());
         let types: Vec<&UserType> = match self {
             Self::UserType(change) => change.locked(catalog).collect(),
             _ => Vec::new(),
         };
         let routines = self.named_routines(catalog).into_iter().filter(|_| self.takes_first());
-        let routines = routines.map(|it| (**it).clone().into());
+        let routines = routines.map(|routine| (**routine).clone().into());
         let roles = self.dropped_roles().iter().filter_map(|name| catalog.role(name));
-        let roles = roles.filter(|it| it.oid >= FIRST_USER_OID).map(|it| (**it).clone().into());
-        let owned = if let Self::Delegated(it) = self { it.locked(catalog) } else { Vec::new() };
+        let roles =
+            roles.filter(|role| role.oid >= FIRST_USER_OID).map(|role| (**role).clone().into());
+        let owned = if let Self::Delegated(statement) = self {
+            statement.locked(catalog)
+        } else {
+            Vec::new()
+        };
         schemas
-            .chain(types.into_iter().map(|it| it.clone().into()))
+            .chain(types.into_iter().map(|ty| ty.clone().into()))
             .chain(routines)
             .chain(roles)
             .chain(owned)
@@ -162,7 +167,7 @@ impl SchemaChange {
         }
     }
 
-    /// Whether `taken` can return any object.
+    /// Whether `objects_to_lock` can return any object.
     pub fn takes_first(&self) -> bool {
         let has_types = matches!(self, Self::UserType(change) if change.reaches_columns());
         let has_routines = matches!(self, Self::Routine(change) if !change.targets.is_empty());
@@ -170,47 +175,48 @@ impl SchemaChange {
             || has_routines
             || !self.moved_schemas().is_empty()
             || !self.dropped_roles().is_empty()
-            || matches!(self, Self::Delegated(it) if !it.dropped_owners.is_empty())
+            || matches!(self, Self::Delegated(statement) if !statement.dropped_owners.is_empty())
     }
 
     /// The types in the schemas that it moves or drops.
     pub fn types_inside<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c UserType> {
         let inside = catalog.find_any(self.moved_schemas().iter().cloned().map(Term::Schema));
-        inside.into_iter().filter_map(|oid| catalog.user_type_by_oid(oid)).map(|it| &**it).collect()
+        inside.into_iter().filter_map(|oid| catalog.user_type_by_oid(oid)).map(|ty| &**ty).collect()
     }
 
     /// The types in the schemas that it moves or drops, and those that are made of a type that it may drop.
     pub fn types_concerned<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c UserType> {
-        let inside: Set<u32> = self.types_inside(catalog).iter().map(|it| it.oid).collect();
+        let inside: Set<u32> = self.types_inside(catalog).iter().map(|ty| ty.oid).collect();
         let mut gone = inside.clone();
         if let Self::UserType(change) = self {
-            gone.extend(change.locked(catalog).map(|it| it.oid));
+            gone.extend(change.locked(catalog).map(|object| object.oid));
         }
         let dependents = catalog.find_any(gone.into_iter().map(Term::DependsOn));
         inside
             .union(&dependents)
             .filter_map(|oid| catalog.user_type_by_oid(*oid))
-            .map(|it| &**it)
+            .map(|ty| &**ty)
             .collect()
     }
 
     /// The tables that depend on types which the change may drop.
-    pub(super) fn resting_on_types<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Table> {
+    pub(super) fn depending_on_types<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Table> {
         let mut gone = self.types_inside(catalog);
         if let Self::UserType(change) = self {
             gone.extend(change.locked(catalog));
         }
-        let mut tables = catalog.dependent_tables(gone.into_iter().map(|it| it.oid));
+        let mut tables = catalog.dependent_tables(gone.into_iter().map(|ty| ty.oid));
 
         // A typed table goes with its type, and so do its children, their sequences and the defaults that use those.
-        let typed = tables.iter().filter(|it| it.of_type().is_some());
-        let parts =
-            catalog.dependent_tables(typed.flat_map(|it| catalog.family(it)).map(|it| it.oid));
-        tables.extend(catalog.dependent_tables(parts.iter().map(|it| it.oid)));
+        let typed = tables.iter().filter(|table| table.of_type().is_some());
+        let parts = catalog.dependent_tables(
+            typed.flat_map(|table| catalog.family(table)).map(|member| member.oid),
+        );
+        tables.extend(catalog.dependent_tables(parts.iter().map(|part| part.oid)));
         tables.extend(parts);
-        tables.sort_by_key(|it| it.oid);
-        tables.dedup_by_key(|it| it.oid);
-        tables.into_iter().map(|it| &**it).collect()
+        tables.sort_by_key(|table| table.oid);
+        tables.dedup_by_key(|table| table.oid);
+        tables.into_iter().map(|table| &**table).collect()
     }
 
     /// Checks that a relation's new name is not a type's, since a relation also defines a row type.
@@ -223,9 +229,11 @@ impl SchemaChange {
             Self::CreateView(create) => &create.columns,
             _ => &[],
         };
-        if let Some(it) = columns.iter().find(|it| it.ty.has_rows() && it.ty.user_type().is_none())
+        if let Some(column) =
+            columns.iter().find(|column| column.ty.has_rows() && column.ty.user_type().is_none())
         {
-            let message = format!("column \"{}\" has pseudo-type {}", it.name, it.ty.sql_name());
+            let message =
+                format!("column \"{}\" has pseudo-type {}", column.name, column.ty.sql_name());
             return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         let name = match self {

@@ -43,6 +43,7 @@ impl Civil {
     pub fn of_days(days: i64) -> Self {
         // Days since 0000-03-01, so that the leap day ends the year.
         let shifted = days + 730_425;
+        // An era is the Gregorian cycle of 400 years, which has 146,097 days.
         let era = shifted.div_euclid(146_097);
         let day_of_era = shifted.rem_euclid(146_097);
         let year_of_era =
@@ -79,7 +80,7 @@ impl Civil {
         (seconds + i64::from(self.second)) * MICROS_PER_SECOND + i64::from(self.micros)
     }
 
-    /// The first day of the ISO week's year, and the number of the week (from 1).
+    /// The ISO 8601 year, and the number of the week in that year (from 1).
     pub fn iso_week(&self) -> (i32, i32) {
         let days = self.days();
         // The Thursday of the week decides the year.
@@ -111,6 +112,7 @@ pub fn days_of_month(year: i32, month: i32) -> i32 {
 
 /// Days since 2000-01-01.
 pub fn days_of_civil(year: i32, month: i32, day: i32) -> i64 {
+    // The inverse of `Civil::of_days`: years begin in March, and an era has 400 years.
     let year = i64::from(year) - i64::from(month <= 2);
     let era = year.div_euclid(400);
     let year_of_era = year.rem_euclid(400);

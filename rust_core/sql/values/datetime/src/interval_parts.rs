@@ -5,7 +5,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::calendar::{MICROS_PER_DAY, MICROS_PER_SECOND};
 use super::interval::{DAYS_PER_MONTH, Interval, MONTHS_PER_YEAR};
-use super::parts::{Part, Unit, unit_of, unrecognized, unsupported};
+use super::parts::{ExtractedField, Unit, unit_of, unrecognized, unsupported};
 use phantom_numeric::Numeric;
 
 const INTERVAL: &str = "interval";
@@ -17,13 +17,13 @@ const MICROS_PER_HOUR: i64 = 60 * MICROS_PER_MINUTE;
 const QUARTERS_PER_YEAR: i64 = 1_461;
 
 /// The time-of-day fields, which `interval` and `time` share.
-fn clock_part(unit: Unit, micros: i64) -> Option<Part> {
+fn clock_part(unit: Unit, micros: i64) -> Option<ExtractedField> {
     Some(match unit {
-        Unit::Microseconds => Part::Whole(micros % MICROS_PER_MINUTE),
-        Unit::Milliseconds => Part::Scaled(micros % MICROS_PER_MINUTE, 3),
-        Unit::Second => Part::Scaled(micros % MICROS_PER_MINUTE, 6),
-        Unit::Minute => Part::Whole(micros / MICROS_PER_MINUTE % 60),
-        Unit::Hour => Part::Whole(micros / MICROS_PER_HOUR),
+        Unit::Microseconds => ExtractedField::Whole(micros % MICROS_PER_MINUTE),
+        Unit::Milliseconds => ExtractedField::Scaled(micros % MICROS_PER_MINUTE, 3),
+        Unit::Second => ExtractedField::Scaled(micros % MICROS_PER_MINUTE, 6),
+        Unit::Minute => ExtractedField::Whole(micros / MICROS_PER_MINUTE % 60),
+        Unit::Hour => ExtractedField::Whole(micros / MICROS_PER_HOUR),
         _ => return None,
     })
 }
@@ -33,21 +33,22 @@ fn seconds_of_days(interval: Interval) -> i64 {
     let years = i64::from(interval.months / MONTHS_PER_YEAR);
     let months = i64::from(interval.months % MONTHS_PER_YEAR);
     let days = months * i64::from(DAYS_PER_MONTH) + i64::from(interval.days);
+    // A quarter of a day has 21,600 seconds.
     (years * QUARTERS_PER_YEAR + days * 4) * 21_600
 }
 
-fn interval_part_of(name: &str, interval: Interval) -> Result<Part> {
+fn interval_part_of(name: &str, interval: Interval) -> Result<ExtractedField> {
     let (unit, name) = unit_of(name, INTERVAL)?;
     let years = i64::from(interval.months / MONTHS_PER_YEAR);
     let months = i64::from(interval.months % MONTHS_PER_YEAR);
     Ok(match unit {
-        Unit::Day => Part::Whole(interval.days.into()),
-        Unit::Month => Part::Whole(months),
-        Unit::Quarter => Part::Whole(months / 3 + 1),
-        Unit::Year => Part::Whole(years),
-        Unit::Decade => Part::Whole(years / 10),
-        Unit::Century => Part::Whole(years / 100),
-        Unit::Millennium => Part::Whole(years / 1000),
+        Unit::Day => ExtractedField::Whole(interval.days.into()),
+        Unit::Month => ExtractedField::Whole(months),
+        Unit::Quarter => ExtractedField::Whole(months / 3 + 1),
+        Unit::Year => ExtractedField::Whole(years),
+        Unit::Decade => ExtractedField::Whole(years / 10),
+        Unit::Century => ExtractedField::Whole(years / 100),
+        Unit::Millennium => ExtractedField::Whole(years / 1000),
         Unit::Other => return Err(unrecognized(&name, INTERVAL)),
         _ => clock_part(unit, interval.micros).ok_or_else(|| unsupported(&name, INTERVAL))?,
     })
@@ -73,14 +74,16 @@ pub fn interval_part(name: &str, interval: Interval) -> Result<Option<f64>> {
 }
 
 /// A field of a time of day, which may have an offset in seconds east of Greenwich.
-fn time_part_of(name: &str, micros: i64, offset_s: Option<i64>) -> Result<Part> {
+fn time_part_of(name: &str, micros: i64, offset_s: Option<i64>) -> Result<ExtractedField> {
     let ty = if offset_s.is_some() { ZONED_TIME } else { TIME };
     let (unit, name) = unit_of(name, ty)?;
     match (unit, offset_s) {
-        (Unit::Epoch, _) => Ok(Part::Scaled(micros - offset_s.unwrap_or(0) * MICROS_PER_SECOND, 6)),
-        (Unit::Zone, Some(seconds)) => Ok(Part::Whole(seconds)),
-        (Unit::ZoneHour, Some(seconds)) => Ok(Part::Whole(seconds / 3600)),
-        (Unit::ZoneMinute, Some(seconds)) => Ok(Part::Whole(seconds / 60 % 60)),
+        (Unit::Epoch, _) => {
+            Ok(ExtractedField::Scaled(micros - offset_s.unwrap_or(0) * MICROS_PER_SECOND, 6))
+        }
+        (Unit::Zone, Some(seconds)) => Ok(ExtractedField::Whole(seconds)),
+        (Unit::ZoneHour, Some(seconds)) => Ok(ExtractedField::Whole(seconds / 3600)),
+        (Unit::ZoneMinute, Some(seconds)) => Ok(ExtractedField::Whole(seconds / 60 % 60)),
         (Unit::Other, _) => Err(unrecognized(&name, ty)),
         _ => clock_part(unit, micros).ok_or_else(|| unsupported(&name, ty)),
     }
@@ -153,6 +156,6 @@ pub fn bin(stride: Interval, micros: i64, origin: i64) -> Result<i64> {
     let since = micros.checked_sub(origin).ok_or_else(|| overflow("interval out of range"))?;
     let begin = origin.checked_add(since - since.rem_euclid(width));
     begin
-        .filter(|it| crate::instant_in_range(*it))
+        .filter(|start| crate::instant_in_range(*start))
         .ok_or_else(|| overflow("timestamp out of range"))
 }

@@ -7,7 +7,7 @@ use phantom_base::{Error, Result, sqlstate};
 use super::calendar::{MICROS_PER_DAY, MICROS_PER_SECOND};
 use super::interval::{DAYS_PER_MONTH, Interval, MONTHS_PER_YEAR};
 use super::parts::Unit;
-use super::tokens::{Shape, cut};
+use super::tokens::{Shape, split_fields};
 use crate::IntervalOutput;
 use crate::typmod::{field, interval_typmod};
 use phantom_base::lexical::TO_STRING;
@@ -209,29 +209,29 @@ fn write_iso(interval: Interval, fields: &Fields, out: &mut String) {
 
 /// The reason why a text is not a valid interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fault {
+enum ParseError {
     /// The syntax is invalid.
     Format,
     /// A field is out of range.
     Range,
 }
 
-type Step<T = ()> = std::result::Result<T, Fault>;
+type ParseResult<T = ()> = std::result::Result<T, ParseError>;
 
 /// Parses an interval. The type modifier gives the unit of a bare number. Fails with 22007, 22015
 /// or 22008.
 pub fn read_interval(text: &str, typmod: i32, output: IntervalOutput) -> Result<Interval> {
     let fields = interval_typmod(typmod).map_or(0x7FFF, |(fields, _)| fields);
     let read = decode(text, fields, output).or_else(|fault| match fault {
-        Fault::Format => decode_iso(text),
-        Fault::Range => Err(fault),
+        ParseError::Format => decode_iso(text),
+        ParseError::Range => Err(fault),
     });
     let sum = read.map_err(|fault| match fault {
-        Fault::Format => Error::new(
+        ParseError::Format => Error::new(
             sqlstate::INVALID_DATETIME_FORMAT,
             format!("invalid input syntax for type interval: \"{text}\""),
         ),
-        Fault::Range => Error::new(
+        ParseError::Range => Error::new(
             sqlstate::INTERVAL_FIELD_OVERFLOW,
             format!("interval field value out of range: \"{text}\""),
         ),
@@ -243,7 +243,7 @@ pub fn read_interval(text: &str, typmod: i32, output: IntervalOutput) -> Result<
 
 /// The fields accumulated so far.
 #[derive(Clone, Copy, Debug, Default)]
-struct Sum {
+struct FieldTotals {
     years: i32,
     months: i32,
     days: i32,
@@ -253,10 +253,10 @@ struct Sum {
 /// An integer part and a fraction with the same sign.
 type Amount = (i64, f64);
 
-impl Sum {
-    fn add_micros(&mut self, (whole, fraction): Amount, unit: i64) -> Step {
-        let whole = whole.checked_mul(unit).ok_or(Fault::Range)?;
-        self.micros = self.micros.checked_add(whole).ok_or(Fault::Range)?;
+impl FieldTotals {
+    fn add_micros(&mut self, (whole, fraction): Amount, unit: i64) -> ParseResult {
+        let whole = whole.checked_mul(unit).ok_or(ParseError::Range)?;
+        self.micros = self.micros.checked_add(whole).ok_or(ParseError::Range)?;
         let exact = fraction * unit as f64;
         let mut part = exact.trunc();
         // Exactly half a microsecond rounds toward zero.
@@ -265,39 +265,39 @@ impl Sum {
         } else if exact - part < -0.5 {
             part -= 1.0;
         }
-        self.micros = self.micros.checked_add(part as i64).ok_or(Fault::Range)?;
+        self.micros = self.micros.checked_add(part as i64).ok_or(ParseError::Range)?;
         Ok(())
     }
 
     /// Adds an amount of `unit` days, and carries a fractional day into microseconds.
-    fn add_days(&mut self, (whole, fraction): Amount, unit: i32) -> Step {
+    fn add_days(&mut self, (whole, fraction): Amount, unit: i32) -> ParseResult {
         let exact = fraction * f64::from(unit);
         let whole = whole
             .checked_mul(unit.into())
-            .ok_or(Fault::Range)?
+            .ok_or(ParseError::Range)?
             .saturating_add(exact.trunc() as i64);
-        let days = i32::try_from(whole).map_err(|_| Fault::Range)?;
-        self.days = self.days.checked_add(days).ok_or(Fault::Range)?;
+        let days = i32::try_from(whole).map_err(|_| ParseError::Range)?;
+        self.days = self.days.checked_add(days).ok_or(ParseError::Range)?;
         self.add_micros((0, exact - exact.trunc()), MICROS_PER_DAY)
     }
 
-    fn add_months(&mut self, (whole, fraction): Amount) -> Step {
-        let months = i32::try_from(whole).map_err(|_| Fault::Range)?;
-        self.months = self.months.checked_add(months).ok_or(Fault::Range)?;
+    fn add_months(&mut self, (whole, fraction): Amount) -> ParseResult {
+        let months = i32::try_from(whole).map_err(|_| ParseError::Range)?;
+        self.months = self.months.checked_add(months).ok_or(ParseError::Range)?;
         self.add_days((0, fraction), DAYS_PER_MONTH)
     }
 
-    fn add_years(&mut self, (whole, fraction): Amount, unit: i32) -> Step {
-        let years = whole.checked_mul(unit.into()).ok_or(Fault::Range)?;
-        let years = i32::try_from(years).map_err(|_| Fault::Range)?;
-        self.years = self.years.checked_add(years).ok_or(Fault::Range)?;
+    fn add_years(&mut self, (whole, fraction): Amount, unit: i32) -> ParseResult {
+        let years = whole.checked_mul(unit.into()).ok_or(ParseError::Range)?;
+        let years = i32::try_from(years).map_err(|_| ParseError::Range)?;
+        self.years = self.years.checked_add(years).ok_or(ParseError::Range)?;
         let months = fraction * f64::from(unit) * f64::from(MONTHS_PER_YEAR);
         let months = months.round_ties_even() as i32;
-        self.months = self.months.checked_add(months).ok_or(Fault::Range)?;
+        self.months = self.months.checked_add(months).ok_or(ParseError::Range)?;
         Ok(())
     }
 
-    fn add(&mut self, unit: Unit, amount: Amount) -> Step {
+    fn add(&mut self, unit: Unit, amount: Amount) -> ParseResult {
         match unit {
             Unit::Microseconds => self.add_micros(amount, 1),
             Unit::Milliseconds => self.add_micros(amount, 1_000),
@@ -311,65 +311,65 @@ impl Sum {
             Unit::Decade => self.add_years(amount, 10),
             Unit::Century => self.add_years(amount, 100),
             Unit::Millennium => self.add_years(amount, 1000),
-            _ => Err(Fault::Format),
+            _ => Err(ParseError::Format),
         }
     }
 
-    fn negate(self) -> Step<Self> {
+    fn negate(self) -> ParseResult<Self> {
         Ok(Self {
-            years: self.years.checked_neg().ok_or(Fault::Range)?,
-            months: self.months.checked_neg().ok_or(Fault::Range)?,
-            days: self.days.checked_neg().ok_or(Fault::Range)?,
-            micros: self.micros.checked_neg().ok_or(Fault::Range)?,
+            years: self.years.checked_neg().ok_or(ParseError::Range)?,
+            months: self.months.checked_neg().ok_or(ParseError::Range)?,
+            days: self.days.checked_neg().ok_or(ParseError::Range)?,
+            micros: self.micros.checked_neg().ok_or(ParseError::Range)?,
         })
     }
 }
 
 /// Parses `1 year 2 days 03:04`, `@ 1 hour ago` or `1-2 3 4:05`. Fields are read from last to
 /// first, because a unit follows its number.
-fn decode(text: &str, wanted: i32, output: IntervalOutput) -> Step<Sum> {
-    let fields = cut(text).ok_or(Fault::Format)?;
+fn decode(text: &str, typmod_fields: i32, output: IntervalOutput) -> ParseResult<FieldTotals> {
+    let fields = split_fields(text).ok_or(ParseError::Format)?;
     let is_signed = |field: &str| field.starts_with(['+', '-']);
     // SQL has one sign for all fields.
     let all_negative = output == IntervalOutput::SqlStandard
         && fields.first().is_some_and(|(_, field)| field.starts_with('-'))
         && !fields.iter().skip(1).any(|(_, field)| is_signed(field));
-    let mut sum = Sum::default();
-    let (mut known, mut unit, mut is_ago) = (0, None, false);
+    let mut sum = FieldTotals::default();
+    let (mut seen_fields, mut unit, mut is_ago) = (0, None, false);
     for (shape, field) in fields.iter().rev() {
         let negative = all_negative || field.starts_with('-');
-        let added = match shape {
+        let field_bits = match shape {
             Shape::Word | Shape::Signed => {
                 // A number before `ago` needs a unit. Of several units in a row, the first wins.
                 is_ago = is_ago || field == "ago";
                 unit = match field.as_str() {
                     "ago" => Some(Unit::Other),
-                    _ => Some(Unit::of_length(field).ok_or(Fault::Format)?),
+                    _ => Some(Unit::parse_interval_unit(field).ok_or(ParseError::Format)?),
                 };
                 continue;
             }
             Shape::Time | Shape::Offset if field.contains(':') => {
-                let micros = clock(field.trim_start_matches(['+', '-']), wanted)?;
+                let micros = clock(field.trim_start_matches(['+', '-']), typmod_fields)?;
                 sum.micros = if negative { -micros } else { micros };
                 unit = Some(Unit::Day);
                 MASK_TIME
             }
             _ => {
-                let counted = unit.unwrap_or_else(|| last_field(wanted));
-                let (counted, amount) = amount(field, counted, all_negative)?;
+                let field_unit = unit.unwrap_or_else(|| last_field(typmod_fields));
+                let (field_unit, amount) = amount(field, field_unit, all_negative)?;
                 // As in `DAY TO HOUR`, a bare number before the hours counts days.
-                unit = Some(if matches!(counted, Unit::Hour) { Unit::Day } else { counted });
-                sum.add(counted, amount)?;
-                mask(counted, amount.1)
+                unit = Some(if matches!(field_unit, Unit::Hour) { Unit::Day } else { field_unit });
+                sum.add(field_unit, amount)?;
+                mask(field_unit, amount.1)
             }
         };
-        if known & added != 0 {
-            return Err(Fault::Format);
+        if seen_fields & field_bits != 0 {
+            return Err(ParseError::Format);
         }
-        known |= added;
+        seen_fields |= field_bits;
     }
-    if known == 0 {
-        return Err(Fault::Format);
+    if seen_fields == 0 {
+        return Err(ParseError::Format);
     }
     if is_ago { sum.negate() } else { Ok(sum) }
 }
@@ -406,41 +406,42 @@ fn mask(unit: Unit, fraction: f64) -> u32 {
 const MASK_TIME: u32 = 1 | 2 | 4 | 8 | 16;
 
 /// The unit of a bare number: the smallest field in the type's mask.
-fn last_field(wanted: i32) -> Unit {
-    match wanted {
+fn last_field(typmod_fields: i32) -> Unit {
+    match typmod_fields {
         field::YEAR => Unit::Year,
-        _ if wanted & !(field::YEAR | field::MONTH) == 0 => Unit::Month,
+        _ if typmod_fields & !(field::YEAR | field::MONTH) == 0 => Unit::Month,
         field::DAY => Unit::Day,
-        _ if wanted & (field::SECOND | field::MINUTE) == 0 => Unit::Hour,
-        _ if wanted & field::SECOND == 0 => Unit::Minute,
+        _ if typmod_fields & (field::SECOND | field::MINUTE) == 0 => Unit::Hour,
+        _ if typmod_fields & field::SECOND == 0 => Unit::Minute,
         _ => Unit::Second,
     }
 }
 
 /// A number, or years and months with a hyphen between them.
-fn amount(field: &str, unit: Unit, all_negative: bool) -> Step<(Unit, Amount)> {
+fn amount(field: &str, unit: Unit, all_negative: bool) -> ParseResult<(Unit, Amount)> {
     let is_negative = field.starts_with('-');
     let digits = field.trim_start_matches(['+', '-']);
     let end = digits.find(|c: char| !c.is_ascii_digit()).unwrap_or(digits.len());
     let (whole, rest) = digits.split_at(end);
     let magnitude: u64 = match whole {
         "" => 0,
-        _ => whole.parse().map_err(|_| Fault::Range)?,
+        _ => whole.parse().map_err(|_| ParseError::Range)?,
     };
     let sign = if is_negative || all_negative { -1 } else { 1 };
-    let signed = |value: i128| i64::try_from(i128::from(sign) * value).map_err(|_| Fault::Range);
+    let signed =
+        |value: i128| i64::try_from(i128::from(sign) * value).map_err(|_| ParseError::Range);
 
     // `years-months` ignores the given unit.
     if let Some(months) = rest.strip_prefix('-') {
         let months: i64 = match months {
             "" => 0,
             _ if months.bytes().all(|byte| byte.is_ascii_digit()) => {
-                months.parse().map_err(|_| Fault::Range)?
+                months.parse().map_err(|_| ParseError::Range)?
             }
-            _ => return Err(Fault::Format),
+            _ => return Err(ParseError::Format),
         };
         if months >= MONTHS_PER_YEAR.into() {
-            return Err(Fault::Range);
+            return Err(ParseError::Range);
         }
         let all = i128::from(magnitude) * i128::from(MONTHS_PER_YEAR) + i128::from(months);
         return Ok((Unit::Month, (signed(all)?, 0.0)));
@@ -448,68 +449,71 @@ fn amount(field: &str, unit: Unit, all_negative: bool) -> Step<(Unit, Amount)> {
 
     let fraction: f64 = match rest {
         "" | "." => 0.0,
-        _ if rest.starts_with('.') => rest.parse().map_err(|_| Fault::Format)?,
-        _ => return Err(Fault::Format),
+        _ if rest.starts_with('.') => rest.parse().map_err(|_| ParseError::Format)?,
+        _ => return Err(ParseError::Format),
     };
     Ok((unit, (signed(magnitude.into())?, f64::from(sign) * fraction)))
 }
 
 /// `hh:mm`, `hh:mm:ss.ffffff`, `mm:ss.ffffff` in microseconds; hours may be any number.
-fn clock(field: &str, wanted: i32) -> Step<i64> {
-    let number = |text: &str| -> Step<i64> {
+fn clock(field: &str, typmod_fields: i32) -> ParseResult<i64> {
+    let number = |text: &str| -> ParseResult<i64> {
         match text {
             "" => Ok(0),
             _ if text.bytes().all(|byte| byte.is_ascii_digit()) => {
-                text.parse().map_err(|_| Fault::Range)
+                text.parse().map_err(|_| ParseError::Range)
             }
-            _ => Err(Fault::Format),
+            _ => Err(ParseError::Format),
         }
     };
 
     // Two parts are hours and minutes, unless there is a fraction or MINUTE TO SECOND.
     let parts: Vec<&str> = field.split(':').collect();
-    let of_minutes = wanted == field::MINUTE | field::SECOND;
+    let is_minute_to_second = typmod_fields == field::MINUTE | field::SECOND;
     let (hours, minutes, seconds) = match parts.as_slice() {
-        [minutes, seconds] if of_minutes || seconds.contains('.') => ("", *minutes, *seconds),
+        [minutes, seconds] if is_minute_to_second || seconds.contains('.') => {
+            ("", *minutes, *seconds)
+        }
         [hours, minutes] => (*hours, *minutes, ""),
         [hours, minutes, seconds] => (*hours, *minutes, *seconds),
-        _ => return Err(Fault::Format),
+        _ => return Err(ParseError::Format),
     };
 
     let (seconds, fraction) = seconds.split_at(seconds.find('.').unwrap_or(seconds.len()));
     let fraction: f64 = match fraction {
         "" | "." => 0.0,
-        _ => fraction.parse().map_err(|_| Fault::Format)?,
+        _ => fraction.parse().map_err(|_| ParseError::Format)?,
     };
     let (hours, minutes, seconds) = (number(hours)?, number(minutes)?, number(seconds)?);
     if minutes > 59 || seconds > 60 {
-        return Err(Fault::Range);
+        return Err(ParseError::Range);
     }
 
     let micros = (fraction * MICROS_PER_SECOND as f64).round_ties_even() as i64;
-    let below = minutes * MICROS_PER_MINUTE + seconds * MICROS_PER_SECOND + micros;
-    let hours = hours.checked_mul(MICROS_PER_HOUR).ok_or(Fault::Range)?;
-    hours.checked_add(below).ok_or(Fault::Range)
+    let below_hour = minutes * MICROS_PER_MINUTE + seconds * MICROS_PER_SECOND + micros;
+    let hours = hours.checked_mul(MICROS_PER_HOUR).ok_or(ParseError::Range)?;
+    hours.checked_add(below_hour).ok_or(ParseError::Range)
 }
 
 /// `P1Y2M3DT4H5M6S`, `P0001-02-03T04:05:06`, `P00010203T040506` (ISO 8601, 4.4.3.2 and 4.4.3.3).
-fn decode_iso(text: &str) -> Step<Sum> {
-    let mut rest = text.strip_prefix('P').filter(|rest| !rest.is_empty()).ok_or(Fault::Format)?;
-    let mut sum = Sum::default();
+fn decode_iso(text: &str) -> ParseResult<FieldTotals> {
+    let mut rest =
+        text.strip_prefix('P').filter(|rest| !rest.is_empty()).ok_or(ParseError::Format)?;
+    let mut sum = FieldTotals::default();
     let (mut is_time, mut has_field) = (false, false);
     while !rest.is_empty() {
-        if let Some(behind) = rest.strip_prefix('T') {
-            (rest, is_time, has_field) = (behind, true, false);
+        if let Some(after) = rest.strip_prefix('T') {
+            (rest, is_time, has_field) = (after, true, false);
             continue;
         }
 
         // A number without a unit letter begins the alternative format, which cannot be mixed in.
-        let (amount, width, behind) = iso_number(rest)?;
-        let unit = behind.chars().next();
+        let (amount, width, after) = iso_number(rest)?;
+        let unit = after.chars().next();
         let is_alternative = matches!(unit, None | Some('-' | ':' | 'T'));
         if is_alternative {
             if has_field {
-                return Err(Fault::Format);
+                return Err(ParseError::Format);
             }
             rest = iso_alternative(&mut sum, is_time, (amount, width), rest)?;
             continue;
@@ -524,9 +528,9 @@ fn decode_iso(text: &str) -> Step<Sum> {
             (true, Some('H')) => sum.add_micros(amount, MICROS_PER_HOUR)?,
             (true, Some('M')) => sum.add_micros(amount, MICROS_PER_MINUTE)?,
             (true, Some('S')) => sum.add_micros(amount, MICROS_PER_SECOND)?,
-            _ => return Err(Fault::Format),
+            _ => return Err(ParseError::Format),
         }
-        (rest, has_field) = (&behind[1..], true);
+        (rest, has_field) = (&after[1..], true);
     }
     Ok(sum)
 }
@@ -534,19 +538,19 @@ fn decode_iso(text: &str) -> Step<Sum> {
 /// Parses a date or time in ISO 8601's alternative format, without unit letters. Returns the
 /// remaining text.
 fn iso_alternative<'a>(
-    sum: &mut Sum,
+    sum: &mut FieldTotals,
     is_time: bool,
     ((whole, fraction), width): (Amount, usize),
     text: &'a str,
-) -> Step<&'a str> {
+) -> ParseResult<&'a str> {
     let end = text.find('T').unwrap_or(text.len());
-    let (field, behind) = text.split_at(end);
+    let (field, after_field) = text.split_at(end);
     let separator = if is_time { ':' } else { '-' };
-    let basic = if is_time { 6 } else { 8 };
+    let basic_digits = if is_time { 6 } else { 8 };
 
     // The basic format has no separators: YYYYMMDD or hhmmss.
     let whole_field = iso_number(field)?.2.is_empty();
-    if whole_field && width == basic {
+    if whole_field && width == basic_digits {
         let (first, second, third) = (whole / 10_000, whole / 100 % 100, whole % 100);
         if is_time {
             sum.add_micros((first, 0.0), MICROS_PER_HOUR)?;
@@ -557,7 +561,7 @@ fn iso_alternative<'a>(
             sum.add_months((second, 0.0))?;
             sum.add_days((third, fraction), 1)?;
         }
-        return Ok(behind);
+        return Ok(after_field);
     }
 
     // The extended format has up to three separated numbers.
@@ -573,15 +577,15 @@ fn iso_alternative<'a>(
             (true, _) => sum.add_micros(amount, MICROS_PER_SECOND)?,
         }
         if after.is_empty() {
-            return Ok(behind);
+            return Ok(after_field);
         }
-        rest = after.strip_prefix(separator).ok_or(Fault::Format)?;
+        rest = after.strip_prefix(separator).ok_or(ParseError::Format)?;
     }
-    Err(Fault::Format)
+    Err(ParseError::Format)
 }
 
 /// Parses a signed decimal. Returns it, its number of integer digits, and the remaining text.
-fn iso_number(text: &str) -> Step<(Amount, usize, &str)> {
+fn iso_number(text: &str) -> ParseResult<(Amount, usize, &str)> {
     let unsigned = text.strip_prefix('-').unwrap_or(text);
     let digits = unsigned.find(|c: char| !c.is_ascii_digit()).unwrap_or(unsigned.len());
     let fraction = &unsigned[digits..];
@@ -590,9 +594,9 @@ fn iso_number(text: &str) -> Step<(Amount, usize, &str)> {
         None => 0,
     };
     let number = &text[..text.len() - unsigned.len() + digits + fraction_end];
-    let value: f64 = number.parse().map_err(|_| Fault::Format)?;
+    let value: f64 = number.parse().map_err(|_| ParseError::Format)?;
     if value.abs() > 1e15 {
-        return Err(Fault::Range);
+        return Err(ParseError::Range);
     }
     let amount = (value.trunc() as i64, value - value.trunc());
     Ok((amount, digits, &text[number.len()..]))

@@ -37,7 +37,7 @@ pub use interval_parts::{
 };
 pub use interval_text::{read_interval, write_interval};
 pub use parse::{
-    Today, instant_in, local_in, read_date, read_instant, read_time, read_timestamp,
+    DateContext, instant_in, local_in, read_date, read_instant, read_time, read_timestamp,
     read_zoned_time, zone_abbreviations, zone_offset,
 };
 pub use parts::{

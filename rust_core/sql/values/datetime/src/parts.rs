@@ -61,7 +61,7 @@ impl Unit {
     }
 
     /// The interval unit that `word` names.
-    pub fn of_length(word: &str) -> Option<Self> {
+    pub fn parse_interval_unit(word: &str) -> Option<Self> {
         Self::parse(word).filter(|unit| unit.is_interval())
     }
 
@@ -125,7 +125,7 @@ pub(crate) fn unsupported(name: &str, type_name: &str) -> Error {
 
 /// An extracted field, before conversion to `numeric` or `double precision`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Part {
+pub(crate) enum ExtractedField {
     Whole(i64),
     /// Microseconds, and the number of decimal places that express them in a larger unit.
     Scaled(i64, u32),
@@ -133,11 +133,12 @@ pub(crate) enum Part {
     Epoch(i64),
     /// A Julian day and the microseconds into it.
     Julian(i64, i64),
+    /// True for positive infinity, false for negative.
     Infinite(bool),
     Null,
 }
 
-impl Part {
+impl ExtractedField {
     pub fn numeric(self) -> Result<Option<Numeric>> {
         Ok(Some(match self {
             Self::Null => return Ok(None),
@@ -187,7 +188,7 @@ impl Part {
 }
 
 /// A field of an infinite value: infinite if the field grows monotonically, otherwise NULL.
-fn infinite_part(unit: Unit, later: bool) -> Part {
+fn infinite_part(unit: Unit, is_positive: bool) -> ExtractedField {
     match unit {
         Unit::Year
         | Unit::Decade
@@ -195,20 +196,20 @@ fn infinite_part(unit: Unit, later: bool) -> Part {
         | Unit::Millennium
         | Unit::Julian
         | Unit::IsoYear
-        | Unit::Epoch => Part::Infinite(later),
-        _ => Part::Null,
+        | Unit::Epoch => ExtractedField::Infinite(is_positive),
+        _ => ExtractedField::Null,
     }
 }
 
 /// The calendar fields, which `date` has too.
-fn calendar_part(unit: Unit, civil: &Civil) -> Option<Part> {
+fn calendar_part(unit: Unit, civil: &Civil) -> Option<ExtractedField> {
     let year = i64::from(civil.year);
     let no_year_zero = |year: i64| if year > 0 { year } else { year - 1 };
     // Centuries and millennia count forward from year 1, and backward before it.
     let period = |years: i64| {
         if year > 0 { (year + years - 1) / years } else { -((years - year) / years) }
     };
-    Some(Part::Whole(match unit {
+    Some(ExtractedField::Whole(match unit {
         Unit::Day => civil.day.into(),
         Unit::Week => civil.iso_week().1.into(),
         Unit::Month => civil.month.into(),
@@ -226,21 +227,23 @@ fn calendar_part(unit: Unit, civil: &Civil) -> Option<Part> {
 }
 
 /// The fields of a broken-down date and time.
-fn civil_part(unit: Unit, civil: &Civil) -> Option<Part> {
+fn civil_part(unit: Unit, civil: &Civil) -> Option<ExtractedField> {
     let seconds = i64::from(civil.second) * MICROS_PER_SECOND + i64::from(civil.micros);
     Some(match unit {
-        Unit::Microseconds => Part::Whole(seconds),
-        Unit::Milliseconds => Part::Scaled(seconds, 3),
-        Unit::Second => Part::Scaled(seconds, 6),
-        Unit::Minute => Part::Whole(civil.minute.into()),
-        Unit::Hour => Part::Whole(civil.hour.into()),
-        Unit::Julian => Part::Julian(civil.days() + EPOCH_JULIAN_DAY, civil.time_micros()),
+        Unit::Microseconds => ExtractedField::Whole(seconds),
+        Unit::Milliseconds => ExtractedField::Scaled(seconds, 3),
+        Unit::Second => ExtractedField::Scaled(seconds, 6),
+        Unit::Minute => ExtractedField::Whole(civil.minute.into()),
+        Unit::Hour => ExtractedField::Whole(civil.hour.into()),
+        Unit::Julian => {
+            ExtractedField::Julian(civil.days() + EPOCH_JULIAN_DAY, civil.time_micros())
+        }
         _ => return calendar_part(unit, civil),
     })
 }
 
 /// Extracts a field from an instant in `zone`, or from a timestamp if `zone` is `None`.
-fn instant_part_of(name: &str, micros: i64, zone: Option<&TimeZone>) -> Result<Part> {
+fn instant_part_of(name: &str, micros: i64, zone: Option<&TimeZone>) -> Result<ExtractedField> {
     let type_name = type_name(zone);
     let (unit, name) = unit_of(name, type_name)?;
     if unit == Unit::Other {
@@ -257,10 +260,10 @@ fn instant_part_of(name: &str, micros: i64, zone: Option<&TimeZone>) -> Result<P
         None => (Civil::of_micros(micros), None),
     };
     Ok(match (unit, seconds) {
-        (Unit::Epoch, _) => Part::Epoch(micros),
-        (Unit::Zone, Some(seconds)) => Part::Whole(seconds.into()),
-        (Unit::ZoneHour, Some(seconds)) => Part::Whole(i64::from(seconds / 3600)),
-        (Unit::ZoneMinute, Some(seconds)) => Part::Whole(i64::from(seconds / 60 % 60)),
+        (Unit::Epoch, _) => ExtractedField::Epoch(micros),
+        (Unit::Zone, Some(seconds)) => ExtractedField::Whole(seconds.into()),
+        (Unit::ZoneHour, Some(seconds)) => ExtractedField::Whole(i64::from(seconds / 3600)),
+        (Unit::ZoneMinute, Some(seconds)) => ExtractedField::Whole(i64::from(seconds / 60 % 60)),
         _ => civil_part(unit, &civil).ok_or_else(|| unsupported(&name, type_name))?,
     })
 }
@@ -288,8 +291,8 @@ pub fn date_part_numeric(name: &str, days: i32) -> Result<Option<Numeric>> {
     let (unit, name) = unit_of(name, DATE)?;
     let civil = Civil::of_days(if days == DATE_INFINITY { 0 } else { days.into() });
     let part = match unit {
-        Unit::Epoch => Some(Part::Whole((i64::from(days) - UNIX_EPOCH_DAYS) * 86_400)),
-        Unit::Julian => Some(Part::Whole(i64::from(days) + EPOCH_JULIAN_DAY)),
+        Unit::Epoch => Some(ExtractedField::Whole((i64::from(days) - UNIX_EPOCH_DAYS) * 86_400)),
+        Unit::Julian => Some(ExtractedField::Whole(i64::from(days) + EPOCH_JULIAN_DAY)),
         _ => calendar_part(unit, &civil),
     };
     let part = part.ok_or_else(|| unsupported(&name, DATE))?;

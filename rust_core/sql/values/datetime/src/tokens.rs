@@ -22,25 +22,25 @@ const FIELDS_MAX: usize = 25;
 const KEYWORD_LETTERS: usize = 10;
 
 /// The fields in order, in lower case; `None` if the text cannot be split into fields.
-pub(crate) fn cut(text: &str) -> Option<Vec<(Shape, String)>> {
-    let mut cutter = Cutter { rest: text.as_bytes(), field: String::new() };
+pub(crate) fn split_fields(text: &str) -> Option<Vec<(Shape, String)>> {
+    let mut splitter = FieldSplitter { rest: text.as_bytes(), field: String::new() };
     let mut fields = Vec::new();
-    while cutter.skip_blanks() {
-        let shape = cutter.next_shape()?;
+    while splitter.skip_blanks() {
+        let shape = splitter.next_shape()?;
         if fields.len() == FIELDS_MAX {
             return None;
         }
-        fields.push((shape, std::mem::take(&mut cutter.field)));
+        fields.push((shape, std::mem::take(&mut splitter.field)));
     }
     Some(fields)
 }
 
-struct Cutter<'a> {
+struct FieldSplitter<'a> {
     rest: &'a [u8],
     field: String,
 }
 
-impl Cutter<'_> {
+impl FieldSplitter<'_> {
     fn peek(&self) -> u8 {
         self.rest.first().copied().unwrap_or(0)
     }
@@ -107,12 +107,12 @@ impl Cutter<'_> {
 
     fn letters(&mut self) -> Shape {
         self.take_while(|b| b.is_ascii_alphabetic());
-        let goes_on = match self.peek() {
+        let is_date_or_zone = match self.peek() {
             b'-' | b'/' | b'.' => true,
             b'+' | b'0'..=b'9' => keyword(&self.field).is_none(),
             _ => false,
         };
-        if !goes_on {
+        if !is_date_or_zone {
             return Shape::Word;
         }
         self.take_while(|b| {
@@ -162,7 +162,7 @@ pub(crate) enum Keyword {
     Bc,
     Am,
     Pm,
-    /// One hour more than the zone before it.
+    /// Daylight saving time: adds one hour to the offset of the preceding zone.
     Dst,
     /// `T`: a time follows.
     IsoTime,

@@ -4,6 +4,7 @@
 /// precision.
 const ALL_FIELDS: i32 = 0x7FFF;
 
+/// The precision bits of a type modifier. If all are set, no precision was given.
 const ALL_DIGITS: i32 = 0xFFFF;
 
 /// The bits of the field mask in an interval's type modifier.

@@ -82,7 +82,7 @@ impl TimeZone {
             return None;
         }
         let text = text.to_ascii_uppercase();
-        let rules = match without_summer(&text) {
+        let rules = match parse_fixed_posix(&text) {
             Some((abbreviation, west)) => {
                 Rules::Fixed { seconds: -west, abbreviation: Arc::from(abbreviation) }
             }
@@ -99,10 +99,10 @@ impl TimeZone {
     /// Looks a zone up in the tz database, ignoring case.
     pub fn from_name(name: &str) -> Option<Self> {
         // The library accepts placeholder names for unknown zones; reject them.
-        let known = name.starts_with(|c: char| c.is_ascii_alphabetic())
+        let is_real_name = name.starts_with(|c: char| c.is_ascii_alphabetic())
             && !name.eq_ignore_ascii_case("unknown")
             && !name.eq_ignore_ascii_case("etc/unknown");
-        let rules = known.then(|| jiff::tz::TimeZone::get(name).ok()).flatten()?;
+        let rules = is_real_name.then(|| jiff::tz::TimeZone::get(name).ok()).flatten()?;
         let name = Arc::from(rules.iana_name().unwrap_or("UTC"));
         Some(Self { name, rules: Rules::Named(rules) })
     }
@@ -148,7 +148,7 @@ impl TimeZone {
             }
             Rules::Named(rules) => rules,
         };
-        let info = rules.to_offset_info(in_library(micros));
+        let info = rules.to_offset_info(to_jiff_timestamp(micros));
         LocalOffset {
             seconds: info.offset().seconds(),
             abbreviation: info.abbreviation().to_owned(),
@@ -159,9 +159,9 @@ impl TimeZone {
     /// The offset that an abbreviation means at a local time: the zone's current offset under that
     /// name, else its last earlier one, else the zone's own offset.
     pub fn offset_of_abbreviation(&self, abbreviation: &str, local_micros: i64) -> i32 {
-        let own = self.offset_of_local(local_micros);
-        let instant = local_micros.saturating_sub(i64::from(own) * MICROS_PER_SECOND);
-        self.abbreviated_offset(abbreviation, instant, own)
+        let zone_offset = self.offset_of_local(local_micros);
+        let instant = local_micros.saturating_sub(i64::from(zone_offset) * MICROS_PER_SECOND);
+        self.abbreviated_offset(abbreviation, instant, zone_offset)
     }
 
     /// Like `offset_of_abbreviation`, at an instant.
@@ -169,19 +169,19 @@ impl TimeZone {
         self.abbreviated_offset(abbreviation, instant, self.offset_at(instant).seconds)
     }
 
-    /// `own` is the result if the zone never has the abbreviation.
-    fn abbreviated_offset(&self, abbreviation: &str, instant: i64, own: i32) -> i32 {
-        let Rules::Named(rules) = &self.rules else { return own };
-        let here = self.offset_at(instant);
-        if here.abbreviation.eq_ignore_ascii_case(abbreviation) {
-            return here.seconds;
+    /// `default_offset` is the result if the zone never has the abbreviation.
+    fn abbreviated_offset(&self, abbreviation: &str, instant: i64, default_offset: i32) -> i32 {
+        let Rules::Named(rules) = &self.rules else { return default_offset };
+        let current = self.offset_at(instant);
+        if current.abbreviation.eq_ignore_ascii_case(abbreviation) {
+            return current.seconds;
         }
-        let instant = in_library(instant);
+        let instant = to_jiff_timestamp(instant);
         rules
             .preceding(instant)
             .chain(rules.following(instant).take(1))
             .find(|change| change.abbreviation().eq_ignore_ascii_case(abbreviation))
-            .map_or(own, |change| change.offset().seconds())
+            .map_or(default_offset, |change| change.offset().seconds())
     }
 
     /// The UTC offset of a local time, in seconds. A skipped or repeated local time counts as
@@ -191,7 +191,7 @@ impl TimeZone {
             Rules::Fixed { seconds, .. } => return *seconds,
             Rules::Named(rules) => rules,
         };
-        let reading = Offset::UTC.to_datetime(in_library(local_micros));
+        let reading = Offset::UTC.to_datetime(to_jiff_timestamp(local_micros));
         let offset = match rules.to_ambiguous_timestamp(reading).offset() {
             AmbiguousOffset::Unambiguous { offset } => offset,
             AmbiguousOffset::Gap { before, .. } => before,
@@ -203,7 +203,7 @@ impl TimeZone {
 
 /// Maps microseconds since 2000-01-01 UTC to an instant in the library's range that has the same
 /// rules.
-fn in_library(micros: i64) -> jiff::Timestamp {
+fn to_jiff_timestamp(micros: i64) -> jiff::Timestamp {
     let second = micros.div_euclid(MICROS_PER_SECOND) + EPOCH_SECONDS;
     let inside = if second > LIBRARY_MAX_SECONDS {
         LIBRARY_MAX_SECONDS - (LIBRARY_MAX_SECONDS - second).rem_euclid(CYCLE_SECONDS)
@@ -216,7 +216,7 @@ fn in_library(micros: i64) -> jiff::Timestamp {
 }
 
 /// The abbreviation of a POSIX zone that has one offset all year, and its seconds west.
-fn without_summer(text: &str) -> Option<(&str, i32)> {
+fn parse_fixed_posix(text: &str) -> Option<(&str, i32)> {
     let (abbreviation, offset) = if let Some(quoted) = text.strip_prefix('<') {
         quoted.split_once('>')?
     } else {

@@ -24,11 +24,12 @@ use crate::SpillFiles;
 /// The largest share that may use the reserve for small shares, in bytes.
 const SMALL_BYTES: usize = 64 << 10;
 /// The reserve for small shares is the limit divided by this.
-const KEPT: usize = 16;
+const SMALL_RESERVE_DIVISOR: usize = 16;
 /// The reserve for the oldest statement is the query budget divided by this.
-const ELDEST: usize = 4;
-/// A share of up to the limit divided by this may use that reserve too, so that its statement lives to be queued.
-const MODEST: usize = 64;
+const OLDEST_RESERVE_DIVISOR: usize = 4;
+/// A share of up to the limit divided by this may use the oldest statement's reserve too, so that its
+/// statement does not fail before it can be queued.
+const MODEST_SHARE_DIVISOR: usize = 64;
 /// The bytes that a task of a parallel query needs even when it spills: its operator's minimum, the
 /// spill buffers, a batch, and rows in flight.
 const TASK_BYTES: usize = 4 << 20;
@@ -44,27 +45,27 @@ pub struct Account {
     /// The most bytes held since `has_fallen_by` last returned true.
     peak: AtomicUsize,
     refused: AtomicU64,
-    line: Mutex<Line>,
+    queue: Mutex<StatementQueue>,
     spill_files: Option<Box<dyn SpillFiles>>,
 }
 
 /// The queue of statements that hold more than a small share, oldest first.
 #[derive(Debug, Default)]
-struct Line {
+struct StatementQueue {
     next: u64,
     places: Set<u64>,
 }
 
 /// A statement's position in the queue, which it leaves on drop.
 #[derive(Debug)]
-struct Place {
+struct QueuePosition {
     account: Arc<Account>,
     number: u64,
 }
 
-impl Drop for Place {
+impl Drop for QueuePosition {
     fn drop(&mut self) {
-        self.account.line.lock().places.remove(&self.number);
+        self.account.queue.lock().places.remove(&self.number);
     }
 }
 
@@ -72,7 +73,7 @@ impl Drop for Place {
 #[derive(Debug, Default)]
 struct Statement {
     /// The position in the queue, while any fragment holds it.
-    place: Mutex<Weak<Place>>,
+    place: Mutex<Weak<QueuePosition>>,
     /// The most bytes that one of its shares has needed.
     demand: AtomicUsize,
     /// Whether it may use the reserve of the oldest statement.
@@ -85,7 +86,7 @@ pub struct Share {
     account: Option<Arc<Account>>,
     held: usize,
     /// The holder's position in the queue of statements.
-    place: Option<Arc<Place>>,
+    place: Option<Arc<QueuePosition>>,
     statement: Option<Arc<Statement>>,
 }
 
@@ -109,8 +110,8 @@ impl Account {
     /// Like `new`, with files for the rows that do not fit.
     pub fn with_spill_files(limit: usize, spill_files: Option<Box<dyn SpillFiles>>) -> Arc<Self> {
         let (held, peak) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        let (refused, line) = (AtomicU64::new(0), Mutex::new(Line::default()));
-        Arc::new(Self { limit, held, peak, refused, line, spill_files })
+        let (refused, line) = (AtomicU64::new(0), Mutex::new(StatementQueue::default()));
+        Arc::new(Self { limit, held, peak, refused, queue: line, spill_files })
     }
 
     /// The files for the rows that do not fit.
@@ -118,8 +119,8 @@ impl Account {
         self.spill_files.as_deref()
     }
 
-    /// The bytes that an operator may hold before it spills, if it holds `own` now. All of them
-    /// together stay below five eighths of the limit, and each leaves a quarter for the next.
+    /// The bytes that an operator may hold before it spills, if it holds `own` now. All operators together
+    /// stay below five eighths of the limit, and each leaves a quarter of the remainder for the next.
     pub fn spare(&self, own: usize) -> usize {
         let others = self.held().saturating_sub(own);
         (self.limit / 8 * 5).saturating_sub(others) / 4 * 3
@@ -156,48 +157,51 @@ impl Account {
         Share { account: Some(self.clone()), held: 0, place: None, statement: None }
     }
 
-    /// Reserves `bytes` if the total then stays within `most`.
-    fn draw(&self, bytes: usize, most: usize) -> bool {
-        let fits = |held: usize| held.checked_add(bytes).filter(|held| *held <= most);
+    /// Reserves `bytes` if the total then stays within `total_max`.
+    fn try_reserve(&self, bytes: usize, total_max: usize) -> bool {
+        let fits = |held: usize| held.checked_add(bytes).filter(|held| *held <= total_max);
         // The numbers guard no other memory, so their order with other accesses does not matter.
-        let drawn = self.held.try_update(Ordering::Relaxed, Ordering::Relaxed, fits);
-        if let Ok(before) = drawn {
+        let update = self.held.try_update(Ordering::Relaxed, Ordering::Relaxed, fits);
+        if let Ok(before) = update {
             self.peak.fetch_max(before + bytes, Ordering::Relaxed);
         }
-        drawn.is_ok()
+        update.is_ok()
     }
 
-    fn give_back(&self, bytes: usize) {
+    fn release(&self, bytes: usize) {
         let before = self.held.fetch_sub(bytes, Ordering::Relaxed);
         assert!(before >= bytes, "released {bytes} bytes, but only {before} were held");
     }
 
     /// Reserves `bytes` for a query. Returns false if they do not fit.
-    fn draw_in_line(&self, bytes: usize, share: &Share) -> bool {
-        let most = self.limit - self.limit / KEPT;
-        let is_eldest = || {
-            share.statement.as_ref().is_some_and(|it| it.has_precedence.load(Ordering::Relaxed))
+    fn try_reserve_for_query(&self, bytes: usize, share: &Share) -> bool {
+        let query_budget = self.limit - self.limit / SMALL_RESERVE_DIVISOR;
+        let is_oldest = || {
+            share
+                .statement
+                .as_ref()
+                .is_some_and(|statement| statement.has_precedence.load(Ordering::Relaxed))
                 || share
                     .place
                     .as_ref()
-                    .is_some_and(|it| self.line.lock().places.first() == Some(&it.number))
+                    .is_some_and(|place| self.queue.lock().places.first() == Some(&place.number))
         };
-        let is_modest = share.held.saturating_add(bytes) <= self.limit / MODEST;
-        self.draw(bytes, most - most / ELDEST)
-            || ((is_modest || is_eldest()) && self.draw(bytes, most))
+        let is_modest = share.held.saturating_add(bytes) <= self.limit / MODEST_SHARE_DIVISOR;
+        self.try_reserve(bytes, query_budget - query_budget / OLDEST_RESERVE_DIVISOR)
+            || ((is_modest || is_oldest()) && self.try_reserve(bytes, query_budget))
     }
 
     #[cold]
-    fn take_place(self: &Arc<Self>, shared: Option<&Statement>) -> Arc<Place> {
-        let mut shared = shared.map(|it| it.place.lock());
-        if let Some(place) = shared.as_ref().and_then(|it| it.upgrade()) {
+    fn join_queue(self: &Arc<Self>, shared: Option<&Statement>) -> Arc<QueuePosition> {
+        let mut shared = shared.map(|statement| statement.place.lock());
+        if let Some(place) = shared.as_ref().and_then(|weak| weak.upgrade()) {
             return place;
         }
-        let mut line = self.line.lock();
-        line.next += 1;
-        let number = line.next;
-        line.places.insert(number);
-        let place = Arc::new(Place { account: Arc::clone(self), number });
+        let mut waiting = self.queue.lock();
+        waiting.next += 1;
+        let number = waiting.next;
+        waiting.places.insert(number);
+        let place = Arc::new(QueuePosition { account: Arc::clone(self), number });
         if let Some(shared) = &mut shared {
             **shared = Arc::downgrade(&place);
         }
@@ -234,9 +238,10 @@ impl Share {
             return Ok(());
         }
         if let Some(account) = &self.account {
-            let kept = if bytes <= SMALL_BYTES { 0 } else { account.limit / KEPT };
+            let reserve =
+                if bytes <= SMALL_BYTES { 0 } else { account.limit / SMALL_RESERVE_DIVISOR };
             let more = bytes - self.held;
-            if !account.draw(more, account.limit - kept) {
+            if !account.try_reserve(more, account.limit - reserve) {
                 return Err(account.refuse(more));
             }
         }
@@ -267,7 +272,7 @@ impl Share {
 
         if let Some(account) = self.account.as_ref().filter(|_| wanted > self.held) {
             if wanted > 2 * STEP_BYTES_MIN && self.place.is_none() {
-                self.place = Some(account.take_place(self.statement.as_deref()));
+                self.place = Some(account.join_queue(self.statement.as_deref()));
             }
             if let Some(statement) = &self.statement {
                 statement.demand.fetch_max(bytes, Ordering::Relaxed);
@@ -276,15 +281,17 @@ impl Share {
             // Try with headroom first, then without.
             let steps = [wanted, bytes].into_iter().filter(|wanted| *wanted >= self.held);
             for wanted in steps {
-                if account.draw_in_line(wanted - self.held, self) {
+                if account.try_reserve_for_query(wanted - self.held, self) {
                     self.held = wanted;
                     return Ok(());
                 }
             }
 
             // A small query may also use half of the account's reserve.
-            let for_small = account.limit - account.limit / KEPT / 2;
-            if bytes <= SMALL_BYTES && account.draw(bytes.saturating_sub(self.held), for_small) {
+            let for_small = account.limit - account.limit / SMALL_RESERVE_DIVISOR / 2;
+            if bytes <= SMALL_BYTES
+                && account.try_reserve(bytes.saturating_sub(self.held), for_small)
+            {
                 self.held = self.held.max(bytes);
                 return Ok(());
             }
@@ -298,10 +305,10 @@ impl Share {
         let held = std::mem::replace(&mut self.held, bytes);
         let Some(account) = &self.account else { return };
         if bytes > held {
-            let is_drawn = account.draw(bytes - held, usize::MAX);
-            assert!(is_drawn, "the memory account overflowed");
+            let is_reserved = account.try_reserve(bytes - held, usize::MAX);
+            assert!(is_reserved, "the memory account overflowed");
         } else if bytes < held {
-            account.give_back(held - bytes);
+            account.release(held - bytes);
         }
     }
 
@@ -340,7 +347,7 @@ impl QueryMemory {
         Self { bytes, account: None, statement: None }
     }
 
-    /// A bound on values, with operators drawing on `account`.
+    /// A limit of `bytes` on values, with operators that reserve memory from `account`.
     pub fn new(bytes: usize, account: Arc<Account>) -> Self {
         Self { bytes, account: Some(account), statement: None }
     }
@@ -353,7 +360,7 @@ impl QueryMemory {
 
     /// The most bytes that one share has needed since `for_fragments`; `usize::MAX` after a spill.
     pub fn demand_bytes(&self) -> usize {
-        self.statement.as_ref().map_or(0, |it| it.demand.load(Ordering::Relaxed))
+        self.statement.as_ref().map_or(0, |statement| statement.demand.load(Ordering::Relaxed))
     }
 
     /// Records that the statement's rows do not fit in memory.
@@ -363,7 +370,8 @@ impl QueryMemory {
         }
     }
 
-    /// Sets whether the statement may use the reserve of the oldest, because the queue of heavy ones controls it.
+    /// Sets whether the statement may use the oldest statement's reserve. It may while the queue of heavy
+    /// statements controls it.
     pub fn set_precedence(&self, has_precedence: bool) {
         if let Some(statement) = &self.statement {
             statement.has_precedence.store(has_precedence, Ordering::Relaxed);
@@ -372,7 +380,7 @@ impl QueryMemory {
 
     /// How many more tasks of parallel queries fit now; at least one.
     pub fn tasks_max(&self) -> usize {
-        self.account.as_ref().map_or(usize::MAX, |it| (it.spare(0) / TASK_BYTES).max(1))
+        self.account.as_ref().map_or(usize::MAX, |account| (account.spare(0) / TASK_BYTES).max(1))
     }
 
     /// A share that holds nothing yet.
@@ -387,7 +395,7 @@ mod tests {
     use super::*;
 
     const LIMIT: usize = 16 << 20;
-    const KEPT_BYTES: usize = LIMIT / KEPT;
+    const KEPT_BYTES: usize = LIMIT / SMALL_RESERVE_DIVISOR;
 
     #[test]
     fn all_fragments_of_the_oldest_statement_may_use_its_reserve() {
@@ -449,14 +457,14 @@ mod tests {
     fn a_share_grows_in_steps_and_releases_unused_memory() {
         let account = Account::new(LIMIT);
         let mut share = account.share();
-        let mut draws = 0;
+        let mut reservations = 0;
         for bytes in (1..=4 << 20).step_by(1 << 10) {
             let before = share.held();
             share.cover(bytes).unwrap();
             assert!(share.held() >= bytes && share.held() <= bytes + 2 * STEP_BYTES_MAX);
-            draws += usize::from(share.held() != before);
+            reservations += usize::from(share.held() != before);
         }
-        assert!(draws < 64, "{draws} draws of 4,096");
+        assert!(reservations < 64, "{reservations} reservations for 4,096 sizes");
         share.cover(1).unwrap();
         assert!(share.held() <= 2 * STEP_BYTES_MIN, "{}", share.held());
         share.cover(0).unwrap();
@@ -479,7 +487,7 @@ mod tests {
         let held: Vec<usize> = queries.iter().map(Share::held).collect();
         assert_eq!(held.iter().filter(|held| **held == wanted).count(), 1, "{held:?}");
         drop(queries);
-        assert_eq!((account.held(), account.line.lock().places.len()), (0, 0));
+        assert_eq!((account.held(), account.queue.lock().places.len()), (0, 0));
     }
 
     #[test]
@@ -509,7 +517,7 @@ mod tests {
                 });
             }
         });
-        assert_eq!((account.held(), account.line.lock().places.len()), (0, 0));
+        assert_eq!((account.held(), account.queue.lock().places.len()), (0, 0));
         assert!(account.has_fallen_by(1 << 20) && !account.has_fallen_by(1 << 20));
     }
 }

@@ -1,7 +1,7 @@
 //! The memory and work that statements may use.
 //!
-//! All statements of a node draw from one `Account`. A `Meter` bounds the evaluation of expressions, and
-//! operators write the rows that do not fit to `SpillFiles`.
+//! All statements of a node reserve memory from one `Account`. A `Meter` bounds the evaluation of
+//! expressions, and operators write the rows that do not fit to `SpillFiles`.
 
 mod account;
 mod meter;

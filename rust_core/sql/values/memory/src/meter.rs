@@ -26,7 +26,8 @@ const BRIEF_BYTES: usize = 4 << 20;
 const FOLD_STEPS: u64 = 1_000_000;
 /// The largest folded constant, in bytes. It is small because many plans are cached.
 const FOLD_BYTES: usize = 8 << 10;
-/// The budget of a value that the binder must compute. Nothing can cancel that, so it ends within a second.
+/// The budget of a value that the binder must compute. Nothing can cancel that computation, so the budget
+/// ends it within a second.
 const BIND_STEPS: u64 = 500_000_000;
 const BIND_BYTES: usize = 32 << 20;
 /// The number of steps that a loop accumulates before charging the meter.
@@ -38,8 +39,8 @@ pub struct Meter {
     /// The remaining steps.
     steps: Cell<u64>,
     /// The memory limit, in bytes.
-    room: Cell<usize>,
-    /// The bytes usable without a new reservation: all of `room`, or the amount reserved from the
+    limit_bytes: Cell<usize>,
+    /// The bytes usable without a new reservation: all of `limit_bytes`, or the amount reserved from the
     /// account.
     granted: Cell<usize>,
     /// The bytes in use.
@@ -57,7 +58,7 @@ impl Clone for Meter {
         let share = self.share.borrow().another();
         Self {
             is_final: self.is_final,
-            ..Self::of(self.steps.get(), self.room.get(), share, self.cancelled.clone())
+            ..Self::of(self.steps.get(), self.limit_bytes.get(), share, self.cancelled.clone())
         }
     }
 }
@@ -93,7 +94,7 @@ impl Meter {
     fn of(steps: u64, room: usize, share: Share, cancelled: Option<Arc<AtomicBool>>) -> Self {
         let meter = Self {
             steps: Cell::new(steps),
-            room: Cell::new(0),
+            limit_bytes: Cell::new(0),
             granted: Cell::new(0),
             held: Cell::new(0),
             share: RefCell::new(share),
@@ -128,7 +129,7 @@ impl Meter {
     pub fn afford(&self, bytes: usize) -> Result<()> {
         match self.held.get().checked_add(bytes) {
             Some(held) if held <= self.granted.get() => Ok(()),
-            Some(held) if held <= self.room.get() => self.draw(held),
+            Some(held) if held <= self.limit_bytes.get() => self.reserve(held),
             _ => Err(self.refuse_bytes()),
         }
     }
@@ -166,20 +167,20 @@ impl Meter {
         self.grow(bytes)
     }
 
-    /// Resets the meter to no bytes in use and a limit of `room`, and releases its reservation.
+    /// Resets the meter to no bytes in use and a limit of `limit_bytes`, and releases its reservation.
     pub fn begin(&self, room: usize) {
         let mut share = self.share.borrow_mut();
         share.release();
         self.granted.set(if share.is_counted() { 0 } else { room });
-        self.room.set(room);
+        self.limit_bytes.set(room);
         self.held.set(0);
     }
 
     #[cold]
-    fn draw(&self, held: usize) -> Result<()> {
+    fn reserve(&self, held: usize) -> Result<()> {
         let mut share = self.share.borrow_mut();
         share.cover(held).inspect_err(|_| self.ran_out.set(true))?;
-        self.granted.set(share.held().min(self.room.get()));
+        self.granted.set(share.held().min(self.limit_bytes.get()));
         Ok(())
     }
 
@@ -217,7 +218,7 @@ impl Meter {
     #[cold]
     fn refuse_bytes(&self) -> Error {
         self.ran_out.set(true);
-        let room = self.room.get();
+        let room = self.limit_bytes.get();
         Error::new(sqlstate::OUT_OF_MEMORY, "out of memory")
             .with_detail(format!("An expression needs more than the {room} bytes left to a query."))
             .with_hint("Select fewer rows or columns, or raise the memory of a query.")

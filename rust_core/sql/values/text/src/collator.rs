@@ -19,13 +19,14 @@ use icu_locale_core::{LanguageIdentifier, Locale};
 use phantom_base::sync::Mutex;
 use phantom_base::{Error, Map, Result};
 
-/// The version of the sort keys. Descriptors and plans carry it, and any other version is refused. A release that
-/// changes a key must count it up, and go on computing the keys of this one.
+/// The version of the sort keys. Descriptors and plans carry it, and any other version is refused. A release
+/// that changes a key must increment the version, and still compute the keys of this version.
 pub const VERSION: &str = "1";
 
 /// Sorts before all digits.
 const SEPARATOR: char = '!';
-/// Ascending. None is a blank or a capital, which `character` and `citext` would ignore or fold.
+/// The 64 digits of a key, ascending. No digit is a blank or a capital, which `character` and `citext` would
+/// ignore or fold.
 const DIGITS: &[u8; 64] = br##""#$%&'()*+,-./0123456789:;<=>?@[\]^_`abcdefghijklmnopqrstuvwxyz{"##;
 
 /// The rules of one language, with their options.
@@ -55,7 +56,7 @@ impl Collator {
         static ALL: LazyLock<Mutex<Map<&str, &Collator>>> = LazyLock::new(Mutex::default);
         thread_local!(static LATEST: Cell<Option<&'static Collator>> = const { Cell::new(None) });
 
-        if let Some(latest) = LATEST.get().filter(|it| it.rules == rules) {
+        if let Some(latest) = LATEST.get().filter(|collator| collator.rules == rules) {
             return Ok(latest);
         }
         let mut all = ALL.lock();
@@ -180,12 +181,12 @@ mod tests {
             ["und", "cs", "de-u-kn-ks-level1", "en-u-ka-shifted-ks-level4", "und-u-ks-identic"]
         {
             let collator = Collator::of(&format!("1/true/{tag}")).unwrap();
-            let mut keys: Vec<String> = texts.iter().map(|it| collator.key(it, it)).collect();
+            let mut keys: Vec<String> = texts.iter().map(|text| collator.key(text, text)).collect();
             keys.sort();
             let mut sorted = texts.clone();
             sorted.sort_by(|a, b| collator.icu.compare(a, b).then(a.cmp(b)));
             assert_eq!(
-                keys.iter().map(|it| Collator::text_of(it)).collect::<Vec<_>>(),
+                keys.iter().map(|key| Collator::text_of(key)).collect::<Vec<_>>(),
                 sorted,
                 "{tag}"
             );
@@ -199,8 +200,9 @@ mod tests {
         let mut digest = 0_u32;
         for tag in ["und", "cs", "da", "de-u-co-phonebk", "es", "ja", "ko", "sv", "tr", "zh"] {
             let collator = Collator::of(&format!("1/false/{tag}")).unwrap();
-            let made = collator.key(&text, &text) + &collator.lower(&text) + &collator.upper(&text);
-            digest = made
+            let output =
+                collator.key(&text, &text) + &collator.lower(&text) + &collator.upper(&text);
+            digest = output
                 .bytes()
                 .fold(digest, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
         }

@@ -9,7 +9,7 @@ use phantom_base::{Error, Result, Set, sqlstate};
 
 use crate::Budget;
 use crate::characters::lower;
-use crate::tokens::{self, Kind};
+use crate::tokens::{self, TokenKind};
 
 /// The longest lexeme, in bytes.
 pub const LEXEME_BYTES_MAX: usize = 2046;
@@ -31,10 +31,10 @@ pub struct Config {
 const fn config(
     oid: u32,
     name: &'static str,
-    of: fn() -> Algorithm,
+    algorithm: fn() -> Algorithm,
     stop_text: &'static str,
 ) -> Config {
-    Config { oid, name, algorithm: Some(of), stop_text, stop_words: OnceLock::new() }
+    Config { oid, name, algorithm: Some(algorithm), stop_text, stop_words: OnceLock::new() }
 }
 
 /// The OID of `english`, the default configuration.
@@ -105,26 +105,28 @@ impl Config {
     }
 
     /// Turns a token into its lexeme.
-    pub fn lexize(&self, kind: Kind, token: &str) -> Lexized {
+    pub fn lexize(&self, kind: TokenKind, token: &str) -> Lexized {
         let dictionary = self.dictionary(kind).filter(|_| token.len() <= LEXEME_BYTES_MAX);
-        dictionary.map_or(Lexized::Ignored, |it| it.stem(token))
+        dictionary.map_or(Lexized::Ignored, |dictionary| dictionary.stem(token))
     }
 
     /// The configuration whose dictionary takes a kind of token.
-    pub fn dictionary(&self, kind: Kind) -> Option<&Self> {
+    pub fn dictionary(&self, kind: TokenKind) -> Option<&Self> {
         match kind {
-            Kind::Blank | Kind::Tag | Kind::Protocol | Kind::Entity => None,
+            TokenKind::Blank | TokenKind::Tag | TokenKind::Protocol | TokenKind::Entity => None,
             // Russian texts quote English words.
-            Kind::AsciiWord | Kind::AsciiHyphenated | Kind::AsciiPart if self.name == "russian" => {
+            TokenKind::AsciiWord | TokenKind::AsciiHyphenated | TokenKind::AsciiPart
+                if self.name == "russian" =>
+            {
                 Self::of(ENGLISH)
             }
-            Kind::AsciiWord
-            | Kind::AsciiHyphenated
-            | Kind::AsciiPart
-            | Kind::Word
-            | Kind::Hyphenated
-            | Kind::Part => Some(self),
-            _ => CONFIGS.iter().find(|it| it.algorithm.is_none()),
+            TokenKind::AsciiWord
+            | TokenKind::AsciiHyphenated
+            | TokenKind::AsciiPart
+            | TokenKind::Word
+            | TokenKind::Hyphenated
+            | TokenKind::Part => Some(self),
+            _ => CONFIGS.iter().find(|config| config.algorithm.is_none()),
         }
     }
 
@@ -164,7 +166,7 @@ impl Config {
     }
 }
 
-/// Folding can make a word too long.
+/// A lexeme, or a stop word if case folding has made the text too long.
 fn lexeme(text: String) -> Lexized {
     if text.len() <= LEXEME_BYTES_MAX { Lexized::Lexeme(text) } else { Lexized::Stop }
 }

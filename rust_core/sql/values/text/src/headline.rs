@@ -9,7 +9,7 @@ use crate::Budget;
 use crate::characters::is_space;
 use crate::config::{Config, LEXEME_BYTES_MAX, Lexized};
 use crate::query::Query;
-use crate::tokens::{self, Kind};
+use crate::tokens::{self, TokenKind};
 use crate::vector::Position;
 
 /// The options of a headline.
@@ -19,7 +19,8 @@ struct Options {
     /// An excerpt avoids ending with a word of at most this many bytes.
     short_bytes: usize,
     fragments_max: usize,
-    has_all: bool,
+    highlights_all: bool,
+    /// The texts before and after a match: `StartSel` and `StopSel`.
     marks: (String, String),
     delimiter: String,
 }
@@ -116,13 +117,13 @@ impl Options {
             return Err(invalid(broken.to_owned()));
         }
         let [words_max, words_min, short_bytes, fragments_max] =
-            [most.max(1), least, short, fragments].map(|it| it.max(0) as usize);
+            [most.max(1), least, short, fragments].map(|number| number.max(0) as usize);
         Ok(Self {
             words_max,
             words_min,
             short_bytes,
             fragments_max,
-            has_all,
+            highlights_all: has_all,
             marks: (start, stop),
             delimiter,
         })
@@ -133,7 +134,7 @@ impl Options {
 #[derive(Clone, Copy)]
 struct Token<'t> {
     text: &'t str,
-    kind: Kind,
+    kind: TokenKind,
     position: usize,
     /// The number of the operand that it matches.
     operand: Option<usize>,
@@ -146,12 +147,15 @@ impl Token<'_> {
     fn is_compound(&self) -> bool {
         matches!(
             self.kind,
-            Kind::Url | Kind::Hyphenated | Kind::AsciiHyphenated | Kind::NumHyphenated
+            TokenKind::Url
+                | TokenKind::Hyphenated
+                | TokenKind::AsciiHyphenated
+                | TokenKind::NumHyphenated
         )
     }
 
     fn is_word(&self) -> bool {
-        !matches!(self.kind, Kind::Blank | Kind::Tag) && !self.is_compound()
+        !matches!(self.kind, TokenKind::Blank | TokenKind::Tag) && !self.is_compound()
     }
 
     fn is_match(&self) -> bool {
@@ -207,21 +211,25 @@ pub fn of(
         let token =
             Token { text, kind, position, operand: None, is_repeated: false, is_shown: false };
         let lexeme = if let Lexized::Lexeme(lexeme) = &lexized { lexeme.as_str() } else { "" };
-        let mut matched = operands.iter().filter_map(|it| {
-            (it.lexeme == lexeme || it.is_prefix && lexeme.starts_with(&*it.lexeme))
-                .then_some(it.number)
+        let mut matched = operands.iter().filter_map(|operand| {
+            (operand.lexeme == lexeme || operand.is_prefix && lexeme.starts_with(&*operand.lexeme))
+                .then_some(operand.number)
         });
         tokens.extend(
             (text.len() <= LEXEME_BYTES_MAX).then(|| Token { operand: matched.next(), ..token }),
         );
-        tokens.extend(matched.map(|it| Token { operand: Some(it), is_repeated: true, ..token }));
+        tokens.extend(matched.map(|number| Token {
+            operand: Some(number),
+            is_repeated: true,
+            ..token
+        }));
         budget.spend(256 + operands.len())?;
         budget.afford(2 * size_of_val(tokens.as_slice()))
     })?;
 
     // Choose the tokens to show.
     let mut headline = Headline { tokens, options, budget };
-    if headline.options.has_all && headline.options.fragments_max == 0 {
+    if headline.options.highlights_all && headline.options.fragments_max == 0 {
         headline.tokens.iter_mut().for_each(|token| token.is_shown = true);
     } else {
         let covers = headline.covers(query)?;
@@ -233,7 +241,7 @@ pub fn of(
 impl Headline<'_> {
     /// Whether an excerpt should not begin or end with a token.
     fn is_bad_end(&self, at: usize) -> bool {
-        use Kind::{Decimal, Entity, Protocol, Scientific, Signed, Unsigned, Version};
+        use TokenKind::{Decimal, Entity, Protocol, Scientific, Signed, Unsigned, Version};
         let token = &self.tokens[at];
         let is_odd = matches!(
             token.kind,
@@ -252,17 +260,17 @@ impl Headline<'_> {
             .tokens
             .iter()
             .enumerate()
-            .filter_map(|(at, it)| Some((at, it.operand?, it.position)));
+            .filter_map(|(at, token)| Some((at, token.operand?, token.position)));
         let (hits, mut covers): (Vec<_>, _) = (hits.collect(), Vec::new());
-        let mut taken = vec![Vec::new(); query.operands().len()];
+        let mut positions = vec![Vec::new(); query.operands().len()];
         for (skipped, (first, ..)) in hits.iter().enumerate() {
-            self.budget.spend(taken.len())?;
-            taken.iter_mut().for_each(Vec::clear);
+            self.budget.spend(positions.len())?;
+            positions.iter_mut().for_each(Vec::clear);
             for (last, operand, position) in
-                hits[skipped..].iter().take_while(|it| it.0 - first < longest)
+                hits[skipped..].iter().take_while(|(at, ..)| at - first < longest)
             {
-                taken[*operand].push(*position);
-                if query.is_in(&taken, self.budget)? {
+                positions[*operand].push(*position);
+                if query.is_in(&positions, self.budget)? {
                     covers.push((*first, *last));
                     break;
                 }
@@ -285,7 +293,9 @@ impl Headline<'_> {
     }
 
     fn show(&mut self, run: Run) {
-        self.tokens[run.first..=run.last].iter_mut().for_each(|it| it.is_shown = !it.is_repeated);
+        self.tokens[run.first..=run.last]
+            .iter_mut()
+            .for_each(|token| token.is_shown = !token.is_repeated);
     }
 
     /// Marks the tokens of the excerpt. Without a cover, that is the beginning of the text.
@@ -305,8 +315,9 @@ impl Headline<'_> {
         for &(first, last) in covers {
             let run = self.excerpt(first, last)?;
             self.budget.spend(run.last - run.first)?;
+            // Prefer an excerpt with the whole cover, then one with more matches, then one with a good end.
             let merit = (run.last >= last, run.matches, !self.is_bad_end(run.last));
-            best = best.filter(|(_, known)| *known >= merit).or(Some((run, merit)));
+            best = best.filter(|(_, best_merit)| *best_merit >= merit).or(Some((run, merit)));
         }
         self.show(best.expect("a cover was found").0);
         Ok(())
@@ -316,6 +327,7 @@ impl Headline<'_> {
     fn excerpt(&self, first: usize, last: usize) -> Result<Run> {
         let Options { words_max, words_min, .. } = self.options;
         let mut run = self.run(first, last, words_max)?;
+        // The cover is too long: cut it back to a good end.
         if run.words >= words_max {
             let mut at = last.min(run.last + 1);
             while run.words > words_min && at > first && self.is_bad_end(at) {
@@ -325,6 +337,8 @@ impl Headline<'_> {
             }
             return Ok(run);
         }
+
+        // The cover is short enough: extend it to the right, and then to the left if it lacks words.
         let is_enough = |run: &Run, end: usize| {
             run.words >= words_max || run.words >= words_min && !self.is_bad_end(end)
         };
@@ -363,7 +377,9 @@ impl Headline<'_> {
         covers.iter().try_for_each(|cover| self.add_fragments(*cover, &mut fragments))?;
         for _ in 0..self.options.fragments_max {
             self.budget.spend(fragments.len())?;
-            let best = fragments.iter().min_by_key(|it| (!it.matches, it.words));
+            let best = fragments
+                .iter()
+                .min_by_key(|fragment| (std::cmp::Reverse(fragment.matches), fragment.words));
             let Some(run) = best.map(|best| self.widened(*best)) else { break };
             self.show(run);
             fragments.retain(|other| other.last < run.first || other.first > run.last);
@@ -395,7 +411,8 @@ impl Headline<'_> {
     }
 
     fn text(&self) -> Result<String> {
-        let Options { marks: (start, stop), delimiter, has_all, .. } = &self.options;
+        let Options { marks: (start, stop), delimiter, highlights_all: has_all, .. } =
+            &self.options;
         let (mut out, mut has_begun, mut is_inside) = (String::new(), false, false);
         for token in self.tokens.iter().filter(|token| !token.is_repeated) {
             let was_inside = std::mem::replace(&mut is_inside, token.is_shown);
@@ -404,7 +421,7 @@ impl Headline<'_> {
             }
             match token.kind {
                 _ if !is_inside || token.is_compound() => {}
-                Kind::Tag if !has_all => out.push(' '),
+                TokenKind::Tag if !has_all => out.push(' '),
                 _ if token.operand.is_some() => out.extend([start, token.text, stop]),
                 _ => out.push_str(token.text),
             }

@@ -39,7 +39,7 @@ pub trait Budget {
     /// Counts work. Fails once the statement is cancelled or has done too much.
     fn spend(&self, steps: usize) -> Result<()>;
 
-    /// Fails unless so much more memory may be used.
+    /// Fails unless the statement may use `bytes` more bytes of memory.
     fn afford(&self, bytes: usize) -> Result<()>;
 }
 

@@ -74,12 +74,12 @@ impl Ranking<'_> {
         operands.dedup_by(|a, b| a.lexeme == b.lexeme);
         let needs_all = matches!(root, Node::Binary(operator, _) if *operator != Operator::Or);
         let mut rank = if needs_all && operands.len() > 1 {
-            self.of_pairs(&operands)?.unwrap_or(1e-20)
+            self.rank_and(&operands)?.unwrap_or(1e-20)
         } else {
-            self.of_each(&operands)?
+            self.rank_or(&operands)?
         };
         let has = |flag: i32| self.flags & flag != 0;
-        let by_log = |rank: f32, of: f64| (f64::from(rank) / ((of + 1.0).ln() / LN_2)) as f32;
+        let by_log = |rank: f32, count: f64| (f64::from(rank) / ((count + 1.0).ln() / LN_2)) as f32;
         if has(BY_LOG_OF_LENGTH) {
             rank = by_log(rank, self.length());
         }
@@ -96,7 +96,7 @@ impl Ranking<'_> {
     }
 
     /// The mean rank of the operands. The n-th occurrence counts 1 / n², and the weightiest in full.
-    fn of_each(&self, operands: &[&Operand<'_>]) -> Result<f32> {
+    fn rank_or(&self, operands: &[&Operand<'_>]) -> Result<f32> {
         let mut rank = 0.0_f32;
         for entry in operands.iter().flat_map(|operand| self.entries(operand)) {
             self.budget.spend(16 + entry.positions().len())?;
@@ -108,19 +108,19 @@ impl Ranking<'_> {
                     (most, share_of_most) = (weight, weight / square);
                 }
             }
-            let own = f64::from(most + sum - share_of_most) / SUM_OF_INVERSE_SQUARES;
-            rank = (f64::from(rank) + own) as f32;
+            let entry_rank = f64::from(most + sum - share_of_most) / SUM_OF_INVERSE_SQUARES;
+            rank = (f64::from(rank) + entry_rank) as f32;
         }
         Ok(rank / operands.len() as f32)
     }
 
     /// Combines the closeness of all pairs of occurrences like independent probabilities.
-    fn of_pairs(&self, operands: &[&Operand<'_>]) -> Result<Option<f32>> {
+    fn rank_and(&self, operands: &[&Operand<'_>]) -> Result<Option<f32>> {
         let (mut rank, mut earlier): (Option<f32>, Vec<Entry<'_>>) = (None, Vec::new());
         for operand in operands {
             let entries = self.entries(operand);
             for (own, other) in
-                entries.iter().flat_map(|own| earlier.iter().map(move |it| (*own, *it)))
+                entries.iter().flat_map(|own| earlier.iter().map(move |other| (*own, *other)))
             {
                 self.budget.spend(16 * (1 + own.positions().len() * other.positions().len()))?;
                 for (a, b) in occurrences(own).flat_map(|a| occurrences(other).map(move |b| (a, b)))
@@ -162,7 +162,7 @@ impl Ranking<'_> {
             let noise = (end - start).checked_sub(last - first).unwrap_or((last - first) / 2);
             rank += density / (1 + noise) as f64;
             let middle = (start + end) as f64 / 2.0;
-            if let Some(previous) = previous.replace(middle).filter(|it| middle > *it) {
+            if let Some(previous) = previous.replace(middle).filter(|earlier| middle > *earlier) {
                 nearness += 1.0 / (middle - previous);
             }
             (from, covers) = (first + 1, covers + 1.0);
@@ -187,7 +187,12 @@ impl Ranking<'_> {
         let (mut hits, mut count) = (Map::<(Position, usize), Vec<usize>>::new(), 0);
         for operand in self.query.operands() {
             for at in self.vector.find(operand.lexeme.as_bytes(), operand.is_prefix) {
-                for position in self.vector.entry(at).positions().filter(|it| operand.takes(*it)) {
+                for position in self
+                    .vector
+                    .entry(at)
+                    .positions()
+                    .filter(|position| operand.matches_weight(*position))
+                {
                     hits.entry((position, at)).or_default().push(operand.number);
                     count += 1;
                 }
@@ -197,19 +202,19 @@ impl Ranking<'_> {
         Ok(hits.into_iter().map(|((position, _), operands)| (position, operands)).collect())
     }
 
-    /// Takes hits in this order, and returns the first with which they match the query.
+    /// Adds hits in the given order, and returns the first hit at which those added so far match the query.
     fn first_match(
         &self,
         hits: &[Hit],
         order: impl Iterator<Item = usize>,
     ) -> Result<Option<usize>> {
-        let mut taken = vec![Vec::new(); self.query.operands().len()];
+        let mut positions = vec![Vec::new(); self.query.operands().len()];
         for at in order {
             let (position, operands) = &hits[at];
             for operand in operands {
-                taken[*operand].push(usize::from(position.at));
+                positions[*operand].push(usize::from(position.at));
             }
-            if self.query.is_in(&taken, self.budget)? {
+            if self.query.is_in(&positions, self.budget)? {
                 return Ok(Some(at));
             }
         }

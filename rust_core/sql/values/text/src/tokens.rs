@@ -11,7 +11,7 @@ use crate::characters::{is_alphanumeric, is_in_word, is_letter, is_space};
 /// The kinds of tokens, under PostgreSQL's numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names say what they are")]
-pub enum Kind {
+pub enum TokenKind {
     AsciiWord = 1,
     Word,
     NumWord,
@@ -38,15 +38,16 @@ pub enum Kind {
 }
 
 /// A token's kind and its end.
-type Found = Option<(Kind, usize)>;
+type TokenEnd = Option<(TokenKind, usize)>;
 
 /// The kinds of a word, a hyphenated word and a part of one, by their characters: ASCII letters,
 /// letters, and letters with digits.
-const WORDS: [Kind; 3] = [Kind::AsciiWord, Kind::Word, Kind::NumWord];
-const HYPHENATED: [Kind; 3] = [Kind::AsciiHyphenated, Kind::Hyphenated, Kind::NumHyphenated];
-const PARTS: [Kind; 3] = [Kind::AsciiPart, Kind::Part, Kind::NumPart];
+const WORDS: [TokenKind; 3] = [TokenKind::AsciiWord, TokenKind::Word, TokenKind::NumWord];
+const HYPHENATED: [TokenKind; 3] =
+    [TokenKind::AsciiHyphenated, TokenKind::Hyphenated, TokenKind::NumHyphenated];
+const PARTS: [TokenKind; 3] = [TokenKind::AsciiPart, TokenKind::Part, TokenKind::NumPart];
 
-/// The position of a word's kind in those lists.
+/// The index of a word's kind in those lists: 0 for ASCII letters, 1 for other letters, 2 with digits.
 fn mixture(word: &str) -> usize {
     if word.bytes().any(|byte| byte.is_ascii_digit()) { 2 } else { usize::from(!word.is_ascii()) }
 }
@@ -58,7 +59,7 @@ fn mixture(word: &str) -> usize {
 pub fn split<'t>(
     text: &'t str,
     budget: &dyn Budget,
-    mut take: impl FnMut(Kind, &'t str) -> Result<()>,
+    mut take: impl FnMut(TokenKind, &'t str) -> Result<()>,
 ) -> Result<()> {
     let mut scanner = Scanner { text, is_in_script: false, reached: 0.into() };
     let mut at = 0;
@@ -68,10 +69,10 @@ pub fn split<'t>(
         budget.spend(16 + scanner.reached.take().saturating_sub(at))?;
         take(kind, &text[at..end])?;
         at = match kind {
-            Kind::Url => {
+            TokenKind::Url => {
                 let slash = at + text[at..end].find('/').expect("a URL has a path");
-                take(Kind::Host, &text[at..slash])?;
-                take(Kind::UrlPath, &text[slash..end]).map(|()| end)?
+                take(TokenKind::Host, &text[at..slash])?;
+                take(TokenKind::UrlPath, &text[slash..end]).map(|()| end)?
             }
             _ if HYPHENATED.contains(&kind) => scanner.parts(at, &mut take)?,
             _ => end,
@@ -112,14 +113,14 @@ impl<'t> Scanner<'t> {
         (self.at(at) == first).then(|| self.digits(at + 1))?
     }
 
-    fn token(&mut self, at: usize) -> (Kind, usize) {
+    fn token(&mut self, at: usize) -> (TokenKind, usize) {
         let first = self.at(at);
         let found = match first {
-            '<' => self.tag(at).map(|end| (Kind::Tag, end)),
+            '<' => self.tag(at).map(|end| (TokenKind::Tag, end)),
             _ if self.is_in_script => None,
             _ if is_alphanumeric(first) => Some(self.word_or_number(at, false)),
             '-' | '+' => self.signed(at),
-            '&' => self.entity(at + 1).map(|end| (Kind::Entity, end)),
+            '&' => self.entity(at + 1).map(|end| (TokenKind::Entity, end)),
             '~' => self.file(at + 1, Path::Tilde),
             '/' => self.file(at + 1, Path::Slash),
             '.' => self.file(at + 1, Path::LeadingDot),
@@ -128,13 +129,12 @@ impl<'t> Scanner<'t> {
         found.unwrap_or_else(|| {
             let begins_token = |c| is_alphanumeric(c) || "-+&/".contains(c);
             let is_blank = |c| c != '<' && (self.is_in_script || !begins_token(c));
-            (Kind::Blank, self.run(at + first.len_utf8(), is_blank))
+            (TokenKind::Blank, self.run(at + first.len_utf8(), is_blank))
         })
     }
 
-    /// The token that begins with a letter or a digit. Behind the `@` of an address, a host has no
-    /// path.
-    fn word_or_number(&self, at: usize, is_in_email: bool) -> (Kind, usize) {
+    /// The token that begins with a letter or a digit. After the `@` of an email address, a host has no path.
+    fn word_or_number(&self, at: usize, is_in_email: bool) -> (TokenKind, usize) {
         let number = self.digits(at);
         let plain = number.unwrap_or_else(|| self.run(at, |c| c.is_ascii_alphabetic()));
         let found = number.and_then(|end| self.exponent(end));
@@ -150,37 +150,37 @@ impl<'t> Scanner<'t> {
             '/' => self.file(end + 1, Path::Slash),
             '@' if !is_in_email => self.email(end),
             ':' if mixture == 0 && self.text[end..].starts_with("://") => {
-                Some((Kind::Protocol, end + 3))
+                Some((TokenKind::Protocol, end + 3))
             }
             _ => None,
         });
-        found.unwrap_or((if is_number { Kind::Unsigned } else { WORDS[mixture] }, end))
+        found.unwrap_or((if is_number { TokenKind::Unsigned } else { WORDS[mixture] }, end))
     }
 
     /// The rest of a number whose mantissa ends at a position.
-    fn exponent(&self, at: usize) -> Found {
+    fn exponent(&self, at: usize) -> TokenEnd {
         matches!(self.at(at), 'e' | 'E').then_some(())?;
         let sign = usize::from(matches!(self.at(at + 1), '+' | '-'));
-        Some((Kind::Scientific, self.digits(at + 1 + sign)?))
+        Some((TokenKind::Scientific, self.digits(at + 1 + sign)?))
     }
 
     /// The rest of a decimal number or a version, from its first dot on.
-    fn fraction(&self, at: usize) -> Found {
+    fn fraction(&self, at: usize) -> TokenEnd {
         let end = self.digits_behind(at, '.')?;
         let more = |at: &usize| self.digits_behind(*at, '.');
         let version = std::iter::successors(more(&end), more).last();
         version
-            .map(|end| (Kind::Version, end))
+            .map(|end| (TokenKind::Version, end))
             .or(self.exponent(end))
-            .or(Some((Kind::Decimal, end)))
+            .or(Some((TokenKind::Decimal, end)))
     }
 
-    fn signed(&self, at: usize) -> Found {
+    fn signed(&self, at: usize) -> TokenEnd {
         let end = self.digits(at + 1)?;
         match self.fraction(end) {
             // A version has no sign.
-            Some((Kind::Version, _)) => Some((Kind::Blank, at + 1)),
-            found => found.or(self.exponent(end)).or(Some((Kind::Signed, end))),
+            Some((TokenKind::Version, _)) => Some((TokenKind::Blank, at + 1)),
+            found => found.or(self.exponent(end)).or(Some((TokenKind::Signed, end))),
         }
     }
 
@@ -194,7 +194,7 @@ impl<'t> Scanner<'t> {
     }
 
     /// The hyphenated word whose first part lies between two positions.
-    fn hyphenated(&self, start: usize, hyphen: usize) -> Found {
+    fn hyphenated(&self, start: usize, hyphen: usize) -> TokenEnd {
         let more = |at: &usize| (self.at(*at) == '-').then(|| self.part(at + 1))?;
         let end = std::iter::successors(more(&hyphen), more).last()?;
         Some((HYPHENATED[mixture(&self.text[start..end])], end))
@@ -204,12 +204,14 @@ impl<'t> Scanner<'t> {
     fn parts(
         &self,
         mut at: usize,
-        take: &mut impl FnMut(Kind, &'t str) -> Result<()>,
+        take: &mut impl FnMut(TokenKind, &'t str) -> Result<()>,
     ) -> Result<usize> {
         loop {
             let (kind, end) = match self.part(at) {
                 Some(end) => (PARTS[mixture(&self.text[at..end])], end),
-                None if self.at(at) == '-' && is_in_word(self.at(at + 1)) => (Kind::Blank, at + 1),
+                None if self.at(at) == '-' && is_in_word(self.at(at + 1)) => {
+                    (TokenKind::Blank, at + 1)
+                }
                 None => return Ok(at),
             };
             take(kind, &self.text[at..end])?;
@@ -219,7 +221,7 @@ impl<'t> Scanner<'t> {
 
     /// The rest of a host, an address or a URL, from a position inside its first label on. A host
     /// ends with a dot and at least two letters.
-    fn host(&self, mut at: usize, is_in_email: bool) -> Found {
+    fn host(&self, mut at: usize, is_in_email: bool) -> TokenEnd {
         let mut longest = None;
         loop {
             at = self.run(at, |c| c.is_ascii_alphanumeric());
@@ -241,20 +243,20 @@ impl<'t> Scanner<'t> {
         let end = longest.map(|end| self.digits_behind(end, ':').unwrap_or(end))?;
         let is_in_url = |c: char| c.is_ascii_graphic() && !"\"<>\\^`{|}".contains(c);
         if !is_in_email && self.at(end) == '/' && is_in_url(self.at(end + 1)) {
-            return Some((Kind::Url, self.run(end, is_in_url)));
+            return Some((TokenKind::Url, self.run(end, is_in_url)));
         }
-        Some((Kind::Host, end))
+        Some((TokenKind::Host, end))
     }
 
     /// The rest of an address, from its `@` on.
-    fn email(&self, at: usize) -> Found {
+    fn email(&self, at: usize) -> TokenEnd {
         self.at(at + 1).is_ascii_alphanumeric().then_some(())?;
         let (kind, end) = self.word_or_number(at + 1, true);
-        (kind == Kind::Host).then_some((Kind::Email, end))
+        (kind == TokenKind::Host).then_some((TokenKind::Email, end))
     }
 
     /// The rest of the name of a file. `after` is what precedes the position.
-    fn file(&self, mut at: usize, mut after: Path) -> Found {
+    fn file(&self, mut at: usize, mut after: Path) -> TokenEnd {
         let mut longest = None;
         loop {
             let c = self.at(at);
@@ -262,7 +264,7 @@ impl<'t> Scanner<'t> {
             if after == Path::Name
                 || after == Path::Dots && (matches!(c, '\0' | '/') || is_space(c))
             {
-                longest = Some((Kind::File, at));
+                longest = Some((TokenKind::File, at));
             }
             after = match (after, c) {
                 (Path::Extension, _) if !is_of_name => return longest,
@@ -306,7 +308,7 @@ impl<'t> Scanner<'t> {
             self.reached.set(len.map_or(self.text.len(), |len| start + len));
             return Some(start + len? + "<!---->".len());
         }
-        if ["<!D", "<!d", "<?x"].iter().any(|it| rest.starts_with(it)) {
+        if ["<!D", "<!d", "<?x"].iter().any(|start| rest.starts_with(start)) {
             return self.attributes(start + 3);
         }
         let is_closing = self.at(start + 1) == '/' && self.at(start + 2).is_ascii_alphabetic();
@@ -316,7 +318,10 @@ impl<'t> Scanner<'t> {
             return Some(end + 2);
         }
         (self.at(end) == '>' || is_space(self.at(end))).then_some(())?;
-        if ["script", "style"].iter().any(|it| self.text[name..end].eq_ignore_ascii_case(it)) {
+        if ["script", "style"]
+            .iter()
+            .any(|element| self.text[name..end].eq_ignore_ascii_case(element))
+        {
             self.is_in_script = !is_closing;
         }
         self.attributes(end)

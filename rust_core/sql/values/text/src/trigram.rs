@@ -17,7 +17,7 @@ const CHARACTER_BYTES: usize = 48;
 
 /// PostgreSQL's legacy CRC-32, which shifts left although its table is the reflected one.
 fn checksum(bytes: &[u8]) -> u32 {
-    let entry = |at: u32| (0..8).fold(at, |it, _| (it >> 1) ^ (0xEDB8_8320 * (it & 1)));
+    let entry = |at: u32| (0..8).fold(at, |crc, _| (crc >> 1) ^ (0xEDB8_8320 * (crc & 1)));
     !bytes.iter().fold(u32::MAX, |sum, byte| entry((sum >> 24) ^ u32::from(*byte)) ^ (sum << 8))
 }
 
@@ -29,7 +29,8 @@ fn trigram_of(run: &[char]) -> Trigram {
     [a as i8, b as i8, c as i8]
 }
 
-/// Appends the trigrams of a part of a word. `edges` says whether the word begins and ends with it.
+/// Appends the trigrams of a part of a word. `edges` says whether that part is at the word's start, and
+/// whether it is at its end.
 fn add_word(word: impl Iterator<Item = char>, edges: (bool, bool), out: &mut Vec<Trigram>) {
     let before = if edges.0 { "  " } else { "" };
     let padded: Vec<char> = before.chars().chain(word).chain(edges.1.then_some(' ')).collect();
@@ -37,7 +38,7 @@ fn add_word(word: impl Iterator<Item = char>, edges: (bool, bool), out: &mut Vec
 }
 
 /// The trigrams of a lower-cased text in their order, and the position after each word's last.
-fn listed(lowered: &str) -> (Vec<Trigram>, Vec<usize>) {
+fn trigrams_and_word_ends(lowered: &str) -> (Vec<Trigram>, Vec<usize>) {
     let (mut all, mut ends) = (Vec::new(), Vec::new());
     for word in lowered.split(|c| !is_alphanumeric(c)).filter(|word| !word.is_empty()) {
         add_word(word.chars(), (true, true), &mut all);
@@ -56,10 +57,10 @@ fn distinct(mut trigrams: Vec<Trigram>) -> Vec<Trigram> {
 pub fn of_text(lowered: &str, budget: &dyn Budget) -> Result<Vec<Trigram>> {
     budget.afford(lowered.len() * 2 * size_of::<Trigram>())?;
     budget.spend(lowered.len() * 8)?;
-    Ok(distinct(listed(lowered).0))
+    Ok(distinct(trigrams_and_word_ends(lowered).0))
 }
 
-/// The trigrams that each text has which matches a lower-cased LIKE pattern.
+/// The trigrams that occur in every text that matches a lower-cased LIKE pattern.
 pub fn of_pattern(lowered: &str) -> Vec<Trigram> {
     let (mut all, mut word, mut follows_wildcard) = (Vec::new(), String::new(), false);
     let mut characters = lowered.chars();
@@ -90,14 +91,18 @@ pub fn shown(trigram: Trigram) -> String {
     format!("0x{a:02x}{b:02x}{c:02x}")
 }
 
-/// The share of the trigrams of two sets that both have.
-fn share(common: usize, a: usize, b: usize) -> f32 {
+/// The fraction of two sets' union that is in both, given the sizes of their intersection and of each set.
+fn jaccard_index(common: usize, a: usize, b: usize) -> f32 {
     if common == 0 { 0.0 } else { common as f32 / (a + b - common) as f32 }
 }
 
 /// The similarity of two sorted sets of trigrams.
 pub fn similarity(a: &[Trigram], b: &[Trigram]) -> f32 {
-    share(a.iter().filter(|it| b.binary_search(it).is_ok()).count(), a.len(), b.len())
+    jaccard_index(
+        a.iter().filter(|trigram| b.binary_search(trigram).is_ok()).count(),
+        a.len(),
+        b.len(),
+    )
 }
 
 /// A run of a text's trigrams.
@@ -122,17 +127,19 @@ pub fn word_similarity(
     budget.afford(lowered.len() * CHARACTER_BYTES)?;
 
     // Number the text's distinct trigrams, and mark the wanted ones.
-    let (text, ends) = listed(lowered);
+    let (text, ends) = trigrams_and_word_ends(lowered);
     let kinds = distinct(text.clone());
-    let kind_of = |it| kinds.binary_search(it).expect("the kind is listed");
-    let text: Vec<(usize, bool)> =
-        text.iter().map(|it| (kind_of(it), wanted.binary_search(it).is_ok())).collect();
+    let kind_of = |trigram| kinds.binary_search(trigram).expect("the kind is listed");
+    let text: Vec<(usize, bool)> = text
+        .iter()
+        .map(|trigram| (kind_of(trigram), wanted.binary_search(trigram).is_ok()))
+        .collect();
     let is_boundary = |at: usize| at == 0 || ends.binary_search(&at).is_ok();
-    let first = if is_strict { Some(0) } else { text.iter().position(|it| it.1) };
+    let first = if is_strict { Some(0) } else { text.iter().position(|(_, is_wanted)| *is_wanted) };
     let Some(first) = first else { return Ok(0.0) };
 
     // Extend the run by one trigram at a time.
-    let rate = |extent: Extent| share(extent.common, wanted.len(), extent.distinct);
+    let rate = |extent: Extent| jaccard_index(extent.common, wanted.len(), extent.distinct);
     let (mut extent, mut best) = (Extent { first, distinct: 0, common: 0 }, 0.0_f32);
     let mut last_seen: Vec<Option<usize>> = vec![None; kinds.len()];
     for (last, &(kind, is_wanted)) in text.iter().enumerate().skip(first) {

@@ -7,7 +7,7 @@
 //! entry    0 | lexeme | 0 | !count u16 | !(position << 2 | weight) u16 ..      or      1 | lexeme | 0
 //! ```
 //!
-//! Big endian. `!` turns all bits, since PostgreSQL sorts those numbers in descending order.
+//! Big endian. `!` inverts all bits, since PostgreSQL sorts those numbers in descending order.
 
 use std::fmt::Write as _;
 
@@ -92,7 +92,7 @@ impl<'a> Vector<'a> {
     }
 
     /// Whether bytes are a packed value.
-    pub fn is_whole(packed: &[u8]) -> bool {
+    pub fn is_valid(packed: &[u8]) -> bool {
         let check = || {
             let mut entries = Binary(packed.get(4..)?);
             let count = entries.u32()?;
@@ -140,13 +140,18 @@ impl<'a> Vector<'a> {
 
     /// A copy in which each lexeme has the positions that `change` returns, or is left out.
     pub fn changed(self, change: impl Fn(Entry<'a>) -> Option<Vec<Position>>) -> Result<Vec<u8>> {
-        let kept = self.entries().filter_map(|it| Some((it.lexeme.to_vec(), change(it)?)));
+        let kept = self.entries().filter_map(|entry| Some((entry.lexeme.to_vec(), change(entry)?)));
         Builder(kept.collect()).pack()
     }
 
-    /// Both vectors in one. The positions of `other` follow its own.
+    /// Concatenates two vectors. The positions of `other` are shifted to follow those of `self`.
     pub fn concat(self, other: Self) -> Result<Vec<u8>> {
-        let last = self.entries().flat_map(Entry::positions).map(|it| it.at).max().unwrap_or(0);
+        let last = self
+            .entries()
+            .flat_map(Entry::positions)
+            .map(|position| position.at)
+            .max()
+            .unwrap_or(0);
         let mut both = Builder::default();
         for (vector, offset) in [(self, 0), (other, last)] {
             for entry in vector.entries() {
@@ -179,8 +184,9 @@ impl<'a> Vector<'a> {
         for entry in self.entries() {
             out.extend(entry.lexeme.iter().chain(&[0]));
             out.extend((entry.positions().len() as u16).to_be_bytes());
-            let both = |it: Position| (u16::from(it.weight) << 14 | it.at).to_be_bytes();
-            out.extend(entry.positions().flat_map(both));
+            let encode =
+                |position: Position| (u16::from(position.weight) << 14 | position.at).to_be_bytes();
+            out.extend(entry.positions().flat_map(encode));
         }
     }
 }
@@ -213,8 +219,8 @@ impl Builder {
             if lexeme.len() > LEXEME_BYTES_MAX {
                 return Err(too_long("word is too long", lexeme.len(), LEXEME_BYTES_MAX));
             }
-            positions.sort_unstable_by_key(|it| (it.at, !it.weight));
-            positions.dedup_by_key(|it| it.at);
+            positions.sort_unstable_by_key(|position| (position.at, !position.weight));
+            positions.dedup_by_key(|position| position.at);
             positions.truncate(POSITIONS_MAX);
             starts.extend((out.len() as u32).to_be_bytes());
             out.push(positions.is_empty().into());
@@ -223,8 +229,10 @@ impl Builder {
             if !positions.is_empty() {
                 data = data.next_multiple_of(2) + 2 + 2 * positions.len();
                 out.extend((!(positions.len() as u16)).to_be_bytes());
-                let both = |it: &Position| (!(it.at << 2 | u16::from(it.weight))).to_be_bytes();
-                out.extend(positions.iter().flat_map(both));
+                let encode = |position: &Position| {
+                    (!(position.at << 2 | u16::from(position.weight))).to_be_bytes()
+                };
+                out.extend(positions.iter().flat_map(encode));
             }
         }
         if data > DATA_BYTES_MAX {
@@ -313,7 +321,8 @@ pub fn read_binary(bytes: &[u8]) -> Result<Vec<u8>> {
     let read = || {
         let (mut input, mut builder) = (Binary(bytes), Builder::default());
         for _ in 0..input.u32().filter(|count| *count <= DATA_BYTES_MAX)? {
-            let positions = builder.positions(input.text().filter(|it| !it.is_empty())?.into());
+            let positions =
+                builder.positions(input.text().filter(|lexeme| !lexeme.is_empty())?.into());
             for _ in 0..input.u16()? {
                 let both = input.u16().filter(|both| both & POSITION_MAX != 0)?;
                 positions.push(Position { at: both & POSITION_MAX, weight: (both >> 14) as u8 });

@@ -37,18 +37,18 @@ pub fn parse_real(text: &str) -> Result<f32> {
     parse(text, TypeId::FLOAT4, |value| value as f32, |value| (value == 0.0, value.is_infinite()))
 }
 
-/// Reads a float of either width. `of_c` narrows a value written in C-only syntax, and `ends`
-/// returns whether a value is zero and whether it is infinite.
+/// Reads a float of either width. `narrow` converts a value written in C-only syntax, and `classify` returns
+/// whether a value is zero and whether it is infinite.
 fn parse<T: FromStr + Neg<Output = T> + Copy>(
     text: &str,
     ty: TypeId,
-    of_c: impl Fn(f64) -> T,
-    ends: impl Fn(T) -> (bool, bool),
+    narrow: impl Fn(f64) -> T,
+    classify: impl Fn(T) -> (bool, bool),
 ) -> Result<T> {
     let trimmed = text.trim_matches(is_space);
     let unsigned = trimmed.strip_prefix(['+', '-']).unwrap_or(trimmed);
     let as_c = || {
-        let value = of_c(c_forms(unsigned)?);
+        let value = narrow(c_forms(unsigned)?);
         Some(if trimmed.starts_with('-') { -value } else { value })
     };
     let Some(value) = trimmed.parse::<T>().ok().or_else(as_c) else {
@@ -68,9 +68,9 @@ fn parse<T: FromStr + Neg<Output = T> + Copy>(
     };
     let mantissa = unsigned.split(exponent).next().unwrap_or("");
     let is_digit = |c: char| c.is_ascii_hexdigit() && c != '0';
-    let (is_zero, is_infinite) = ends(value);
-    let vanished = is_zero && mantissa.chars().any(is_digit);
-    if is_infinite || vanished {
+    let (is_zero, is_infinite) = classify(value);
+    let has_underflowed = is_zero && mantissa.chars().any(is_digit);
+    if is_infinite || has_underflowed {
         return Err(Error::new(
             sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
             format!("\"{trimmed}\" is out of range for type {}", ty.sql_name()),
@@ -183,7 +183,7 @@ fn shortest_real(value: f32) -> String {
         return text;
     }
     let is_half_way = |text: &str| {
-        let (more, less) = beside(text);
+        let (more, less) = neighbours(text);
         [more, less].iter().any(|text| text.parse() != Ok(value.abs()))
     };
     (digits..=9)
@@ -217,12 +217,12 @@ fn shortest(value: f64) -> String {
 
 /// Whether a number just above or below `text` parses to a float other than `value`.
 fn is_half_way(text: &str, value: f64) -> bool {
-    let (more, less) = beside(text);
+    let (more, less) = neighbours(text);
     [more, less].iter().any(|text| text.parse() != Ok(value.abs()))
 }
 
 /// The magnitudes just above and just below that of a number in scientific notation.
-fn beside(text: &str) -> (String, String) {
+fn neighbours(text: &str) -> (String, String) {
     let (mantissa, exponent) = text.split_once('e').expect("scientific notation has an exponent");
     let digits = mantissa.trim_start_matches('-').replace('.', "");
     let exponent: i32 = exponent.parse().expect("a printed exponent is an integer");

@@ -42,11 +42,11 @@ pub mod value;
 pub mod vector;
 
 pub use context::catalog_view::{
-    CatalogKey, CatalogView, ColumnFilter, Definition, ENUM_IN, EncodedRows, KEPT_ROUTINES,
-    KEPT_ZONE, Label, MembershipKind, Part, ROLES, Relations, Right, Routine, RoutinePart,
-    RowRequest, SCHEMAS, Securable, Sizes, TEMPORARY, TableFacts, UserRoutine, is_temporary,
-    kept_calls, replace_labels, support_functions, support_routines, with_routine_names,
-    with_type_names,
+    CatalogKey, CatalogView, ColumnFilter, Definition, ENUM_IN, EncodedRows, Label, MembershipKind,
+    ROLES, RelationPart, Relations, Right, Routine, RoutinePart, RowRequest, SCHEMAS,
+    STORED_ROUTINE_SCHEMA, STORED_ZONE_PREFIX, Securable, Sizes, TEMPORARY, TableFacts,
+    UserRoutine, is_temporary, replace_labels, stored_calls, support_functions, support_routines,
+    with_routine_names, with_type_names,
 };
 pub use context::{
     BytesOutput, EvalContext, Locales, SessionFormat, SignalTargets, TextSettings, VolatileState,
@@ -66,7 +66,7 @@ pub use sequences::{
 };
 pub use signature::support::{SUPPORT_FUNCTIONS, extension_type_functions};
 pub use type_id::{
-    Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, OperatorClass, TypeId, row_array,
+    Category, FIRST_USER_OID, NO_TYPMOD, OperatorClass, STORED_TYPE_SCHEMA, TypeId, row_array,
 };
 pub use value::array::{Array, Dimension};
 pub use value::batch::{BATCH_ROWS, Batch, Column, Nulls, Selection, TextVector, Values};

@@ -112,8 +112,8 @@ impl RowEvent {
 /// The side effects of an evaluation on sequences and on other sessions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SideEffects {
-    /// The last value drawn from each sequence, with the most recently used sequence last.
-    pub drawn: Vec<(u32, i64)>,
+    /// The last value allocated from each sequence, with the most recently used sequence last.
+    pub allocated: Vec<(u32, i64)>,
     /// The `setval` calls in order: sequence, value and `is_called`.
     pub set: Vec<(u32, i64, bool)>,
     /// The pids to signal: false cancels the statement, true terminates the session.
@@ -127,29 +127,31 @@ pub struct SideEffects {
 impl SideEffects {
     /// Whether there are no side effects.
     pub fn is_empty(&self) -> bool {
-        self.drawn.is_empty()
+        self.allocated.is_empty()
             && self.set.is_empty()
             && self.signals.is_empty()
             && self.notifications.is_empty()
             && self.events.is_empty()
     }
 
-    fn draw(&mut self, sequence: u32, value: i64) {
-        self.drawn.retain(|(known, _)| *known != sequence);
-        self.drawn.push((sequence, value));
+    fn record_allocated(&mut self, sequence: u32, value: i64) {
+        self.allocated.retain(|(known, _)| *known != sequence);
+        self.allocated.push((sequence, value));
     }
 
-    /// Keeps only the drawn values, which survive a failed statement.
+    /// Keeps only the allocated values, which survive a failed statement.
     #[must_use]
-    pub fn only_drawn(self) -> Self {
-        Self { drawn: self.drawn, ..Self::default() }
+    pub fn only_allocated(self) -> Self {
+        Self { allocated: self.allocated, ..Self::default() }
     }
 
-    /// Splits them into parts that each fit a message between nodes; none if there are none.
+    /// Splits the side effects into parts that each fit a message between nodes. Empty side effects give no
+    /// parts.
     pub fn into_parts(mut self) -> Vec<Self> {
         const PART_BYTES: usize = 4 << 20;
         let events = std::mem::take(&mut self.events);
-        let mut parts: Vec<Self> = Some(self).filter(|it| !it.is_empty()).into_iter().collect();
+        let mut parts: Vec<Self> =
+            Some(self).filter(|effects| !effects.is_empty()).into_iter().collect();
         let mut bytes = 0;
         for event in events {
             if parts.is_empty() || bytes >= PART_BYTES {
@@ -165,7 +167,10 @@ impl SideEffects {
     /// Appends later side effects.
     #[must_use]
     pub fn then(mut self, later: Self) -> Self {
-        later.drawn.into_iter().for_each(|(sequence, value)| self.draw(sequence, value));
+        later
+            .allocated
+            .into_iter()
+            .for_each(|(sequence, value)| self.record_allocated(sequence, value));
         self.set.extend(later.set);
         self.signals.extend(later.signals);
         self.notifications.extend(later.notifications);
@@ -218,10 +223,10 @@ impl Sequences {
     }
 
     pub fn side_effects_if_used_up(&self) -> SideEffects {
-        let mut side_effects = self.side_effects().only_drawn();
+        let mut side_effects = self.side_effects().only_allocated();
         for values in self.values.borrow().iter().filter(|values| values.left > 0) {
             let distance = values.increment.wrapping_mul((values.left - 1).cast_signed());
-            side_effects.draw(values.sequence, values.next.wrapping_add(distance));
+            side_effects.record_allocated(values.sequence, values.next.wrapping_add(distance));
         }
         side_effects
     }
@@ -241,16 +246,16 @@ impl Sequences {
         // The addition can overflow after the sequence's last value, so it wraps.
         (values.left, values.next) = (left, next.wrapping_add(values.increment));
         values.is_called = true;
-        self.side_effects.borrow_mut().draw(sequence, next);
+        self.side_effects.borrow_mut().record_allocated(sequence, next);
         Ok(next)
     }
 
-    /// The last value drawn from `sequence`, or from any sequence if it is `None`.
-    pub fn last_drawn(&self, sequence: Option<u32>) -> Option<i64> {
+    /// The last value allocated from `sequence`, or from any sequence if it is `None`.
+    pub fn last_allocated(&self, sequence: Option<u32>) -> Option<i64> {
         let side_effects = self.side_effects.borrow();
-        let mut drawn = side_effects.drawn.iter().rev();
-        let is_meant = |(of, _): &&(u32, i64)| sequence.is_none_or(|sequence| sequence == *of);
-        drawn.find(is_meant).map(|(_, value)| *value)
+        let mut latest_first = side_effects.allocated.iter().rev();
+        let is_meant = |(oid, _): &&(u32, i64)| sequence.is_none_or(|sequence| sequence == *oid);
+        latest_first.find(is_meant).map(|(_, value)| *value)
     }
 
     /// A sequence's `last_value` and `is_called`.
@@ -267,8 +272,8 @@ impl Sequences {
         Ok((last, values.is_called))
     }
 
-    pub fn signal(&self, pid: u32, ends: bool) {
-        self.side_effects.borrow_mut().signals.push((pid, ends));
+    pub fn signal(&self, pid: u32, terminates: bool) {
+        self.side_effects.borrow_mut().signals.push((pid, terminates));
     }
 
     pub fn notify(&self, notification: Notification) -> Result<()> {
@@ -322,12 +327,18 @@ mod tests {
         for sequence in [7, 8, 7] {
             sequences.next_value(sequence).unwrap();
         }
-        assert_eq!(sequences.side_effects().drawn, [(8, 1), (7, 2)]);
-        assert_eq!((sequences.last_drawn(None), sequences.last_drawn(Some(8))), (Some(2), Some(1)));
+        assert_eq!(sequences.side_effects().allocated, [(8, 1), (7, 2)]);
+        assert_eq!(
+            (sequences.last_allocated(None), sequences.last_allocated(Some(8))),
+            (Some(2), Some(1))
+        );
         assert_eq!(sequences.state(7).unwrap(), (2, true));
-        let later =
-            SideEffects { drawn: vec![(8, 5)], set: vec![(7, 1, true)], ..SideEffects::default() };
-        assert_eq!(sequences.side_effects().then(later).drawn, [(7, 2), (8, 5)]);
+        let later = SideEffects {
+            allocated: vec![(8, 5)],
+            set: vec![(7, 1, true)],
+            ..SideEffects::default()
+        };
+        assert_eq!(sequences.side_effects().then(later).allocated, [(7, 2), (8, 5)]);
         assert!(has_used_up_values(&sequences.next_value(9).unwrap_err()));
     }
 }

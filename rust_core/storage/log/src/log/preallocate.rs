@@ -14,7 +14,7 @@ impl Log {
     /// Whether a segment should be preallocated. If so, the caller runs `prepare_segment` on a
     /// thread that may block on the disk. Returns true once per segment.
     pub fn asks_for_segment(&self) -> bool {
-        if !self.published.take_turned() {
+        if !self.published.take_new_segment() {
             return false;
         }
         let queue = &mut self.state.lock().queue;
@@ -27,10 +27,10 @@ impl Log {
     /// if the current segment fills up. Calling this is optional, so the caller only reports the
     /// returned failure.
     pub fn prepare_segment(&self) -> Option<Error> {
-        let making = self.begin_to_prepare()?;
-        let made = making.run();
-        let failure = made.as_ref().err().map(|it| Error::io(MAKE, &it.cause));
-        self.end_to_prepare(&making, made);
+        let request = self.begin_to_prepare()?;
+        let result = request.run();
+        let failure = result.as_ref().err().map(|error| Error::io(MAKE, &error.cause));
+        self.end_to_prepare(&request, result);
         failure
     }
 
@@ -39,27 +39,31 @@ impl Log {
         queue.ahead.is_asked = false;
         let (number, base) = queue.wanted_ahead()?;
         queue.ahead.is_making = true;
-        Some(self.making(number, base, queue.ahead.freed.pop(), false))
+        Some(self.segment_request(number, base, queue.ahead.freed.pop(), false))
     }
 
-    fn end_to_prepare(&self, making: &SegmentRequest, made: Result<Arc<dyn VfsFile>, CreateError>) {
+    fn end_to_prepare(
+        &self,
+        request: &SegmentRequest,
+        result: Result<Arc<dyn VfsFile>, CreateError>,
+    ) {
         let mut state = self.state.lock();
         let queue = &mut state.queue;
         queue.ahead.is_making = false;
-        match made {
+        match result {
             Ok(_) if queue.poisoned.is_some() => {}
-            Ok(file) => queue.ahead.ready = Some((making.header.file, file)),
+            Ok(file) => queue.ahead.ready = Some((request.header.file, file)),
             Err(CreateError { cause, is_sync: true }) => queue.poison(format!("{MAKE}: {cause}")),
             Err(_) => {
                 mark!("segment_not_made_ahead");
-                queue.ahead.given_up = Some(making.header.file);
+                queue.ahead.given_up = Some(request.header.file);
             }
         }
         self.wake_for_work(state);
         self.stepped.notify_all();
     }
 
-    pub(super) fn making(
+    pub(super) fn segment_request(
         &self,
         number: u64,
         base: Lsn,
@@ -75,7 +79,7 @@ impl Log {
             header,
             freed,
             bytes,
-            in_line,
+            is_on_demand: in_line,
         }
     }
 }
@@ -89,7 +93,7 @@ mod tests {
 
     use super::*;
     use crate::frame::PAGE;
-    use crate::log::Kind;
+    use crate::log::IoStep;
     use crate::{Level, LogOptions, Record};
 
     struct NoClock;
@@ -148,7 +152,7 @@ mod tests {
             assert_eq!(fs.calls(), before, "one is ready");
             push(&log);
             while let Some(mut work) = log.work() {
-                assert!(!matches!(work.0, Kind::Make { .. }), "nothing is made in line");
+                assert!(!matches!(work.0, IoStep::Make { .. }), "nothing is made in line");
                 let result = work.run();
                 log.done(work, result);
             }

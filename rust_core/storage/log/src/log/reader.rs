@@ -1,5 +1,5 @@
-//! Reads old records from a segment's file, which is open only meanwhile. So a long log holds no more
-//! descriptors than a short one.
+//! Reads old records from a segment's file. The file is open only during the read, so a long log holds no
+//! more descriptors than a short one.
 
 use std::path::PathBuf;
 
@@ -7,7 +7,7 @@ use phantom_base::Lsn;
 use phantom_vfs::{File, FileClass, OpenMode, read_up_to};
 
 use super::Log;
-use crate::frame::{Found, Framing, PAGE};
+use crate::frame::{Decoded, Framing, PAGE};
 use crate::segment::path_of;
 use crate::{Error, Result};
 
@@ -43,8 +43,8 @@ impl SegmentReader {
             bytes.truncate(old + count);
 
             match framing.decode(&bytes, at - page) {
-                Found::Record(record) => return Ok(record.payload.into_owned()),
-                Found::Bad(bad) if bad < bytes.len() as u64 || count < wanted => {
+                Decoded::Record(record) => return Ok(record.payload.into_owned()),
+                Decoded::Bad(bad) if bad < bytes.len() as u64 || count < wanted => {
                     let file = self.path.clone();
                     return Err(Error::Corruption {
                         file,

@@ -5,7 +5,7 @@ use std::io;
 use phantom_vfs::{Advice, FileClass, OpenMode, read_up_to};
 
 use super::Log;
-use crate::frame::{Found, Framing};
+use crate::frame::{Decoded, Framing};
 use crate::header::{FILE_HEADER, FileHeader};
 use crate::segment::{MAGIC, path_of};
 use crate::{Error, Result};
@@ -14,15 +14,22 @@ impl Log {
     /// The number and the used bytes of each segment.
     pub fn segment_sizes(&self) -> Vec<(u64, u64)> {
         let state = self.state.lock();
-        state.index.segments.iter().map(|(base, it)| (it.number, it.end.0 - base.0)).collect()
+        state
+            .index
+            .segments
+            .iter()
+            .map(|(base, segment)| (segment.number, segment.end.0 - base.0))
+            .collect()
     }
 
     /// Reads the durable records of a segment from the disk. A removed segment passes.
     pub fn verify_segment(&self, number: u64) -> Result<()> {
         let found = {
             let state = self.state.lock();
-            let found = state.index.segments.iter().find(|(_, it)| it.number == number);
-            found.map(|(base, it)| (*base, it.end.min(state.queue.durable), it.pin.clone()))
+            let found = state.index.segments.iter().find(|(_, segment)| segment.number == number);
+            found.map(|(base, segment)| {
+                (*base, segment.end.min(state.queue.durable), segment.pin.clone())
+            })
         };
         let Some((base, end, Some(_pin))) = found else { return Ok(()) };
         let durable_bytes = end.0.saturating_sub(base.0).max(FILE_HEADER);
@@ -45,11 +52,11 @@ impl Log {
         let mut at = FILE_HEADER;
         while at < durable_bytes {
             match framing.decode(&bytes, at) {
-                Found::Record(record) => at = record.end,
-                Found::Bad(bad) if bad < durable_bytes => {
+                Decoded::Record(record) => at = record.end,
+                Decoded::Bad(bad) if bad < durable_bytes => {
                     return Err(corrupt(bad, "invalid frame in synced data"));
                 }
-                Found::Bad(_) | Found::End => break,
+                Decoded::Bad(_) | Decoded::End => break,
             }
         }
         Ok(())

@@ -61,7 +61,7 @@ pub(crate) enum Step {
 }
 
 /// The action that `next` hands out.
-pub(crate) enum Next {
+pub(crate) enum NextStep {
     /// Switches to a preallocated segment; needs no I/O.
     Begin {
         base: Lsn,
@@ -124,9 +124,11 @@ pub(crate) struct Queue {
     pub published: Arc<Published>,
     /// The start address and queueing time of each unsynced write.
     unsynced: VecDeque<(Lsn, Nanos)>,
+    /// The waiting tickets of each `Level`, by address and then by order of arrival.
     tickets: [Map<(Lsn, u64), Ticket>; 2],
     tickets_seen: u64,
     pub completed: Vec<(Ticket, Result<()>)>,
+    /// The buffer of a finished write, kept for reuse.
     spare: Vec<u8>,
 }
 
@@ -228,6 +230,8 @@ impl Queue {
         RecordLocation { at: Lsn(framing.base.0 + start), end: self.end, begun, closed }
     }
 
+    /// Starts a new segment unless the record and a trailer fit into the current one. Returns the new
+    /// segment's number and base.
     fn make_space(&mut self, payload: usize, now: &impl Fn() -> Nanos) -> Option<(u64, Lsn)> {
         if let Some(tail) = &self.tail {
             let end = frame::end_of(frame::end_of(tail.at, payload), 0);
@@ -284,7 +288,7 @@ impl Queue {
     }
 
     /// The next step, if one is due and none is running.
-    pub fn next(&mut self) -> Option<Next> {
+    pub fn next(&mut self) -> Option<NextStep> {
         if self.busy || self.poisoned.is_some() || self.awaits_segment() {
             return None;
         }
@@ -303,21 +307,27 @@ impl Queue {
             Some(_) if sync_due && unsynced_bytes >= GROUP_BYTES as u64 => self.sync(),
             Some(_) => match self.steps.pop_front() {
                 Some(Step::Begin { number, base }) => {
-                    self.published.turned();
+                    self.published.mark_new_segment();
                     if let Some((ready, file)) = self.ahead.ready.take() {
                         assert_eq!(ready, number, "segments are made in order");
                         self.active = Some(file);
-                        return Some(Next::Begin { base });
+                        return Some(NextStep::Begin { base });
                     }
                     self.ahead.is_making = true;
-                    Next::Make { number, base, freed: self.ahead.freed.pop() }
+                    NextStep::Make { number, base, freed: self.ahead.freed.pop() }
                 }
                 Some(Step::Write { offset, bytes, end, .. }) => {
-                    Next::Write { file: self.active(), offset, bytes, unframed: None, end }
+                    NextStep::Write { file: self.active(), offset, bytes, unframed: None, end }
                 }
                 Some(Step::Frame { offset, record, end }) => {
                     let unframed = Some(record);
-                    Next::Write { file: self.active(), offset, bytes: Vec::new(), unframed, end }
+                    NextStep::Write {
+                        file: self.active(),
+                        offset,
+                        bytes: Vec::new(),
+                        unframed,
+                        end,
+                    }
                 }
                 _ => unreachable!("the first step was matched above"),
             },
@@ -342,8 +352,8 @@ impl Queue {
         self.active.clone().expect("a segment is made before it is written")
     }
 
-    fn sync(&self) -> Next {
-        Next::Sync { file: self.active(), upto: self.written }
+    fn sync(&self) -> NextStep {
+        NextStep::Sync { file: self.active(), upto: self.written }
     }
 
     pub fn wrote(&mut self, end: Lsn, mut buffer: Vec<u8>) {
@@ -357,7 +367,7 @@ impl Queue {
             self.durable = end;
             self.published.set_durable(end);
         }
-        self.answer();
+        self.complete_tickets();
     }
 
     pub fn synced(&mut self, upto: Lsn, now: Nanos) {
@@ -369,7 +379,7 @@ impl Queue {
         while self.unsynced.front().is_some_and(|(start, _)| *start < self.durable) {
             self.unsynced.pop_front();
         }
-        self.answer();
+        self.complete_tickets();
     }
 
     /// Poisons the log after a failure: waiting tickets fail, and no later write is reported as
@@ -413,7 +423,7 @@ impl Queue {
         }
     }
 
-    fn answer(&mut self) {
+    fn complete_tickets(&mut self) {
         for level in [Level::Written, Level::Durable] {
             let reached = self.reached(level);
             let tickets = &mut self.tickets[level as usize];

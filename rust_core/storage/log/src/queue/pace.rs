@@ -1,8 +1,8 @@
 //! Measures the sync latency that the log's callers see, and paces slow syncs.
 //!
-//! A *turn* is one measured interval. It begins when a sync is requested and none is pending, or
-//! when the previous turn ends with requests left. It ends when a sync completes. So a turn is one
-//! sync on a busy log, and a write plus its sync on an idle one.
+//! A *turn* is one measured interval (unrelated to a turn of the reactor). It begins when a sync is requested
+//! and none is pending, or when the previous turn ends with requests left. It ends when a sync completes. So
+//! a turn is one sync on a busy log, and a write plus its sync on an idle one.
 //!
 //! When syncs are slow, the log pauses briefly after each. The callers that were just acknowledged
 //! are about to push again, and would otherwise wait for two syncs.
@@ -24,7 +24,7 @@ const PAUSE_MAX_NS: Nanos = 40_000_000;
 
 /// The sync latencies that `Log::pace` reports, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Paced {
+pub struct SyncLatencies {
     /// The median of the last turns.
     pub usual: Nanos,
     /// The longest of the latest few turns and the current one; shows a recent slowdown.
@@ -70,10 +70,10 @@ impl Pace {
         self.ended_at + (usual / PAUSE_PART).min(PAUSE_MAX_NS)
     }
 
-    pub fn report(&self, now: Nanos) -> Paced {
+    pub fn report(&self, now: Nanos) -> SyncLatencies {
         let pending = self.since.map_or(0, |since| now.saturating_sub(since));
         let last = self.turns.iter().rev().take(RECENT).copied().max().unwrap_or_default();
-        Paced { usual: self.usual(), recent: last.max(pending), pending }
+        SyncLatencies { usual: self.usual(), recent: last.max(pending), pending }
     }
 
     fn usual(&self) -> Nanos {
@@ -101,9 +101,9 @@ mod tests {
         };
         assert!((0..TURNS).all(|_| turn(&mut pace, 2) == 2));
         assert_eq!(turn(&mut pace, 500), 500, "it began with what was wanted first");
-        assert_eq!(pace.report(9_999), Paced { usual: 2, recent: 500, pending: 0 });
+        assert_eq!(pace.report(9_999), SyncLatencies { usual: 2, recent: 500, pending: 0 });
         assert!((0..4).all(|_| turn(&mut pace, 500) == 500));
-        assert_eq!(pace.report(9_999), Paced { usual: 500, recent: 500, pending: 0 });
+        assert_eq!(pace.report(9_999), SyncLatencies { usual: 500, recent: 500, pending: 0 });
     }
 
     #[test]

@@ -18,7 +18,7 @@ pub(crate) struct Published {
     rests_until: AtomicU64,
     is_poisoned: AtomicBool,
     /// Set when a segment is started or created, so that the next may need preallocating.
-    has_turned: AtomicBool,
+    has_new_segment: AtomicBool,
 }
 
 impl Published {
@@ -28,7 +28,7 @@ impl Published {
             durable: AtomicU64::new(end.0),
             rests_until: AtomicU64::new(0),
             is_poisoned: AtomicBool::new(false),
-            has_turned: AtomicBool::new(true),
+            has_new_segment: AtomicBool::new(true),
         }
     }
 
@@ -65,11 +65,12 @@ impl Published {
     }
 
     /// Whether a segment was started or created since the last call.
-    pub fn take_turned(&self) -> bool {
-        self.has_turned.load(Ordering::Acquire) && self.has_turned.swap(false, Ordering::AcqRel)
+    pub fn take_new_segment(&self) -> bool {
+        self.has_new_segment.load(Ordering::Acquire)
+            && self.has_new_segment.swap(false, Ordering::AcqRel)
     }
 
-    pub fn turned(&self) {
-        self.has_turned.store(true, Ordering::Release);
+    pub fn mark_new_segment(&self) {
+        self.has_new_segment.store(true, Ordering::Release);
     }
 }

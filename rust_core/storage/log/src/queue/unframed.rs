@@ -36,7 +36,7 @@ impl LargeAppend {
     }
 }
 
-/// A large append that has its place in a segment.
+/// A large append that has been assigned its address in a segment, but is not framed yet.
 #[derive(Debug)]
 pub(crate) struct Unframed {
     pub append: LargeAppend,

@@ -57,14 +57,14 @@ pub(crate) fn bounds_of<'a>(tables: impl IntoIterator<Item = &'a Arc<Table>>) ->
     bounds.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))).expect("a compaction has an input")
 }
 
-/// The running compactions, and the tables that no other may take.
+/// The running compactions, and the tables that no other compaction may take.
 #[derive(Default)]
 pub(crate) struct Claims {
     /// By the file number of the first input.
     running: Map<u64, Arc<Choice>>,
     busy: Set<u64>,
     /// Corrupt tables, which are never merged or moved. They may be deleted or set aside.
-    refused: Set<u64>,
+    corrupt: Set<u64>,
 }
 
 impl Claims {
@@ -77,7 +77,7 @@ impl Claims {
     }
 
     pub fn is_free(&self, table: &Table) -> bool {
-        !self.is_busy(table) && !self.refused.contains(&table.file)
+        !self.is_busy(table) && !self.corrupt.contains(&table.file)
     }
 
     pub fn is_busy(&self, table: &Table) -> bool {
@@ -115,13 +115,13 @@ impl Claims {
         self.running.remove(&choice.upper[0].file);
     }
 
-    /// Undoes `refuse`.
-    pub fn admit(&mut self, file: u64) {
-        self.refused.remove(&file);
+    /// Undoes `mark_corrupt`.
+    pub fn clear_corrupt(&mut self, file: u64) {
+        self.corrupt.remove(&file);
     }
 
-    pub fn refuse(&mut self, table: &Table) {
-        self.refused.insert(table.file);
+    pub fn mark_corrupt(&mut self, table: &Table) {
+        self.corrupt.insert(table.file);
     }
 }
 
@@ -135,7 +135,7 @@ mod tests {
         let store = TableStore::simulated();
         let merge = |to, keys: &[u64]| {
             let upper =
-                keys.iter().map(|it| Table::without_file(&store, *it, *it..=*it, 1)).collect();
+                keys.iter().map(|key| Table::without_file(&store, *key, *key..=*key, 1)).collect();
             Choice { keyspace: 0, from: 0, to, upper, lower: Vec::new(), action: Action::Merge }
         };
         let mut claims = Claims::default();

@@ -39,7 +39,11 @@ impl RunPosition {
 
     /// Moves to a logical key; returns the bytes of the tables that it has left behind.
     fn advance(&mut self, logical: &[u8]) -> u64 {
-        if self.table.as_ref().is_none_or(|it| key::order(logical, it.logical_bounds().1).is_le()) {
+        if self
+            .table
+            .as_ref()
+            .is_none_or(|table| key::order(logical, table.logical_bounds().1).is_le())
+        {
             return 0;
         }
         let from = std::mem::replace(&mut self.at, self.run.count_before(logical));
@@ -50,7 +54,7 @@ impl RunPosition {
     /// Moves to a logical key; returns the table whose range includes it.
     pub fn seek(&mut self, logical: &[u8]) -> Option<&Arc<Table>> {
         self.advance(logical);
-        self.table.as_ref().filter(|it| key::order(it.logical_bounds().0, logical).is_le())
+        self.table.as_ref().filter(|table| key::order(table.logical_bounds().0, logical).is_le())
     }
 }
 
@@ -58,7 +62,7 @@ impl RunPosition {
 pub(crate) struct Cuts {
     table_bytes_max: u64,
     overlap_bytes_max: u64,
-    /// The size from which a table ends together with one beneath it.
+    /// The size from which an output table ends where a table beneath it ends.
     aligned_bytes_min: u64,
     /// The size from which a group of keys ends its table.
     group_bytes_min: u64,
@@ -137,7 +141,8 @@ impl Cuts {
         let passed = self.beneath.advance(logical);
         self.overlap_bytes += passed;
 
-        let prefixes = [table.last_logical(), logical].map(|it| key::prefix(it, self.prefix_bytes));
+        let prefixes =
+            [table.last_logical(), logical].map(|bound| key::prefix(bound, self.prefix_bytes));
         let mut is_at_large_group = false;
         if !key::is_same(prefixes[0], prefixes[1]) {
             let written = self.finished_bytes + size;

@@ -45,19 +45,19 @@ impl Garbage {
     /// Adds a rule, in place of one with the same span.
     pub fn set_rule(&mut self, rule: GcRule) {
         let rules = Arc::make_mut(&mut self.rules);
-        let place =
-            rules.binary_search_by_key(&(&rule.start, &rule.end), |it| (&it.start, &it.end));
-        let before = place.map_or(&[][..], |at| &rules[at].void);
+        let position = rules
+            .binary_search_by_key(&(&rule.start, &rule.end), |other| (&other.start, &other.end));
+        let before = position.map_or(&[][..], |at| &rules[at].void);
         if *before != *rule.void {
             let since = Arc::make_mut(&mut self.void_since);
-            for gone in before.iter().filter(|it| rule.void.binary_search(it).is_err()) {
-                since.remove(gone);
+            for removed in before.iter().filter(|range| rule.void.binary_search(range).is_err()) {
+                since.remove(removed);
             }
             for void in &*rule.void {
                 since.entry(*void).or_insert(self.epoch + 1);
             }
         }
-        match place {
+        match position {
             Ok(at) => rules[at] = rule,
             Err(at) => {
                 rules.insert(at, rule);
@@ -74,7 +74,7 @@ impl Garbage {
 
     /// The timestamp up to which all versions of a key are dropped, if there is one.
     fn gone_below(&self, logical: &[u8]) -> Option<u64> {
-        self.unwanted.of(logical).max(self.expired.of(logical))
+        self.unwanted.droppable_up_to(logical).max(self.expired.droppable_up_to(logical))
     }
 }
 
@@ -111,7 +111,7 @@ struct OpenRules {
 }
 
 impl OpenRules {
-    /// Moves to a key; returns whether other rules cover it than the last one.
+    /// Moves to a key. Returns whether the rules that cover it differ from those of the previous key.
     fn advance(&mut self, garbage: &Garbage, logical: &[u8]) -> bool {
         let count = self.open.len();
         self.comparisons += count as u64;
@@ -152,7 +152,7 @@ pub(crate) struct Filter {
     rules: OpenRules,
     key: Vec<u8>,
     /// The boundary that the last kept write of `key` belongs to.
-    class: Option<u64>,
+    last_boundary: Option<u64>,
     logical: Vec<u8>,
     /// The timestamps that no read of `logical` sees.
     void: Arc<[u64]>,
@@ -177,7 +177,7 @@ impl Filter {
             garbage,
             rules: OpenRules::default(),
             key: Vec::new(),
-            class: None,
+            last_boundary: None,
             logical: Vec::new(),
             void: Arc::default(),
             below: None,
@@ -194,7 +194,7 @@ impl Filter {
 
     /// Decides whether to keep the next entry. `is_bottom` means that no deeper level has its
     /// logical key.
-    pub fn judge(&mut self, key: &[u8], tag: u64, is_bottom: bool) -> Verdict {
+    pub fn decide(&mut self, key: &[u8], tag: u64, is_bottom: bool) -> Verdict {
         let seq = key::seq_of(tag);
         let class = self.boundaries.iter().copied().find(|boundary| *boundary >= seq);
         let oldest = self.boundaries.first().copied();
@@ -224,7 +224,7 @@ impl Filter {
         }
         if self.started && key == self.key {
             // A newer write of the key lies between the same boundaries, so no read sees this one.
-            if class.is_some() && class == self.class {
+            if class.is_some() && class == self.last_boundary {
                 return Verdict::Drop;
             }
         } else {
@@ -232,18 +232,18 @@ impl Filter {
             self.key.extend_from_slice(key);
         }
         self.started = true;
-        self.class = class;
+        self.last_boundary = class;
 
         // Only entries at or below the oldest snapshot boundary can be garbage.
         if class.is_none() || class != oldest {
             return Verdict::Keep;
         }
-        let gone = if self.versioned {
+        let is_dropped = if self.versioned {
             self.is_garbage(key, tag, is_bottom)
         } else {
             key::is_delete(tag) && is_bottom
         };
-        match gone {
+        match is_dropped {
             true => Verdict::Drop,
             false if is_bottom => Verdict::KeepAsOldest,
             false => Verdict::Keep,
@@ -279,14 +279,14 @@ mod tests {
     fn a_key_is_compared_with_the_rule_of_its_own_shard_only() {
         let mut garbage = Garbage::default();
         for shard in (0..1_024_u16).rev() {
-            let [start, end] = [shard, shard + 1].map(|it| Some(it.to_be_bytes().to_vec()));
+            let [start, end] = [shard, shard + 1].map(|number| Some(number.to_be_bytes().to_vec()));
             garbage.set_rule(GcRule { start, end, below: shard.into(), void: Arc::default() });
         }
         let mut filter = Filter::new(vec![9], true, garbage);
         for (shard, below) in [(3_u16, Some(3)), (4, Some(4)), (900, Some(900)), (2_000, None)] {
             for row in 0..3 {
                 let key = Target::versioned(&[&shard.to_be_bytes()[..], &[row]].concat(), 1);
-                filter.judge(key.as_bytes(), tag(1, Put), false);
+                filter.decide(key.as_bytes(), tag(1, Put), false);
                 assert_eq!((filter.below, filter.rules.open.len()), (below, below.iter().len()));
                 assert_eq!(filter.rules.begun, 1_024.min(usize::from(shard) + 1));
             }
@@ -303,7 +303,7 @@ mod tests {
                 garbage.set_rule(GcRule { start, end, below, void: Arc::default() });
             }
             let mut filter = Filter::new(vec![9], true, garbage);
-            filter.judge(Target::versioned(b"k", 1).as_bytes(), tag(1, Put), false);
+            filter.decide(Target::versioned(b"k", 1).as_bytes(), tag(1, Put), false);
             assert_eq!(filter.below, Some(7));
         }
     }
@@ -312,7 +312,7 @@ mod tests {
     fn only_the_newest_write_between_two_boundaries_is_kept() {
         let mut filter = Filter::new(vec![5, 10], false, Garbage::default());
         let judged: Vec<_> =
-            [12, 11, 9, 7, 5, 3].map(|seq| filter.judge(b"k", tag(seq, Put), false)).into();
+            [12, 11, 9, 7, 5, 3].map(|seq| filter.decide(b"k", tag(seq, Put), false)).into();
         assert_eq!(judged, [Keep, Keep, Keep, Drop, Keep, Drop]);
     }
 
@@ -322,8 +322,8 @@ mod tests {
             [(3, true, Drop), (3, false, Keep), (7, true, Keep), (12, true, Keep)]
         {
             let mut filter = Filter::new(vec![5, 10], false, Garbage::default());
-            assert_eq!(filter.judge(b"k", tag(seq, Delete), is_bottom), wanted, "{seq}");
-            assert_eq!(filter.judge(b"k", tag(1, Put), is_bottom) == Drop, seq == 3);
+            assert_eq!(filter.decide(b"k", tag(seq, Delete), is_bottom), wanted, "{seq}");
+            assert_eq!(filter.decide(b"k", tag(1, Put), is_bottom) == Drop, seq == 3);
         }
     }
 
@@ -337,7 +337,7 @@ mod tests {
             let mut filter = Filter::new(vec![boundary], true, of(gc));
             let kinds = [(30, Put), (20, kind), (10, Put), (5, Put)];
             let keys = kinds.map(|(ts, kind)| (Target::versioned(key, ts), tag(ts, kind)));
-            keys.iter().map(|(k, t)| filter.judge(k.as_bytes(), *t, true)).collect()
+            keys.iter().map(|(k, t)| filter.decide(k.as_bytes(), *t, true)).collect()
         };
         assert_eq!(judge(rule(25), b"k", Put, 99), [KeepAsOldest, KeepAsOldest, Drop, Drop]);
         assert_eq!(judge(rule(25), b"k", Delete, 99), [KeepAsOldest, Drop, Drop, Drop]);
@@ -354,7 +354,7 @@ mod tests {
             let mut filter = Filter::new(vec![boundary], true, garbage);
             [30, 20, 10].map(|ts| {
                 let key = Target::versioned(key, ts);
-                filter.judge(key.as_bytes(), tag(ts, Put), false)
+                filter.decide(key.as_bytes(), tag(ts, Put), false)
             })
         };
         assert_eq!(judge(b"k1", 99), [Keep, Drop, Drop]);
@@ -372,7 +372,7 @@ mod tests {
         let mut judge = |key: &[u8]| {
             [30, 20, 10].map(|ts| {
                 let key = Target::versioned(key, ts);
-                filter.judge(key.as_bytes(), tag(ts, Put), false)
+                filter.decide(key.as_bytes(), tag(ts, Put), false)
             })
         };
         assert_eq!(judge(b"e1"), [Keep, Keep, Drop]);
@@ -388,7 +388,7 @@ mod tests {
         let judged = versions.map(|(ts, kind)| {
             let key = Target::versioned(b"k", ts);
             let seq = if ts == 20 { 99 } else { 1 };
-            filter.judge(key.as_bytes(), tag(seq, kind), true)
+            filter.decide(key.as_bytes(), tag(seq, kind), true)
         });
         assert_eq!(judged, [KeepAsOldest, Drop, KeepAsOldest, Drop, Drop]);
     }

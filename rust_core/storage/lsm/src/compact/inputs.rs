@@ -98,11 +98,11 @@ impl Layout<'_> {
     /// Whether a table with these bounds would make a later compaction from its level too large.
     pub fn is_wide(&self, level: usize, bounds: Bounds<'_>) -> bool {
         let limit = self.shape.table_bytes(level + 1, self.options).saturating_mul(GROWTH_MAX);
-        level < LAST_LEVEL && self.levels.run(level + 1).overlap(bounds).bytes > limit
+        level < LAST_LEVEL && self.levels.run(level + 1).overlap_totals(bounds).bytes > limit
     }
 
-    /// A table of level 0 with the older ones that it overlaps, directly or through others. None of
-    /// those may stay above it.
+    /// A table of level 0, with the older tables that it overlaps directly or transitively. None of the older
+    /// tables may stay above it.
     pub fn with_older(&self, table: &Arc<Table>) -> Vec<Arc<Table>> {
         let mut tables = vec![table.clone()];
         if mutant!("older_table_stays_in_level_0") {
@@ -110,8 +110,9 @@ impl Layout<'_> {
         }
         let first = table.logical_bounds().0;
         let downward = self.levels.sublevels().iter().rev();
-        let from_own =
-            downward.skip_while(|run| run.covering(first).is_none_or(|it| it.file != table.file));
+        let from_own = downward.skip_while(|run| {
+            run.covering(first).is_none_or(|covering| covering.file != table.file)
+        });
         for run in from_own.skip(1) {
             let overlapped = run.overlapping(bounds_of(&tables));
             tables.extend(run.tables(overlapped).cloned());

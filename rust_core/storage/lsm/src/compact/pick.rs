@@ -4,10 +4,12 @@
 //!
 //! 1. Tables that hold only unwanted data, since dropping them takes no work and no free space.
 //! 2. The tables of a purge, since a replica may be waiting for it.
-//! 3. Levels over their target (`shape.rs`). A score is divided by that of an overfull next level,
-//!    which should drain first. Level 0 gives its deepest stack of tables, and another level the
-//!    table with the least overlap below, relative to its size.
+//! 3. Levels over their target (`shape.rs`).
 //! 4. Tables with much garbage (`reclaim.rs`), if their keyspace has no other compaction.
+//!
+//! In case 3, an overfull next level should drain first, so a level's score is divided by that level's score.
+//! Level 0 gives its deepest stack of tables, and any other level the table with the least overlap below,
+//! relative to its size.
 //!
 //! A search examines only a window of each level, and the next search continues behind it. So a
 //! choice costs about the same for any number of tables, and garbage in a large level is found
@@ -76,14 +78,22 @@ impl Picker {
         };
 
         reclaimers()
-            .find_map(|it| self.sweep(Search::Unwanted, it.layout, |table| it.unwanted(table)))
-            .or_else(|| reclaimers().find_map(|it| it.aside().or_else(|| it.purge())))
+            .find_map(|reclaimer| {
+                self.sweep(Search::Unwanted, reclaimer.layout, |table| reclaimer.unwanted(table))
+            })
+            .or_else(|| {
+                reclaimers().find_map(|reclaimer| reclaimer.aside().or_else(|| reclaimer.purge()))
+            })
             .or_else(|| self.by_size(&layouts))
             .or_else(|| {
-                let is_idle = |it: &Reclaimer<'_>| claims.running(it.layout.keyspace).count() == 0;
-                reclaimers().filter(is_idle).find_map(|it| {
-                    let of_table = |table: Candidate<'_>| it.wasteful(table);
-                    it.old_level0().or_else(|| self.sweep(Search::Garbage, it.layout, of_table))
+                let is_idle = |reclaimer: &Reclaimer<'_>| {
+                    claims.running(reclaimer.layout.keyspace).count() == 0
+                };
+                reclaimers().filter(is_idle).find_map(|reclaimer| {
+                    let of_table = |table: Candidate<'_>| reclaimer.wasteful(table);
+                    reclaimer
+                        .old_level0()
+                        .or_else(|| self.sweep(Search::Garbage, reclaimer.layout, of_table))
                 })
             })
     }
@@ -116,8 +126,9 @@ impl Picker {
     ) -> Option<Choice> {
         layout.levels.runs().find_map(|(level, run)| {
             let mut window = self.window(search, layout.keyspace, level, run);
-            let (at, choice) = window.find_map(|it| Some((it.at, layout.allowed(choose(it)?)?)))?;
-            // Garbage comes in stretches, so the next search starts here.
+            let (at, choice) = window
+                .find_map(|candidate| Some((candidate.at, layout.allowed(choose(candidate)?)?)))?;
+            // Tables with garbage tend to be adjacent, so the next search starts here.
             self.positions.insert((search, layout.keyspace, level), at);
             Some(choice)
         })
@@ -143,7 +154,7 @@ impl Picker {
         let window = self.window(Search::LeastOverlap, layout.keyspace, level, run);
         let mut tables: Vec<_> = window.map(|candidate| candidate.table).collect();
         tables.sort_by_cached_key(|table| {
-            let overlap = next.overlap(table.logical_bounds()).bytes;
+            let overlap = next.overlap_totals(table.logical_bounds()).bytes;
             (overlap.saturating_mul(FULL) / table.size.max(1), table.file)
         });
         tables.into_iter().find_map(|table| layout.allowed(layout.push_down(level, table)))

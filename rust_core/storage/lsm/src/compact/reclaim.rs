@@ -15,7 +15,7 @@ use crate::{Keyspace, Span};
 
 /// Small tables are joined once this many are neighbours.
 const JOINED_MIN: usize = 8;
-/// A level with more tables than this joins small ones during a load already.
+/// A level with more tables than this joins small tables without waiting for a load to end.
 const TABLES_MANY: usize = 512;
 /// The most tables that one edit deletes.
 const DELETED_MAX: usize = 64;
@@ -40,15 +40,16 @@ pub(super) struct Reclaimer<'a> {
 impl Reclaimer<'_> {
     /// Deletes the tables from this one on that hold only unwanted or expired data.
     pub fn unwanted(&self, first: Candidate<'_>) -> Option<Choice> {
-        self.delete(first, |it| self.is_unwanted(it))
+        self.delete(first, |table| self.is_unwanted(table))
     }
 
     fn is_unwanted(&self, table: &Table) -> bool {
         let Garbage { unwanted, expired, .. } = self.garbage;
-        self.is_seen(table) && (unwanted.has_all_of(table) || expired.has_all_of(table))
+        self.is_visible_to_all_snapshots(table)
+            && (unwanted.has_all_of(table) || expired.has_all_of(table))
     }
 
-    /// Purges spans of a table that is set aside, or deletes one of which nothing is needed.
+    /// Purges spans of a table that is set aside, or deletes such a table if none of its data is needed.
     pub fn aside(&self) -> Option<Choice> {
         self.layout.levels.aside.iter().find_map(|aside| {
             let action = self.action_for(aside)?;
@@ -60,8 +61,11 @@ impl Reclaimer<'_> {
         if self.is_unwanted(&aside.table) || aside.gaps_within(Span::default()).next().is_none() {
             return Some(Action::Delete);
         }
-        let dropped =
-            self.garbage.unwanted.settled_in(&aside.table).filter(|_| self.is_seen(&aside.table));
+        let dropped = self
+            .garbage
+            .unwanted
+            .settled_in(&aside.table)
+            .filter(|_| self.is_visible_to_all_snapshots(&aside.table));
         let spans = self.garbage.purged.iter().map(|purged| &purged.span).chain(dropped);
         let mut spans = spans.filter(|span| aside.awaits_purge(span)).peekable();
         spans.peek()?;
@@ -76,8 +80,8 @@ impl Reclaimer<'_> {
             for (level, run) in layout.levels.runs() {
                 for (at, table) in purged.tables_of(run) {
                     let first = Candidate { level, run, at, table };
-                    let delete = self.delete(first, |it| purged.has_all_of(it));
-                    if let Some(choice) = delete.and_then(|it| layout.allowed(it)) {
+                    let delete = self.delete(first, |table| purged.has_all_of(table));
+                    if let Some(choice) = delete.and_then(|choice| layout.allowed(choice)) {
                         return Some(choice);
                     }
                     rewrite = rewrite.or_else(|| layout.allowed(layout.rewrite(level, table)));
@@ -92,7 +96,9 @@ impl Reclaimer<'_> {
     /// This counts entries, not bytes, because tombstones are too small to fill a level.
     pub fn old_level0(&self) -> Option<Choice> {
         let levels = self.layout.levels;
-        let old_tables = levels.level0().filter(|table| self.is_seen(table) && self.is_old(table));
+        let old_tables = levels
+            .level0()
+            .filter(|table| self.is_visible_to_all_snapshots(table) && self.is_old(table));
         let old: u64 = old_tables.map(|table| table.properties.entries).sum();
         if old == 0 {
             return None;
@@ -113,7 +119,10 @@ impl Reclaimer<'_> {
         }
         let of_garbage =
             || self.partly_unwanted(level, table).or_else(|| self.shadowing(level, table));
-        self.is_seen(table).then(of_garbage).flatten().or_else(|| self.small_neighbours(candidate))
+        self.is_visible_to_all_snapshots(table)
+            .then(of_garbage)
+            .flatten()
+            .or_else(|| self.small_neighbours(candidate))
     }
 
     fn partly_unwanted(&self, level: usize, table: &Arc<Table>) -> Option<Choice> {
@@ -126,8 +135,8 @@ impl Reclaimer<'_> {
         }
     }
 
-    /// Compacts a table below level 0 whose versions shadow many of its own, or many beneath it.
-    /// Data only moves down, so this terminates.
+    /// Compacts a table below level 0 whose versions shadow many entries in the same table, or many beneath
+    /// it. Data only moves down, so this terminates.
     fn shadowing(&self, level: usize, table: &Arc<Table>) -> Option<Choice> {
         let properties = &table.properties;
         if level == 0 {
@@ -146,7 +155,7 @@ impl Reclaimer<'_> {
     /// Joins small tables below level 0. While there are few tables it waits until they are old, so
     /// that it does not slow their load down.
     fn small_neighbours(&self, first: Candidate<'_>) -> Option<Choice> {
-        let upper = self.stretch(first, JOINED_MIN, |table| {
+        let upper = self.consecutive_tables(first, JOINED_MIN, |table| {
             first.level > 0
                 && table.size < self.layout.options.table_bytes / 4
                 && (first.run.len() > TABLES_MANY || self.is_old(table))
@@ -157,28 +166,33 @@ impl Reclaimer<'_> {
     }
 
     fn delete(&self, first: Candidate<'_>, is_garbage: impl Fn(&Table) -> bool) -> Option<Choice> {
-        let upper = self.stretch(first, DELETED_MAX, is_garbage);
+        let upper = self.consecutive_tables(first, DELETED_MAX, is_garbage);
         (!upper.is_empty()).then(|| self.layout.in_place(first.level, upper, Action::Delete))
     }
 
     /// Up to `most` consecutive tables that match, and that no compaction has taken.
-    fn stretch(
+    fn consecutive_tables(
         &self,
         first: Candidate<'_>,
         most: usize,
         matches: impl Fn(&Table) -> bool,
     ) -> Vec<Arc<Table>> {
         let tables = first.run.tables(first.at..first.at + most);
-        tables.take_while(|it| matches(it) && !self.layout.claims.is_busy(it)).cloned().collect()
+        tables
+            .take_while(|table| matches(table) && !self.layout.claims.is_busy(table))
+            .cloned()
+            .collect()
     }
 
     fn entries_beneath(&self, level: usize, bounds: Bounds<'_>) -> u64 {
-        (level + 1..LEVELS).map(|lower| self.layout.levels.run(lower).overlap(bounds).entries).sum()
+        (level + 1..LEVELS)
+            .map(|lower| self.layout.levels.run(lower).overlap_totals(bounds).entries)
+            .sum()
     }
 
-    /// Whether all snapshots see a table's writes. Compacting another table for its garbage could
+    /// Whether all snapshots see a table's writes. If they do not, compacting the table for its garbage could
     /// rewrite it repeatedly without freeing anything.
-    fn is_seen(&self, table: &Table) -> bool {
+    fn is_visible_to_all_snapshots(&self, table: &Table) -> bool {
         table.max_seq() <= self.oldest
     }
 

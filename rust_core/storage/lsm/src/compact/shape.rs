@@ -34,7 +34,7 @@ fn free_depth(options: &EngineOptions) -> usize {
 /// Only scans pay much for the greater depth, since look-ups have filters.
 pub(crate) fn level0_target(levels: &Levels, options: &EngineOptions) -> usize {
     let deep = levels.sublevels().get(options.l0_compact - 1..).unwrap_or_default();
-    let bytes_beneath = || (1..LEVELS).map(|it| levels.totals(it).bytes).sum::<u64>();
+    let bytes_beneath = || (1..LEVELS).map(|level| levels.totals(level).bytes).sum::<u64>();
     let can_wait = !deep.is_empty()
         && bytes_beneath() >= options.level_bytes / 2
         && levels.totals(0).bytes / 4 < options.level_bytes
@@ -59,7 +59,10 @@ pub(crate) struct Shape {
 
 impl Shape {
     pub fn of(levels: &Levels, options: &EngineOptions) -> Self {
-        Self::for_size((1..LEVELS).map(|it| levels.totals(it).bytes).sum(), options.level_bytes)
+        Self::for_size(
+            (1..LEVELS).map(|level| levels.totals(level).bytes).sum(),
+            options.level_bytes,
+        )
     }
 
     fn for_size(bytes: u64, base_bytes: u64) -> Self {
@@ -79,8 +82,8 @@ impl Shape {
         Self { base, growth, targets }
     }
 
-    /// The score of a level below level 0 that holds `bytes`. The last level is never too large.
-    /// One above the base level, which ingestion may fill, has the same target as that.
+    /// The score of a level below level 0 that holds `bytes`. The last level is never too large. A level
+    /// above the base level, which ingestion may fill, has the base level's target.
     pub fn score(&self, level: usize, bytes: u64) -> u64 {
         if level == LAST_LEVEL {
             return 0;

@@ -27,7 +27,8 @@ impl Purged {
 
     /// The tables of a run that may hold entries of the span, with their positions.
     pub fn tables_of<'a>(&self, run: &'a Run) -> impl Iterator<Item = (usize, &'a Arc<Table>)> {
-        let inside = run.within(Span { start: Some(&self.span.0), end: Some(&self.span.1) });
+        let inside =
+            run.overlapping_span(Span { start: Some(&self.span.0), end: Some(&self.span.1) });
         inside.clone().zip(run.tables(inside)).filter(|(_, table)| table.epoch < self.epoch)
     }
 
@@ -59,7 +60,7 @@ impl DroppableSpans {
     }
 
     /// The timestamp up to which a key's versions are unwanted, if it is in a span.
-    pub fn of(&self, logical: &[u8]) -> Option<u64> {
+    pub fn droppable_up_to(&self, logical: &[u8]) -> Option<u64> {
         let ((start, _), below) = self.spans.get(self.at(logical))?;
         (start.as_slice() <= logical).then_some(*below)
     }
@@ -67,7 +68,7 @@ impl DroppableSpans {
     /// Whether all of a table's entries are unwanted.
     pub fn has_all_of(&self, table: &Table) -> bool {
         let (first, last) = table.logical_bounds();
-        self.of(first).is_some_and(|below| table.properties.newest <= below)
+        self.droppable_up_to(first).is_some_and(|below| table.properties.newest <= below)
             && self.at(first) == self.at(last)
     }
 
@@ -89,8 +90,9 @@ mod tests {
     fn a_span_includes_its_start_and_excludes_its_end() {
         let spans = [(b"b", b"d"), (b"f", b"g")].map(|(start, end)| (start.to_vec(), end.to_vec()));
         let unwanted = DroppableSpans::new(spans.into_iter().zip([9, 4]).collect());
-        let bounds = [b"a", b"b", b"c", b"d", b"e", b"f", b"g"].map(|key| unwanted.of(key));
+        let bounds =
+            [b"a", b"b", b"c", b"d", b"e", b"f", b"g"].map(|key| unwanted.droppable_up_to(key));
         assert_eq!(bounds, [None, Some(9), Some(9), None, None, Some(4), None]);
-        assert_eq!(DroppableSpans::default().of(b"b"), None);
+        assert_eq!(DroppableSpans::default().droppable_up_to(b"b"), None);
     }
 }

@@ -1,7 +1,8 @@
 //! A write-back buffer for keyspaces whose values are soon overwritten or deleted.
 //!
-//! Only the last write of each key reaches the memtable, when that is frozen or the keyspace is
-//! read. So a flush still saves every write up to its positions, and replay restores the rest.
+//! Only the last write of each key reaches the memtable, when the memtable is frozen or the keyspace is read.
+//! So a flush still saves every write up to the log positions that it records, and replaying the log restores
+//! the later ones.
 
 use phantom_base::Map;
 

@@ -27,15 +27,15 @@ use crate::{Batch, Direction, Error, Keyspace, Op, OpKind, Ops, Result, Source, 
 /// A larger value is left to a flush, because all other writes would wait for its file.
 const INGESTED_VALUE_BYTES_MAX: usize = 4 << 20;
 
-/// A whole key and its value.
+/// A storage key and its value.
 type Put<'a> = (&'a [u8], &'a [u8]);
 
 impl Engine {
     /// Like `apply`, but writes large groups of puts in the versioned keyspace `k` straight to tables.
     /// Blocks on the disk.
     ///
-    /// No whole key of `k` may occur twice. After a crash, those puts may be present although the
-    /// positions are not.
+    /// No storage key of `k` may occur twice. After a crash, those puts may be present although the positions
+    /// are not.
     pub fn ingest(
         &self,
         k: Keyspace,
@@ -61,11 +61,11 @@ impl Engine {
         if !mutant!("table_ingested_before_its_log") {
             inner.log.commit(needs, Level::Durable)?;
         }
-        let mut made = Vec::new();
-        let written = inner.write_ingested(keyspace, &ingested, &mut made);
+        let mut created_files = Vec::new();
+        let written = inner.write_ingested(keyspace, &ingested, &mut created_files);
         let Some(tables) = self.incidents().ok("ingestion", written) else {
             mark!("ingestion_fell_back_to_the_memtable");
-            inner.undo(&made);
+            inner.remove_job_files(&created_files);
             return self.apply(batches, positions, needs);
         };
         for (key, value) in groups.into_values().flatten() {
@@ -73,8 +73,9 @@ impl Engine {
         }
         let keys = ingested.iter().flatten().map(|(key, _)| key::split(key).0);
 
-        // Compactions resume under the manifest's lock. Later, that could end the pause of another
-        // ingestion, and a compaction could then write into the range that it has chosen.
+        // Resume compactions while the manifest's lock is still held. Doing so later could end the pause of
+        // another ingestion, and a compaction could then write into the range that this other ingestion has
+        // chosen.
         let mut manifest = inner.manifest.lock();
         let seq = inner.publish_ingested(
             &mut manifest,
@@ -105,7 +106,7 @@ impl Engine {
         puts.sort_unstable_by(|a, b| key::order(a.0, b.0));
         let Some((first, last)) = puts.first().zip(puts.last()) else { return Ok(false) };
         let (first, last) = (key::split(first.0).0, key::split(last.0).0);
-        if self.inner.view.load().levels[keyspace].aside.iter().any(|it| it.may_have(last)) {
+        if self.inner.view.load().levels[keyspace].aside.iter().any(|aside| aside.may_have(last)) {
             return Ok(false);
         }
         let sources = self.uncached_sources(&self.snapshot(), keyspace, (first, last), None);
@@ -137,28 +138,28 @@ impl Inner {
             }
         }
         let prefix = |put: &Put<'a>| key::prefix(key::split(put.0).0, self.options.prefix_bytes);
-        for stretch in puts.chunk_by(|a, b| prefix(a) == prefix(b)) {
-            groups.entry(prefix(&stretch[0])).or_default().extend_from_slice(stretch);
+        for chunk in puts.chunk_by(|a, b| prefix(a) == prefix(b)) {
+            groups.entry(prefix(&chunk[0])).or_default().extend_from_slice(chunk);
         }
         (groups, rest)
     }
 
-    /// Writes each sorted group to a durable table. `made` receives the numbers of the files.
+    /// Writes each sorted group to a durable table. `created_files` receives the numbers of the files.
     fn write_ingested(
         &self,
         keyspace: usize,
         groups: &[Vec<Put<'_>>],
-        made: &mut Vec<u64>,
+        created_files: &mut Vec<u64>,
     ) -> Result<Vec<Table>> {
         let mut tables = Vec::new();
         for puts in groups {
-            let mut builder = self.create_table(keyspace, made)?;
+            let mut builder = self.create_table(keyspace, created_files)?;
             for (key, value) in puts {
                 builder.add(key, key::tag(0, OpKind::Put), value).map_err(|e| write_failed(&e))?;
             }
             tables.push(self.finish_table(builder)?);
         }
-        self.sync_tables(made)?;
+        self.sync_tables(created_files)?;
         Ok(tables)
     }
 
@@ -179,7 +180,7 @@ impl Inner {
             tree.is_ingesting = true;
             tables
                 .iter()
-                .map(|it| free_level(&tree, keyspace, &view.levels[keyspace], it))
+                .map(|table| free_level(&tree, keyspace, &view.levels[keyspace], table))
                 .collect()
         };
         for (table, level) in tables.iter().zip(&levels) {

@@ -10,7 +10,7 @@ use phantom_base::sync::Ordering;
 
 use super::Inner;
 use crate::Result;
-use crate::manifest::{Edit, Manifest, State, TableLocation, TableRecord};
+use crate::manifest::{Edit, Manifest, ManifestState, TableLocation, TableRecord};
 use crate::memtable::Memtable;
 use crate::table::Table;
 use crate::version::{ASIDE, AsideTable, LevelEdit, View};
@@ -44,8 +44,8 @@ impl Change {
     }
 
     pub fn set_aside(&mut self, keyspace: usize, aside: AsideTable) {
-        let (place, record) = entry_of(ASIDE, &aside.table);
-        self.edit.added.push((place, TableRecord { purged: aside.purged.clone(), ..record }));
+        let (location, record) = entry_of(ASIDE, &aside.table);
+        self.edit.added.push((location, TableRecord { purged: aside.purged.clone(), ..record }));
         self.levels.entry(keyspace).or_default().set_aside.push(aside);
     }
 
@@ -86,7 +86,9 @@ impl Inner {
         tree.state.apply(&change.edit).expect("concurrent jobs have different inputs");
         let old = self.view.load();
         let mut frozen = old.frozen.clone();
-        frozen.retain(|it| change.flushed.as_ref().is_none_or(|done| !Arc::ptr_eq(done, it)));
+        frozen.retain(|memtable| {
+            change.flushed.as_ref().is_none_or(|done| !Arc::ptr_eq(done, memtable))
+        });
         let levels = Arc::new(levels);
         self.view.store(Arc::new(View { active: old.active.clone(), frozen, levels }));
     }
@@ -104,7 +106,7 @@ impl Inner {
         self.roll(manifest, &state).map_err(|e| self.poison("begin a new manifest", &e))
     }
 
-    fn roll(&self, manifest: &mut Manifest, state: &State) -> io::Result<()> {
+    fn roll(&self, manifest: &mut Manifest, state: &ManifestState) -> io::Result<()> {
         let old = self.dir.join(format!("manifest-{:010}", manifest.number));
         let number = manifest.number + 1;
         *manifest = Manifest::begin(&*self.fs, &self.dir, self.database, number, state)?;

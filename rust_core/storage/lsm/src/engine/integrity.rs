@@ -33,13 +33,13 @@ pub struct StoredTable {
 }
 
 impl StoredTable {
-    fn new(place: TableLocation, record: &TableRecord) -> Self {
+    fn new(location: TableLocation, record: &TableRecord) -> Self {
         let properties = record.properties.clone().expect("an open engine knows all properties");
         Self {
-            file: place.file,
+            file: location.file,
             size_bytes: record.size,
             purged: record.purged.clone(),
-            level: place.level.into(),
+            level: location.level.into(),
             properties,
         }
     }
@@ -57,7 +57,7 @@ impl StoredTable {
     /// Its first and its last key, without timestamps.
     pub fn bounds(&self) -> [&[u8]; 2] {
         let Properties { smallest, largest, versioned, .. } = &*self.properties;
-        [smallest, largest].map(|it| key::logical(it, *versioned))
+        [smallest, largest].map(|bound| key::logical(bound, *versioned))
     }
 }
 
@@ -88,20 +88,26 @@ impl Integrity<'_> {
     /// All tables.
     pub fn tables(self) -> Vec<StoredTable> {
         let tree = self.0.tree.lock();
-        tree.state.tables.iter().map(|(place, record)| StoredTable::new(*place, record)).collect()
+        tree.state
+            .tables
+            .iter()
+            .map(|(location, record)| StoredTable::new(*location, record))
+            .collect()
     }
 
     /// The table with this number, unless it has been replaced.
     pub fn table(self, file: u64) -> Option<StoredTable> {
         let tree = self.0.tree.lock();
-        let mut places = self.0.options.keyspaces.iter().flat_map(|options| {
+        let mut locations = self.0.options.keyspaces.iter().flat_map(|options| {
             (0..=ASIDE as u8).map(move |level| TableLocation {
                 keyspace: options.id.0,
                 level,
                 file,
             })
         });
-        places.find_map(|place| Some(StoredTable::new(place, tree.state.tables.get(&place)?)))
+        locations.find_map(|location| {
+            Some(StoredTable::new(location, tree.state.tables.get(&location)?))
+        })
     }
 
     /// The tables that are marked as damaged, each with its first error.
@@ -133,7 +139,7 @@ impl Integrity<'_> {
         let result = Arc::new(table).verify();
 
         match &result {
-            Ok(()) if store.forget_damage(file) => self.0.tree.lock().claims.admit(file),
+            Ok(()) if store.forget_damage(file) => self.0.tree.lock().claims.clear_corrupt(file),
             Err(_) if self.table(file).is_none() => return Ok(()),
             Err(error) if uncached.forget_damage(file) => store.mark_damaged(file, error),
             _ => {}
@@ -183,9 +189,10 @@ impl Integrity<'_> {
     /// The job that takes a table out of its level for good, so that compactions and purges need not
     /// read it. All reads keep their results.
     ///
-    /// `None` if it is gone, set aside already or used by another job, and at the limit.
+    /// `None` if the table is gone, is set aside already or is used by another job, or if the keyspace has
+    /// `SET_ASIDE_MAX` such tables.
     pub fn set_aside(self, file: u64) -> Option<Job> {
-        let stored = self.table(file).filter(|it| !it.is_set_aside())?;
+        let stored = self.table(file).filter(|table| !table.is_set_aside())?;
         let (keyspace, _) = self.0.keyspace(stored.keyspace()).ok()?;
         if self.0.view.load().levels[keyspace].aside.len() >= SET_ASIDE_MAX {
             return None;
@@ -202,7 +209,7 @@ impl Integrity<'_> {
         let aside = view.levels[keyspace].aside.iter().filter(|_| stored.is_set_aside());
         let mut tables = runs
             .filter_map(|(_, run)| run.covering(stored.bounds()[0]))
-            .chain(aside.map(|it| &it.table));
+            .chain(aside.map(|aside| &aside.table));
         let choice = Arc::new(Choice {
             keyspace,
             from: stored.level,

@@ -28,10 +28,10 @@ use crate::{Error, Result, disk_reserve};
 /// A background flush or compaction. If it is dropped without being run, it is offered again.
 pub struct Job {
     inner: Arc<Inner>,
-    kind: Kind,
+    kind: JobKind,
 }
 
-enum Kind {
+enum JobKind {
     Flush(Arc<Memtable>),
     Compact(Arc<Choice>),
     /// Removes files that readers held beyond the end of their compaction.
@@ -41,26 +41,27 @@ enum Kind {
 impl Job {
     /// The job of a compaction whose inputs the caller has claimed.
     pub(super) fn of_claimed(inner: &Arc<Inner>, choice: Arc<Choice>) -> Self {
-        Self { inner: Arc::clone(inner), kind: Kind::Compact(choice) }
+        Self { inner: Arc::clone(inner), kind: JobKind::Compact(choice) }
     }
 
     /// Runs the job. On an error it is undone and `next_job` offers it again; the caller chooses
     /// the back-off. Corrupt inputs are never read by a job again.
     pub fn run(self) -> Result<()> {
         let result = match &self.kind {
-            Kind::Flush(memtable) => self.inner.flush(memtable),
-            Kind::Compact(choice) => self.inner.compact(choice),
-            Kind::RemoveFiles => Ok(()),
+            JobKind::Flush(memtable) => self.inner.flush(memtable),
+            JobKind::Compact(choice) => self.inner.compact(choice),
+            JobKind::RemoveFiles => Ok(()),
         };
         if result.is_err() {
             self.inner.throttle.forgive();
         }
         let inner = self.inner.clone();
         let store = &inner.store;
-        if let (Err(Error::Corruption { file, .. }), Kind::Compact(choice)) = (&result, &self.kind)
+        if let (Err(Error::Corruption { file, .. }), JobKind::Compact(choice)) =
+            (&result, &self.kind)
             && let Some(damaged) = choice.inputs().find(|table| store.path(table.file) == *file)
         {
-            self.inner.tree.lock().claims.refuse(damaged);
+            self.inner.tree.lock().claims.mark_corrupt(damaged);
         }
 
         // The job is usually the last holder of its inputs.
@@ -71,7 +72,7 @@ impl Job {
 
     /// Whether this is a flush; flushes have priority.
     pub fn is_flush(&self) -> bool {
-        matches!(self.kind, Kind::Flush(_))
+        matches!(self.kind, JobKind::Flush(_))
     }
 }
 
@@ -79,9 +80,9 @@ impl Drop for Job {
     fn drop(&mut self) {
         let mut tree = self.inner.tree.lock();
         match &self.kind {
-            Kind::Flush(_) => tree.flushing = false,
-            Kind::Compact(choice) => tree.claims.end(choice),
-            Kind::RemoveFiles => tree.is_removing = false,
+            JobKind::Flush(_) => tree.flushing = false,
+            JobKind::Compact(choice) => tree.claims.end(choice),
+            JobKind::RemoveFiles => tree.is_removing = false,
         }
         self.inner.progress.notify_all();
     }
@@ -91,27 +92,27 @@ impl Inner {
     pub(super) fn next_job(this: &Arc<Self>) -> Option<Job> {
         let oldest = this.boundaries()[0];
         let mut tree = this.tree.lock();
-        let kind = this.due(&mut tree, oldest)?;
+        let kind = this.next_due(&mut tree, oldest)?;
         match &kind {
-            Kind::Flush(_) => tree.flushing = true,
-            Kind::Compact(choice) => tree.claims.begin(choice),
-            Kind::RemoveFiles => tree.is_removing = true,
+            JobKind::Flush(_) => tree.flushing = true,
+            JobKind::Compact(choice) => tree.claims.begin(choice),
+            JobKind::RemoveFiles => tree.is_removing = true,
         }
         drop(tree);
         Some(Job { inner: this.clone(), kind })
     }
 
-    fn due(&self, tree: &mut Tree, oldest: u64) -> Option<Kind> {
+    fn next_due(&self, tree: &mut Tree, oldest: u64) -> Option<JobKind> {
         if tree.poisoned.is_some() || self.are_jobs_stopped.load(Ordering::Relaxed) {
             self.throttle.forgive();
             return None;
         }
         let view = self.view.load();
         if let (false, Some(memtable)) = (tree.flushing, view.frozen.last()) {
-            return Some(Kind::Flush(memtable.clone()));
+            return Some(JobKind::Flush(memtable.clone()));
         }
         if !tree.is_removing && self.store.has_obsolete() {
-            return Some(Kind::RemoveFiles);
+            return Some(JobKind::RemoveFiles);
         }
         if tree.is_ingesting || tree.claims.count() >= self.options.compactions_max {
             return None;
@@ -121,16 +122,16 @@ impl Inner {
         if choice.is_none() && claims.count() == 0 {
             self.throttle.forgive();
         }
-        Some(Kind::Compact(Arc::new(choice?)))
+        Some(JobKind::Compact(Arc::new(choice?)))
     }
 
     pub(super) fn wait_for_job(&self, timeout: Duration) -> bool {
         let oldest = self.boundaries()[0];
         let mut tree = self.tree.lock();
-        if self.due(&mut tree, oldest).is_none() {
+        if self.next_due(&mut tree, oldest).is_none() {
             self.progress.wait_for(&mut tree, timeout);
         }
-        self.due(&mut tree, oldest).is_some()
+        self.next_due(&mut tree, oldest).is_some()
     }
 
     /// Flushes every frozen memtable on this thread, or waits for the thread that is flushing it.
@@ -149,7 +150,7 @@ impl Inner {
                 tree.flushing = true;
                 memtable
             };
-            Job { inner: self.clone(), kind: Kind::Flush(memtable) }.run()?;
+            Job { inner: self.clone(), kind: JobKind::Flush(memtable) }.run()?;
         }
     }
 
@@ -157,8 +158,10 @@ impl Inner {
         let saved = memtable.saved.lock().clone();
         // Sync the log first: a crash must not leave tables ahead of their log.
         self.log.commit(saved.needs.max(saved.batches_end), Level::Durable)?;
-        let mut made = Vec::new();
-        let change = self.flush_tables(memtable, &mut made).inspect_err(|_| self.undo(&made))?;
+        let mut created_files = Vec::new();
+        let change = self
+            .flush_tables(memtable, &mut created_files)
+            .inspect_err(|_| self.remove_job_files(&created_files))?;
         let mut change = Change { flushed: Some(memtable.clone()), ..change };
         change.edit.last_seq = Some(saved.last_seq);
         change.edit.flushed_lsn = (saved.batches_end > Lsn(0)).then_some(saved.batches_end);
@@ -171,9 +174,15 @@ impl Inner {
         Ok(())
     }
 
-    fn flush_tables(&self, memtable: &Arc<Memtable>, made: &mut Vec<u64>) -> Result<Change> {
+    fn flush_tables(
+        &self,
+        memtable: &Arc<Memtable>,
+        created_files: &mut Vec<u64>,
+    ) -> Result<Change> {
         let mut change = Change::default();
-        for (keyspace, list) in memtable.lists.iter().enumerate().filter(|it| !it.1.is_empty()) {
+        for (keyspace, list) in
+            memtable.lists.iter().enumerate().filter(|numbered| !numbered.1.is_empty())
+        {
             let base = {
                 let levels = &self.view.load().levels[keyspace];
                 levels.run(Shape::of(levels, &self.options).base).clone()
@@ -182,23 +191,23 @@ impl Inner {
             let cuts = Cuts::of_flush(list, versioned, base, &self.options);
             let sources = vec![Source::Mem(MemCursor::new(memtable.clone(), keyspace))];
             let output = Output { inner: self, keyspace, cuts, merging: None };
-            change.add(keyspace, 0, &output.write(sources, made)?);
+            change.add(keyspace, 0, &output.write(sources, created_files)?);
         }
-        self.sync_tables(made)?;
+        self.sync_tables(created_files)?;
         Ok(change)
     }
 
     fn compact(&self, choice: &Choice) -> Result<()> {
-        let mut made = Vec::new();
+        let mut created_files = Vec::new();
         let outputs = match &choice.action {
-            Action::Merge => {
-                self.merge_tables(choice, &mut made).inspect_err(|_| self.undo(&made))?
-            }
+            Action::Merge => self
+                .merge_tables(choice, &mut created_files)
+                .inspect_err(|_| self.remove_job_files(&created_files))?,
             Action::Move => choice.upper.clone(),
             Action::Delete | Action::SetAside(_) => Vec::new(),
             Action::Measure(spans) => {
                 let measure =
-                    |it: &Arc<Table>| it.whole_blocks_within(spans, Access::Fill).map(drop);
+                    |table: &Arc<Table>| table.whole_blocks_within(spans, Access::Fill).map(drop);
                 return choice.inputs().try_for_each(measure);
             }
         };
@@ -219,11 +228,16 @@ impl Inner {
         Ok(())
     }
 
-    fn merge_tables(&self, choice: &Choice, made: &mut Vec<u64>) -> Result<Vec<Arc<Table>>> {
+    fn merge_tables(
+        &self,
+        choice: &Choice,
+        created_files: &mut Vec<u64>,
+    ) -> Result<Vec<Arc<Table>>> {
         let Choice { keyspace, from, to, .. } = *choice;
         let progress = self.admit_merge(choice.inputs().map(|table| table.size).sum())?;
 
-        // Other compactions may rearrange the deeper levels meanwhile, but add no key of this one.
+        // Other compactions may rearrange the deeper levels meanwhile, but they add none of this compaction's
+        // keys.
         let (deeper, aside, table_bytes) = {
             let levels = &self.view.load().levels[keyspace];
             let deeper = (to + 1..LEVELS).map(|level| levels.run(level).slice(choice.bounds()));
@@ -242,11 +256,13 @@ impl Inner {
             table.cache_filters(choice.bounds())?;
         }
 
-        let runs = [&choice.upper, &choice.lower].into_iter().flat_map(|it| stack(it.clone()));
+        let runs =
+            [&choice.upper, &choice.lower].into_iter().flat_map(|tables| stack(tables.clone()));
         let sources = runs.map(|run| Source::Level(LevelCursor::uncached(run, None))).collect();
         let merging = Some(Merging { deeper, aside, progress });
-        let tables = Output { inner: self, keyspace, cuts, merging }.write(sources, made)?;
-        self.sync_tables(made)?;
+        let tables =
+            Output { inner: self, keyspace, cuts, merging }.write(sources, created_files)?;
+        self.sync_tables(created_files)?;
         Ok(tables)
     }
 

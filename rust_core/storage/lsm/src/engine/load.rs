@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use phantom_base::{Map, Set};
 
-use crate::manifest::{State, TableLocation};
+use crate::manifest::{ManifestState, TableLocation};
 use crate::table::{Table, TableStore};
 use crate::version::{ASIDE, AsideTable, LAST_LEVEL, LevelEdit, Levels};
 use crate::{EngineOptions, Error, Result};
@@ -18,12 +18,13 @@ const PRELOADED_MAX: usize = 128;
 /// added to `state` for the next manifest.
 pub(super) fn load_levels(
     store: &Arc<TableStore>,
-    state: &mut State,
+    state: &mut ManifestState,
     present: &Set<u64>,
     options: &EngineOptions,
 ) -> Result<Vec<Levels>> {
-    if let Some(place) = state.tables.keys().find(|place| usize::from(place.level) > ASIDE) {
-        return Err(store.corrupt(place.file, 0, "wrong level of the table"));
+    if let Some(location) = state.tables.keys().find(|location| usize::from(location.level) > ASIDE)
+    {
+        return Err(store.corrupt(location.file, 0, "wrong level of the table"));
     }
     if state.tables.values().any(|record| record.properties.is_none()) {
         sink_levels(state);
@@ -32,20 +33,24 @@ pub(super) fn load_levels(
     let mut all = Vec::new();
     for keyspace in &options.keyspaces {
         let mut edit = LevelEdit::default();
-        for (place, record) in state.tables.iter_mut().filter(|it| it.0.keyspace == keyspace.id.0) {
-            if !present.contains(&place.file) {
-                return Err(store.corrupt(place.file, 0, "the table is missing"));
+        for (location, record) in
+            state.tables.iter_mut().filter(|entry| entry.0.keyspace == keyspace.id.0)
+        {
+            if !present.contains(&location.file) {
+                return Err(store.corrupt(location.file, 0, "the table is missing"));
             }
             let table = match &record.properties {
-                Some(properties) => Table::new(store, place.file, record.size, properties.clone()),
-                None => Table::from_file(store, place.file, record.size)?,
+                Some(properties) => {
+                    Table::new(store, location.file, record.size, properties.clone())
+                }
+                None => Table::from_file(store, location.file, record.size)?,
             };
             let properties = record.properties.insert(table.properties.clone());
             if (properties.keyspace, properties.versioned) != (keyspace.id.0, keyspace.versioned) {
-                return Err(store.corrupt(place.file, 0, "wrong keyspace in the table"));
+                return Err(store.corrupt(location.file, 0, "wrong keyspace in the table"));
             }
             let table = Arc::new(table);
-            match usize::from(place.level) {
+            match usize::from(location.level) {
                 ASIDE => edit.set_aside.push(AsideTable { table, purged: record.purged.clone() }),
                 level => edit.added.push((level, table)),
             }
@@ -62,15 +67,15 @@ pub(super) fn load_levels(
 
 /// Renumbers the levels in use so that they end at the last one, keeping their order. Releases
 /// with format 1 filled them from the top, and compaction would have to move every table.
-fn sink_levels(state: &mut State) {
+fn sink_levels(state: &mut ManifestState) {
     let mut used: Map<u16, Set<u8>> = Map::new();
-    for place in state.tables.keys() {
-        used.entry(place.keyspace).or_default().insert(place.level);
+    for location in state.tables.keys() {
+        used.entry(location.keyspace).or_default().insert(location.level);
     }
-    for (place, record) in std::mem::take(&mut state.tables) {
-        let deeper = used[&place.keyspace].range(place.level + 1..).count();
-        let level = if place.level == 0 { 0 } else { (LAST_LEVEL - deeper) as u8 };
-        state.tables.insert(TableLocation { level, ..place }, record);
+    for (location, record) in std::mem::take(&mut state.tables) {
+        let deeper = used[&location.keyspace].range(location.level + 1..).count();
+        let level = if location.level == 0 { 0 } else { (LAST_LEVEL - deeper) as u8 };
+        state.tables.insert(TableLocation { level, ..location }, record);
     }
 }
 

@@ -54,7 +54,7 @@ use crate::compact::pick::Picker;
 use crate::compact::shape::Shape;
 use crate::compact::unwanted::DroppableSpans;
 use crate::iter::EmptySpans;
-use crate::manifest::{Manifest, State};
+use crate::manifest::{Manifest, ManifestState};
 use crate::stats::{Counters, Stats};
 use crate::table::TableStore;
 use crate::version::{LEVELS, Levels, Totals, View};
@@ -88,7 +88,7 @@ pub(crate) struct Inner {
     /// The sequence number of the last write that readers see.
     visible: AtomicU64,
     commit: Mutex<Commit>,
-    snapshots: Mutex<Map<u64, snapshot::Registered>>,
+    snapshots: Mutex<Map<u64, snapshot::SnapshotRegistration>>,
     /// The snapshots below this sequence number are detached.
     detached_below: AtomicU64,
     manifest: Mutex<Manifest>,
@@ -118,7 +118,7 @@ struct Commit {
 #[derive(Default)]
 struct Tree {
     /// The contents of the manifest.
-    state: State,
+    state: ManifestState,
     flushing: bool,
     /// Whether a job that removes replaced files has been taken.
     is_removing: bool,
@@ -134,7 +134,7 @@ struct Tree {
 
 struct SpaceCheck {
     /// Bytes written since free space was last checked.
-    since: u64,
+    unchecked_bytes: u64,
     read_only: bool,
 }
 
@@ -229,7 +229,7 @@ impl Engine {
         let view = self.inner.view.load();
         let may_hold = |totals: &Totals| totals.epoch < epoch && totals.newest >= at;
         let mut aside = view.levels[keyspace].aside.iter();
-        if aside.any(|it| it.reaches_into(start, end) && may_hold(&it.run().totals())) {
+        if aside.any(|table| table.reaches_into(start, end) && may_hold(&table.run().totals())) {
             return Ok(true);
         }
         let mut runs = view.levels[keyspace].runs();
@@ -326,8 +326,8 @@ impl Inner {
     /// A keyspace's index and options.
     fn keyspace(&self, k: Keyspace) -> Result<(usize, KeyspaceOptions)> {
         let found = self.options.keyspaces.iter().enumerate().find(|(_, options)| options.id == k);
-        let (place, options) = found.ok_or(Error::NoSuchKeyspace { keyspace: k.0 })?;
-        Ok((place, *options))
+        let (index, options) = found.ok_or(Error::NoSuchKeyspace { keyspace: k.0 })?;
+        Ok((index, *options))
     }
 
     fn refuse_if_poisoned(&self) -> Result<()> {
@@ -366,7 +366,8 @@ impl Inner {
             levels[level].1 += run.totals().bytes;
         }
         let keyspaces = || view.levels.iter();
-        let aside_sizes = keyspaces().flat_map(|it| &it.aside).map(|it| it.table.size);
+        let aside_sizes =
+            keyspaces().flat_map(|levels| &levels.aside).map(|aside| aside.table.size);
         let debt = |levels| Shape::of(levels, &self.options).debt_bytes(levels, &self.options);
         let tables_examined = self.tree.lock().picker.examined;
 
@@ -376,9 +377,9 @@ impl Inner {
             levels,
             memtable_bytes: view.memtables().map(|m| m.bytes() as u64).sum(),
             frozen: view.frozen.len(),
-            tables_set_aside: keyspaces().map(|it| it.aside.len()).sum(),
-            sublevels: keyspaces().map(|it| it.sublevels().len()).max().unwrap_or(0),
-            read_amplification: keyspaces().map(|it| it.runs().count()).max().unwrap_or(0),
+            tables_set_aside: keyspaces().map(|levels| levels.aside.len()).sum(),
+            sublevels: keyspaces().map(|levels| levels.sublevels().len()).max().unwrap_or(0),
+            read_amplification: keyspaces().map(|levels| levels.runs().count()).max().unwrap_or(0),
             debt_bytes: keyspaces().map(debt).sum(),
             throttled_ns: count(&self.counters.throttled_ns),
             flushed_bytes: count(&self.counters.flushed_bytes),

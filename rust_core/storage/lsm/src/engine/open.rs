@@ -19,7 +19,7 @@ use super::throttle::Throttle;
 use super::{Commit, Inner, SpaceCheck, Tree};
 use crate::batch::Ops;
 use crate::iter::EmptySpans;
-use crate::manifest::{self, Manifest, State};
+use crate::manifest::{self, Manifest, ManifestState};
 use crate::memtable::Memtable;
 use crate::stats::Counters;
 use crate::table::TableStore;
@@ -28,7 +28,7 @@ use crate::{EngineOptions, Error, KeyspaceOptions, Result, key};
 
 const MEMORY_BYTES_MIN: usize = 16 << 20;
 const KEYSPACES_MAX: usize = 64;
-/// The default log of one memtable. The upper bound limits the time of a restart.
+/// The bounds of the default for `memtable_log_bytes`. The upper bound limits the time of a restart.
 const MEMTABLE_LOG_BYTES_MIN: u64 = 15 << 20;
 const MEMTABLE_LOG_BYTES_MAX: u64 = 120 << 20;
 
@@ -43,8 +43,9 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
     }
     make_dir(&*fs, &log_dir)?;
     make_dir(&*fs, &tables_dir)?;
-    let (number, database, mut state) =
-        found.unwrap_or_else(|| (0, options.database, State { next_file: 1, ..State::default() }));
+    let (number, database, mut state) = found.unwrap_or_else(|| {
+        (0, options.database, ManifestState { next_file: 1, ..ManifestState::default() })
+    });
     check_keyspaces(&mut state, &options)?;
 
     let files = table_numbers(&*fs, &tables_dir)?;
@@ -88,7 +89,7 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
         next_file: AtomicU64::new(state.next_file),
         tree: Mutex::new(Tree { state, ..Tree::default() }),
         progress: Condvar::new(),
-        space: Mutex::new(SpaceCheck { since: u64::MAX / 2, read_only: false }),
+        space: Mutex::new(SpaceCheck { unchecked_bytes: u64::MAX / 2, read_only: false }),
         counters: Counters::default(),
         injected_misses: AtomicU64::new(0),
         empty: options.keyspaces.iter().map(|_| EmptySpans::default()).collect(),
@@ -216,10 +217,10 @@ fn refuse_a_lost_current(fs: &dyn Vfs, dir: &Path, dirs: &[&PathBuf]) -> Result<
     Ok(())
 }
 
-fn check_keyspaces(state: &mut State, options: &EngineOptions) -> Result<()> {
-    for known in state.keyspaces.values() {
-        if !options.keyspaces.contains(known) {
-            let what = format!("stored keyspace {known:?} does not match the options");
+fn check_keyspaces(state: &mut ManifestState, options: &EngineOptions) -> Result<()> {
+    for stored in state.keyspaces.values() {
+        if !options.keyspaces.contains(stored) {
+            let what = format!("stored keyspace {stored:?} does not match the options");
             return Err(Error::InvalidArgument { what });
         }
     }
@@ -240,11 +241,11 @@ struct Replay {
 }
 
 impl Replay {
-    fn new(state: &State, options: &EngineOptions, levels: Vec<Levels>) -> Self {
+    fn new(state: &ManifestState, options: &EngineOptions, levels: Vec<Levels>) -> Self {
         let active = Memtable::new(&options.keyspaces, options.memtable_bytes, state.flushed_lsn);
         // A compaction may have stored the number of an ingested table before any flush recorded it.
         let tables = levels.iter().flat_map(Levels::runs).flat_map(|(_, run)| run.iter());
-        let aside = levels.iter().flat_map(|it| &it.aside).map(|it| &it.table);
+        let aside = levels.iter().flat_map(|keyspace| &keyspace.aside).map(|aside| &aside.table);
         let last_seq =
             tables.chain(aside).map(|table| table.max_seq()).fold(state.last_seq, u64::max);
         let view = View { active, frozen: Vec::new(), levels: Arc::new(levels) };
@@ -270,14 +271,15 @@ impl Replay {
         self.bytes += ops.len() as u64;
         for (op, seq) in Ops::new(ops).zip(first_seq..) {
             let placed = op.and_then(|op| {
-                let place = self.keyspaces.iter().position(|k| k.id == op.keyspace);
-                let place = place.ok_or(Error::NoSuchKeyspace { keyspace: op.keyspace.0 })?;
-                Ok((place, op))
+                let keyspace_index = self.keyspaces.iter().position(|k| k.id == op.keyspace);
+                let keyspace_index =
+                    keyspace_index.ok_or(Error::NoSuchKeyspace { keyspace: op.keyspace.0 })?;
+                Ok((keyspace_index, op))
             });
             match placed {
-                Ok((place, op)) => {
-                    let list = &self.view.active.lists[place];
-                    if self.keyspaces[place].versioned {
+                Ok((keyspace_index, op)) => {
+                    let list = &self.view.active.lists[keyspace_index];
+                    if self.keyspaces[keyspace_index].versioned {
                         list.note_timestamp(key::split(op.key).1);
                     }
                     list.insert(op.key, key::tag(seq, op.kind), op.value);
@@ -322,7 +324,7 @@ fn remove_orphans(
     dir: &Path,
     mut files: Set<u64>,
     manifest: u64,
-    state: &State,
+    state: &ManifestState,
 ) -> Result<()> {
     let fs = &*store.fs;
     let remove = |path: &Path| fs.remove(path).map_err(failed("remove", path));
@@ -333,8 +335,8 @@ fn remove_orphans(
             remove(&dir.join(name))?;
         }
     }
-    for placed in state.tables.keys() {
-        files.remove(&placed.file);
+    for location in state.tables.keys() {
+        files.remove(&location.file);
     }
     files.into_iter().try_for_each(|file| remove(&store.path(file)))
 }

@@ -36,8 +36,12 @@ pub(super) fn write_failed(error: &io::Error) -> Error {
 }
 
 impl Output<'_> {
-    /// Writes the entries that pass the filter into tables. `made` receives the file numbers.
-    pub fn write(mut self, sources: Vec<Source>, made: &mut Vec<u64>) -> Result<Vec<Arc<Table>>> {
+    /// Writes the entries that pass the filter into tables. `created_files` receives the file numbers.
+    pub fn write(
+        mut self,
+        sources: Vec<Source>,
+        created_files: &mut Vec<u64>,
+    ) -> Result<Vec<Arc<Table>>> {
         let inner = self.inner;
         let versioned = inner.options.keyspaces[self.keyspace].versioned;
         let boundaries = inner.boundaries();
@@ -63,10 +67,10 @@ impl Output<'_> {
             if let Some(Merging { deeper, aside, progress }) = &mut self.merging {
                 progress.add((user_key.len() + value.len()) as u64);
                 is_bottom = deeper.iter_mut().all(|level| level.seek(logical).is_none())
-                    && !aside.iter().any(|it| it.may_have(logical));
+                    && !aside.iter().any(|table| table.may_have(logical));
             }
 
-            let verdict = filter.judge(user_key, tag, is_bottom);
+            let verdict = filter.decide(user_key, tag, is_bottom);
             if verdict != Verdict::Drop {
                 // A table ends only between keys, so that a key's versions stay together.
                 let ended = builder.take_if(|table| {
@@ -80,7 +84,7 @@ impl Output<'_> {
                     table
                 } else {
                     self.cuts.begin(logical);
-                    builder.insert(inner.create_table(self.keyspace, made)?)
+                    builder.insert(inner.create_table(self.keyspace, created_files)?)
                 };
                 let tag = if verdict == Verdict::KeepAsOldest { tag & 0xFF } else { tag };
                 table.add(user_key, tag, value).map_err(|e| write_failed(&e))?;
@@ -107,14 +111,14 @@ impl Output<'_> {
 }
 
 impl Inner {
-    /// Begins a table. Its number is pushed to `made` first, so that a failure can be undone.
+    /// Begins a table. Its number is pushed to `created_files` first, so that a failure can be undone.
     pub(super) fn create_table(
         &self,
         keyspace: usize,
-        made: &mut Vec<u64>,
+        created_files: &mut Vec<u64>,
     ) -> Result<TableBuilder> {
         let file = self.next_file.fetch_add(1, Ordering::Relaxed);
-        made.push(file);
+        created_files.push(file);
         let options = self.options.keyspaces[keyspace];
         let kind = (options.id.0, options.versioned);
         TableBuilder::create(
@@ -124,8 +128,10 @@ impl Inner {
             kind,
             self.options.block_bytes,
         )
-        .map(|it| it.with_prefixes(self.options.filter_prefix.filter(|_| options.versioned)))
-        .map(|it| it.with_sections(self.options.has_sections && options.versioned))
+        .map(|builder| {
+            builder.with_prefixes(self.options.filter_prefix.filter(|_| options.versioned))
+        })
+        .map(|builder| builder.with_sections(self.options.has_sections && options.versioned))
         .map_err(|e| write_failed(&e))
     }
 
@@ -140,8 +146,8 @@ impl Inner {
     }
 
     /// Makes the names of new tables durable, which must precede the edit that refers to them.
-    pub(super) fn sync_tables(&self, made: &[u64]) -> Result<()> {
-        if made.is_empty() {
+    pub(super) fn sync_tables(&self, created_files: &[u64]) -> Result<()> {
+        if created_files.is_empty() {
             return Ok(());
         }
         let synced = self.fs.sync_dir(&self.store.dir);
@@ -149,8 +155,8 @@ impl Inner {
     }
 
     /// Removes the files of a failed job.
-    pub(super) fn undo(&self, made: &[u64]) {
-        for file in made {
+    pub(super) fn remove_job_files(&self, created_files: &[u64]) {
+        for file in created_files {
             self.store.remove(*file);
         }
     }

@@ -33,7 +33,7 @@ impl Engine {
         let mut reads: Vec<_> = reads.into_iter().collect();
         self.inner.store.misses.spend(reads.len() as u64);
 
-        // The second pass is for the reads whose partitions the first has had to request.
+        // The second pass handles the reads whose partitions the first pass had to request from the disk.
         let mut batch = Prefetch::default();
         for access in [Access::CachedOnly, Access::Fill] {
             reads.retain(|read| {

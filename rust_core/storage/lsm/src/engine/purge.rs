@@ -51,19 +51,20 @@ impl Purge {
         let tree = self.inner.tree.lock();
         let view = self.inner.view.load();
         tree.garbage.iter().all(|(keyspace, garbage)| {
-            let mut own = garbage.purged.iter().filter(|purged| purged.seq == self.seq);
-            own.all(|purged| {
+            let mut purged_spans = garbage.purged.iter().filter(|purged| purged.seq == self.seq);
+            purged_spans.all(|purged| {
                 let levels = &view.levels[*keyspace];
 
                 levels.runs().all(|(_, run)| purged.tables_of(run).next().is_none())
-                    && !levels.aside.iter().any(|it| it.awaits_purge(&purged.span))
+                    && !levels.aside.iter().any(|aside| aside.awaits_purge(&purged.span))
             })
         })
     }
 
     fn begin(&mut self) -> bool {
         let view = self.inner.view.load_full();
-        let is_flushed = view.frozen.iter().all(|it| it.saved.lock().last_seq > self.seq);
+        let is_flushed =
+            view.frozen.iter().all(|memtable| memtable.saved.lock().last_seq > self.seq);
         if !is_flushed {
             return false;
         }

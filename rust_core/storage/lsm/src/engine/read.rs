@@ -21,7 +21,7 @@ use crate::iter::{
 };
 use crate::key::{self, Target};
 use crate::memtable::{MemCursor, Memtable, Position};
-use crate::table::{Access, Block, Found, Table, TableCursor, Version};
+use crate::table::{Access, Block, Table, TableCursor, TableLookup, Version};
 use crate::version::{AsideTable, Levels, Run, View};
 use crate::{Direction, Error, FilterPrefix, Keyspace, Result, Span, Visibility};
 
@@ -108,16 +108,18 @@ impl Engine {
         at: &Snapshot,
         k: Keyspace,
         key: &[u8],
-        sight: &Visibility,
+        visibility: &Visibility,
     ) -> Result<Option<(u64, Slice)>> {
         if brief::is_active() {
-            let Cached::Hit(found) = self.get_at_cached(at, k, key, sight)? else {
+            let Cached::Hit(found) = self.get_at_cached(at, k, key, visibility)? else {
                 return Err(brief::refuse());
             };
             return brief::spend(found.as_ref().map_or(0, |(_, value)| value.len()))
                 .map(|()| found);
         }
-        self.inner.seen(at, k, key, sight, Access::Fill).map(|found| existing(found.hit()))
+        self.inner
+            .newest_visible(at, k, key, visibility, Access::Fill)
+            .map(|found| existing(found.hit()))
     }
 
     /// As `get_at`, without waiting for a disk.
@@ -126,7 +128,7 @@ impl Engine {
         at: &Snapshot,
         k: Keyspace,
         key: &[u8],
-        sight: &Visibility,
+        visibility: &Visibility,
     ) -> Result<Cached<Option<(u64, Slice)>>> {
         let misses = self.inner.injected_misses.load(Ordering::Relaxed);
         if misses != 0 {
@@ -135,7 +137,9 @@ impl Engine {
                 return Ok(Cached::Miss);
             }
         }
-        self.inner.seen(at, k, key, sight, Access::CachedOnly).map(|found| found.map(existing))
+        self.inner
+            .newest_visible(at, k, key, visibility, Access::CachedOnly)
+            .map(|found| found.map(existing))
     }
 
     /// For simulations, whose rows all fit in memory: calls of `get_at_cached` cycle through the
@@ -179,7 +183,7 @@ impl Engine {
         at: &Snapshot,
         k: Keyspace,
         span: Span<'_>,
-        sight: Visibility,
+        visibility: Visibility,
         since: Option<u64>,
         direction: Direction,
     ) -> Result<VersionIter> {
@@ -196,7 +200,7 @@ impl Engine {
         }
         let (tree, seq) = (self.inner.clone(), at.seq().0);
         let (start, end) = (span.start.map(<[u8]>::to_vec), span.end.map(<[u8]>::to_vec));
-        VersionIter::new(Scope { tree, keyspace, seq, sight, direction, start, end }, since)
+        VersionIter::new(Scope { tree, keyspace, seq, visibility, direction, start, end }, since)
     }
 
     /// Scans all versions and tombstones in `start..end`, past the block cache. The snapshot may be
@@ -231,10 +235,11 @@ impl Engine {
     ) -> Vec<Source> {
         let view = self.inner.view_at(at.seq().0);
         let is_new = |newest: u64| above.is_none_or(|above| newest > above);
-        let memtables = view.memtables().filter(|it| !it.lists[keyspace].is_empty());
-        let memtables = memtables.filter(|it| is_new(it.lists[keyspace].newest()));
-        let mut sources: Vec<_> =
-            memtables.map(|it| Source::Mem(MemCursor::new(it.clone(), keyspace))).collect();
+        let memtables = view.memtables().filter(|memtable| !memtable.lists[keyspace].is_empty());
+        let memtables = memtables.filter(|memtable| is_new(memtable.lists[keyspace].newest()));
+        let mut sources: Vec<_> = memtables
+            .map(|memtable| Source::Mem(MemCursor::new(memtable.clone(), keyspace)))
+            .collect();
         let runs = view.levels[keyspace].runs().map(move |(_, run)| run.slice(span));
         let span = Span { start: Some(span.0), end: Some(span.1) };
         for run in runs {
@@ -268,15 +273,15 @@ fn prefix_hash(prefix_of: Option<FilterPrefix>, span: Span<'_>) -> Option<u64> {
 }
 
 /// The tables that a look-up consults, each with whether it is set aside.
-fn consulted<'a>(
+fn tables_to_consult<'a>(
     view: &'a View,
     keyspace: usize,
     logical: &'a [u8],
 ) -> impl Iterator<Item = (&'a Arc<Table>, bool)> {
-    let aside = view.levels[keyspace].aside.iter().filter(|it| it.covers(logical));
+    let aside = view.levels[keyspace].aside.iter().filter(|aside| aside.covers(logical));
     candidates(view, keyspace, logical)
-        .map(|it| (it, false))
-        .chain(aside.map(|it| (&it.table, true)))
+        .map(|table| (table, false))
+        .chain(aside.map(|aside| (&aside.table, true)))
 }
 
 fn existing(found: Newest) -> Option<(u64, Slice)> {
@@ -311,14 +316,14 @@ impl Inner {
     ) -> impl Iterator<Item = (&'a Run, Range<usize>)> {
         let start = span.start.unwrap_or_default();
         let hash = prefix_hash(self.options.filter_prefix, span);
-        levels.runs().map(move |(_, run)| (run, run.within(span))).filter(move |(run, inside)| {
-            match hash {
-                Some(hash) if inside.len() == 1 => {
-                    run.get(inside.start).is_some_and(|it| it.may_have_prefix(start, hash, access))
-                }
+        levels.runs().map(move |(_, run)| (run, run.overlapping_span(span))).filter(
+            move |(run, inside)| match hash {
+                Some(hash) if inside.len() == 1 => run
+                    .get(inside.start)
+                    .is_some_and(|table| table.may_have_prefix(start, hash, access)),
                 _ => !inside.is_empty(),
-            }
-        })
+            },
+        )
     }
 
     /// Ensures that a read of a deferred keyspace misses no write.
@@ -369,37 +374,42 @@ impl Inner {
 
         let hash = key::filter_hash(key);
         let mut best: Option<Version> = None;
-        for (table, is_aside) in consulted(&view, keyspace, key) {
-            if best.as_ref().is_some_and(|it| !is_aside || key::seq_of(it.tag) >= table.max_seq()) {
+        for (table, is_aside) in tables_to_consult(&view, keyspace, key) {
+            if best
+                .as_ref()
+                .is_some_and(|entry| !is_aside || key::seq_of(entry.tag) >= table.max_seq())
+            {
                 continue;
             }
             match table.get((key, tag), hash, access)? {
-                Found::Miss => return Ok(Cached::Miss),
-                Found::Entry(found) if best.as_ref().is_none_or(|it| it.tag < found.tag) => {
+                TableLookup::Miss => return Ok(Cached::Miss),
+                TableLookup::Entry(found)
+                    if best.as_ref().is_none_or(|entry| entry.tag < found.tag) =>
+                {
                     best = Some(found);
                 }
-                Found::Entry(_) | Found::Absent => {}
+                TableLookup::Entry(_) | TableLookup::Absent => {}
             }
         }
-        let live = best.filter(|it| !key::is_delete(it.tag));
-        Ok(Cached::Hit(live.map(|it| Slice(Pinned::Block(it.block, it.value)))))
+        let live = best.filter(|entry| !key::is_delete(entry.tag));
+        Ok(Cached::Hit(live.map(|entry| Slice(Pinned::Block(entry.block, entry.value)))))
     }
 
     /// The newest version in the snapshot that a read sees.
-    fn seen(
+    fn newest_visible(
         &self,
         at: &Snapshot,
         k: Keyspace,
         logical: &[u8],
-        sight: &Visibility,
+        visibility: &Visibility,
         access: Access,
     ) -> Result<Cached<Newest>> {
         self.count_keys(1);
-        let mut below = sight.newest();
+        let mut below = visibility.newest();
         loop {
             let found = self.version(at, k, logical, below, access)?;
             let Cached::Hit(Some((timestamp, _))) = &found else { return Ok(found) };
-            if sight.sees(*timestamp) {
+            if visibility.sees(*timestamp) {
                 return Ok(found);
             }
             let Some(next) = timestamp.checked_sub(1) else { return Ok(Cached::Hit(None)) };
@@ -438,21 +448,21 @@ impl Inner {
 
         // A version may have been written twice. A write in memory is the later one.
         let mut best_seq = u64::MAX;
-        for (table, is_aside) in consulted(&view, keyspace, logical) {
+        for (table, is_aside) in tables_to_consult(&view, keyspace, logical) {
             let wins = |ts: u64, seq: u64| {
                 best.as_ref()
-                    .is_none_or(|it| ts > it.0 || (is_aside && ts == it.0 && seq > best_seq))
+                    .is_none_or(|best| ts > best.0 || (is_aside && ts == best.0 && seq > best_seq))
             };
             if !wins(table.properties.newest, table.max_seq()) {
                 continue;
             }
             let found = match table.get(target, hash, access)? {
-                Found::Absent => None,
-                Found::Miss => return Ok(Cached::Miss),
-                Found::Entry(found) if key::seq_of(found.tag) <= seq => Some(found),
+                TableLookup::Absent => None,
+                TableLookup::Miss => return Ok(Cached::Miss),
+                TableLookup::Entry(found) if key::seq_of(found.tag) <= seq => Some(found),
                 // The newest version here is newer than the snapshot: walk on to one that is not.
-                Found::Entry(_) if access == Access::CachedOnly => return Ok(Cached::Miss),
-                Found::Entry(_) => Self::older_version(table, target, logical, seq)?,
+                TableLookup::Entry(_) if access == Access::CachedOnly => return Ok(Cached::Miss),
+                TableLookup::Entry(_) => Self::older_version(table, target, logical, seq)?,
             };
             if let Some(found) = found
                 && wins(found.ts, key::seq_of(found.tag))
@@ -474,8 +484,8 @@ impl Inner {
         let mut cursor = TableCursor::open(table.clone(), Access::Fill)?;
         cursor.seek(target.0, target.1)?;
         while let Some((key, tag, _)) = cursor.entry() {
-            let (found, ts) = key::split(key);
-            if found != logical {
+            let (entry_key, ts) = key::split(key);
+            if entry_key != logical {
                 break;
             }
             if key::seq_of(tag) <= seq {
@@ -519,9 +529,9 @@ impl Tree for Inner {
             sources.push(Source::Level(LevelCursor::cached(run.clone(), inside).for_span(span)));
         }
         let start = span.start.unwrap_or_default();
-        let aside = view.levels[keyspace].aside.iter().filter(|it| {
-            let passes = |hash| it.table.may_have_prefix(start, hash, Access::Fill);
-            it.gaps_within(span).next().is_some()
+        let aside = view.levels[keyspace].aside.iter().filter(|aside| {
+            let passes = |hash| aside.table.may_have_prefix(start, hash, Access::Fill);
+            aside.gaps_within(span).next().is_some()
                 && prefix_hash(self.options.filter_prefix, span).is_none_or(passes)
         });
         add_aside(&mut sources, aside, span, |run| LevelCursor::cached(run, 0..1));
@@ -539,8 +549,8 @@ fn version_in_memory(
     let list = &memtable.lists[keyspace];
     let mut position = list.seek_version(target.0, target.1, hash);
     while let Some(entry) = list.entry(position) {
-        let (found, ts) = key::split(entry.key);
-        if found != logical {
+        let (entry_key, ts) = key::split(entry.key);
+        if entry_key != logical {
             return None;
         }
         if key::seq_of(entry.tag) <= seq {

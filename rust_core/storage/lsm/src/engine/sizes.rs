@@ -8,7 +8,7 @@ use crate::table::{Access, Mark};
 use crate::version::Run;
 use crate::{Keyspace, Result, Span, key};
 
-/// Samples of different runs interleave, so each run gives this many for a piece.
+/// The samples of different runs interleave, so each run gives this many samples for each piece.
 const MARKS_PER_PIECE: usize = 4;
 
 /// The start and the exclusive end of a span.
@@ -44,17 +44,21 @@ impl Engine {
     fn measure(&self, k: Keyspace, (start, end): Ends<'_>, access: Access) -> Result<u64> {
         let (keyspace, _) = self.inner.keyspace(k)?;
         let view = self.inner.view.load();
-        let mut bytes =
-            view.memtables().map(|it| it.lists[keyspace].bytes_between(start, end)).sum();
+        let mut bytes = view
+            .memtables()
+            .map(|memtable| memtable.lists[keyspace].bytes_between(start, end))
+            .sum();
         for (_, run) in view.levels[keyspace].runs() {
-            let mut inside = run.within(Span { start: Some(start), end: Some(end) });
+            let mut inside = run.overlapping_span(Span { start: Some(start), end: Some(end) });
             let edges = [inside.next(), inside.next_back()];
             for table in edges.into_iter().filter_map(|at| run.get(at?)) {
                 bytes += table.bytes_between(start, end, access)?;
             }
             bytes += run.totals_of(inside).bytes;
         }
-        for aside in view.levels[keyspace].aside.iter().filter(|it| it.reaches_into(start, end)) {
+        for aside in
+            view.levels[keyspace].aside.iter().filter(|aside| aside.reaches_into(start, end))
+        {
             bytes += aside.table.bytes_between(start, end, Access::CachedOnly)?;
         }
         Ok(bytes)
@@ -90,7 +94,7 @@ impl Engine {
 /// Samples about `count` keys of a run: from indexes if the span has few tables, and otherwise from
 /// the tables' bounds.
 fn marks_of_run(run: &Run, span: Ends<'_>, count: usize, access: Access) -> Result<Vec<Mark>> {
-    let inside = run.within(Span { start: Some(span.0), end: Some(span.1) });
+    let inside = run.overlapping_span(Span { start: Some(span.0), end: Some(span.1) });
     let mut marks = Vec::new();
     if inside.len() < count {
         for table in run.tables(inside.clone()) {

@@ -17,7 +17,7 @@ use crate::version::View;
 
 /// The snapshots of one sequence number.
 #[derive(Default)]
-pub(super) struct Registered {
+pub(super) struct SnapshotRegistration {
     count: usize,
     /// The view that they read, once they are detached.
     view: Option<Arc<View>>,
@@ -91,8 +91,8 @@ impl Inner {
         seq < self.detached_below.load(Ordering::SeqCst)
     }
 
-    /// The view for a read at a sequence number. The current one is loaded first: if a purge has changed it,
-    /// the snapshot was detached before.
+    /// The view for a read at a sequence number. The current view is loaded first: if a purge has changed
+    /// that view, then the snapshot was already detached.
     pub(super) fn view_at(&self, seq: u64) -> Guard<Arc<View>> {
         let current = self.view.load();
         let kept = self.is_detached(seq).then(|| self.snapshots.lock().get(&seq)?.view.clone());

@@ -22,7 +22,8 @@ const DOUBLINGS: u64 = 8;
 const STEPS_PER_TABLE: u64 = 64;
 /// The highest cost of one write, in full tables. This bounds the wait after a very large write.
 const COST_TABLES_MAX: u64 = 8;
-/// The debt that small writes may run up, in full tables. It bridges the syncs of merges, which pay nothing.
+/// The debt that small writes may run up, in full tables. It lets them continue while merges sync, which pays
+/// off no debt.
 const SMALL_DEBT_TABLES: u64 = 1;
 /// From this debt of large writes on, in full tables, small writes wait too.
 const LARGE_DEBT_TABLES: u64 = 24;
@@ -118,7 +119,11 @@ impl Throttle {
 
     /// Waits until merges have paid for earlier writes, at most `timeout`.
     pub fn wait(&self, timeout: Duration) {
-        self.paid.wait_while_for(&mut self.account.lock(), |it| self.is_overdrawn(it), timeout);
+        self.paid.wait_while_for(
+            &mut self.account.lock(),
+            |account| self.is_overdrawn(account),
+            timeout,
+        );
     }
 
     /// Lets writes pass until the next merge begins, unless one is running.

@@ -46,7 +46,7 @@ pub struct Seq(pub u64);
 /// A large value that the memtable keeps without a copy.
 #[derive(Clone, Debug)]
 pub struct SharedValue<'a> {
-    /// The whole key of a put in a versioned keyspace.
+    /// The storage key of a put in a versioned keyspace.
     pub key: &'a [u8],
     /// Replaces the value of that put.
     pub value: Arc<[u8]>,
@@ -143,8 +143,8 @@ impl Engine {
         Ok(commit.map(|mut commit| inner.apply(&mut commit, batches, &[], positions, needs)))
     }
 
-    /// The new writes that should wait for flushes or compactions now. A caller that admits only the
-    /// others writes at the rate that the engine sustains, and its `apply` need not wait.
+    /// Which new writes should wait for flushes or compactions now. A caller that admits only the remaining
+    /// writes proceeds at the rate that the engine sustains, and its `apply` need not wait.
     pub fn write_pressure(&self) -> WritePressure {
         let inner = &self.inner;
         let view = inner.view.load();
@@ -240,23 +240,25 @@ impl Inner {
         commit: &mut Commit,
         batches: &[&[u8]],
         shared: &[SharedValue<'_>],
-        note: impl FnOnce(&mut crate::memtable::Saved),
+        note: impl FnOnce(&mut crate::memtable::FlushMetadata),
     ) -> Seq {
         // Each operation takes the next sequence number.
         let view = self.view.load();
         let mut seq = commit.next_seq;
         for op in batches.iter().flat_map(|batch| Ops::new(batch)) {
             let op = op.expect("the batch was checked");
-            let (place, options) = self.keyspace(op.keyspace).expect("the batch was checked");
-            let list = &view.active.lists[place];
+            let (keyspace_index, options) =
+                self.keyspace(op.keyspace).expect("the batch was checked");
+            let list = &view.active.lists[keyspace_index];
             if options.versioned {
                 list.note_timestamp(key::split(op.key).1);
             }
             if self.options.deferred.contains(&op.keyspace) {
                 commit.deferred.write(&op, || self.may_have(op.keyspace, op.key));
-            } else if let Some(it) = shared.iter().find(|it| options.versioned && it.key == op.key)
+            } else if let Some(shared_key) =
+                shared.iter().find(|candidate| options.versioned && candidate.key == op.key)
             {
-                list.insert_shared(op.key, key::tag(seq, op.kind), &it.value);
+                list.insert_shared(op.key, key::tag(seq, op.kind), &shared_key.value);
             } else {
                 list.insert(op.key, key::tag(seq, op.kind), op.value);
             }
@@ -280,8 +282,12 @@ impl Inner {
     pub(super) fn write_back(&self, commit: &mut Commit) {
         let (view, first_seq) = (self.view.load(), commit.next_seq);
         for op in std::mem::take(&mut commit.deferred).ops() {
-            let (place, _) = self.keyspace(op.keyspace).expect("the batch was checked");
-            view.active.lists[place].insert(op.key, key::tag(commit.next_seq, op.kind), op.value);
+            let (keyspace_index, _) = self.keyspace(op.keyspace).expect("the batch was checked");
+            view.active.lists[keyspace_index].insert(
+                op.key,
+                key::tag(commit.next_seq, op.kind),
+                op.value,
+            );
             commit.next_seq += 1;
         }
         if commit.next_seq > first_seq {
@@ -364,7 +370,8 @@ impl Inner {
     /// The error for a write that cannot wait, if writes are stalled.
     fn stall(&self) -> Option<Error> {
         let view = self.view.load();
-        let l0 = view.levels.iter().map(|it| level0_depth(it, &self.options)).max().unwrap_or(0);
+        let l0 =
+            view.levels.iter().map(|levels| level0_depth(levels, &self.options)).max().unwrap_or(0);
         let stall = Error::Stalled { frozen: view.frozen.len(), l0 };
         self.is_stalled(&view, self.pressure(&view)).then_some(stall)
     }
@@ -378,7 +385,7 @@ impl Inner {
             if inner.must_slow_down(inner.pressure(&inner.view.load()), source, entries) {
                 inner.throttle.wait(THROTTLED_MAX.min(inner.options.stall_max));
             }
-            Self::outlast_stall(inner)
+            Self::wait_out_stall(inner)
         })
     }
 
@@ -392,7 +399,7 @@ impl Inner {
 
     /// Waits for flushes and compactions to catch up, running jobs if allowed; `Stalled` after
     /// `stall_max`.
-    fn outlast_stall(inner: &Arc<Self>) -> Result<()> {
+    fn wait_out_stall(inner: &Arc<Self>) -> Result<()> {
         let mut left = inner.options.stall_max;
         let mut stalled = false;
         loop {
@@ -423,14 +430,14 @@ impl Inner {
     /// Refuses a write while free space is below the reserve. Checks the disk once per MiB written.
     fn admit_space(&self, bytes: u64) -> Result<()> {
         let mut check = self.space.lock();
-        check.since += bytes;
-        if check.since < SPACE_STEP && !check.read_only {
+        check.unchecked_bytes += bytes;
+        if check.unchecked_bytes < SPACE_STEP && !check.read_only {
             return Ok(());
         }
         let space = self.fs.space().map_err(|e| Error::io("read the disk's free space", &e))?;
         let reserve = disk_reserve(self.options.disk_reserve, space.total);
         check.read_only = space.free < reserve.saturating_add(bytes);
-        check.since = 0;
+        check.unchecked_bytes = 0;
         if check.read_only {
             return Err(Error::DiskFull { free: space.free, reserve });
         }

@@ -11,7 +11,7 @@ use crate::{Direction, Result, Span, Visibility, key};
 
 /// The cost of a run, in deleted keys, from which it is recorded.
 const RECORDED_FROM: u32 = 64;
-/// Within a run, the spans are consulted once for so many deleted keys.
+/// Within a run, the empty spans are consulted once for every this many deleted keys.
 const CONSULTED_EACH: u32 = 4;
 /// A seek costs as much as stepping over this many deleted keys.
 const SEEK_KEYS: u32 = 16;
@@ -42,7 +42,7 @@ pub(crate) struct Scope {
     pub tree: Arc<dyn Tree>,
     pub keyspace: usize,
     pub seq: u64,
-    pub sight: Visibility,
+    pub visibility: Visibility,
     pub direction: Direction,
     pub start: Option<Vec<u8>>,
     pub end: Option<Vec<u8>>,
@@ -57,7 +57,7 @@ impl Scope {
     /// Whether the scan sees an entry.
     #[inline]
     pub fn sees(&self, timestamp: u64, tag: u64) -> bool {
-        self.sight.sees(timestamp) && key::seq_of(tag) <= self.seq
+        self.visibility.sees(timestamp) && key::seq_of(tag) <= self.seq
     }
 
     /// Whether a key lies beyond the end at which the scan stops.
@@ -72,7 +72,7 @@ impl Scope {
     }
 
     fn skip(&self, key: &[u8]) -> Option<(Vec<u8>, u64)> {
-        self.tree.empty_spans(self.keyspace).skip(key, self.direction, (self.seq, &self.sight))
+        self.tree.empty_spans(self.keyspace).skip(key, self.direction, (self.seq, &self.visibility))
     }
 
     /// The bounds of a key that the scan meets first and last.
@@ -138,7 +138,7 @@ impl DeletedRun {
             return Ok(());
         }
         let (reached, newest) = self.walk(&first, scope)?;
-        let hidden = Arc::clone(&scope.sight.hidden);
+        let hidden = Arc::clone(&scope.visibility.hidden);
         claim.confirm(&reached, &Evidence { seq: scope.seq, newest, hidden });
         // The walk may have stopped early, at a version that the scan does not see.
         (self.recorded, self.cost) = (Some(reached), 0);
@@ -155,8 +155,9 @@ impl DeletedRun {
             let Some((timestamp, tag)) = self.newest_version(&mut merge, &mut key, scope)? else {
                 break;
             };
-            let is_seen = scope.sees(timestamp, tag) || mutant!("unseen_tombstone_recorded");
-            if !is_seen || !key::is_delete(tag) {
+            let is_visible_to_all_snapshots =
+                scope.sees(timestamp, tag) || mutant!("unseen_tombstone_recorded");
+            if !is_visible_to_all_snapshots || !key::is_delete(tag) {
                 return Ok((scope.bounds(&key).0, newest));
             }
             newest = newest.max(timestamp);
@@ -179,8 +180,8 @@ impl DeletedRun {
         scope: &Scope,
     ) -> Result<Option<(u64, u64)>> {
         let mut newest = None;
-        while let Some((whole, tag, _)) = merge.entry() {
-            let (logical, timestamp) = key::split(whole);
+        while let Some((storage_key, tag, _)) = merge.entry() {
+            let (logical, timestamp) = key::split(storage_key);
             match newest {
                 None if scope.is_past(logical) => break,
                 None => logical.clone_into(key),

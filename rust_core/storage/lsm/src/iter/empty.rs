@@ -21,7 +21,7 @@ use crate::{Direction, Visibility};
 
 /// The most spans of a keyspace. Beyond that, the half that was used least recently is dropped.
 const SPANS_MAX: usize = 4_096;
-/// Neighbours merge once so many later runs were confirmed. A merged span is only as old as its
+/// Adjacent spans merge once this many later runs have been confirmed. A merged span is only as old as its
 /// newest part, and older readers would have to walk all of it.
 const MERGE_AGE: u64 = 64;
 
@@ -38,10 +38,10 @@ pub(crate) struct Evidence {
 
 impl Evidence {
     /// Whether a reader sees all tombstones of the span.
-    fn holds_for(&self, seq: u64, sight: &Visibility) -> bool {
-        let mut hidden = sight.hidden.iter().take_while(|at| **at <= self.newest);
+    fn holds_for(&self, seq: u64, visibility: &Visibility) -> bool {
+        let mut hidden = visibility.hidden.iter().take_while(|at| **at <= self.newest);
         (seq >= self.seq || mutant!("empty_span_skipped_by_an_older_snapshot"))
-            && (sight.at >= self.newest || mutant!("empty_span_skipped_at_an_older_timestamp"))
+            && (visibility.at >= self.newest || mutant!("empty_span_skipped_at_an_older_timestamp"))
             && (hidden.all(|at| self.excludes(*at)) || mutant!("hidden_tombstone_skipped"))
     }
 
@@ -72,14 +72,14 @@ struct EmptySpan {
 }
 
 /// A range that a scan is reading from `origin` on.
-struct Claimed {
+struct ClaimedRange {
     origin: Vec<u8>,
     direction: Direction,
     /// The bound of the part that no put has cut.
     cut: Option<Vec<u8>>,
 }
 
-impl Claimed {
+impl ClaimedRange {
     fn cut(&mut self, key: &[u8]) {
         let (origin, cut) = (self.origin.as_slice(), self.cut.as_deref());
         match self.direction {
@@ -98,7 +98,7 @@ impl Claimed {
 struct State {
     /// Disjoint spans, by their start.
     spans: Map<Vec<u8>, EmptySpan>,
-    claims: Map<u64, Claimed>,
+    claims: Map<u64, ClaimedRange>,
     /// The number of claims so far.
     runs: u64,
 }
@@ -130,7 +130,7 @@ impl EmptySpans {
         &self,
         key: &[u8],
         direction: Direction,
-        (seq, sight): (u64, &Visibility),
+        (seq, visibility): (u64, &Visibility),
     ) -> Option<(Vec<u8>, u64)> {
         let State { spans, runs, .. } = &mut *self.0.lock();
         let (start, _) = containing(spans, key)?;
@@ -144,7 +144,9 @@ impl EmptySpans {
             let EmptySpan { end, evidence, used, .. } = span;
             let (near, far): (&Vec<u8>, &Vec<u8>) =
                 if direction == Direction::Forward { (start, end) } else { (end, start) };
-            if reached.is_some_and(|reached| reached != near) || !evidence.holds_for(seq, sight) {
+            if reached.is_some_and(|reached| reached != near)
+                || !evidence.holds_for(seq, visibility)
+            {
                 break;
             }
             (reached, newest, *used) = (Some(far), newest.max(evidence.newest), *runs);
@@ -158,7 +160,7 @@ impl EmptySpans {
         let mut state = self.0.lock();
         state.runs += 1;
         let number = state.runs;
-        state.claims.insert(number, Claimed { origin, direction, cut: None });
+        state.claims.insert(number, ClaimedRange { origin, direction, cut: None });
         Claim { spans: self, number }
     }
 
@@ -180,7 +182,10 @@ impl EmptySpans {
 
     /// Drops the spans that overlap a range.
     pub fn forget(&self, start: &[u8], end: &[u8]) {
-        self.0.lock().spans.retain(|own, span| own.as_slice() >= end || *span.end <= *start);
+        self.0
+            .lock()
+            .spans
+            .retain(|span_start, span| span_start.as_slice() >= end || *span.end <= *start);
     }
 }
 
@@ -250,7 +255,7 @@ impl Claim<'_> {
     /// the claim.
     pub fn confirm(self, reached: &[u8], evidence: &Evidence) {
         let mut state = self.spans.0.lock();
-        let Claimed { origin, direction, cut } =
+        let ClaimedRange { origin, direction, cut } =
             state.claims.remove(&self.number).expect("only its owner removes a claim");
         let cut = cut.as_deref().unwrap_or(reached);
         let (start, end) = match direction {

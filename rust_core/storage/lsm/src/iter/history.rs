@@ -28,8 +28,8 @@ impl History {
     /// The version under the cursor; `None` at the end of the span.
     #[inline]
     pub fn current(&self) -> Option<Version<'_>> {
-        let (whole, tag, value) = self.merge.entry()?;
-        let (key, timestamp) = key::split(whole);
+        let (storage_key, tag, value) = self.merge.entry()?;
+        let (key, timestamp) = key::split(storage_key);
         let value = (!key::is_delete(tag)).then_some(value);
         key::order(key, &self.end).is_lt().then_some(Version { key, timestamp, value })
     }
@@ -44,7 +44,8 @@ impl History {
     /// Moves past the remaining versions of a key, if the cursor is on one of them.
     pub fn skip_key(&mut self, logical: &[u8]) -> Result<()> {
         for _ in 0..STEPS_BEFORE_SEEK {
-            if !self.merge.entry().is_some_and(|it| key::is_same(key::split(it.0).0, logical)) {
+            if !self.merge.entry().is_some_and(|entry| key::is_same(key::split(entry.0).0, logical))
+            {
                 return Ok(());
             }
             self.advance()?;

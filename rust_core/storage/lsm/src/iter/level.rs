@@ -124,7 +124,7 @@ impl LevelCursor {
     }
 
     pub fn seek_last(&mut self) -> Result<()> {
-        if let Some(end) = self.limits.as_ref().and_then(|it| it.end.clone()) {
+        if let Some(end) = self.limits.as_ref().and_then(|limits| limits.end.clone()) {
             return self.seek_before(&end, u64::MAX);
         }
         self.open_before(usize::MAX)?.map_or(Ok(()), TableCursor::seek_last)?;
@@ -138,12 +138,13 @@ impl LevelCursor {
         {
             return self.seek(&limits.start.clone(), u64::MAX);
         }
-        if self.limits.as_ref().is_some_and(|it| !it.has(target)) {
+        if self.limits.as_ref().is_some_and(|limits| !limits.has(target)) {
             self.open = None;
             return Ok(());
         }
         // Comparing user keys is enough: among equal ones, the table's last has the smallest tag.
-        let at = self.run.partition_point(|it| key::order(&it.properties.largest, target).is_lt());
+        let at =
+            self.run.partition_point(|table| key::order(&table.properties.largest, target).is_lt());
         if let Some(cursor) = self.open_from(at)? {
             cursor.seek(target, tag)?;
         }
@@ -153,7 +154,7 @@ impl LevelCursor {
     }
 
     pub fn seek_before(&mut self, target: &[u8], tag: u64) -> Result<()> {
-        let end = self.limits.as_ref().and_then(|it| it.end.as_ref());
+        let end = self.limits.as_ref().and_then(|limits| limits.end.as_ref());
         if let Some(end) = end.filter(|end| key::compare((end, u64::MAX), (target, tag)).is_lt()) {
             return self.seek_before(&end.clone(), u64::MAX);
         }

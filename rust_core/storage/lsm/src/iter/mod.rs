@@ -107,7 +107,7 @@ impl Merge {
                 Some((target, tag)) => source.seek(target, tag, self.direction)?,
                 None => source.seek_edge(self.direction)?,
             }
-            self.place(i);
+            self.insert_in_order(i);
         }
         self.charge()
     }
@@ -125,7 +125,7 @@ impl Merge {
         // Usually the same source stays first.
         if !self.comes_first(i, others) {
             self.order.truncate(others);
-            self.place(i);
+            self.insert_in_order(i);
         }
         self.charge()
     }
@@ -155,7 +155,7 @@ impl Merge {
         }
     }
 
-    fn place(&mut self, i: usize) {
+    fn insert_in_order(&mut self, i: usize) {
         let Some((key, tag, _)) = self.sources[i].entry() else { return };
         let mut place = self.order.len();
         while place > 0 && !self.comes_before((key, tag), self.order[place - 1]) {

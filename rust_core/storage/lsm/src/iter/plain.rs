@@ -17,7 +17,7 @@ pub struct Iter {
     key: Vec<u8>,
     value: Vec<u8>,
     /// Forward: whether `key` is set, so that its remaining entries must be skipped.
-    inside: bool,
+    has_key: bool,
     _pin: Arc<View>,
 }
 
@@ -43,7 +43,7 @@ impl Iter {
             end: span.end.map(<[u8]>::to_vec),
             key: Vec::new(),
             value: Vec::new(),
-            inside: false,
+            has_key: false,
             _pin: pin,
         })
     }
@@ -63,14 +63,14 @@ impl Iter {
             if self.end.as_deref().is_some_and(|end| key >= end) {
                 return Ok(None);
             }
-            let known = self.inside && key == self.key;
-            if known || key::seq_of(tag) > self.seq {
+            let is_same_key = self.has_key && key == self.key;
+            if is_same_key || key::seq_of(tag) > self.seq {
                 self.merge.step()?;
                 continue;
             }
             self.key.clear();
             self.key.extend_from_slice(key);
-            self.inside = true;
+            self.has_key = true;
             if key::is_delete(tag) {
                 self.merge.step()?;
                 continue;

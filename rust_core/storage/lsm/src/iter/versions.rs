@@ -36,7 +36,7 @@ pub struct VersionIter {
     key: Vec<u8>,
     value: Vec<u8>,
     /// Whether a version of `key` has been returned or skipped.
-    inside: bool,
+    is_key_done: bool,
     /// Forward: whether the merge is still on the entry that was returned last.
     is_on_returned: bool,
     deleted: DeletedRun,
@@ -61,7 +61,7 @@ impl VersionIter {
             since,
             key: Vec::new(),
             value: Vec::new(),
-            inside: false,
+            is_key_done: false,
             is_on_returned: false,
             deleted: DeletedRun::default(),
             visited: 0,
@@ -70,11 +70,11 @@ impl VersionIter {
         })
     }
 
-    /// Lets the scan record long runs of deleted keys, which later scans then seek past. Its sight
-    /// must hide all undecided writes of others, and its snapshot must outlive it.
+    /// Lets the scan record long runs of deleted keys, which later scans then seek past. The scan's
+    /// visibility must hide all undecided writes of other transactions, and its snapshot must outlive it.
     pub fn record_deleted_runs(&mut self) {
         self.deleted.may_record =
-            self.scope.sight.own.is_empty() || mutant!("own_tombstone_recorded");
+            self.scope.visibility.own.is_empty() || mutant!("own_tombstone_recorded");
     }
 
     /// The entries that were visited but not returned: tombstones and other versions.
@@ -98,15 +98,15 @@ impl VersionIter {
         }
         let mut steps = 0;
         loop {
-            let Some((whole, tag, _)) = self.merge.entry() else { return Ok(None) };
-            let (logical, timestamp) = key::split(whole);
+            let Some((storage_key, tag, _)) = self.merge.entry() else { return Ok(None) };
+            let (logical, timestamp) = key::split(storage_key);
             if self.scope.is_past(logical) {
                 return Ok(None);
             }
             self.visited += 1;
 
             // Skip the older versions of the last key. After a few steps, a seek is cheaper.
-            if self.inside && key::is_same(logical, &self.key) {
+            if self.is_key_done && key::is_same(logical, &self.key) {
                 steps += 1;
                 if steps > STEPS_BEFORE_SEEK {
                     steps = 0;
@@ -132,7 +132,7 @@ impl VersionIter {
             // newer; without, only if it is not a tombstone.
             self.key.clear();
             self.key.extend_from_slice(logical);
-            (self.inside, steps) = (true, 0);
+            (self.is_key_done, steps) = (true, 0);
             if self.since.map_or(key::is_delete(tag), |since| timestamp <= since) {
                 self.merge.step()?;
                 self.pass_deleted()?;
@@ -151,8 +151,8 @@ impl VersionIter {
     /// Backward, a key's older versions come first, so the last visible one wins.
     fn backward(&mut self) -> Result<Option<Version<'_>>> {
         loop {
-            let Some((whole, _, _)) = self.merge.entry() else { return Ok(None) };
-            let logical = key::split(whole).0;
+            let Some((storage_key, _, _)) = self.merge.entry() else { return Ok(None) };
+            let logical = key::split(storage_key).0;
             if self.scope.is_past(logical) {
                 return Ok(None);
             }
@@ -162,8 +162,8 @@ impl VersionIter {
             self.key.clear();
             self.key.extend_from_slice(logical);
             let mut newest = None;
-            while let Some((whole, tag, value)) = self.merge.entry() {
-                let (logical, timestamp) = key::split(whole);
+            while let Some((storage_key, tag, value)) = self.merge.entry() {
+                let (logical, timestamp) = key::split(storage_key);
                 if logical != self.key {
                     break;
                 }

@@ -7,7 +7,7 @@
 use super::Merge;
 use crate::{Keyspace, Op, OpKind, Result, key};
 
-/// A scan of the last write to each whole key of a span.
+/// A scan of the last write to each storage key of a span.
 pub struct Writes {
     merge: Merge,
     keyspace: Keyspace,
@@ -32,12 +32,13 @@ impl Writes {
     /// The next write.
     #[expect(clippy::should_implement_trait, reason = "the result borrows from the iterator")]
     pub fn next(&mut self) -> Result<Option<Op<'_>>> {
-        while let Some((key, _, _)) = self.merge.entry().filter(|it| *it.0 >= *self.start) {
+        while let Some((key, _, _)) = self.merge.entry().filter(|entry| *entry.0 >= *self.start) {
             self.key.clear();
             self.key.extend_from_slice(key);
             // Backward, a key's older writes come first, so the last visible one wins.
             let mut found = None;
-            while let Some((_, tag, value)) = self.merge.entry().filter(|it| it.0 == self.key) {
+            while let Some((_, tag, value)) = self.merge.entry().filter(|entry| entry.0 == self.key)
+            {
                 if key::seq_of(tag) <= self.seq {
                     found = Some(if key::is_delete(tag) { OpKind::Delete } else { OpKind::Put });
                     self.value.clear();

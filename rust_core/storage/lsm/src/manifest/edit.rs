@@ -54,7 +54,7 @@ pub(crate) struct Edit {
 
 /// The state that edits build.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct State {
+pub(crate) struct ManifestState {
     pub next_file: u64,
     pub last_seq: u64,
     pub flushed_lsn: Lsn,
@@ -161,7 +161,7 @@ impl TableLocation {
     }
 }
 
-impl State {
+impl ManifestState {
     /// Applies an edit; fails if it removes a missing table or adds a table twice.
     pub fn apply(&mut self, edit: &Edit) -> Result<(), &'static str> {
         self.next_file = edit.next_file.unwrap_or(self.next_file);
@@ -228,13 +228,13 @@ mod tests {
             removed: vec![placed(3)],
             ..Edit::default()
         };
-        let mut state = State::default();
+        let mut state = ManifestState::default();
         for edit in [&first, &second] {
             assert_eq!(Edit::decode(&edit.encode()).unwrap().as_ref(), Some(edit));
             state.apply(edit).unwrap();
         }
         assert_eq!(state.positions, Map::from([(1, 5)]));
-        let mut again = State::default();
+        let mut again = ManifestState::default();
         again.apply(&state.snapshot()).unwrap();
         assert_eq!(again, state);
         assert!(state.apply(&Edit { removed: vec![placed(3)], ..Edit::default() }).is_err());

@@ -21,11 +21,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use phantom_base::Lsn;
-use phantom_log::frame::{Found, Framing};
+use phantom_log::frame::{Decoded, Framing};
 use phantom_log::header::{FILE_HEADER, FORMAT, FileHeader};
 use phantom_vfs::{File, FileClass, OpenMode, Vfs, read_exact_at, write_all_at};
 
-pub(crate) use edit::{Edit, State, TableLocation, TableRecord};
+pub(crate) use edit::{Edit, ManifestState, TableLocation, TableRecord};
 
 use crate::{Error, Result};
 
@@ -71,7 +71,7 @@ fn read_all(fs: &dyn Vfs, path: &Path, class: FileClass) -> Result<Option<Vec<u8
 }
 
 /// Loads the manifest's number, the database id and the state; `None` if there is no database yet.
-pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], State)>> {
+pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], ManifestState)>> {
     let current = dir.join("CURRENT");
     let Some(bytes) = read_all(fs, &current, FileClass::Current)? else { return Ok(None) };
     let head = |bytes: &[u8], magic, format, file: &Path| {
@@ -98,10 +98,10 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
 
     // Replay its edits. A torn tail is ignored unless it is known to have been synced.
     let framing = Framing::new(&header.database, header.base);
-    let (mut state, mut at, mut edits) = (State::default(), FILE_HEADER, 0);
+    let (mut state, mut at, mut edits) = (ManifestState::default(), FILE_HEADER, 0);
     loop {
         match framing.decode(&bytes, at) {
-            Found::Record(record) => {
+            Decoded::Record(record) => {
                 if record.kind == EDIT {
                     let edit = Edit::decode(&record.payload)
                         .map_err(|_| corrupt(record.at, "an edit is cut short"))?;
@@ -113,10 +113,10 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
                 }
                 at = record.end;
             }
-            Found::Bad(bad) if framing.proves_durable(&bytes, bad) => {
+            Decoded::Bad(bad) if framing.proves_durable(&bytes, bad) => {
                 return Err(corrupt(bad, "invalid edit in synced data"));
             }
-            Found::End | Found::Bad(_) => break,
+            Decoded::End | Decoded::Bad(_) => break,
         }
     }
     if edits == 0 {
@@ -133,7 +133,7 @@ impl Manifest {
         dir: &Path,
         database: [u8; 16],
         number: u64,
-        state: &State,
+        state: &ManifestState,
     ) -> io::Result<Self> {
         let path = path_of(dir, number);
         // Addresses differ between manifests, so no frame of one verifies in another.
@@ -156,11 +156,11 @@ impl Manifest {
         };
         manifest.append(&state.snapshot())?;
         manifest.snapshot_bytes = manifest.at;
-        manifest.turn_current(fs)?;
+        manifest.switch_current(fs)?;
         Ok(manifest)
     }
 
-    fn turn_current(&self, fs: &dyn Vfs) -> io::Result<()> {
+    fn switch_current(&self, fs: &dyn Vfs) -> io::Result<()> {
         fs.sync_dir(&self.dir)?;
         let temp = self.dir.join(format!("CURRENT-{}.tmp", self.number));
         let file = fs.create(&temp, FileClass::Current)?;

@@ -14,7 +14,7 @@ const SLOTS_MAX: usize = 1 << 19;
 
 pub(super) struct Heads {
     /// For each slot, seven bits of its key's hash and a set bit; 0 if the slot is empty.
-    marks: Box<[AtomicU8]>,
+    fingerprints: Box<[AtomicU8]>,
     nodes: Box<[AtomicPtr<Node>]>,
     used: AtomicUsize,
 }
@@ -23,7 +23,7 @@ impl Heads {
     pub fn new(memtable_bytes: usize) -> Self {
         let slots = (memtable_bytes / BYTES_PER_SLOT).clamp(4, SLOTS_MAX).next_power_of_two();
         Self {
-            marks: (0..slots).map(|_| AtomicU8::new(0)).collect(),
+            fingerprints: (0..slots).map(|_| AtomicU8::new(0)).collect(),
             nodes: (0..slots).map(|_| AtomicPtr::new(null_mut())).collect(),
             used: AtomicUsize::new(0),
         }
@@ -31,7 +31,7 @@ impl Heads {
 
     /// Whether the table accepts no further keys.
     pub fn is_full(&self) -> bool {
-        self.used.load(Ordering::Acquire) >= self.marks.len() / 4 * 3
+        self.used.load(Ordering::Acquire) >= self.fingerprints.len() / 4 * 3
     }
 
     /// The node with this hash for which `has_key` holds.
@@ -46,21 +46,21 @@ impl Heads {
             self.nodes[slot].store(node, Ordering::Release);
         } else if !self.is_full() {
             self.nodes[slot].store(node, Ordering::Release);
-            self.marks[slot].store(mark_of(hash), Ordering::Release);
+            self.fingerprints[slot].store(fingerprint_of(hash), Ordering::Release);
             self.used.store(self.used.load(Ordering::Relaxed) + 1, Ordering::Release);
         }
     }
 
     /// Probes linearly, up to the key's slot or the first empty one.
     fn probe(&self, hash: u64, has_key: impl Fn(*mut Node) -> bool) -> (usize, Option<*mut Node>) {
-        let last = self.marks.len() - 1;
+        let last = self.fingerprints.len() - 1;
         let mut slot = hash as usize & last;
         loop {
-            let mark = self.marks[slot].load(Ordering::Acquire);
-            if mark == 0 {
+            let fingerprint = self.fingerprints[slot].load(Ordering::Acquire);
+            if fingerprint == 0 {
                 return (slot, None);
             }
-            if mark == mark_of(hash) {
+            if fingerprint == fingerprint_of(hash) {
                 let node = self.nodes[slot].load(Ordering::Acquire);
                 if has_key(node) {
                     return (slot, Some(node));
@@ -71,6 +71,6 @@ impl Heads {
     }
 }
 
-fn mark_of(hash: u64) -> u8 {
+fn fingerprint_of(hash: u64) -> u8 {
     (hash >> 56) as u8 | 1
 }

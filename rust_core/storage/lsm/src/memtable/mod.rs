@@ -20,12 +20,12 @@ use crate::KeyspaceOptions;
 pub(crate) struct Memtable {
     /// One list per keyspace, in the order of the options.
     pub lists: Vec<SkipList>,
-    pub saved: Mutex<Saved>,
+    pub saved: Mutex<FlushMetadata>,
 }
 
 /// The metadata for a memtable's flush and its manifest edit.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Saved {
+pub(crate) struct FlushMetadata {
     /// The end of the log when the memtable was begun.
     pub log_start: Lsn,
     /// The end address of its last batch; 0 if it has none.
@@ -38,12 +38,12 @@ pub(crate) struct Saved {
 
 impl Memtable {
     pub fn new(keyspaces: &[KeyspaceOptions], size_bytes: usize, log_start: Lsn) -> Arc<Self> {
-        let list = |it: &KeyspaceOptions| {
-            if it.versioned { SkipList::versioned(size_bytes) } else { SkipList::new() }
+        let list = |keyspace: &KeyspaceOptions| {
+            if keyspace.versioned { SkipList::versioned(size_bytes) } else { SkipList::new() }
         };
         Arc::new(Self {
             lists: keyspaces.iter().map(list).collect(),
-            saved: Mutex::new(Saved { log_start, ..Saved::default() }),
+            saved: Mutex::new(FlushMetadata { log_start, ..FlushMetadata::default() }),
         })
     }
 

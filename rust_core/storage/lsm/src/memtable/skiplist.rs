@@ -152,14 +152,14 @@ impl SkipList {
         let mut writer = self.writer.lock();
         let writer = &mut *writer;
         let height = writer.height();
-        let known = self.height.load(Ordering::Relaxed);
-        self.move_last(&mut writer.last, key, tag, known);
-        if height > known {
+        let list_height = self.height.load(Ordering::Relaxed);
+        self.move_last(&mut writer.last, key, tag, list_height);
+        if height > list_height {
             // Levels above hold nothing; readers that see the new height find null links.
-            writer.last[known..height].fill(null_mut());
+            writer.last[list_height..height].fill(null_mut());
             self.height.store(height, Ordering::Release);
         }
-        let node = self.make(&mut writer.arena, key, tag, value, is_shared, height);
+        let node = self.allocate_node(&mut writer.arena, key, tag, value, is_shared, height);
         let previous = writer.last[0];
         for (level, before) in writer.last.iter_mut().enumerate().take(height) {
             let link = self.link(*before, level);
@@ -178,7 +178,7 @@ impl SkipList {
                 "{logical:02x?} begins another key, or begins with one"
             );
             if previous.is_null() || !self.has_key(previous, logical) {
-                heads.set(key::filter_hash(logical), |it| self.has_key(it, logical), node);
+                heads.set(key::filter_hash(logical), |head| self.has_key(head, logical), node);
             }
         }
     }
@@ -212,7 +212,7 @@ impl SkipList {
         }
     }
 
-    fn make(
+    fn allocate_node(
         &self,
         arena: &mut Arena,
         key: &[u8],
@@ -241,11 +241,11 @@ impl SkipList {
                 link.write(AtomicPtr::new(null_mut()));
             }
             raw.add(links).copy_from_nonoverlapping(key.as_ptr(), key.len());
-            let place = raw.add(links + key.len());
+            let value_slot = raw.add(links + key.len());
             if is_shared {
-                place.cast::<*const u8>().write_unaligned(value.as_ptr());
+                value_slot.cast::<*const u8>().write_unaligned(value.as_ptr());
             } else {
-                place.copy_from_nonoverlapping(value.as_ptr(), value.len());
+                value_slot.copy_from_nonoverlapping(value.as_ptr(), value.len());
             }
         }
         raw.cast()
@@ -279,9 +279,12 @@ impl SkipList {
             let header = &*node;
             let key_len = usize::from(header.key_len);
             let key = node.cast::<u8>().add(HEADER + usize::from(header.height) * LINK);
-            let place = key.add(key_len).cast_const();
-            let value =
-                if header.is_shared { place.cast::<*const u8>().read_unaligned() } else { place };
+            let value_slot = key.add(key_len).cast_const();
+            let value = if header.is_shared {
+                value_slot.cast::<*const u8>().read_unaligned()
+            } else {
+                value_slot
+            };
             Entry {
                 key: &*slice_from_raw_parts(key, key_len),
                 tag: header.tag,
@@ -345,7 +348,7 @@ impl SkipList {
     pub fn seek_version(&self, key: &[u8], tag: u64, hash: u64) -> Position {
         let Some(heads) = &self.heads else { return self.seek(key, tag) };
         let logical = key::split(key).0;
-        let Some(mut node) = heads.get(hash, |it| self.has_key(it, logical)) else {
+        let Some(mut node) = heads.get(hash, |head| self.has_key(head, logical)) else {
             return if heads.is_full() { self.seek(key, tag) } else { Position(null_mut()) };
         };
         for _ in 0..VERSIONS_PASSED_MAX {
@@ -378,19 +381,19 @@ impl SkipList {
         const ENOUGH: usize = 64;
         let mut before = [null_mut(); HEIGHT_MAX];
         self.find_before(start, u64::MAX, &mut before);
-        let (mut level, mut found) = (self.height.load(Ordering::Acquire), Vec::new());
-        while level > 0 && found.len() < ENOUGH {
+        let (mut level, mut samples) = (self.height.load(Ordering::Acquire), Vec::new());
+        while level > 0 && samples.len() < ENOUGH {
             level -= 1;
-            found.clear();
+            samples.clear();
             let mut node = self.link(before[level], level).load(Ordering::Acquire);
             while !node.is_null() && self.is_before(node, end, u64::MAX) {
                 let entry = self.read(node);
                 let bytes = (HEADER + LINK + entry.key.len() + entry.value.len()) as u64;
-                found.push((entry.key, bytes));
+                samples.push((entry.key, bytes));
                 node = self.link(node, level).load(Ordering::Acquire);
             }
         }
-        found.into_iter().map(move |(key, bytes)| (key, bytes << (2 * level)))
+        samples.into_iter().map(move |(key, bytes)| (key, bytes << (2 * level)))
     }
 
     pub fn first(&self) -> Position {
@@ -512,7 +515,9 @@ mod tests {
                 list.insert(key::Target::versioned(&written, ts).as_bytes(), seq << 8 | 1, b"");
                 let (target, tag) = (key::Target::versioned(&read, at), key::read_tag(seq));
                 let found = |position| {
-                    list.entry(position).filter(|it| key::split(it.key).0 == read).map(|it| it.tag)
+                    list.entry(position)
+                        .filter(|entry| key::split(entry.key).0 == read)
+                        .map(|entry| entry.tag)
                 };
                 let quick = list.seek_version(target.as_bytes(), tag, key::filter_hash(&read));
                 assert_eq!(found(quick), found(list.seek(target.as_bytes(), tag)));

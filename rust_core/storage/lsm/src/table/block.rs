@@ -24,7 +24,8 @@ const LZ4: u8 = 1;
 /// The limit on an uncompressed block: the largest value with its key, plus a margin.
 const RAW_BYTES_MAX: usize = crate::BATCH_BYTES_MAX;
 
-/// After this many blocks in a row that did not compress, only one in as many is tried.
+/// After this many consecutive blocks that did not compress, compression is tried on only one block in this
+/// many.
 const TRIED_EVERY: usize = 8;
 
 /// Collects entries into a block.
@@ -186,7 +187,9 @@ impl Block {
     /// Touches each cache line, for a scan. These loads overlap, unlike those of parsing, where each
     /// entry's position depends on the one before.
     pub fn preload(&self) {
-        std::hint::black_box(self.bytes.iter().step_by(64).take(128).fold(0, |all, it| all ^ it));
+        std::hint::black_box(
+            self.bytes.iter().step_by(64).take(128).fold(0, |all, byte| all ^ byte),
+        );
     }
 
     /// Wraps a decompressed block; `None` if its restart count is invalid.

@@ -47,13 +47,14 @@ pub(crate) struct TableBuilder {
     /// The bytes written to the file; `pending` follows them.
     written: u64,
     properties: Properties,
+    /// The user key and the tag of the last entry.
     last: (Vec<u8>, u64),
     last_ts: u64,
     has_deletes: bool,
 }
 
 /// A table that was written.
-pub(crate) struct Built {
+pub(crate) struct BuiltTable {
     pub file: u64,
     pub size: u64,
     pub properties: Properties,
@@ -214,7 +215,7 @@ impl TableBuilder {
     }
 
     /// Appends a metadata block after the data; returns its offset and length.
-    fn part(&mut self, raw: &[u8]) -> (u64, u32) {
+    fn append_metadata_block(&mut self, raw: &[u8]) -> (u64, u32) {
         let offset = self.written + self.pending.len() as u64;
         let before = self.pending.len();
         block::encode(raw, &mut self.pending, self.file, offset);
@@ -222,7 +223,7 @@ impl TableBuilder {
     }
 
     /// Writes the rest and syncs the file. A table has at least one entry.
-    pub fn finish(mut self) -> io::Result<Built> {
+    pub fn finish(mut self) -> io::Result<BuiltTable> {
         assert!(self.properties.entries > 0, "cannot finish an empty table");
         self.end_block()?;
         self.properties.largest.clone_from(&self.last.0);
@@ -233,17 +234,18 @@ impl TableBuilder {
         let mut roots = [(0, 0); 2];
         let mut places = Vec::new();
         for partition in std::mem::take(&mut self.partitions) {
-            roots = partition.map(|raw| self.part(&raw));
+            roots = partition.map(|raw| self.append_metadata_block(&raw));
             let [(offset, filter_len), (_, index_len)] = roots;
             PartitionAt { offset, filter_len, index_len }.encode(&mut places);
         }
         if is_partitioned {
-            roots = [places, std::mem::take(&mut self.top_index)].map(|raw| self.part(&raw));
+            roots = [places, std::mem::take(&mut self.top_index)]
+                .map(|raw| self.append_metadata_block(&raw));
         }
 
         let [filter, index] = roots;
         let properties = self.properties.encode();
-        let properties = self.part(&properties);
+        let properties = self.append_metadata_block(&properties);
         let footer = Footer {
             file: self.file,
             is_partitioned,
@@ -255,7 +257,7 @@ impl TableBuilder {
         self.pending.extend_from_slice(&footer.encode());
         self.write()?;
         self.out.sync_data()?;
-        Ok(Built {
+        Ok(BuiltTable {
             file: self.file,
             size: self.written,
             properties: self.properties,

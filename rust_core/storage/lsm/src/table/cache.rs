@@ -12,7 +12,7 @@ use quick_cache::{OptionsBuilder, Weighter};
 
 /// The part of a cache for values that have passed their probation.
 const RESIDENT_SHARE: f64 = 0.9;
-/// A resized cache stays this part below its limit, so that small changes do not resize it again.
+/// A resized cache stays `1 / SLACK_PART` below its limit, so that small changes do not resize it again.
 const SLACK_PART: u64 = 64;
 
 /// The cost of a cached value, in the unit of its cache's capacity.

@@ -22,19 +22,19 @@ pub(crate) struct TableCursor {
     ahead: ReadAhead,
     access: Access,
     block: Option<(usize, Arc<Block>)>,
-    place: Place,
+    current: CurrentEntry,
     valid: bool,
     /// Going backward, the cursor ends before a block that has only smaller keys.
     floor: Vec<u8>,
     /// In both directions, the cursor ends before a block of any other section.
     sections: Sections,
-    /// The block of the open partition before which the last seek has ended for that reason.
+    /// The block of the open partition before which the last seek stopped, because it is in another section.
     stopped_at: Option<usize>,
 }
 
 /// An entry of a block.
 #[derive(Default)]
-struct Place {
+struct CurrentEntry {
     /// The entry's start and end offsets in the block.
     at: usize,
     end: usize,
@@ -45,11 +45,11 @@ struct Place {
     seq_tag: u64,
 }
 
-impl Place {
+impl CurrentEntry {
     /// Moves to the entry at an offset; `key` must hold the previous key. `None` if it is
     /// malformed.
     #[inline]
-    fn go(&mut self, block: &Block, at: usize) -> Option<()> {
+    fn move_to(&mut self, block: &Block, at: usize) -> Option<()> {
         let entry = block.entry(at)?;
         if entry.shared > self.key.len() {
             return None;
@@ -70,7 +70,7 @@ impl TableCursor {
             table.count_scan();
         }
         let directory = table.directory(access)?.expect("only CachedOnly may miss");
-        let place = Place { seq_tag: table.seq_tag, ..Place::default() };
+        let place = CurrentEntry { seq_tag: table.seq_tag, ..CurrentEntry::default() };
         let ahead = ReadAhead::default();
         Ok(Self {
             table,
@@ -79,7 +79,7 @@ impl TableCursor {
             ahead,
             access,
             block: None,
-            place,
+            current: place,
             valid: false,
             floor: Vec::new(),
             sections: Sections::ALL,
@@ -119,13 +119,13 @@ impl TableCursor {
     )]
     pub fn entry(&self) -> Option<(&[u8], u64, &[u8])> {
         let (_, block) = self.block.as_ref().filter(|_| self.valid)?;
-        Some((&self.place.key, self.place.tag, block.bytes(self.place.value.clone())))
+        Some((&self.current.key, self.current.tag, block.bytes(self.current.value.clone())))
     }
 
     /// The block and byte range of the current entry's value.
     pub fn pin(&self) -> Option<(Arc<Block>, std::ops::Range<usize>)> {
         let (_, block) = self.block.as_ref().filter(|_| self.valid)?;
-        Some((block.clone(), self.place.value.clone()))
+        Some((block.clone(), self.current.value.clone()))
     }
 
     fn open_partition(&mut self, at: usize) -> Result<()> {
@@ -168,19 +168,19 @@ impl TableCursor {
         self.table.corrupt(at.offset, "invalid block entry")
     }
 
-    /// Reads the entry at an offset; `self.place` must hold the previous key.
+    /// Reads the entry at an offset; `self.current` must hold the previous key.
     fn read(&mut self, block: &Block, at: usize) -> Result<()> {
-        self.place.go(block, at).ok_or_else(|| self.corrupt())?;
+        self.current.move_to(block, at).ok_or_else(|| self.corrupt())?;
         self.valid = true;
         Ok(())
     }
 
     /// Reads from a restart on, up to the last entry before `limit`.
     fn read_up_to(&mut self, block: &Block, restart: usize, limit: usize) -> Result<()> {
-        self.place.key.clear();
+        self.current.key.clear();
         self.read(block, restart)?;
-        while self.place.end < limit {
-            self.read(block, self.place.end)?;
+        while self.current.end < limit {
+            self.read(block, self.current.end)?;
         }
         Ok(())
     }
@@ -195,7 +195,7 @@ impl TableCursor {
             return Ok(());
         }
         let block = self.open_block(i)?;
-        self.place.key.clear();
+        self.current.key.clear();
         self.read(&block, 0)
     }
 
@@ -247,13 +247,13 @@ impl TableCursor {
         }
         let block = self.open_block(i)?;
         let restart = block.restart_before(target, tag).ok_or_else(|| self.corrupt())?;
-        self.place.key.clear();
+        self.current.key.clear();
         self.read(&block, restart)?;
-        while key::compare((&self.place.key, self.place.tag), (target, tag)).is_lt() {
-            if self.place.end >= block.end() {
+        while key::compare((&self.current.key, self.current.tag), (target, tag)).is_lt() {
+            if self.current.end >= block.end() {
                 return self.enter_first(i + 1);
             }
-            self.read(&block, self.place.end)?;
+            self.read(&block, self.current.end)?;
         }
         Ok(())
     }
@@ -272,9 +272,9 @@ impl TableCursor {
     #[inline]
     pub fn next(&mut self) -> Result<()> {
         let (i, block) = self.block.as_ref().expect("next needs a positioned cursor");
-        if self.place.end < block.end() {
-            let end = self.place.end;
-            return self.place.go(block, end).ok_or_else(|| self.corrupt());
+        if self.current.end < block.end() {
+            let end = self.current.end;
+            return self.current.move_to(block, end).ok_or_else(|| self.corrupt());
         }
         self.enter_first(i + 1)?;
         if let Some((_, block)) = &self.block {
@@ -285,10 +285,10 @@ impl TableCursor {
 
     pub fn prev(&mut self) -> Result<()> {
         let (i, block) = self.block.clone().expect("prev needs a positioned cursor");
-        if self.place.at == 0 {
+        if self.current.at == 0 {
             return self.enter_before(i);
         }
-        let limit = self.place.at;
+        let limit = self.current.at;
         let restart = block.restart_before_offset(limit).ok_or_else(|| self.corrupt())?;
         self.read_up_to(&block, restart, limit)
     }

@@ -10,7 +10,7 @@ use super::footer::{FOOTER_BYTES, Footer};
 use super::index::{BlockAt, Index};
 use super::partition::{Directory, Partition, PartitionAt};
 use super::read_ahead::ReadAhead;
-use super::store::{Metadata, MetadataEntry, Part};
+use super::store::{Metadata, MetadataEntry, MetadataPart};
 use super::{Access, Block, Properties, Table, TableStore, block};
 use crate::brief;
 use crate::{Error, Result};
@@ -106,7 +106,7 @@ impl Table {
     }
 
     /// Caches a directory or a partition that was just read, if the access allows it.
-    fn keep(&self, part: Part, metadata: Metadata, access: Access) {
+    fn cache_part(&self, part: MetadataPart, metadata: Metadata, access: Access) {
         self.store.counters.metadata_reads.fetch_add(1, Ordering::Relaxed);
         if access == Access::Fill {
             let entry = MetadataEntry { part, metadata, shortcuts: self.shortcuts.clone() };
@@ -116,7 +116,7 @@ impl Table {
 
     /// The directory; `None` only with `CachedOnly`.
     pub(super) fn directory(&self, access: Access) -> Result<Option<Arc<Directory>>> {
-        match self.store.metadata.get(&(self.file, Part::Directory)) {
+        match self.store.metadata.get(&(self.file, MetadataPart::Directory)) {
             Some(entry) => return Ok(Some(entry.directory().clone())),
             _ if access == Access::CachedOnly => return Ok(None),
             _ => {}
@@ -128,7 +128,7 @@ impl Table {
         } else {
             Directory::of_one(footer, &self.properties.largest)
         });
-        self.keep(Part::Directory, Metadata::Directory(directory.clone()), access);
+        self.cache_part(MetadataPart::Directory, Metadata::Directory(directory.clone()), access);
         Ok(Some(directory))
     }
 
@@ -139,13 +139,17 @@ impl Table {
         at: usize,
         access: Access,
     ) -> Result<Option<Arc<Partition>>> {
-        match self.store.metadata.get(&(self.file, Part::Partition(at))) {
+        match self.store.metadata.get(&(self.file, MetadataPart::Partition(at))) {
             Some(entry) => return Ok(Some(entry.partition().clone())),
             _ if access == Access::CachedOnly => return Ok(None),
             _ => {}
         }
         let partition = self.read_partition(directory.places[at], &mut ReadAhead::default())?;
-        self.keep(Part::Partition(at), Metadata::Partition(partition.clone()), access);
+        self.cache_part(
+            MetadataPart::Partition(at),
+            Metadata::Partition(partition.clone()),
+            access,
+        );
         Ok(Some(partition))
     }
 
@@ -168,7 +172,9 @@ impl Table {
 
         // Only parts that the cache has admitted get a shortcut.
         let entry = |part| self.store.metadata.peek(&(self.file, part));
-        if let Some((top, leaf)) = entry(Part::Directory).zip(entry(Part::Partition(at))) {
+        if let Some((top, leaf)) =
+            entry(MetadataPart::Directory).zip(entry(MetadataPart::Partition(at)))
+        {
             self.shortcuts.add(top.directory(), at, leaf.partition(), generation);
         }
         Ok(Some(read(&partition)))
@@ -185,7 +191,8 @@ impl Table {
                 .map_err(|what| self.corrupt(offset, what))
         };
         let index_offset = place.offset + u64::from(place.filter_len);
-        let index = Index::decode(&decode(index, index_offset)?).ok().filter(|it| it.len() > 0);
+        let index =
+            Index::decode(&decode(index, index_offset)?).ok().filter(|index| index.len() > 0);
         let index = index.ok_or_else(|| self.corrupt(index_offset, "invalid index"))?;
         Ok(Arc::new(Partition { filter: decode(filter, place.offset)?, index }))
     }
@@ -196,7 +203,11 @@ impl Table {
         let mut reader = ReadAhead::default();
         for (at, place) in directory.places.iter().enumerate() {
             let partition = self.read_partition(*place, &mut reader)?;
-            self.keep(Part::Partition(at), Metadata::Partition(partition), Access::Fill);
+            self.cache_part(
+                MetadataPart::Partition(at),
+                Metadata::Partition(partition),
+                Access::Fill,
+            );
         }
         Ok(())
     }

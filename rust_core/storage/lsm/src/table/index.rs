@@ -35,7 +35,9 @@ pub(crate) struct Index {
     ends: Vec<u32>,
     tags: Vec<u64>,
     blocks: Vec<BlockAt>,
-    common: usize,
+    /// The length of the prefix that all keys share.
+    shared_bytes: usize,
+    /// Each key's first eight bytes after the shared prefix, which a search compares first.
     prefixes: Vec<u64>,
 }
 
@@ -59,7 +61,7 @@ impl Index {
             index.tags.push(reader.u64()?);
             index.blocks.push(BlockAt { offset: reader.u64()?, len: reader.u32()? });
         }
-        // The cache counts only the lengths.
+        // The cache is charged for the lengths of these vectors, so they must have no spare capacity.
         index.keys.shrink_to_fit();
         index.ends.shrink_to_fit();
         index.tags.shrink_to_fit();
@@ -71,13 +73,15 @@ impl Index {
     fn find_prefixes(&mut self) {
         let Some(last) = self.blocks.len().checked_sub(1) else { return };
         let common = self.key(0).iter().zip(self.key(last)).take_while(|(a, b)| a == b).count();
-        self.common = common;
+        self.shared_bytes = common;
         self.prefixes = (0..self.blocks.len()).map(|i| prefix(self.key(i), common)).collect();
     }
 
     /// Memory in bytes.
     pub fn weight(&self) -> u64 {
-        (self.keys.len() + self.blocks.len() * 36) as u64
+        // An entry has the end of its key, a block's place, a tag and a prefix.
+        let entry_bytes = size_of::<u32>() + size_of::<BlockAt>() + 2 * size_of::<u64>();
+        (self.keys.len() + self.blocks.len() * entry_bytes) as u64
     }
 
     pub fn len(&self) -> usize {
@@ -99,10 +103,11 @@ impl Index {
     /// it. Returns the number of blocks if there is none.
     pub fn seek(&self, key: &[u8], tag: u64) -> usize {
         let (mut low, mut high) = (0, self.blocks.len());
-        if let (Some(shared), Some(mine)) = (self.keys.get(..self.common), key.get(..self.common))
+        if let (Some(shared), Some(mine)) =
+            (self.keys.get(..self.shared_bytes), key.get(..self.shared_bytes))
             && key::order(shared, mine).is_eq()
         {
-            let wanted = prefix(key, self.common);
+            let wanted = prefix(key, self.shared_bytes);
             low = self.prefixes.partition_point(|p| *p < wanted);
             if self.prefixes.get(low) != Some(&wanted) {
                 return low;

@@ -62,7 +62,7 @@ pub(crate) enum Access {
 }
 
 /// The result of a look-up in one table.
-pub(crate) enum Found {
+pub(crate) enum TableLookup {
     /// The first entry at or after the target, if it has the same logical key.
     Entry(Version),
     Absent,
@@ -147,7 +147,7 @@ impl Table {
         keys: std::ops::RangeInclusive<u64>,
         size: u64,
     ) -> Arc<Self> {
-        let [smallest, largest] = [keys.start(), keys.end()].map(|it| it.to_be_bytes().to_vec());
+        let [smallest, largest] = [keys.start(), keys.end()].map(|key| key.to_be_bytes().to_vec());
         let properties = Properties { smallest, largest, newest: file, ..Properties::default() };
         Arc::new(Self::new(store, file, size, Arc::new(properties)))
     }
@@ -209,16 +209,21 @@ impl Table {
     /// In a plain keyspace this is the newest write up to the tag's sequence number. In a versioned
     /// one it is the newest version up to the target's timestamp, and the caller must check its
     /// sequence number.
-    pub fn get(&self, (target, tag): (&[u8], u64), hash: u64, access: Access) -> Result<Found> {
+    pub fn get(
+        &self,
+        (target, tag): (&[u8], u64),
+        hash: u64,
+        access: Access,
+    ) -> Result<TableLookup> {
         // Find the first entry at or after the target.
         let find_block = |Partition { filter, index }: &Partition| {
             bloom::may_contain(filter, hash).then(|| index.block(index.seek(target, tag)))?
         };
         let Some(at) = self.with_partition(target, tag, access, find_block)? else {
-            return Ok(Found::Miss);
+            return Ok(TableLookup::Miss);
         };
-        let Some(at) = at else { return Ok(Found::Absent) };
-        let Some(block) = self.block(at, access)? else { return Ok(Found::Miss) };
+        let Some(at) = at else { return Ok(TableLookup::Absent) };
+        let Some(block) = self.block(at, access)? else { return Ok(TableLookup::Miss) };
         let corrupt = |what| self.corrupt(at.offset, what);
         let Some(hit) = block.search(target, tag).map_err(corrupt)? else {
             return Err(corrupt("block ends before its index key"));
@@ -234,12 +239,12 @@ impl Table {
         let len = entry.shared + suffix.len();
         let mut ts = 0;
         if len != target.len() {
-            return Ok(Found::Absent);
+            return Ok(TableLookup::Absent);
         }
         if self.properties.versioned {
             let logical = target.len() - key::TIMESTAMP_BYTES;
             if !same(logical) {
-                return Ok(Found::Absent);
+                return Ok(TableLookup::Absent);
             }
             // The key is `target[..shared] | suffix`; its last eight bytes are the timestamp.
             let mut last = [0; key::TIMESTAMP_BYTES];
@@ -252,9 +257,14 @@ impl Table {
             }
             ts = !u64::from_be_bytes(last);
         } else if !same(target.len()) {
-            return Ok(Found::Absent);
+            return Ok(TableLookup::Absent);
         }
-        Ok(Found::Entry(Version { tag: entry.tag | self.seq_tag, ts, value: entry.value, block }))
+        Ok(TableLookup::Entry(Version {
+            tag: entry.tag | self.seq_tag,
+            ts,
+            value: entry.value,
+            block,
+        }))
     }
 
     /// Whether the first key from `start` on may have the prefix with this hash. A filter that cannot

@@ -1,7 +1,7 @@
 //! Partitions of a table's filter and index, and the directory that finds them.
 //!
-//! A partition describes a stretch of data blocks, and is read and cached on its own. So a look-up
-//! reads a few KiB of metadata, however large its table is.
+//! A partition describes consecutive data blocks, and is read and cached on its own. So a look-up reads a few
+//! KiB of metadata, however large its table is.
 //!
 //! ```text
 //! partition   filter | index, each stored like a block

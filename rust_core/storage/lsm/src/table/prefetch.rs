@@ -66,7 +66,7 @@ impl Prefetch {
         access: Access,
     ) -> Result<Prefetched> {
         let find = |Partition { filter, index }: &Partition| {
-            hash.is_none_or(|it| bloom::may_contain(filter, it))
+            hash.is_none_or(|hash| bloom::may_contain(filter, hash))
                 .then(|| index.block(index.seek(key, u64::MAX)))?
         };
         Ok(match table.with_partition(key, u64::MAX, access, find)? {

@@ -99,10 +99,11 @@ impl ReadAhead {
     fn next_read(&mut self, at: BlockAt, file: &TableFile<'_>) -> Range<u64> {
         // Blocks that were found in the cache leave gaps, which do not end a sequence.
         let reach = self.sequential_bytes.min(READ_BYTES_MAX);
-        let is_near = at.offset <= self.last.end + reach && self.last.start <= at.end() + reach;
-        self.grant = is_near.then(|| file.store.buffers.grant(reach));
+        let is_within_requested_lag =
+            at.offset <= self.last.end + reach && self.last.start <= at.end() + reach;
+        self.grant = is_within_requested_lag.then(|| file.store.buffers.grant(reach));
         let reach = self.grant.as_ref().map_or(0, |grant| grant.bytes);
-        self.last = if !is_near {
+        self.last = if !is_within_requested_lag {
             self.sequential_bytes = 0;
             at.offset..at.end()
         } else if at.offset >= self.last.start {

@@ -1,7 +1,8 @@
 //! A *section* is all keys with the same first eight bytes, such as the rows of one relation.
 //!
-//! An index has only the last key of each block, so a scan usually reads a block beyond its end. If
-//! no block has two sections, that key also bounds the block's first, and the scan can stop earlier.
+//! An index has only the last key of each block, so a scan usually reads one block beyond its end. If no
+//! block has two sections, a block's last key also tells the section of its first key, and the scan can stop
+//! earlier.
 
 use super::index;
 use crate::Span;

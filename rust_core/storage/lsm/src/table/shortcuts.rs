@@ -12,7 +12,7 @@ use std::sync::Arc;
 use phantom_base::sync::RwLock;
 
 use super::partition::{Directory, Partition};
-use super::store::Part;
+use super::store::MetadataPart;
 
 /// The memory of a partition's place in the shortcuts.
 pub(super) const SHORTCUT_BYTES: usize = size_of::<Option<Shortcut>>();
@@ -62,10 +62,10 @@ impl Shortcuts {
         targets.partitions[at] = Some(Shortcut { partition: partition.clone(), generation });
     }
 
-    pub fn remove(&self, part: Part) {
+    pub fn remove(&self, part: MetadataPart) {
         let mut targets = self.0.write();
         match (part, targets.as_mut()) {
-            (Part::Partition(at), Some(targets)) => targets.partitions[at] = None,
+            (MetadataPart::Partition(at), Some(targets)) => targets.partitions[at] = None,
             _ => *targets = None,
         }
     }
@@ -118,7 +118,7 @@ mod tests {
             let targets = table.shortcuts.0.read();
             targets.as_ref().unwrap().partitions.iter().map(Option::is_some).collect()
         };
-        let is_cached = |at| table.store.metadata.peek(&(1, Part::Partition(at))).is_some();
+        let is_cached = |at| table.store.metadata.peek(&(1, MetadataPart::Partition(at))).is_some();
         assert_eq!(has_shortcut, (0..has_shortcut.len()).map(is_cached).collect::<Vec<_>>());
         assert!(has_shortcut.contains(&false));
     }

@@ -21,7 +21,9 @@ impl Table {
         let Some(directory) = self.directory(access)? else { return Ok(None) };
         let partition = self.partition(&directory, directory.seek(key, u64::MAX), access)?;
         let past_all = BlockAt { offset: directory.data_bytes(), len: 0 };
-        Ok(partition.map(|it| it.index.block(it.index.seek(key, u64::MAX)).unwrap_or(past_all)))
+        Ok(partition.map(|partition| {
+            partition.index.block(partition.index.seek(key, u64::MAX)).unwrap_or(past_all)
+        }))
     }
 
     /// Estimates the size in bytes of the entries in `start..end`: whole blocks, plus half of the
@@ -37,9 +39,9 @@ impl Table {
     fn interpolate(&self, start: &[u8], end: &[u8]) -> u64 {
         let (first, last) = self.logical_bounds();
         let common = first.iter().zip(last).take_while(|(a, b)| a == b).count();
-        let place = |key: &[u8]| u128::from(index::prefix(key.clamp(first, last), common));
-        let part = place(end).saturating_sub(place(start)) + 1;
-        (u128::from(self.size) * part).div_ceil(place(last) - place(first) + 1) as u64
+        let position = |key: &[u8]| u128::from(index::prefix(key.clamp(first, last), common));
+        let part = position(end).saturating_sub(position(start)) + 1;
+        (u128::from(self.size) * part).div_ceil(position(last) - position(first) + 1) as u64
     }
 
     /// Samples about `most` evenly spaced logical keys in `start..end`, in order.
@@ -91,9 +93,9 @@ impl Table {
         }
         let keys = spans.iter().flat_map(|(start, end)| [start, end]);
         let spans_hash = key::hash_all(keys);
-        let known = *self.measured.lock();
-        if known.spans_hash == spans_hash {
-            return Ok(Some(known.bytes));
+        let cached = *self.measured.lock();
+        if cached.spans_hash == spans_hash {
+            return Ok(Some(cached.bytes));
         }
 
         let mut bytes = 0;

@@ -39,7 +39,7 @@ const GENERATION_PART: u64 = 64;
 
 /// The parts of a table in the metadata cache.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Part {
+pub(super) enum MetadataPart {
     Directory,
     Partition(usize),
 }
@@ -51,7 +51,7 @@ pub(super) enum Metadata {
 
 /// A value of the metadata cache.
 pub(super) struct MetadataEntry {
-    pub part: Part,
+    pub part: MetadataPart,
     pub metadata: Metadata,
     /// The shortcuts of its table.
     pub shortcuts: Arc<Shortcuts>,
@@ -110,7 +110,7 @@ pub(crate) struct TableStore {
     /// Decompressed blocks by file and offset. File numbers are never reused, so the blocks of a
     /// removed file simply age out.
     pub(super) blocks: Cache<(u64, u64), Arc<Block>>,
-    pub(super) metadata: Cache<(u64, Part), Arc<MetadataEntry>>,
+    pub(super) metadata: Cache<(u64, MetadataPart), Arc<MetadataEntry>>,
     /// The weight of all values that were ever inserted into `metadata`.
     inserted_bytes: AtomicU64,
     /// Open files. A reader holds one only for the duration of a read.
@@ -274,9 +274,9 @@ impl TableStore {
     pub fn remove(&self, file: u64) {
         self.forget_damage(file);
         // Without the directory only the first partition is known. Others age out as blocks do.
-        let directory = self.metadata.remove(&(file, Part::Directory));
+        let directory = self.metadata.remove(&(file, MetadataPart::Directory));
         for at in 0..directory.map_or(1, |entry| entry.directory().places.len()) {
-            self.metadata.remove(&(file, Part::Partition(at)));
+            self.metadata.remove(&(file, MetadataPart::Partition(at)));
         }
         // A file that cannot be removed now is an orphan, and the next open removes it.
         let path = self.path(file);

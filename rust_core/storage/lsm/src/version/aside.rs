@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use super::{LEVELS, Run};
-use crate::table::{Access, Found, Table};
+use crate::table::{Access, Table, TableLookup};
 use crate::{KeySpan, Result, Span, key};
 
 /// The level under which the manifest lists these tables.
@@ -48,14 +48,14 @@ impl AsideTable {
         let target = if self.table.properties.versioned { newest.as_bytes() } else { logical };
         let found =
             self.table.get((target, u64::MAX), key::filter_hash(logical), Access::CachedOnly);
-        !matches!(found, Ok(Found::Absent))
+        !matches!(found, Ok(TableLookup::Absent))
     }
 
     /// The gaps between the purged spans in which it may have keys of `span`.
     pub fn gaps_within<'a>(&'a self, span: Span<'a>) -> impl Iterator<Item = Span<'a>> {
         let (first, last) = self.table.logical_bounds();
         let from = self.purged.partition_point(|(start, _)| Some(start.as_slice()) <= span.start);
-        let to = self.purged.partition_point(|it| span.end.is_none_or(|end| *it.1 < *end));
+        let to = self.purged.partition_point(|range| span.end.is_none_or(|end| *range.1 < *end));
         let gap_before = |at: usize| Span {
             start: at.checked_sub(1).map(|at| self.purged[at].1.as_slice()),
             end: self.purged.get(at).map(|(start, _)| start.as_slice()),
@@ -88,11 +88,14 @@ impl AsideTable {
         self.parts_of(start, end).next().is_some()
     }
 
-    /// Whether a span overlaps its bounds, and is not recorded whole. Repair goes by that record.
+    /// Whether a span overlaps the table's bounds, and is not completely recorded as purged. Repair relies on
+    /// that record.
     pub fn awaits_purge(&self, (start, end): &KeySpan) -> bool {
         let (first, last) = self.table.logical_bounds();
-        let next = self.purged.partition_point(|it| it.1 < *end);
-        *first < **end && **start <= *last && self.purged.get(next).is_none_or(|it| *start < it.0)
+        let next = self.purged.partition_point(|range| range.1 < *end);
+        *first < **end
+            && **start <= *last
+            && self.purged.get(next).is_none_or(|range| *start < range.0)
     }
 
     /// The table after a purge of further spans.

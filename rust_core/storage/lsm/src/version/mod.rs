@@ -72,9 +72,9 @@ impl Levels {
         for (level, table) in &edit.removed {
             if *level == 0 {
                 let tables = level0.get_or_insert_with(|| self.level0().cloned().collect());
-                tables.retain(|it| it.file != table.file);
+                tables.retain(|other| other.file != table.file);
             } else if *level == ASIDE {
-                self.aside.retain(|it| it.table.file != table.file);
+                self.aside.retain(|aside| aside.table.file != table.file);
             } else {
                 self.deeper[level - 1].remove(table);
             }
@@ -99,12 +99,13 @@ pub(crate) fn stack(mut tables: Vec<Arc<Table>>) -> Vec<Run> {
     tables.sort_by_key(|table| table.file);
     let mut runs: Vec<Run> = Vec::new();
     for table in tables {
-        let under = runs.iter().rposition(|it| !it.overlapping(table.logical_bounds()).is_empty());
-        let place = under.map_or(0, |under| under + 1);
-        if place == runs.len() {
+        let under =
+            runs.iter().rposition(|run| !run.overlapping(table.logical_bounds()).is_empty());
+        let sublevel = under.map_or(0, |under| under + 1);
+        if sublevel == runs.len() {
             runs.push(Run::default());
         }
-        runs[place].insert(table);
+        runs[sublevel].insert(table);
     }
     runs
 }

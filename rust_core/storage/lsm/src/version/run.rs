@@ -103,8 +103,8 @@ impl Run {
             return node.totals;
         }
         let is_included = range.contains(&node.left.len());
-        let own = if is_included { Totals::of(&node.table) } else { Totals::NONE };
-        own + node.right.totals_of(node.in_right(&range)) + node.left.totals_of(range)
+        let root_totals = if is_included { Totals::of(&node.table) } else { Totals::NONE };
+        root_totals + node.right.totals_of(node.in_right(&range)) + node.left.totals_of(range)
     }
 
     /// The first position in `range` whose table matches. `matches` must hold for the totals of
@@ -115,11 +115,16 @@ impl Run {
         matches: &impl Fn(&Totals) -> bool,
     ) -> Option<usize> {
         let node = self.root_if_within(&range).filter(|node| matches(&node.totals))?;
-        let own = node.left.len();
+        let root_position = node.left.len();
         node.left
             .position(range.clone(), matches)
-            .or_else(|| (range.contains(&own) && matches(&Totals::of(&node.table))).then_some(own))
-            .or_else(|| Some(own + 1 + node.right.position(node.in_right(&range), matches)?))
+            .or_else(|| {
+                (range.contains(&root_position) && matches(&Totals::of(&node.table)))
+                    .then_some(root_position)
+            })
+            .or_else(|| {
+                Some(root_position + 1 + node.right.position(node.in_right(&range), matches)?)
+            })
     }
 
     fn root_if_within(&self, range: &Range<usize>) -> Option<&Node> {
@@ -191,14 +196,15 @@ impl Run {
     }
 
     /// The totals of the tables that overlap a range.
-    pub fn overlap(&self, bounds: Bounds<'_>) -> Totals {
+    pub fn overlap_totals(&self, bounds: Bounds<'_>) -> Totals {
         self.totals_of(self.overlapping(bounds))
     }
 
     /// The positions of the tables that overlap a span.
-    pub fn within(&self, span: Span<'_>) -> Range<usize> {
+    pub fn overlapping_span(&self, span: Span<'_>) -> Range<usize> {
         let start = span.start.map_or(0, |start| self.count_before(start));
-        let begun = |end| self.partition_point(|it| key::order(it.logical_bounds().0, end).is_lt());
+        let begun =
+            |end| self.partition_point(|table| key::order(table.logical_bounds().0, end).is_lt());
         start..span.end.map_or(self.len(), begun).max(start)
     }
 
@@ -221,7 +227,11 @@ impl Run {
     /// Removes a table, which must be present.
     pub fn remove(&mut self, table: &Table) {
         let at = self.count_before(table.logical_bounds().0);
-        assert_eq!(self.get(at).map(|it| it.file), Some(table.file), "a removed table is absent");
+        assert_eq!(
+            self.get(at).map(|stored| stored.file),
+            Some(table.file),
+            "a removed table is absent"
+        );
         let (before, rest) = std::mem::take(self).split(at);
         *self = before.join(rest.split(1).1);
     }
@@ -286,21 +296,29 @@ mod tests {
                 model.insert(first, table.clone());
                 run.insert(table);
             }
-            assert_eq!(copy.iter().fold(Totals::NONE, |sum, it| sum + Totals::of(it)), totals);
+            assert_eq!(
+                copy.iter().fold(Totals::NONE, |sum, table| sum + Totals::of(table)),
+                totals
+            );
 
             let low = random.below(1_000);
             let keys = [low, low + random.below(300)].map(u64::to_be_bytes);
             let bounds = (&keys[0][..], &keys[1][..]);
-            let wanted = || model.values().filter(|it| it.overlaps(bounds.0, bounds.1));
-            assert!(run.slice(bounds).iter().map(|it| it.file).eq(wanted().map(|it| it.file)));
-            let sum = wanted().fold(Totals::NONE, |sum, it| sum + Totals::of(it));
-            assert_eq!(run.overlap(bounds), sum);
+            let wanted = || model.values().filter(|table| table.overlaps(bounds.0, bounds.1));
+            assert!(
+                run.slice(bounds)
+                    .iter()
+                    .map(|table| table.file)
+                    .eq(wanted().map(|table| table.file))
+            );
+            let sum = wanted().fold(Totals::NONE, |sum, table| sum + Totals::of(table));
+            assert_eq!(run.overlap_totals(bounds), sum);
 
-            let file_of = |table: Option<&Arc<Table>>| table.map(|it| it.file);
-            let covering = wanted().find(|it| it.overlaps(bounds.0, bounds.0));
+            let file_of = |table: Option<&Arc<Table>>| table.map(|table| table.file);
+            let covering = wanted().find(|table| table.overlaps(bounds.0, bounds.0));
             assert_eq!(file_of(run.covering(bounds.0)), file_of(covering));
-            let recent = run.position(run.overlapping(bounds), &|it| it.newest + 30 > file);
-            let first_recent = wanted().find(|it| it.properties.newest + 30 > file);
+            let recent = run.position(run.overlapping(bounds), &|table| table.newest + 30 > file);
+            let first_recent = wanted().find(|table| table.properties.newest + 30 > file);
             assert_eq!(file_of(recent.and_then(|at| run.get(at))), file_of(first_recent));
         }
     }

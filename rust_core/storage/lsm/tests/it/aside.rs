@@ -36,13 +36,16 @@ fn reads_answer_as_the_oracle_whichever_tables_are_set_aside_and_purged() {
                 6..8 => {
                     let tables = engine.integrity().tables();
                     let table = tables.get(random.below(tables.len() as u64 + 1) as usize);
-                    if let Some(job) = table.and_then(|it| engine.integrity().set_aside(it.file)) {
+                    if let Some(job) =
+                        table.and_then(|table| engine.integrity().set_aside(table.file))
+                    {
                         job.run().unwrap();
                     }
                 }
                 8 => {
                     let low = random.below(40);
-                    let [start, end] = [low, low + 6].map(|it| format!("t1{it:04}").into_bytes());
+                    let [start, end] =
+                        [low, low + 6].map(|number| format!("t1{number:04}").into_bytes());
                     purge(&engine, Keyspace(10), &start, &end);
                     purge(&engine, Keyspace(11), &start, &end);
                     oracle.plain[1].retain(|key, _| *key < start || *key >= end);
@@ -79,7 +82,7 @@ fn options() -> EngineOptions {
 /// An engine whose only table has the even rows below 100 of three relations, and is set aside.
 fn with_one_table(fs: &SimFs) -> Engine {
     let engine = open(fs, options()).unwrap();
-    apply(&engine, &puts((0..150).map(|it| (1 + it / 50, it % 50 * 2)), 1));
+    apply(&engine, &puts((0..150).map(|row| (1 + row / 50, row % 50 * 2)), 1));
     engine.flush().unwrap();
     engine.integrity().set_aside(1).unwrap().run().unwrap();
     engine
@@ -106,7 +109,10 @@ fn only_the_lost_rows_fail_while_their_neighbours_are_replaced_and_compacted() {
         let fs = fs.crash(1, Crash::LoseAll);
         let engine = open(&fs, options()).unwrap();
         for direction in [Direction::Forward, Direction::Backward] {
-            assert_eq!([1..2, 3..4].map(|it| count(scan(&engine, it, direction))), [20, 20]);
+            assert_eq!(
+                [1..2, 3..4].map(|relations| count(scan(&engine, relations, direction))),
+                [20, 20]
+            );
         }
         let read =
             |row: u64| engine.get_at(&engine.snapshot(), DATA, &key(2, 2 * row), &everything());
@@ -142,7 +148,7 @@ fn a_purge_is_recorded_even_if_its_rows_were_dropped_before() {
     let engine = with_one_table(&SimFs::new(1));
     drop_relations(&engine, 1..2);
     engine.run_jobs().unwrap();
-    let [start, end] = [0_u64, 2].map(|it| it.to_be_bytes().to_vec());
+    let [start, end] = [0_u64, 2].map(|relation| relation.to_be_bytes().to_vec());
     purge(&engine, DATA, &start, &end);
     assert_eq!(engine.integrity().table(1).unwrap().purged, [(start, end)]);
 }
@@ -153,7 +159,7 @@ fn with_lost_block(relation: u64, row: u64) -> Engine {
     let options = || EngineOptions { filter_prefix: Some(|key| key.get(..8)), ..options() };
     let fs = SimFs::new(1);
     let engine = open(&fs, options()).unwrap();
-    apply(&engine, &puts((0..144).map(|it| (2 + it / 48 * 2, it % 48)), 1));
+    apply(&engine, &puts((0..144).map(|row| (2 + row / 48 * 2, row % 48)), 1));
     engine.flush().unwrap();
     engine.integrity().set_aside(1).unwrap().run().unwrap();
     open(&after_loss(&fs, &engine, &key(relation, row)), options()).unwrap()
@@ -165,7 +171,7 @@ fn after_loss(fs: &SimFs, engine: &Engine, key: &[u8]) -> SimFs {
     let (_, value) = found.unwrap().unwrap();
     let fs = fs.crash(1, Crash::LoseAll);
     let path = Path::new(DIR).join("tables/0000000001.tbl");
-    let offset = fs.content(&path).unwrap().windows(16).position(|it| *it == value[16..32]);
+    let offset = fs.content(&path).unwrap().windows(16).position(|window| *window == value[16..32]);
     fs.flip(&path, offset.unwrap() as u64, 1).unwrap();
     fs
 }
@@ -177,7 +183,8 @@ fn a_scan_reads_no_block_that_the_index_places_in_a_purged_span() {
         purge_relation(&engine, 4);
         apply(&engine, &puts((0..48).map(|row| (4, row)), 2));
         for direction in [Direction::Forward, Direction::Backward] {
-            let counts = [2..3, 6..7, 2..7].map(|it| count(scan(&engine, it, direction)));
+            let counts =
+                [2..3, 6..7, 2..7].map(|relations| count(scan(&engine, relations, direction)));
             assert_eq!(counts, [48, 48, 144]);
         }
     }
@@ -233,7 +240,7 @@ fn a_lost_block_fails_no_scan_of_another_section() {
     for lost_row in [0, 49] {
         let fs = SimFs::new(1);
         let engine = open(&fs, options()).unwrap();
-        apply(&engine, &puts((0..150).map(|it| (2 + it / 50 * 2, it % 50)), 1));
+        apply(&engine, &puts((0..150).map(|row| (2 + row / 50 * 2, row % 50)), 1));
         engine.flush().unwrap();
         let engine = open(&after_loss(&fs, &engine, &key(4, lost_row)), options()).unwrap();
         let at = engine.snapshot();
@@ -241,7 +248,8 @@ fn a_lost_block_fails_no_scan_of_another_section() {
         drop(at);
 
         for direction in [Direction::Forward, Direction::Backward] {
-            let counts = [2..3, 3..4, 5..6, 6..7].map(|it| count(scan(&engine, it, direction)));
+            let counts = [2..3, 3..4, 5..6, 6..7]
+                .map(|relations| count(scan(&engine, relations, direction)));
             assert_eq!(counts, [50, 0, 0, 50]);
         }
         engine.integrity().set_aside(1).unwrap().run().unwrap();

@@ -92,7 +92,9 @@ fn small_ingested_tables_do_not_each_rewrite_the_table_beneath_them() {
         apply(&engine, &puts([(0, 0), (99, 0)], at));
         engine.flush().unwrap();
     }
-    for (round, relation) in (0..20).flat_map(|round| (1..=32).map(move |it| (round, it))) {
+    for (round, relation) in
+        (0..20).flat_map(|round| (1..=32).map(move |relation| (round, relation)))
+    {
         engine.run_jobs().unwrap();
         let rows = (round * 4..round * 4 + 4).map(|row| (relation, row));
         ingest(&engine, &puts(rows, 5 + round * 32 + relation));

@@ -113,8 +113,10 @@ fn crash_at_every_change(seed: u64, rounds: usize) {
         let engine = open(&probe.fs.crash(at, policy), options()).unwrap();
         engine.run_jobs().unwrap();
         let seen = observe(&engine).unwrap();
-        let is_seen = |it: &Oracle| it.plain == seen.plain && it.versions == seen.versions;
-        let is_allowed = is_seen(&script.acknowledged) || is_seen(&script.attempted);
+        let is_visible_to_all_snapshots =
+            |oracle: &Oracle| oracle.plain == seen.plain && oracle.versions == seen.versions;
+        let is_allowed = is_visible_to_all_snapshots(&script.acknowledged)
+            || is_visible_to_all_snapshots(&script.attempted);
         assert!(is_allowed, "seed {seed}, crash at change {at}, {policy:?}");
     }
 }

@@ -137,12 +137,16 @@ fn drawn_writes_and_readers_agree_with_a_model() {
                     hidden: hidden.clone(),
                     own: [].into(),
                 };
-                let is_seen = |(at, _): &&(u64, bool)| at <= written && sight.sees(*at);
+                let is_visible_to_all_snapshots =
+                    |(at, _): &&(u64, bool)| at <= written && sight.sees(*at);
                 let is_live = |versions: &[(u64, bool)]| {
-                    versions.iter().rfind(is_seen).is_some_and(|it| it.1)
+                    versions
+                        .iter()
+                        .rfind(is_visible_to_all_snapshots)
+                        .is_some_and(|version| version.1)
                 };
                 let live: Vec<u16> =
-                    history.iter().filter(|it| is_live(it.1)).map(|it| *it.0).collect();
+                    history.iter().filter(|entry| is_live(entry.1)).map(|entry| *entry.0).collect();
                 let direction = BOTH[random.below(2) as usize];
                 assert_eq!(
                     scan(&engine, snapshot, &sight, direction).0,

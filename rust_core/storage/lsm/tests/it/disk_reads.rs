@@ -101,7 +101,10 @@ fn striped(probe: &Probe, filter_prefix: Option<FilterPrefix>) -> Engine {
     let engine = probe.engine(options);
     for stripe in engine.stats().sublevels as u64..6 {
         let relations = (stripe..600).step_by(6);
-        apply(&engine, &puts(relations.flat_map(|it| [(it, 0), (it, 1)]), stripe + 1));
+        apply(
+            &engine,
+            &puts(relations.flat_map(|relation| [(relation, 0), (relation, 1)]), stripe + 1),
+        );
         engine.flush().unwrap();
     }
     probe.take();
@@ -116,14 +119,20 @@ fn a_scan_of_one_prefix_skips_the_tables_whose_filters_lack_it() {
         drop(striped(&probe, written_with));
         let engine = striped(&probe, Some(relation));
         for direction in [Forward, Backward] {
-            assert!((0..600).all(|it| count(scan(&engine, it..it + 1, direction)) == 2));
+            assert!((0..600).all(|relation| count(scan(
+                &engine,
+                relation..relation + 1,
+                direction
+            )) == 2));
         }
         let stats = engine.stats();
         assert!(
             blocks_per_scan.contains(&((stats.cache_hits + stats.cache_misses) / 1_200)),
             "{stats:?}"
         );
-        assert!((0..599).all(|it| count(scan(&engine, it..it + 2, Forward)) == 4));
+        assert!(
+            (0..599).all(|relation| count(scan(&engine, relation..relation + 2, Forward)) == 4)
+        );
     }
 }
 
@@ -171,7 +180,8 @@ fn open_scans_together_read_ahead_no_more_than_their_budget() {
     }
     probe.take();
 
-    let mut scans: Vec<_> = (0..SCANS).map(|it| scan(&engine, it..it + 1, Forward)).collect();
+    let mut scans: Vec<_> =
+        (0..SCANS).map(|relation| scan(&engine, relation..relation + 1, Forward)).collect();
     for rows in &mut scans {
         (0..2_000).for_each(|_| assert!(rows.next().unwrap().is_some()));
     }

@@ -37,7 +37,8 @@ fn scan(engine: &Engine, at: &Snapshot, sight: Visibility) -> Vec<(Vec<u8>, u64)
     let mut rows =
         engine.scan_at(at, DATA, Span::default(), sight, None, Direction::Forward).unwrap();
     rows.record_deleted_runs();
-    std::iter::from_fn(|| rows.next().unwrap().map(|it| (it.key.to_vec(), it.timestamp))).collect()
+    std::iter::from_fn(|| rows.next().unwrap().map(|row| (row.key.to_vec(), row.timestamp)))
+        .collect()
 }
 
 fn count(engine: &Engine) -> usize {

@@ -36,7 +36,7 @@ fn check(engine: &Engine, at: &Snapshot, expected: &Rows) {
     for direction in [Direction::Forward, Direction::Backward] {
         let mut scan =
             engine.scan_at(at, DATA, Span::default(), everything(), None, direction).unwrap();
-        let next = || scan.next().unwrap().map(|it| (it.key.to_vec(), it.timestamp));
+        let next = || scan.next().unwrap().map(|row| (row.key.to_vec(), row.timestamp));
         assert!(std::iter::from_fn(next).collect::<Rows>() == *expected, "{direction:?}");
     }
     for key in (0..RELATIONS * ROWS).map(|n| key(n / ROWS, n % ROWS)) {
@@ -77,7 +77,7 @@ impl Writer {
 
     fn purge(&mut self, engine: &Engine, jobs: &Jobs) {
         let relation = self.random.below(RELATIONS);
-        let [start, end] = [relation, relation + 1].map(|it| it.to_be_bytes().to_vec());
+        let [start, end] = [relation, relation + 1].map(|number| number.to_be_bytes().to_vec());
         self.rows.retain(|key, _| !key.starts_with(&start));
         let mut purge = engine.purge(&[(DATA, (start, end))]).unwrap();
         while !purge.advance() {

@@ -34,7 +34,10 @@ fn filled(files: u64) -> Probe {
     let probe = Probe::new();
     let engine = probe.engine(options(files));
     for first in (0..files).step_by(500) {
-        ingest(&engine, &puts((first..first + 500).flat_map(|it| [(it, 0), (it, 2)]), 1));
+        ingest(
+            &engine,
+            &puts((first..first + 500).flat_map(|relation| [(relation, 0), (relation, 2)]), 1),
+        );
     }
     assert_eq!(probe.table_files() as u64, files);
     assert!(probe.take().open_max <= OPEN_MAX + 1);

@@ -162,7 +162,7 @@ fn an_open_engine_finds_flipped_bits_in_its_tables_and_its_log_despite_its_cache
         .integrity()
         .tables()
         .into_iter()
-        .map(|it| (format!("tables/{:010}.tbl", it.file), it.size_bytes));
+        .map(|table| (format!("tables/{:010}.tbl", table.file), table.size_bytes));
     let segments = engine
         .log()
         .segment_sizes()

@@ -51,6 +51,7 @@ pub fn count(mut scan: VersionIter) -> u64 {
 
 /// Declares relations dropped.
 pub fn drop_relations(engine: &Engine, relations: Range<u64>) {
-    let [start, end] = [relations.start, relations.end].map(|it| it.to_be_bytes().to_vec());
+    let [start, end] =
+        [relations.start, relations.end].map(|relation| relation.to_be_bytes().to_vec());
     engine.set_unwanted(DATA, vec![((start, end), u64::MAX)]).unwrap();
 }

@@ -47,12 +47,12 @@ impl BulkLatches {
         self.0.remove(&owner);
     }
 
-    /// The request that has taken an owner's latch.
+    /// The request that took an owner's latch.
     pub fn request_of(&self, owner: Owner) -> Option<RequestId> {
         self.0.get(&owner).map(|(request, _)| *request)
     }
 
-    /// The owner other than `asker` whose latch has a key.
+    /// The owner, other than `asker`, whose latch covers a key.
     pub fn holder(&self, asker: Owner, key: &[u8]) -> Option<Owner> {
         self.of_others(asker).find(|(_, keys)| keys.contains(key)).map(|(owner, _)| owner)
     }

@@ -3,24 +3,25 @@
 //! A request that conflicts with no holder waits only for its turn. If it is in a cycle, it overtakes the waiters
 //! before it, as in PostgreSQL. It then waits for nobody, so no new cycle can arise.
 //!
-//! It also overtakes a schema change that has got one of its tables and still waits for another, since that change has
-//! done nothing yet. Any other cycle is a deadlock.
+//! It also overtakes a schema change that has locked one of its tables and still waits for another, since
+//! that change has done nothing yet. Any other cycle is a deadlock.
 
 use phantom_base::Map;
 
-use super::{Admissions, LockOutcome, Mode, RequestId};
+use super::{LockOutcome, LockTable, Mode, RequestId};
 
 /// Breaks all cycles through a request that has just been queued, and returns its outcome.
-pub(super) fn resolve(locks: &mut Admissions, request: RequestId) -> LockOutcome {
+pub(super) fn resolve(locks: &mut LockTable, request: RequestId) -> LockOutcome {
     while let Some(cycle) = find_cycle(locks, request) {
-        let Some(waiter) = cycle.into_iter().find(|it| waits_only_for_its_turn(locks, *it)) else {
+        let Some(waiter) = cycle.into_iter().find(|member| waits_only_for_its_turn(locks, *member))
+        else {
             let freed = locks.leave_queues(request);
             locks.overtaking.extend(freed);
             return LockOutcome::Deadlock;
         };
 
         let freed = overtake(locks, waiter);
-        locks.overtaking.extend(freed.into_iter().filter(|it| *it != request));
+        locks.overtaking.extend(freed.into_iter().filter(|waiter| *waiter != request));
         if !locks.is_waiting(request) {
             return LockOutcome::Held;
         }
@@ -29,15 +30,16 @@ pub(super) fn resolve(locks: &mut Admissions, request: RequestId) -> LockOutcome
 }
 
 /// The requests of a cycle of the wait-for graph, with `start` last.
-fn find_cycle(locks: &Admissions, start: RequestId) -> Option<Vec<RequestId>> {
+fn find_cycle(locks: &LockTable, start: RequestId) -> Option<Vec<RequestId>> {
     let (mut reached_from, mut next) = (Map::new(), vec![start]);
     while let Some(request) = next.pop() {
-        for blocker in locks.in_the_way_of(request) {
+        for blocker in locks.blockers_of(request) {
             let session = locks.companions(blocker).iter().chain([&blocker]);
-            for waiter in session.filter_map(|it| locks.owners.get(it)?.waiting) {
+            for waiter in session.filter_map(|owner| locks.owners.get(owner)?.waiting) {
                 if waiter == start {
-                    let path =
-                        std::iter::successors(Some(request), |it| reached_from.get(it).copied());
+                    let path = std::iter::successors(Some(request), |step| {
+                        reached_from.get(step).copied()
+                    });
                     return Some(path.collect());
                 }
                 reached_from.entry(waiter).or_insert_with(|| {
@@ -50,39 +52,45 @@ fn find_cycle(locks: &Admissions, start: RequestId) -> Option<Vec<RequestId>> {
     None
 }
 
-fn waits_only_for_its_turn(locks: &Admissions, request: RequestId) -> bool {
+fn waits_only_for_its_turn(locks: &LockTable, request: RequestId) -> bool {
     let wait = &locks.waits[&request];
     let companions = locks.companions(wait.owner);
     wait.missing.iter().all(|key| {
         let queue = &locks.queues[key];
-        let mut own = queue.behind.iter().filter(|(it, _)| *it == request);
-        own.all(|(_, mode)| !queue.is_closed_to(wait.owner, companions, *mode))
+        let mut own_entries = queue.waiters.iter().filter(|(waiter, _)| *waiter == request);
+        own_entries.all(|(_, mode)| !queue.has_conflicting_holder(wait.owner, companions, *mode))
             || unused_lock(locks, key).is_some()
     })
 }
 
-/// The waiting request that would hand a key back, and the lock's position among those of its owner.
-fn unused_lock(locks: &Admissions, key: &[u8]) -> Option<(RequestId, usize)> {
+/// If the only holder of a key is waiting and may give the key back: the holder's request, and the lock's
+/// position among its owner's acquisitions.
+fn unused_lock(locks: &LockTable, key: &[u8]) -> Option<(RequestId, usize)> {
     let queue = &locks.queues[key];
-    let ((holder, Mode::Update), []) = (queue.holder, queue.beside.as_slice()) else { return None };
+    let ((holder, Mode::Update), []) = (queue.holder, queue.other_holders.as_slice()) else {
+        return None;
+    };
     let state = &locks.owners[&holder];
     let request = state.waiting?;
     let mark = locks.waits[&request].gives_way_since?;
-    let at =
-        state.taken.iter().skip(mark).position(|(it, before)| it == key && before.is_none())?;
+    let at = state
+        .acquisitions
+        .iter()
+        .skip(mark)
+        .position(|(locked, before)| locked == key && before.is_none())?;
     Some((request, mark + at))
 }
 
 /// Moves a request to the front of its queues. Returns the requests that are now unblocked.
-fn overtake(locks: &mut Admissions, request: RequestId) -> Vec<RequestId> {
+fn overtake(locks: &mut LockTable, request: RequestId) -> Vec<RequestId> {
     let mut freed = Vec::new();
     for key in locks.waits[&request].missing.clone() {
         let unused = unused_lock(locks, &key);
         let queue = locks.queues.get_mut(&key).expect("a waiter is in its queues");
         if let Some((holder, _)) = unused {
-            queue.behind.push_front((holder, Mode::Update));
+            queue.waiters.push_front((holder, Mode::Update));
         }
-        queue.behind.make_contiguous().sort_by_key(|(it, _)| *it != request);
+        queue.waiters.make_contiguous().sort_by_key(|(waiter, _)| *waiter != request);
 
         let Some((holder, at)) = unused else {
             locks.promote(&key, &mut freed);
@@ -91,7 +99,7 @@ fn overtake(locks: &mut Admissions, request: RequestId) -> Vec<RequestId> {
         let wait = locks.waits.get_mut(&holder).expect("the holder is waiting");
         wait.missing.push(key.clone());
         let owner = wait.owner;
-        locks.owners.get_mut(&owner).expect("a waiter is a known owner").taken.remove(at);
+        locks.owners.get_mut(&owner).expect("a waiter is a known owner").acquisitions.remove(at);
         locks.leave(&key, owner, &mut freed);
     }
     freed

@@ -106,18 +106,19 @@ pub enum LockOutcome {
 
 /// The lock table of one group, with its waiting requests and proposed commits.
 #[derive(Debug, Default)]
-pub struct Admissions {
+pub struct LockTable {
     /// The holders and waiters of each key.
     queues: Map<Vec<u8>, Queue>,
     owners: Map<Owner, OwnerState>,
     /// Requests that wait for locks.
     waits: Map<RequestId, Wait>,
+    /// The waiting reads, each with the number of owners that it waits for.
     reads: Map<RequestId, usize>,
     /// The commit timestamps of owners whose entries have been proposed.
     proposed: Map<Owner, Timestamp>,
-    /// Proposed owners that also commit keys they have not locked. All reads at or above their
+    /// Proposed owners that also commit intents, whose keys they have not locked. All reads at or above their
     /// timestamps wait.
-    wide: Set<Owner>,
+    with_intents: Set<Owner>,
     bulk: BulkLatches,
     /// The waiters that `lock` has granted their keys out of turn. The caller resumes them.
     pub overtaking: Vec<RequestId>,
@@ -130,9 +131,9 @@ pub struct Admissions {
 struct Queue {
     holder: (Owner, Mode),
     /// Further holders.
-    beside: Vec<(Owner, Mode)>,
+    other_holders: Vec<(Owner, Mode)>,
     /// The waiters in order. Lock upgrades go ahead of new requests.
-    behind: VecDeque<(RequestId, Mode)>,
+    waiters: VecDeque<(RequestId, Mode)>,
     /// The waiter that others may pass.
     yielding: Option<RequestId>,
 }
@@ -141,8 +142,8 @@ struct Queue {
 #[derive(Debug, Default)]
 struct OwnerState {
     /// The owner's acquisitions and upgrades in order, each with the mode that it held before.
-    taken: Vec<(Vec<u8>, Option<Mode>)>,
-    /// Set when it is proposed.
+    acquisitions: Vec<(Vec<u8>, Option<Mode>)>,
+    /// The commit timestamp, once the owner's entry is proposed.
     commit: Option<Timestamp>,
     /// Reads that wait for this owner to finish.
     readers: Vec<RequestId>,
@@ -158,13 +159,13 @@ struct Wait {
     owner: Owner,
     /// The keys that have not been granted yet.
     missing: Vec<Vec<u8>>,
-    /// If it gives way in a deadlock (`cycles`): the owner's `mark` before the request.
+    /// If the request gives its locks back in a deadlock (`cycles`): the owner's `mark` before the request.
     gives_way_since: Option<usize>,
 }
 
 impl Queue {
     fn holders(&self) -> impl Iterator<Item = (Owner, Mode)> {
-        [self.holder].into_iter().chain(self.beside.iter().copied())
+        [self.holder].into_iter().chain(self.other_holders.iter().copied())
     }
 
     fn mode_of(&self, owner: Owner) -> Option<Mode> {
@@ -172,52 +173,54 @@ impl Queue {
     }
 
     /// Whether another owner, companions aside, holds the key in a conflicting mode.
-    fn is_closed_to(&self, owner: Owner, companions: &[Owner], mode: Mode) -> bool {
+    fn has_conflicting_holder(&self, owner: Owner, companions: &[Owner], mode: Mode) -> bool {
         let mut others = self.holders().filter(|(holder, _)| *holder != owner);
         others.any(|(holder, held)| held.conflicts(mode) && !companions.contains(&holder))
     }
 
     /// Whether a request for this mode would have to wait.
-    fn keeps_waiting(&self, owner: Owner, companions: &[Owner], mode: Mode) -> bool {
+    fn would_block(&self, owner: Owner, companions: &[Owner], mode: Mode) -> bool {
         match self.mode_of(owner) {
             Some(held) if held >= mode => false,
             held => {
                 // Holders and their companions skip the queue: its waiters may be waiting for them.
-                let has_it =
-                    held.is_some() || companions.iter().any(|it| self.mode_of(*it).is_some());
-                let mut ahead = self.behind.iter().filter(|(it, _)| Some(*it) != self.yielding);
-                let is_behind = ahead.any(|(_, wanted)| wanted.conflicts(mode));
-                !has_it && is_behind || self.is_closed_to(owner, companions, mode)
+                let is_holder = held.is_some()
+                    || companions.iter().any(|companion| self.mode_of(*companion).is_some());
+                let mut ahead =
+                    self.waiters.iter().filter(|(waiter, _)| Some(*waiter) != self.yielding);
+                let has_conflicting_waiter = ahead.any(|(_, wanted)| wanted.conflicts(mode));
+                !is_holder && has_conflicting_waiter
+                    || self.has_conflicting_holder(owner, companions, mode)
             }
         }
     }
 
     /// Adds a holder or upgrades its mode; returns the mode that it held before.
     fn admit(&mut self, owner: Owner, mode: Mode) -> Option<Mode> {
-        let all = [&mut self.holder].into_iter().chain(&mut self.beside);
+        let all = [&mut self.holder].into_iter().chain(&mut self.other_holders);
         for (holder, held) in all {
             if *holder == owner {
                 return Some(std::mem::replace(held, mode.max(*held)));
             }
         }
-        self.beside.push((owner, mode));
+        self.other_holders.push((owner, mode));
         None
     }
 
     /// Removes a holder; returns whether any holder remains.
     fn leave(&mut self, owner: Owner) -> bool {
         if self.holder.0 != owner {
-            self.beside.retain(|(holder, _)| *holder != owner);
+            self.other_holders.retain(|(holder, _)| *holder != owner);
             return true;
         }
-        self.beside.pop().is_some_and(|other| {
+        self.other_holders.pop().is_some_and(|other| {
             self.holder = other;
             true
         })
     }
 }
 
-impl Admissions {
+impl LockTable {
     /// Requests locks for an owner, which may have only one request at a time. A key that is listed
     /// twice is locked in the stronger mode.
     pub fn lock(
@@ -230,7 +233,7 @@ impl Admissions {
         assert!(!self.waits.contains_key(&request), "request {request} is already waiting");
 
         // Keep only the strongest mode for each key.
-        wanted.sort_unstable_by(|(a, of_a), (b, of_b)| a.cmp(b).then(of_b.cmp(of_a)));
+        wanted.sort_unstable_by(|(a, mode_a), (b, mode_b)| a.cmp(b).then(mode_b.cmp(mode_a)));
         wanted.dedup_by(|(next, _), (key, _)| next == key);
         self.convert_latched(owner, &wanted);
 
@@ -238,27 +241,33 @@ impl Admissions {
         let holding = self.owners.entry(owner).or_default();
         assert!(holding.waiting.is_none(), "{owner} already has a waiting request");
         let companions = holding.companions.clone();
-        let had_any = !holding.taken.is_empty();
+        let had_any = !holding.acquisitions.is_empty();
         let mut missing = Vec::new();
         for (key, mode) in wanted {
             match self.queues.entry(key) {
                 Entry::Vacant(free) => {
-                    holding.taken.push((free.key().clone(), None));
+                    holding.acquisitions.push((free.key().clone(), None));
                     let (beside, behind) = (Vec::new(), VecDeque::new());
-                    free.insert(Queue { holder: (owner, mode), beside, behind, yielding: None });
+                    free.insert(Queue {
+                        holder: (owner, mode),
+                        other_holders: beside,
+                        waiters: behind,
+                        yielding: None,
+                    });
                 }
                 Entry::Occupied(mut taken) => {
-                    if !taken.get().keeps_waiting(owner, &companions, mode) {
+                    if !taken.get().would_block(owner, &companions, mode) {
                         let before = taken.get_mut().admit(owner, mode);
                         if before < Some(mode) {
-                            holding.taken.push((taken.key().clone(), before));
+                            holding.acquisitions.push((taken.key().clone(), before));
                         }
                         continue;
                     }
                     missing.push(taken.key().clone());
                     let all = companions.iter().chain([&owner]);
-                    let is_holder = all.into_iter().any(|it| taken.get().mode_of(*it).is_some());
-                    let behind = &mut taken.get_mut().behind;
+                    let is_holder =
+                        all.into_iter().any(|member| taken.get().mode_of(*member).is_some());
+                    let behind = &mut taken.get_mut().waiters;
                     if is_holder {
                         behind.push_front((request, mode));
                     } else {
@@ -272,7 +281,7 @@ impl Admissions {
         }
 
         // Record the wait, unless it would deadlock.
-        let holds_any = !holding.taken.is_empty();
+        let holds_any = !holding.acquisitions.is_empty();
         holding.waiting = Some(request);
         self.waits.insert(request, Wait { owner, missing, gives_way_since: None });
         // A new owner without locks blocks no one, so it cannot close a cycle.
@@ -321,9 +330,14 @@ impl Admissions {
                 && let Entry::Vacant(free) = self.queues.entry(key.clone())
             {
                 let holding = self.owners.get_mut(&owner).expect("a latch ends with its owner");
-                holding.taken.push((key.clone(), None));
+                holding.acquisitions.push((key.clone(), None));
                 let (holder, beside, behind) = ((owner, Mode::Update), Vec::new(), VecDeque::new());
-                free.insert(Queue { holder, beside, behind, yielding: None });
+                free.insert(Queue {
+                    holder,
+                    other_holders: beside,
+                    waiters: behind,
+                    yielding: None,
+                });
             }
         }
     }
@@ -333,7 +347,8 @@ impl Admissions {
         self.queues.get_mut(key).expect("the key has a queue").yielding = Some(request);
     }
 
-    /// Lets a waiting request hand back the keys that it has got since `mark`, if that avoids a deadlock.
+    /// Lets a waiting request give back the keys that it has acquired since `mark`, if that avoids a
+    /// deadlock.
     pub fn let_give_way(&mut self, request: RequestId, mark: usize) {
         self.waits.get_mut(&request).expect("the request is waiting").gives_way_since = Some(mark);
     }
@@ -341,7 +356,7 @@ impl Admissions {
     /// Whether an owner would wait for a lock.
     pub fn is_taken(&self, owner: Owner, key: &[u8], mode: Mode) -> bool {
         let companions = self.companions(owner);
-        self.queues.get(key).is_some_and(|queue| queue.keeps_waiting(owner, companions, mode))
+        self.queues.get(key).is_some_and(|queue| queue.would_block(owner, companions, mode))
             || self.bulk.holder(owner, key).is_some()
     }
 
@@ -352,7 +367,7 @@ impl Admissions {
 
     /// The keys in `start..end` that others hold or wait for, each with the weakest mode in which
     /// `owner` would have to wait.
-    pub fn taken(&self, owner: Owner, start: &[u8], end: &[u8]) -> Map<Vec<u8>, Mode> {
+    pub fn contended_keys(&self, owner: Owner, start: &[u8], end: &[u8]) -> Map<Vec<u8>, Mode> {
         if start >= end {
             return Map::new();
         }
@@ -360,7 +375,7 @@ impl Admissions {
         let companions = self.companions(owner);
         let lowest = |(key, queue): (&Vec<u8>, &Queue)| {
             let mut all = Mode::ALL.into_iter();
-            let mode = all.find(|mode| queue.keeps_waiting(owner, companions, *mode))?;
+            let mode = all.find(|mode| queue.would_block(owner, companions, *mode))?;
             Some((key.clone(), mode))
         };
         self.queues.range(span).filter_map(lowest).collect()
@@ -383,24 +398,24 @@ impl Admissions {
 
     /// Lists the holders and then the waiters of each key that has waiters or matches `is_wanted`.
     /// The flag is true for a holder.
-    pub fn shown(&self, is_wanted: impl Fn(&[u8]) -> bool) -> Vec<(&[u8], Owner, Mode, bool)> {
-        let mut found = Vec::new();
+    pub fn list_locks(&self, is_wanted: impl Fn(&[u8]) -> bool) -> Vec<(&[u8], Owner, Mode, bool)> {
+        let mut locks = Vec::new();
         for (key, queue) in &self.queues {
             let key = key.as_slice();
-            if queue.behind.is_empty() && !is_wanted(key) {
+            if queue.waiters.is_empty() && !is_wanted(key) {
                 continue;
             }
-            found.extend(queue.holders().map(|(owner, mode)| (key, owner, mode, true)));
-            found.extend(queue.behind.iter().filter_map(|(request, mode)| {
+            locks.extend(queue.holders().map(|(owner, mode)| (key, owner, mode, true)));
+            locks.extend(queue.waiters.iter().filter_map(|(request, mode)| {
                 Some((key, self.waits.get(request)?.owner, *mode, false))
             }));
         }
-        found
+        locks
     }
 
     /// The keys that an owner holds, with their modes.
     pub fn held_by(&self, owner: Owner) -> Vec<(Vec<u8>, Mode)> {
-        let taken = self.owners.get(&owner).into_iter().flat_map(|holding| &holding.taken);
+        let taken = self.owners.get(&owner).into_iter().flat_map(|holding| &holding.acquisitions);
         let first = taken.filter(|(_, before)| before.is_none());
         first
             .filter_map(|(key, _)| Some((key.clone(), self.queues.get(key)?.mode_of(owner)?)))
@@ -414,40 +429,40 @@ impl Admissions {
 
     /// The requests that wait for locks, each with the owners that it waits for.
     pub fn waits(&self) -> Vec<(RequestId, Set<Owner>)> {
-        self.waits.keys().map(|request| (*request, self.in_the_way_of(*request))).collect()
+        self.waits.keys().map(|request| (*request, self.blockers_of(*request))).collect()
     }
 
     /// The owners that block a request: conflicting holders of its keys, and earlier waiters.
-    fn in_the_way_of(&self, request: RequestId) -> Set<Owner> {
+    fn blockers_of(&self, request: RequestId) -> Set<Owner> {
         let wait = self.waits.get(&request).expect("the request is waiting");
-        let mut found = Set::new();
+        let mut blockers = Set::new();
         for key in &wait.missing {
             let queue = self.queues.get(key).expect("a waiter is in its queues");
-            let before = queue.behind.iter().take_while(|(other, _)| *other != request);
+            let before = queue.waiters.iter().take_while(|(other, _)| *other != request);
             let before = before.filter_map(|(other, _)| self.waits.get(other));
-            found.extend(before.map(|other| other.owner));
-            let wanted = queue.behind.iter().find(|(other, _)| *other == request);
+            blockers.extend(before.map(|other| other.owner));
+            let wanted = queue.waiters.iter().find(|(other, _)| *other == request);
             let (_, mode) = wanted.expect("a waiter is in its queues");
             let holders = queue.holders().filter(|(_, held)| held.conflicts(*mode));
-            found.extend(holders.map(|(holder, _)| holder));
+            blockers.extend(holders.map(|(holder, _)| holder));
         }
-        found.remove(&wait.owner);
+        blockers.remove(&wait.owner);
         for companion in self.companions(wait.owner) {
-            found.remove(companion);
+            blockers.remove(companion);
         }
-        found
+        blockers
     }
 
-    /// Records that an owner's entry was proposed with a commit timestamp. The owner must not be
-    /// waiting. `is_wide` means that it also commits rows that it has not locked.
-    pub fn proposed(&mut self, owner: Owner, commit: Timestamp, is_wide: bool) {
+    /// Records that an owner's entry was proposed with a commit timestamp. The owner must not be waiting.
+    /// `has_intents` means that it also commits rows that it has not locked.
+    pub fn mark_proposed(&mut self, owner: Owner, commit: Timestamp, has_intents: bool) {
         let holding = self.owners.get_mut(&owner).expect("the proposer was admitted");
         assert!(holding.waiting.is_none(), "{owner} was proposed before it held its locks");
         assert!(holding.commit.is_none(), "{owner} was proposed twice");
         holding.commit = Some(commit);
         self.proposed.insert(owner, commit);
-        if is_wide {
-            self.wide.insert(owner);
+        if has_intents {
+            self.with_intents.insert(owner);
         }
     }
 
@@ -456,53 +471,55 @@ impl Admissions {
         self.proposed.values().min().copied()
     }
 
-    /// Whether `read` would queue a read of this key at timestamp `r`.
-    pub fn is_committing(&self, key: &[u8], r: Timestamp) -> bool {
-        let is_below = |owner: Owner| self.proposed.get(&owner).is_some_and(|commit| *commit <= r);
+    /// Whether `read` would queue a read of this key at `read_ts`.
+    pub fn is_committing(&self, key: &[u8], read_ts: Timestamp) -> bool {
+        let is_below =
+            |owner: Owner| self.proposed.get(&owner).is_some_and(|commit| *commit <= read_ts);
         let is_held = |queue: &Queue| queue.holders().any(|(holder, _)| is_below(holder));
         !self.proposed.is_empty()
-            && (self.wide.iter().copied().any(is_below)
+            && (self.with_intents.iter().copied().any(is_below)
                 || self.queues.get(key).is_some_and(is_held))
     }
 
-    /// Admits a read at timestamp `r`. Returns false, and queues the read, if a proposed commit at
-    /// or below `r` touches its keys.
-    pub fn read(&mut self, request: RequestId, reads: &Reads, r: Timestamp) -> bool {
+    /// Admits a read at `read_ts`. Returns false, and queues the read, if a proposed commit at or below
+    /// `read_ts` touches its keys.
+    pub fn read(&mut self, request: RequestId, reads: &Reads, read_ts: Timestamp) -> bool {
         assert!(!self.owners.contains_key(&request), "request {request} is already a write");
         assert!(!self.reads.contains_key(&request), "request {request} is in use");
-        let is_below = |commit: &Timestamp| *commit <= r;
+        let is_below = |commit: &Timestamp| *commit <= read_ts;
         if !self.proposed.values().any(is_below) {
             return true;
         }
 
         // Find the proposals at or below the read's timestamp that may write its keys.
-        let wide = self.wide.iter().filter(|it| self.proposed.get(it).is_some_and(is_below));
-        let mut in_the_way: Set<Owner> = wide.copied().collect();
-        let mut look = |queue: &Queue| {
+        let intent_owners =
+            self.with_intents.iter().filter(|owner| self.proposed.get(owner).is_some_and(is_below));
+        let mut blockers: Set<Owner> = intent_owners.copied().collect();
+        let mut add_blockers = |queue: &Queue| {
             for (holder, _) in queue.holders() {
                 let holding = self.owners.get(&holder).expect("a holder is a known owner");
-                if holding.commit.is_some_and(|commit| commit <= r) {
-                    in_the_way.insert(holder);
+                if holding.commit.is_some_and(|commit| commit <= read_ts) {
+                    blockers.insert(holder);
                 }
             }
         };
         match reads {
             Reads::Keys(keys) => {
-                keys.iter().filter_map(|key| self.queues.get(key)).for_each(&mut look);
+                keys.iter().filter_map(|key| self.queues.get(key)).for_each(&mut add_blockers);
             }
             Reads::Span(start, end) if start < end => {
                 let span = (Bound::Included(start.clone()), Bound::Excluded(end.clone()));
-                self.queues.range(span).map(|(_, queue)| queue).for_each(&mut look);
+                self.queues.range(span).map(|(_, queue)| queue).for_each(&mut add_blockers);
             }
             Reads::Span(..) => {}
         }
-        if in_the_way.is_empty() {
+        if blockers.is_empty() {
             return true;
         }
 
         // Wait until each of them has ended.
-        self.reads.insert(request, in_the_way.len());
-        for holder in in_the_way {
+        self.reads.insert(request, blockers.len());
+        for holder in blockers {
             let holding = self.owners.get_mut(&holder).expect("the holder exists");
             holding.readers.push(request);
         }
@@ -513,12 +530,12 @@ impl Admissions {
     /// requests and reads that are now unblocked.
     pub fn finish(&mut self, owner: Owner) -> Vec<RequestId> {
         self.removals.finish(owner);
-        let mut ready = self.give_up(owner);
+        let mut ready = self.cancel_wait(owner);
         let readers = self.withdraw(owner);
         self.detach(owner);
         let holding = self.owners.remove(&owner).expect("the owner was admitted");
         self.bulk.remove(owner);
-        for (key, _) in holding.taken.iter().filter(|(_, before)| before.is_none()) {
+        for (key, _) in holding.acquisitions.iter().filter(|(_, before)| before.is_none()) {
             self.leave(key, owner, &mut ready);
         }
         ready.extend(readers);
@@ -530,16 +547,16 @@ impl Admissions {
         let holding = self.owners.get_mut(&owner).expect("the owner was admitted");
         for companion in std::mem::take(&mut holding.companions) {
             let other = self.owners.get_mut(&companion).expect("a companion is a known owner");
-            other.companions.retain(|it| *it != owner);
+            other.companions.retain(|companion| *companion != owner);
         }
     }
 
-    /// Undoes `proposed`, and keeps the owner's locks. Returns the reads that are now unblocked.
+    /// Undoes `mark_proposed`, and keeps the owner's locks. Returns the reads that are now unblocked.
     pub fn withdraw(&mut self, owner: Owner) -> Vec<RequestId> {
         let holding = self.owners.get_mut(&owner).expect("the owner was admitted");
         holding.commit = None;
         self.proposed.remove(&owner);
-        self.wide.remove(&owner);
+        self.with_intents.remove(&owner);
         let mut ready = Vec::new();
         for reader in std::mem::take(&mut holding.readers) {
             let Some(waits_for) = self.reads.get_mut(&reader) else { continue };
@@ -553,7 +570,7 @@ impl Admissions {
     }
 
     /// Cancels an owner's wait but keeps its locks. Returns the requests that are now unblocked.
-    pub fn give_up(&mut self, owner: Owner) -> Vec<RequestId> {
+    pub fn cancel_wait(&mut self, owner: Owner) -> Vec<RequestId> {
         let waiting = self.owners.get(&owner).and_then(|holding| holding.waiting);
         waiting.map_or_else(Vec::new, |request| self.leave_queues(request))
     }
@@ -566,7 +583,7 @@ impl Admissions {
         let mut ready = Vec::new();
         for key in &wait.missing {
             let queue = self.queues.get_mut(key).expect("a waiter is in its queues");
-            queue.behind.retain(|(waiting, _)| *waiting != request);
+            queue.waiters.retain(|(waiting, _)| *waiting != request);
             self.promote(key, &mut ready);
         }
         ready
@@ -580,13 +597,13 @@ impl Admissions {
             return;
         }
         // The first waiter, if any, becomes the holder.
-        let Some((next, mode)) = queue.behind.pop_front() else {
+        let Some((next, mode)) = queue.waiters.pop_front() else {
             self.queues.remove(key);
             return;
         };
         let wait = self.waits.get(&next).expect("a queued request is waiting");
         queue.holder = (wait.owner, mode);
-        self.granted(next, key, None, ready);
+        self.record_grant(next, key, None, ready);
         self.promote(key, ready);
     }
 
@@ -594,21 +611,21 @@ impl Admissions {
     fn promote(&mut self, key: &[u8], ready: &mut Vec<RequestId>) {
         loop {
             let queue = self.queues.get_mut(key).expect("a held key has a queue");
-            let Some((next, mode)) = queue.behind.front().copied() else { return };
+            let Some((next, mode)) = queue.waiters.front().copied() else { return };
             let owner = self.waits.get(&next).expect("a queued request is waiting").owner;
             let companions =
                 &self.owners.get(&owner).expect("a waiter is a known owner").companions;
-            if queue.is_closed_to(owner, companions, mode) {
+            if queue.has_conflicting_holder(owner, companions, mode) {
                 return;
             }
-            queue.behind.pop_front();
+            queue.waiters.pop_front();
             let before = queue.admit(owner, mode);
-            self.granted(next, key, before, ready);
+            self.record_grant(next, key, before, ready);
         }
     }
 
     /// Records that a request was granted one of its keys.
-    fn granted(
+    fn record_grant(
         &mut self,
         request: RequestId,
         key: &[u8],
@@ -618,7 +635,7 @@ impl Admissions {
         let wait = self.waits.get_mut(&request).expect("the granted request is waiting");
         wait.missing.retain(|missing| missing != key);
         let holding = self.owners.get_mut(&wait.owner).expect("a waiter is a known owner");
-        holding.taken.push((key.to_vec(), before));
+        holding.acquisitions.push((key.to_vec(), before));
         if wait.missing.is_empty() {
             holding.waiting = None;
             self.waits.remove(&request);
@@ -671,14 +688,14 @@ impl Admissions {
                 if !self
                     .owners
                     .get(owner)
-                    .is_some_and(|holding| holding.taken.contains(&(key.clone(), None)))
+                    .is_some_and(|holding| holding.acquisitions.contains(&(key.clone(), None)))
                 {
                     broken.push(format!("{key:?} is missing from the locks of its holder {owner}"));
                 }
             }
-            if let Some((first, mode)) = queue.behind.front()
+            if let Some((first, mode)) = queue.waiters.front()
                 && let Some(wait) = self.waits.get(first)
-                && !queue.is_closed_to(wait.owner, self.companions(wait.owner), *mode)
+                && !queue.has_conflicting_holder(wait.owner, self.companions(wait.owner), *mode)
             {
                 broken.push(format!("request {first} waits for an available key"));
             }
@@ -686,15 +703,15 @@ impl Admissions {
 
         // A waiting request is queued at each missing key, and recorded by its owner.
         for (request, wait) in &self.waits {
-            let stands = |key: &Vec<u8>| {
+            let is_queued = |key: &Vec<u8>| {
                 let queue = self.queues.get(key);
-                queue.is_some_and(|queue| queue.behind.iter().any(|(it, _)| it == request))
+                queue.is_some_and(|queue| queue.waiters.iter().any(|(waiter, _)| waiter == request))
             };
-            if wait.missing.is_empty() || !wait.missing.iter().all(stands) {
+            if wait.missing.is_empty() || !wait.missing.iter().all(is_queued) {
                 broken.push(format!("request {request} waits but is not queued"));
             }
             let is_known =
-                self.owners.get(&wait.owner).is_some_and(|it| it.waiting == Some(*request));
+                self.owners.get(&wait.owner).is_some_and(|state| state.waiting == Some(*request));
             if !is_known {
                 broken
                     .push(format!("request {request} is not recorded by its owner {}", wait.owner));

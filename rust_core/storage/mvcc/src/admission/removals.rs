@@ -1,4 +1,5 @@
-//! The locked keys that open transactions have deleted. Their locks alone look like those of FOR UPDATE.
+//! The locked keys that open transactions have deleted. The lock table alone cannot tell such a key from one
+//! that is locked FOR UPDATE.
 
 use phantom_base::{Map, Set};
 
@@ -16,12 +17,12 @@ impl Removals {
     }
 
     /// The keys that an owner has deleted.
-    pub fn of(&self, owner: Owner) -> Vec<Vec<u8>> {
+    pub fn deleted_by(&self, owner: Owner) -> Vec<Vec<u8>> {
         self.0.get(&owner).into_iter().flatten().cloned().collect()
     }
 
     /// The keys that begin with `prefix`, and that owners other than `owner` have deleted.
-    pub fn of_others(&self, owner: Owner, prefix: &[u8]) -> impl Iterator<Item = &Vec<u8>> {
+    pub fn deleted_by_others(&self, owner: Owner, prefix: &[u8]) -> impl Iterator<Item = &Vec<u8>> {
         let others = self.0.iter().filter(move |(holder, _)| **holder != owner);
         others.flat_map(|(_, keys)| {
             keys.range(prefix.to_vec()..).take_while(|key| key.starts_with(prefix))

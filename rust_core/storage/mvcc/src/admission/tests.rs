@@ -4,7 +4,7 @@ use phantom_base::{Random, SeededRandom, Set};
 
 use super::*;
 
-impl Admissions {
+impl LockTable {
     /// Asks for locks of one mode.
     fn lock_all(
         &mut self,
@@ -30,11 +30,11 @@ impl Admissions {
 #[test]
 fn a_hundred_thousand_writes_release_their_waiters_in_order() {
     const MANY: u64 = 100_000;
-    let mut latches = Admissions::default();
+    let mut latches = LockTable::default();
     let key = |request: u64| vec![request.to_be_bytes().to_vec()];
     for request in 1..=MANY {
         assert!(latches.write(request, key(request)));
-        latches.proposed(request, Timestamp(request), false);
+        latches.mark_proposed(request, Timestamp(request), false);
         assert_eq!(latches.write(MANY + request, keys(&["hot"])), request == 1);
     }
     let all = Reads::Span(0_u64.to_be_bytes().to_vec(), u64::MAX.to_be_bytes().to_vec());
@@ -53,7 +53,7 @@ fn keys(names: &[&str]) -> Vec<Vec<u8>> {
 
 #[test]
 fn writes_of_a_key_go_one_after_the_other_in_order() {
-    let mut latches = Admissions::default();
+    let mut latches = LockTable::default();
     assert!(latches.write(1, keys(&["a", "b"])));
     assert!(!latches.write(2, keys(&["b", "c"])));
     assert!(!latches.write(3, keys(&["c"])), "c is wanted by 2, which came first");
@@ -67,7 +67,7 @@ fn writes_of_a_key_go_one_after_the_other_in_order() {
 
 #[test]
 fn a_write_that_gives_up_while_it_waits_lets_the_next_pass() {
-    let mut latches = Admissions::default();
+    let mut latches = LockTable::default();
     latches.write(1, keys(&["a"]));
     latches.write(2, keys(&["a"]));
     latches.write(3, keys(&["a"]));
@@ -77,12 +77,12 @@ fn a_write_that_gives_up_while_it_waits_lets_the_next_pass() {
 
 #[test]
 fn a_read_waits_for_what_is_in_flight_below_it_and_nothing_else() {
-    let mut latches = Admissions::default();
+    let mut latches = LockTable::default();
     let r = Timestamp(100);
     latches.write(1, keys(&["b"]));
     let span = Reads::Span(b"a".to_vec(), b"z".to_vec());
     assert!(latches.read(10, &span, r), "an admitted write will commit above r");
-    latches.proposed(1, Timestamp(100), false);
+    latches.mark_proposed(1, Timestamp(100), false);
     assert!(!latches.read(11, &span, r));
     assert!(!latches.read(12, &Reads::Keys(keys(&["b"])), r));
     assert!(latches.read(13, &Reads::Keys(keys(&["c"])), r));
@@ -97,7 +97,7 @@ fn a_read_waits_for_what_is_in_flight_below_it_and_nothing_else() {
 fn random_requests_keep_the_rules() {
     for seed in 0..200 {
         let mut random = SeededRandom::new(seed);
-        let mut latches = Admissions::default();
+        let mut latches = LockTable::default();
         let mut holding: Map<RequestId, (Set<Vec<u8>>, Option<Timestamp>)> = Map::new();
         let mut waiting: Map<RequestId, Set<Vec<u8>>> = Map::new();
         let mut clock = 1;
@@ -118,7 +118,7 @@ fn random_requests_keep_the_rules() {
                 let (proposed, (_, commit)) = holding.iter_mut().nth(at).expect("below the length");
                 if commit.is_none() {
                     *commit = Some(Timestamp(clock));
-                    latches.proposed(*proposed, Timestamp(clock), false);
+                    latches.mark_proposed(*proposed, Timestamp(clock), false);
                 }
             } else {
                 let keys: Set<Vec<u8>> =
@@ -167,7 +167,7 @@ fn lock_modes_conflict_as_in_postgresql() {
 
 #[test]
 fn a_transaction_keeps_its_locks_over_its_requests() {
-    let (mut locks, transaction) = (Admissions::default(), 100);
+    let (mut locks, transaction) = (LockTable::default(), 100);
     assert_eq!(locks.lock_all(1, transaction, keys(&["a"]), Mode::NoKeyUpdate), LockOutcome::Held);
     assert_eq!(locks.lock_all(2, transaction, keys(&["a", "b"]), Mode::Update), LockOutcome::Held);
     assert!(!locks.write(3, keys(&["b"])));
@@ -181,7 +181,7 @@ fn a_transaction_keeps_its_locks_over_its_requests() {
 
 #[test]
 fn shared_locks_coexist_but_queue_behind_a_conflicting_waiter() {
-    let mut locks = Admissions::default();
+    let mut locks = LockTable::default();
     assert_eq!(locks.lock_all(1, 101, keys(&["a"]), Mode::Share), LockOutcome::Held);
     assert_eq!(locks.lock_all(2, 102, keys(&["a"]), Mode::KeyShare), LockOutcome::Held);
     assert_eq!(locks.lock_all(3, 103, keys(&["a"]), Mode::NoKeyUpdate), LockOutcome::Waits);
@@ -193,7 +193,7 @@ fn shared_locks_coexist_but_queue_behind_a_conflicting_waiter() {
 
 #[test]
 fn a_request_that_would_deadlock_is_refused_without_waiting() {
-    let mut locks = Admissions::default();
+    let mut locks = LockTable::default();
     for (owner, key) in [(101, "a"), (102, "b"), (103, "c")] {
         assert_eq!(
             locks.lock_all(owner - 100, owner, keys(&[key]), Mode::Update),
@@ -206,7 +206,7 @@ fn a_request_that_would_deadlock_is_refused_without_waiting() {
     assert_eq!(locks.finish(103), [12]);
     assert_eq!(locks.finish(102), [11]);
     // Two owners share a row, and both try to upgrade.
-    let mut locks = Admissions::default();
+    let mut locks = LockTable::default();
     for owner in [101, 102] {
         assert_eq!(
             locks.lock_all(owner - 100, owner, keys(&["a"]), Mode::Share),
@@ -221,7 +221,7 @@ fn a_request_that_would_deadlock_is_refused_without_waiting() {
 /// A write of several keys is a transaction by itself that holds some while it waits for others.
 #[test]
 fn a_write_of_two_keys_can_be_part_of_a_deadlock() {
-    let mut locks = Admissions::default();
+    let mut locks = LockTable::default();
     assert_eq!(locks.lock_all(1, 101, keys(&["a"]), Mode::Update), LockOutcome::Held);
     assert!(!locks.write(2, keys(&["a", "b"])));
     assert_eq!(locks.lock_all(3, 101, keys(&["b"]), Mode::Update), LockOutcome::Deadlock);
@@ -231,14 +231,14 @@ fn a_write_of_two_keys_can_be_part_of_a_deadlock() {
 #[test]
 fn a_waiter_overtakes_its_queue_if_that_avoids_a_deadlock() {
     for is_last in [false, true] {
-        let mut locks = Admissions::default();
+        let mut locks = LockTable::default();
         assert_eq!(locks.lock_all(1, 101, keys(&["table"]), Mode::Share), LockOutcome::Held);
         assert_eq!(locks.lock_all(2, 102, keys(&["row"]), Mode::Update), LockOutcome::Held);
         assert!(!locks.write(3, keys(&["table"])));
         let ask_for_row =
-            |locks: &mut Admissions| locks.lock_all(4, 101, keys(&["row"]), Mode::Update);
+            |locks: &mut LockTable| locks.lock_all(4, 101, keys(&["row"]), Mode::Update);
         let ask_for_table =
-            |locks: &mut Admissions| locks.lock_all(5, 102, keys(&["table"]), Mode::Share);
+            |locks: &mut LockTable| locks.lock_all(5, 102, keys(&["table"]), Mode::Share);
 
         if is_last {
             assert_eq!(ask_for_row(&mut locks), LockOutcome::Waits);
@@ -255,9 +255,9 @@ fn a_waiter_overtakes_its_queue_if_that_avoids_a_deadlock() {
 }
 
 /// Whether the wait-for graph has a cycle, by an independent search.
-fn has_a_circle(locks: &Admissions) -> bool {
+fn has_cycle(locks: &LockTable) -> bool {
     let waits: Map<Owner, Set<Owner>> =
-        locks.waits.iter().map(|(id, wait)| (wait.owner, locks.in_the_way_of(*id))).collect();
+        locks.waits.iter().map(|(id, wait)| (wait.owner, locks.blockers_of(*id))).collect();
     waits.keys().any(|start| {
         let (mut seen, mut next) = (Set::new(), vec![*start]);
         while let Some(owner) = next.pop() {
@@ -271,10 +271,10 @@ fn has_a_circle(locks: &Admissions) -> bool {
 #[test]
 fn random_transactions_always_make_progress() {
     const OWNERS: u64 = 6;
-    let (mut waits, mut circles, mut overtakers) = (0, 0, 0);
+    let (mut waits, mut deadlocks, mut overtakers) = (0, 0, 0);
     for seed in 0..400 {
         let mut random = SeededRandom::new(seed);
-        let mut locks = Admissions::default();
+        let mut locks = LockTable::default();
         let mut waiting: Map<RequestId, Owner> = Map::new();
         let mut marks: Map<Owner, usize> = Map::new();
         for request in 1_000..1_400 {
@@ -288,7 +288,7 @@ fn random_transactions_always_make_progress() {
             } else if is_waiting {
                 if random.one_in(8) {
                     waiting.retain(|_, other| *other != owner);
-                    ready = locks.give_up(owner);
+                    ready = locks.cancel_wait(owner);
                 }
             } else if random.one_in(8) {
                 marks.insert(owner, locks.mark(owner));
@@ -299,7 +299,7 @@ fn random_transactions_always_make_progress() {
                 let wanted: Vec<Vec<u8>> =
                     (0..=random.below(2)).map(|_| vec![random.below(5) as u8]).collect();
                 let mode = Mode::ALL[random.below(4) as usize];
-                let taken = locks.taken(owner, &[0], &[9]);
+                let taken = locks.contended_keys(owner, &[0], &[9]);
                 let is_taken = |key: &Vec<u8>| taken.get(key).is_some_and(|of| *of <= mode);
                 let must_wait = wanted.iter().any(is_taken);
                 assert_eq!(must_wait, wanted.iter().any(|key| locks.is_taken(owner, key, mode)));
@@ -315,7 +315,7 @@ fn random_transactions_always_make_progress() {
                         waits += 1;
                         waiting.insert(request, owner);
                     }
-                    LockOutcome::Deadlock => circles += 1,
+                    LockOutcome::Deadlock => deadlocks += 1,
                 }
                 ready = std::mem::take(&mut locks.overtaking);
             }
@@ -323,7 +323,7 @@ fn random_transactions_always_make_progress() {
                 assert!(waiting.remove(&request).is_some(), "seed {seed}: {request} did not wait");
             }
             assert_eq!(locks.check(), Vec::<String>::new(), "seed {seed}");
-            assert!(!has_a_circle(&locks), "seed {seed}: they wait for each other");
+            assert!(!has_cycle(&locks), "seed {seed}: they wait for each other");
         }
         for owner in 1..=OWNERS {
             if locks.is_writing(owner) {
@@ -336,12 +336,12 @@ fn random_transactions_always_make_progress() {
         assert!(waiting.is_empty() && locks.is_empty(), "seed {seed} left requests behind");
     }
     assert!((10..waits / 20).contains(&overtakers), "{overtakers} have overtaken others");
-    assert!(waits > 10_000 && circles > 1_000, "{waits} waited, {circles} would have for ever");
+    assert!(waits > 10_000 && deadlocks > 1_000, "{waits} waited, {deadlocks} would have for ever");
 }
 
 #[test]
 fn companions_never_block_each_other_and_others_wait_for_both() {
-    let mut locks = Admissions::default();
+    let mut locks = LockTable::default();
     let key = |name: &str| vec![(name.as_bytes().to_vec(), Mode::Update)];
     // A session's locks (1), and its transaction (2); another transaction (3).
     assert_eq!(locks.lock(10, 1, key("a")), LockOutcome::Held);
@@ -370,16 +370,16 @@ fn companions_never_block_each_other_and_others_wait_for_both() {
 
 #[test]
 fn a_downgrade_unblocks_compatible_waiters() {
-    let mut locks = Admissions::default();
+    let mut locks = LockTable::default();
     let a = b"a".as_slice();
     assert_eq!(locks.lock_all(1, 1, keys(&["a", "b"]), Mode::Update), LockOutcome::Held);
     assert_eq!(locks.lock_all(2, 2, keys(&["a"]), Mode::Share), LockOutcome::Waits);
     assert_eq!(locks.lock_all(3, 3, keys(&["a"]), Mode::Update), LockOutcome::Waits);
-    assert_eq!(locks.lower(1, a, Some(Mode::Share)), [2]);
+    assert_eq!(locks.downgrade(1, a, Some(Mode::Share)), [2]);
     assert!(locks.check().is_empty(), "{:?}", locks.check());
-    assert_eq!(locks.lower(1, a, None), []);
-    assert_eq!(locks.lower(1, a, None), [], "it has it no more");
-    assert_eq!(locks.lower(2, a, None), [3]);
+    assert_eq!(locks.downgrade(1, a, None), []);
+    assert_eq!(locks.downgrade(1, a, None), [], "it has it no more");
+    assert_eq!(locks.downgrade(2, a, None), [3]);
     assert_eq!(locks.mark(1), 1);
     for owner in 1..=3 {
         assert_eq!(locks.finish(owner), []);
@@ -389,7 +389,7 @@ fn a_downgrade_unblocks_compatible_waiters() {
 
 #[test]
 fn a_rollback_to_a_mark_restores_the_earlier_lock_modes() {
-    let mut locks = Admissions::default();
+    let mut locks = LockTable::default();
     assert_eq!(locks.lock_all(1, 1, keys(&["a"]), Mode::Share), LockOutcome::Held);
     let mark = locks.mark(1);
     assert_eq!(locks.lock_all(1, 1, keys(&["a", "b"]), Mode::Update), LockOutcome::Held);
@@ -403,7 +403,7 @@ fn a_rollback_to_a_mark_restores_the_earlier_lock_modes() {
 
 #[test]
 fn a_request_that_conflicts_with_no_waiter_skips_the_queue() {
-    let mut locks = Admissions::default();
+    let mut locks = LockTable::default();
     assert_eq!(locks.lock_all(1, 1, keys(&["a"]), Mode::NoKeyUpdate), LockOutcome::Held);
     assert_eq!(locks.lock_all(2, 2, keys(&["a"]), Mode::NoKeyUpdate), LockOutcome::Waits);
     assert_eq!(locks.lock_all(3, 3, keys(&["a"]), Mode::KeyShare), LockOutcome::Held);

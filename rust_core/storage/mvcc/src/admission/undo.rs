@@ -1,19 +1,18 @@
-//! Early release of some of an owner's locks: those that a statement took but failed or did not
-//! need, and those taken since a savepoint. Each release returns the requests that are now
-//! unblocked.
+//! Early release of some of an owner's locks: those of a statement that failed or did not need them, and
+//! those taken since a savepoint. Each release returns the requests that are now unblocked.
 
-use super::{Admissions, Mode, Owner, RequestId};
+use super::{LockTable, Mode, Owner, RequestId};
 
-impl Admissions {
+impl LockTable {
     /// The current position in an owner's list of acquisitions, for a later `finish_since`.
     pub fn mark(&self, owner: Owner) -> usize {
-        self.owners.get(&owner).map_or(0, |holding| holding.taken.len())
+        self.owners.get(&owner).map_or(0, |holding| holding.acquisitions.len())
     }
 
     /// Cancels an owner's wait and rolls its locks and their modes back to `mark`. Drops its bulk latch.
     pub fn finish_since(&mut self, owner: Owner, mark: usize) -> Vec<RequestId> {
         self.bulk.remove(owner);
-        let mut ready = self.give_up(owner);
+        let mut ready = self.cancel_wait(owner);
         ready.extend(self.narrow(owner, mark, |_| None));
         ready
     }
@@ -25,7 +24,7 @@ impl Admissions {
     }
 
     /// Downgrades an owner's lock on `key` to `left`, or releases it if `left` is `None`.
-    pub fn lower(&mut self, owner: Owner, key: &[u8], left: Option<Mode>) -> Vec<RequestId> {
+    pub fn downgrade(&mut self, owner: Owner, key: &[u8], left: Option<Mode>) -> Vec<RequestId> {
         self.narrow(owner, 0, |held| if held == key { left } else { Some(Mode::Update) })
     }
 
@@ -39,7 +38,7 @@ impl Admissions {
     ) -> Vec<RequestId> {
         let (mut ready, mut stays) = (Vec::new(), Vec::new());
         let Some(holding) = self.owners.get_mut(&owner) else { return ready };
-        let since = holding.taken.split_off(mark.min(holding.taken.len()));
+        let since = holding.acquisitions.split_off(mark.min(holding.acquisitions.len()));
         for (key, before) in since.into_iter().rev() {
             let left = needed(&key).max(before);
             match left {
@@ -51,7 +50,7 @@ impl Admissions {
                 stays.push((key, before));
             }
         }
-        let taken = &mut self.owners.get_mut(&owner).expect("the owner is live").taken;
+        let taken = &mut self.owners.get_mut(&owner).expect("the owner is live").acquisitions;
         let at = mark.min(taken.len());
         taken.splice(at..at, stays.into_iter().rev());
         ready
@@ -64,7 +63,7 @@ impl Admissions {
         ready: &mut Vec<RequestId>,
     ) {
         let queue = self.queues.get_mut(key).expect("a holder is in its queues");
-        let all = [&mut queue.holder].into_iter().chain(&mut queue.beside);
+        let all = [&mut queue.holder].into_iter().chain(&mut queue.other_holders);
         for (_, held) in all.filter(|(holder, _)| *holder == owner) {
             *held = mode.min(*held);
         }

@@ -16,7 +16,7 @@ use phantom_lsm::{
 };
 
 pub use crate::horizon::IntentCommits;
-use crate::horizon::Reading;
+use crate::horizon::ReadGuard;
 use crate::key::RelationId;
 
 /// The keyspace that marks an operation as the row before a key's first change in a page.
@@ -34,9 +34,9 @@ pub struct ChangeRead {
     pub from: Option<Timestamp>,
     /// The last commit that is read.
     pub to: Timestamp,
-    /// Earlier pages had the commits of the range's first key up to this timestamp.
+    /// Earlier pages have returned the commits of the range's first key up to this timestamp.
     pub resume: Timestamp,
-    /// Whether each key's versions are preceded by its row before them, if there was one.
+    /// Whether each key's versions are preceded by the row that the key had before them, if it had one.
     pub with_before: bool,
     /// The page ends with the version that reaches this size.
     pub bytes: u32,
@@ -63,8 +63,8 @@ pub struct ChangeScan {
     engine: Arc<Engine>,
     snapshot: Snapshot,
     read: ChangeRead,
-    upper: Reading,
-    _lower: Reading,
+    upper: ReadGuard,
+    _lower: ReadGuard,
     commits: IntentCommits,
 }
 
@@ -74,8 +74,8 @@ impl ChangeScan {
     pub fn new(
         engine: Arc<Engine>,
         read: ChangeRead,
-        (lower, commits): (Reading, IntentCommits),
-        upper: Reading,
+        (lower, commits): (ReadGuard, IntentCommits),
+        upper: ReadGuard,
     ) -> Self {
         Self { snapshot: engine.snapshot(), engine, read, upper, _lower: lower, commits }
     }
@@ -93,7 +93,7 @@ impl ChangeScan {
             self.engine.history(&self.snapshot, Keyspace::DATA, (start, end), above)?;
         let capacity = if from.is_none() { *bytes as usize + (16 << 10) } else { 0 };
         let (mut ops, mut key) = (Batch::behind(Vec::with_capacity(capacity)), Vec::new());
-        let lower = from.map(|from| self.sight_at(from.0));
+        let lower = from.map(|from| self.visibility_at(from.0));
         let (holds, mut keys, mut next) = (RelationId::HOLDS.prefix(), 0, None);
 
         while let Some(version) = history.current() {
@@ -113,7 +113,7 @@ impl ChangeScan {
                 _ if key.starts_with(&holds) => None,
                 None => self.add_row(&mut history, &key, &mut ops).map(|()| None)?,
                 Some(lower) if resume.0 > lower.at && key == *start => {
-                    self.add_changes(&mut history, &key, &self.sight_at(resume.0), &mut ops)?
+                    self.add_changes(&mut history, &key, &self.visibility_at(resume.0), &mut ops)?
                 }
                 Some(lower) => self.add_changes(&mut history, &key, lower, &mut ops)?,
             };
@@ -130,8 +130,8 @@ impl ChangeScan {
 
     /// Adds a key's row at `to`, if it has one.
     fn add_row(&self, history: &mut History, key: &[u8], ops: &mut Batch) -> Result<()> {
-        while let Some(version) = history.current().filter(|it| it.key == key) {
-            if self.upper.sight().sees(version.timestamp) {
+        while let Some(version) = history.current().filter(|version| version.key == key) {
+            if self.upper.visibility().sees(version.timestamp) {
                 if let Some(value) = version.value {
                     ops.put_at(Keyspace::DATA, key, self.commit_of(version.timestamp), value);
                 }
@@ -142,8 +142,8 @@ impl ChangeScan {
         Ok(())
     }
 
-    /// Adds the versions of a key that `lower` does not see. If only some fit, returns the last
-    /// one's commit.
+    /// Adds the versions of a key that `lower` does not see. If only some fit in the page, returns the commit
+    /// timestamp of the last one added.
     fn add_changes(
         &self,
         history: &mut History,
@@ -179,9 +179,9 @@ impl ChangeScan {
         since: u64,
     ) -> Result<Option<Vec<Committed>>> {
         let (mut versions, mut bytes) = (Vec::<Committed>::new(), 0);
-        while let Some(version) = history.current().filter(|it| it.key == key) {
+        while let Some(version) = history.current().filter(|version| version.key == key) {
             let commit = self.commit_of(version.timestamp);
-            if self.upper.sight().sees(version.timestamp) {
+            if self.upper.visibility().sees(version.timestamp) {
                 if commit <= since {
                     break;
                 }
@@ -201,12 +201,13 @@ impl ChangeScan {
 
     /// A page of a key's oldest versions committed after `since`, and whether it has more.
     fn oldest_versions(&self, key: &[u8], since: u64) -> Result<(Vec<Committed>, bool)> {
+        // The engine appends inverted timestamps to keys, so this bound leaves out the older versions.
         let end = [key, &(!self.written_above(since)).to_be_bytes()].concat();
         let mut writes = self.engine.writes(&self.snapshot, Keyspace::DATA, (key, &end))?;
         let (mut versions, mut bytes) = (Vec::<Committed>::new(), 0);
         while let Some(op) = writes.next()?.filter(|op| op.timestamp() <= self.read.to.0) {
             let commit = self.commit_of(op.timestamp());
-            if commit <= since || !self.upper.sight().sees(op.timestamp()) {
+            if commit <= since || !self.upper.visibility().sees(op.timestamp()) {
                 continue;
             }
             let is_rewritten = versions.pop_if(|(last, _)| *last == commit).is_some();
@@ -234,8 +235,8 @@ impl ChangeScan {
     }
 
     /// The visibility of a read at a timestamp between `from` and `to`.
-    fn sight_at(&self, at: u64) -> Visibility {
-        let undecided = self.upper.sight().hidden.iter().copied();
+    fn visibility_at(&self, at: u64) -> Visibility {
+        let undecided = self.upper.visibility().hidden.iter().copied();
         let mut hidden: Vec<u64> = undecided.chain(self.intents_after(at)).collect();
         hidden.sort_unstable();
         Visibility { at, hidden: hidden.into(), own: Arc::default() }

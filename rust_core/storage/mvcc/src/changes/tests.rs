@@ -7,7 +7,7 @@ use phantom_lsm::{EngineOptions, Ops};
 use phantom_vfs::SimFs;
 
 use super::*;
-use crate::{Fate, Horizon, intents};
+use crate::{Horizon, IntentStatus, intents};
 
 const GROUP: GroupId = GroupId(2);
 
@@ -48,15 +48,15 @@ fn run_history(engine: &Engine, horizon: &Horizon, model: &mut Model, seed: u64)
             }
         }
         now += if is_large { 1 + random.below(3) } else { 0 };
-        let fate = match random.below(4) {
-            _ if is_large && number == 39 => Fate::Pending,
-            0 if is_large => Fate::Aborted,
-            _ => Fate::Committed(Timestamp(now)),
+        let status = match random.below(4) {
+            _ if is_large && number == 39 => IntentStatus::Pending,
+            0 if is_large => IntentStatus::Aborted,
+            _ => IntentStatus::Committed(Timestamp(now)),
         };
         for at in entries.into_iter().filter(|_| is_large) {
-            horizon.set_fate(GROUP, Timestamp(at), fate);
+            horizon.set_intent_status(GROUP, Timestamp(at), status);
         }
-        if let Fate::Committed(_) = fate {
+        if let IntentStatus::Committed(_) = status {
             model.extend(written.into_iter().map(|(key, value)| ((key, now), value)));
         }
     }
@@ -86,7 +86,7 @@ fn read_all(
             if op.keyspace != BEFORE {
                 let wanted = read.from.and_then(|_| row_at(all, key, op.timestamp() - 1));
                 assert_eq!(previous, wanted, "{read:?}");
-                assert!(found.keys().all(|it| *it < (key, op.timestamp())), "{read:?}");
+                assert!(found.keys().all(|earlier| *earlier < (key, op.timestamp())), "{read:?}");
                 found.insert((key, op.timestamp()), value);
             }
         }
@@ -124,7 +124,7 @@ fn every_window_has_exactly_the_commits_of_the_model() {
             let rows = read_all(&engine, &horizon, &model, state);
             let rows: Vec<_> = rows.into_iter().map(|((key, _), row)| (key, row)).collect();
             let wanted =
-                (0..5).map(|key| (key, row_at(&model, key, to))).filter(|it| it.1.is_some());
+                (0..5).map(|key| (key, row_at(&model, key, to))).filter(|(_, row)| row.is_some());
             assert_eq!(rows, wanted.collect::<Vec<_>>(), "seed {seed}");
         }
     }

@@ -34,7 +34,7 @@ const LOG_EXCESS_MAX: usize = 10_000;
 
 /// A row that a transaction has written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Own {
+pub struct BufferedRow {
     /// The row; `None` if it is deleted.
     pub row: Option<Arc<[u8]>>,
     /// The committed version that the transaction first read for this key: `MIN` if there was none,
@@ -42,7 +42,7 @@ pub struct Own {
     pub seen: Timestamp,
 }
 
-impl Own {
+impl BufferedRow {
     /// The memory that this row takes together with its key, in bytes.
     pub fn size_bytes(&self, key: &[u8]) -> usize {
         key.len() + ROW_BYTES + self.row.as_ref().map_or(0, |row| row.len())
@@ -58,8 +58,8 @@ impl Own {
         seen == OWN || seen == self.seen || self.row.is_none()
     }
 
-    fn as_seen(&self) -> Option<Seen<'_>> {
-        self.row.as_deref().map(Seen::Own)
+    fn as_view_row(&self) -> Option<ViewRow<'_>> {
+        self.row.as_deref().map(ViewRow::Own)
     }
 }
 
@@ -74,7 +74,7 @@ pub fn reused_key() -> Error {
     .with_hint("The transaction might succeed if retried.")
 }
 
-/// The write buffer of a transaction, by full key. A clone takes constant time and shares the rows, so a
+/// The write buffer of a transaction, by storage key. A clone takes constant time and shares the rows, so a
 /// statement can keep the state in which it began.
 #[derive(Clone, Debug, Default)]
 pub struct Overlay {
@@ -126,7 +126,7 @@ impl Overlay {
     /// Buffers a row, or a deletion, that replaces the version `seen`. `allows` must hold. A key
     /// that is already buffered keeps its first `seen`.
     pub fn write(&mut self, key: Vec<u8>, row: Option<Arc<[u8]>>, seen: Timestamp) {
-        let mut own = Own { row, seen };
+        let mut own = BufferedRow { row, seen };
         let is_allowed = match self.rows.get(&key) {
             Some(before) => {
                 own.seen = before.seen;
@@ -145,7 +145,7 @@ impl Overlay {
     }
 
     /// Undoes a write by restoring the key's previous entry, `before`.
-    pub fn put_back(&mut self, key: Vec<u8>, before: Option<Own>) {
+    pub fn undo_write(&mut self, key: Vec<u8>, before: Option<BufferedRow>) {
         self.revision = (self.revision | u64::from(u32::MAX)) + 1;
         if is_catalog_key(&key) {
             self.catalog_log.insert(CatalogLog::default()).push(&key, LOG_EXCESS_MAX);
@@ -160,18 +160,18 @@ impl Overlay {
         }
     }
 
-    /// The buffered write for a full key.
-    pub fn get(&self, key: &[u8]) -> Option<&Own> {
+    /// The buffered write for a storage key.
+    pub fn get(&self, key: &[u8]) -> Option<&BufferedRow> {
         self.rows.get(key)
     }
 
     /// All buffered writes, in key order.
-    pub fn iter(&self) -> impl Iterator<Item = (&Vec<u8>, &Own)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&Vec<u8>, &BufferedRow)> {
         self.rows.iter()
     }
 
     /// The writes whose `seen` version must be checked at commit, in key order.
-    pub fn compared(&self) -> impl Iterator<Item = (&Vec<u8>, &Own)> {
+    pub fn writes_to_check(&self) -> impl Iterator<Item = (&Vec<u8>, &BufferedRow)> {
         self.rows.iter().filter(|(_, own)| own.seen != COVERED)
     }
 
@@ -180,7 +180,7 @@ impl Overlay {
         &'a self,
         start: &[u8],
         end: &[u8],
-    ) -> impl Iterator<Item = (&'a Vec<u8>, &'a Own)> + use<'a> {
+    ) -> impl Iterator<Item = (&'a Vec<u8>, &'a BufferedRow)> + use<'a> {
         let has_rows = start < end && !self.is_empty();
         let rows = has_rows.then(|| self.rows.range(start, end));
         rows.into_iter().flatten()
@@ -207,7 +207,7 @@ impl Overlay {
         direction: Direction,
         from: Bound<&[u8]>,
         end: &[u8],
-    ) -> Option<(&Vec<u8>, &Own)> {
+    ) -> Option<(&Vec<u8>, &BufferedRow)> {
         let is_empty =
             matches!(from, Bound::Included(start) | Bound::Excluded(start) if start >= end);
         (!is_empty).then(|| self.rows.first(direction, from, end))?
@@ -219,19 +219,19 @@ impl Overlay {
 #[derive(Clone)]
 pub struct View {
     reader: Reader,
-    /// `None` where nothing was written.
+    /// The transaction's write buffer; `None` if nothing was written.
     own: Option<Arc<Overlay>>,
-    /// See `with_decided`.
+    /// Committed rows that replace the stored ones in lookups by key (`with_decided`).
     decided: Option<Arc<DecidedRows>>,
-    /// See `of_snapshot`.
+    /// Whether the reader is a transaction's snapshot (`of_snapshot`).
     is_snapshot: bool,
 }
 
-/// Committed rows that are not in storage yet, by full key, with their versions. `None` is a deletion.
+/// Committed rows that are not in storage yet, by storage key, with their versions. `None` is a deletion.
 pub type DecidedRows = Map<Vec<u8>, (Timestamp, Option<Arc<[u8]>>)>;
 
 /// A row of a view.
-pub enum Seen<'a> {
+pub enum ViewRow<'a> {
     /// A row from storage.
     Stored(Row),
     /// A row from the transaction's write buffer.
@@ -240,7 +240,7 @@ pub enum Seen<'a> {
     Decided(&'a [u8], Timestamp),
 }
 
-impl Seen<'_> {
+impl ViewRow<'_> {
     /// The row's bytes.
     pub fn bytes(&self) -> &[u8] {
         match self {
@@ -276,7 +276,8 @@ impl View {
         Self { is_snapshot, ..self }
     }
 
-    /// The view without its buffered rows, if the key must have no row there.
+    /// For a key that the transaction has newly inserted, the snapshot without buffered rows, in which that
+    /// key must have no row.
     fn below_new_key(&self, key: &[u8]) -> Option<Self> {
         let own = self.own.as_ref().filter(|_| self.is_snapshot)?.get(key)?;
         own.is_new().then(|| Self { own: None, ..self.clone() })
@@ -289,12 +290,12 @@ impl View {
     }
 
     /// The row of a key, if storage need not be read for it.
-    fn in_memory(&self, key: &[u8]) -> Cached<Option<Seen<'_>>> {
+    fn in_memory(&self, key: &[u8]) -> Cached<Option<ViewRow<'_>>> {
         if let Some(own) = self.own.as_ref().and_then(|own| own.get(key)) {
-            return Cached::Hit(own.as_seen());
+            return Cached::Hit(own.as_view_row());
         }
         match self.decided.as_ref().and_then(|rows| rows.get(key)) {
-            Some((at, row)) => Cached::Hit(row.as_deref().map(|row| Seen::Decided(row, *at))),
+            Some((at, row)) => Cached::Hit(row.as_deref().map(|row| ViewRow::Decided(row, *at))),
             None => Cached::Miss,
         }
     }
@@ -308,7 +309,7 @@ impl View {
     ///
     /// # Errors
     /// Any error from storage.
-    pub fn get(&self, key: &[u8]) -> Result<Option<Seen<'_>>, Error> {
+    pub fn get(&self, key: &[u8]) -> Result<Option<ViewRow<'_>>, Error> {
         if let Some(below) = self.below_new_key(key)
             && below.get(key)?.is_some()
         {
@@ -316,7 +317,7 @@ impl View {
         }
         match self.in_memory(key) {
             Cached::Hit(row) => Ok(row),
-            Cached::Miss => Ok(self.reader.get(key)?.map(Seen::Stored)),
+            Cached::Miss => Ok(self.reader.get(key)?.map(ViewRow::Stored)),
         }
     }
 
@@ -324,8 +325,8 @@ impl View {
     ///
     /// # Errors
     /// Any error from storage.
-    pub fn before(&self, key: &[u8]) -> Result<Option<Seen<'_>>, Error> {
-        Ok(self.reader.get(key)?.map(Seen::Stored))
+    pub fn before(&self, key: &[u8]) -> Result<Option<ViewRow<'_>>, Error> {
+        Ok(self.reader.get(key)?.map(ViewRow::Stored))
     }
 
     /// The keys of the buffered writes in `start..end`, in order.
@@ -342,7 +343,7 @@ impl View {
     ///
     /// # Errors
     /// Any error from storage.
-    pub fn get_cached(&self, key: &[u8]) -> Result<Cached<Option<Seen<'_>>>, Error> {
+    pub fn get_cached(&self, key: &[u8]) -> Result<Cached<Option<ViewRow<'_>>>, Error> {
         if let Some(below) = self.below_new_key(key)
             && !matches!(below.get_cached(key)?, Cached::Hit(None))
         {
@@ -353,7 +354,7 @@ impl View {
         }
         Ok(match self.reader.get_cached(key)? {
             Cached::Miss => Cached::Miss,
-            Cached::Hit(row) => Cached::Hit(row.map(Seen::Stored)),
+            Cached::Hit(row) => Cached::Hit(row.map(ViewRow::Stored)),
         })
     }
 
@@ -472,11 +473,11 @@ impl ViewIter {
                 });
             }
             match (own, &merged.next) {
-                (Some(own), Next::Row(stored)) if merged.is_behind(&own, &stored.key) => {
+                (Some(own), Next::Row(stored)) if merged.comes_after(&own, &stored.key) => {
                     break false;
                 }
                 (Some(own), _) => {
-                    if merged.pass(own)? {
+                    if merged.advance_to(own)? {
                         break true;
                     }
                 }
@@ -508,7 +509,7 @@ impl Merged {
     }
 
     /// Whether a scan comes to `key` after `other`.
-    fn is_behind(&self, key: &[u8], other: &[u8]) -> bool {
+    fn comes_after(&self, key: &[u8], other: &[u8]) -> bool {
         match self.direction {
             Direction::Forward => key > other,
             Direction::Backward => key < other,
@@ -517,10 +518,11 @@ impl Merged {
 
     /// Advances to a buffered key, skipping a stored row with that key. Returns false for a
     /// deletion.
-    fn pass(&mut self, own: Vec<u8>) -> Result<bool, Error> {
-        phantom_lsm::brief::spend(0).map_err(|it| Error::new(it.sqlstate(), it.to_string()))?;
+    fn advance_to(&mut self, own: Vec<u8>) -> Result<bool, Error> {
+        phantom_lsm::brief::spend(0)
+            .map_err(|error| Error::new(error.sqlstate(), error.to_string()))?;
         if matches!(&self.next, Next::Row(stored) if stored.key == own) {
-            if self.is_snapshot && self.own.get(&own).is_some_and(Own::is_new) {
+            if self.is_snapshot && self.own.get(&own).is_some_and(BufferedRow::is_new) {
                 return Err(reused_key());
             }
             self.next = Next::Unknown;

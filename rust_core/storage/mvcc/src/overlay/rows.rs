@@ -9,21 +9,21 @@ use phantom_base::sync::Arc;
 use phantom_lsm::Direction;
 use rpds::RedBlackTreeMapSync;
 
-use super::Own;
+use super::BufferedRow;
 
 /// The vector begins once the tree has this many rows, so that small transactions never need it.
 const TAIL_AFTER_ROWS: usize = 32;
 
-type Row = (Vec<u8>, Own);
+type Row = (Vec<u8>, BufferedRow);
 
 #[derive(Clone, Debug, Default)]
 pub struct Rows {
-    tree: RedBlackTreeMapSync<Vec<u8>, Own>,
+    tree: RedBlackTreeMapSync<Vec<u8>, BufferedRow>,
     /// Sorted rows beyond those of the tree.
     tail: Option<Arc<Vec<Row>>>,
 }
 
-fn pairs(rows: &[Row]) -> impl DoubleEndedIterator<Item = (&Vec<u8>, &Own)> {
+fn pairs(rows: &[Row]) -> impl DoubleEndedIterator<Item = (&Vec<u8>, &BufferedRow)> {
     rows.iter().map(|(key, own)| (key, own))
 }
 
@@ -40,11 +40,11 @@ impl Rows {
         self.len() == 0
     }
 
-    pub fn get(&self, key: &[u8]) -> Option<&Own> {
+    pub fn get(&self, key: &[u8]) -> Option<&BufferedRow> {
         self.get_key_value(key).map(|(_, own)| own)
     }
 
-    pub fn get_key_value(&self, key: &[u8]) -> Option<(&Vec<u8>, &Own)> {
+    pub fn get_key_value(&self, key: &[u8]) -> Option<(&Vec<u8>, &BufferedRow)> {
         let tail = self.tail();
         if tail.last().is_some_and(|(last, _)| **last < *key) {
             return None;
@@ -55,7 +55,7 @@ impl Rows {
         }
     }
 
-    pub fn insert(&mut self, key: Vec<u8>, own: Own) {
+    pub fn insert(&mut self, key: Vec<u8>, own: BufferedRow) {
         if let Some(tail) = self.tail.as_mut().and_then(Arc::get_mut)
             && tail.last().is_some_and(|(last, _)| *last < key)
         {
@@ -74,14 +74,14 @@ impl Rows {
     }
 
     /// Moves the tail into the tree.
-    fn whole_tree(&mut self) -> &mut RedBlackTreeMapSync<Vec<u8>, Own> {
+    fn whole_tree(&mut self) -> &mut RedBlackTreeMapSync<Vec<u8>, BufferedRow> {
         for (key, own) in self.tail.take().into_iter().flat_map(Arc::unwrap_or_clone) {
             self.tree.insert_mut(key, own);
         }
         &mut self.tree
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (&Vec<u8>, &Own)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&Vec<u8>, &BufferedRow)> {
         self.tree.iter().chain(pairs(self.tail()))
     }
 
@@ -90,7 +90,7 @@ impl Rows {
         &'a self,
         start: &[u8],
         end: &[u8],
-    ) -> impl Iterator<Item = (&'a Vec<u8>, &'a Own)> + use<'a> {
+    ) -> impl Iterator<Item = (&'a Vec<u8>, &'a BufferedRow)> + use<'a> {
         let tail = self.tail_between(Bound::Included(start), end);
         self.tree.range(start.to_vec()..end.to_vec()).chain(pairs(tail))
     }
@@ -101,7 +101,7 @@ impl Rows {
         direction: Direction,
         from: Bound<&[u8]>,
         end: &[u8],
-    ) -> Option<(&Vec<u8>, &Own)> {
+    ) -> Option<(&Vec<u8>, &BufferedRow)> {
         let tree = self.tree.range::<[u8], _>((from, Bound::Excluded(end)));
         let mut rows = tree.chain(pairs(self.tail_between(from, end)));
         match direction {
@@ -137,7 +137,7 @@ mod tests {
             for step in 0..100_u8 {
                 let choice = random.below(150);
                 let key = vec![if choice < 2 { random.below(200) as u8 } else { 2 * step }];
-                let own = Own { row: None, seen: Timestamp(step.into()) };
+                let own = BufferedRow { row: None, seen: Timestamp(step.into()) };
                 if choice == 0 {
                     rows.remove(&key);
                     model.remove(&key);

@@ -107,7 +107,7 @@ fn a_rewritten_row_keeps_the_version_that_it_first_replaced() {
     let once = overlay.size_bytes();
     overlay.write(b"key".to_vec(), None, OWN);
     overlay.write(b"key".to_vec(), Some(Arc::from(*b"third")), Timestamp(7));
-    let own = Own { row: Some(Arc::from(*b"third")), seen: Timestamp(7) };
+    let own = BufferedRow { row: Some(Arc::from(*b"third")), seen: Timestamp(7) };
     assert_eq!((overlay.get(b"key"), overlay.len()), (Some(&own), 1));
     assert_eq!(overlay.size_bytes(), once);
 }

@@ -16,7 +16,7 @@ const SECTOR: u64 = 512;
 
 struct Survival {
     policy: Crash,
-    /// `PrefixOfOps`: changes after this one are gone.
+    /// For `PrefixOfOps`: the sequence number of the last change that survives.
     last: u64,
     random: SeededRandom,
 }
@@ -33,7 +33,8 @@ pub(super) fn image(disk: &Disk, seed: u64, policy: Crash) -> Disk {
 }
 
 impl Survival {
-    fn keeps(&mut self, order: u64) -> bool {
+    /// Whether the unsynced change with this sequence number survives the crash.
+    fn survives(&mut self, order: u64) -> bool {
         match self.policy {
             Crash::LoseAll => false,
             Crash::KeepAll => true,
@@ -84,7 +85,7 @@ impl Survival {
     fn surviving_names(&mut self, dir: &DirNode) -> Map<OsString, NodeId> {
         let mut names = dir.durable.clone();
         for (order, change) in &dir.pending {
-            if self.keeps(*order) {
+            if self.survives(*order) {
                 change.apply(&mut names);
             }
         }
@@ -116,13 +117,13 @@ impl Survival {
         };
         match change {
             Change::Write { at, bytes, cut } if torn => {
-                if *cut && !matches!(self.policy, Crash::AnySubset(_)) && !self.keeps(order) {
+                if *cut && !matches!(self.policy, Crash::AnySubset(_)) && !self.survives(order) {
                     return;
                 }
                 self.tear(*at, bytes, *cut, content, len);
             }
             change => {
-                if self.keeps(order) {
+                if self.survives(order) {
                     content.resize(*len, 0);
                     change.apply(content);
                     *len = content.len();
@@ -132,13 +133,20 @@ impl Survival {
     }
 
     /// Simulates a torn write: some sectors survive, and new space may hold zeros or garbage.
-    fn tear(&mut self, at: u64, bytes: &[u8], cut: bool, content: &mut Vec<u8>, len: &mut usize) {
+    fn tear(
+        &mut self,
+        at: u64,
+        bytes: &[u8],
+        is_interrupted: bool,
+        content: &mut Vec<u8>,
+        len: &mut usize,
+    ) {
         let percent = match self.policy {
-            Crash::AnySubset(percent) if !cut => u64::from(percent),
+            Crash::AnySubset(percent) if !is_interrupted => u64::from(percent),
             _ => 50,
         };
         let end = at + bytes.len() as u64;
-        let noise = self.random.one_in(3);
+        let has_garbage = self.random.one_in(3);
         if content.len() < end as usize {
             content.resize(end as usize, 0);
         }
@@ -148,7 +156,7 @@ impl Survival {
             let piece = &bytes[(start - at) as usize..(stop - at) as usize];
             if self.random.below(100) < percent {
                 overwrite(content, start, piece);
-            } else if noise && start as usize >= *len {
+            } else if has_garbage && start as usize >= *len {
                 let garbage: Vec<u8> = piece.iter().map(|_| self.random.next_u64() as u8).collect();
                 overwrite(content, start, &garbage);
             }

@@ -2,8 +2,8 @@
 //! changes between the two.
 //!
 //! A file has durable bytes and an ordered list of pending changes; a directory has durable names
-//! and pending changes of names. `view` is durable plus pending. Nothing here counts calls, injects
-//! faults or draws randomness.
+//! and pending changes of names. `view` is durable plus pending. Nothing here counts calls, injects faults or
+//! uses randomness.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -276,8 +276,8 @@ impl Disk {
         let before = std::mem::take(&mut dir.durable);
         dir.durable.clone_from(&dir.view);
         dir.pending.clear();
-        let gone: Vec<NodeId> = before.into_values().filter(|n| !self.is_live(*n)).collect();
-        for node in gone {
+        let deleted: Vec<NodeId> = before.into_values().filter(|n| !self.is_live(*n)).collect();
+        for node in deleted {
             self.forget_unreachable(node);
         }
         Ok(())

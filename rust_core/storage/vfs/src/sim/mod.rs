@@ -27,9 +27,9 @@ use disk::{Change, DirChange, DirNode, Disk, FileNode, Node, NodeId};
 
 /// A simulated file system; clones share one disk.
 #[derive(Clone)]
-pub struct SimFs(Arc<Mutex<State>>);
+pub struct SimFs(Arc<Mutex<SimFsState>>);
 
-struct State {
+struct SimFsState {
     disk: Disk,
     budget: u64,
     random: SeededRandom,
@@ -45,7 +45,7 @@ struct State {
 }
 
 /// The gate's decision for a call that does not fail outright.
-enum Pass {
+enum GateDecision {
     Whole,
     Short(usize),
     /// The machine crashes during the call: its change is made but not synced, and it fails.
@@ -62,7 +62,7 @@ impl SimFs {
     }
 
     fn with_disk(disk: Disk, seed: u64, budget: u64) -> Self {
-        Self(Arc::new(Mutex::new(State {
+        Self(Arc::new(Mutex::new(SimFsState {
             disk,
             budget,
             random: SeededRandom::new(seed),
@@ -169,11 +169,11 @@ impl SimFs {
         &self,
         op: Op,
         target: Target<'_>,
-        perform: impl FnOnce(&mut State, Pass) -> io::Result<T>,
+        perform: impl FnOnce(&mut SimFsState, GateDecision) -> io::Result<T>,
     ) -> io::Result<T> {
         let state = &mut *self.0.lock();
         let pass = state.gate(op, &target)?;
-        let cut = matches!(pass, Pass::Cut);
+        let cut = matches!(pass, GateDecision::Cut);
         let result = perform(state, pass);
         state.fold(u64::from(result.is_ok()));
         if cut {
@@ -203,7 +203,8 @@ fn stopped() -> io::Error {
     io::Error::other("the simulated machine has stopped")
 }
 
-impl State {
+impl SimFsState {
+    /// Mixes a word into the hash of the trace.
     fn fold(&mut self, word: u64) {
         self.hash = (self.hash ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(29);
     }
@@ -218,7 +219,7 @@ impl State {
         }
     }
 
-    fn gate(&mut self, op: Op, target: &Target<'_>) -> io::Result<Pass> {
+    fn gate(&mut self, op: Op, target: &Target<'_>) -> io::Result<GateDecision> {
         if self.crashed {
             return Err(stopped());
         }
@@ -232,10 +233,10 @@ impl State {
         self.fold(target.len);
         // An open file keeps its class under whatever name.
         let node = target.node.or_else(|| self.disk.find(target.path).ok());
-        let known = node.and_then(|n| self.disk.file(n).ok()).map(|file| file.class);
+        let file_class = node.and_then(|n| self.disk.file(n).ok()).map(|file| file.class);
         let call = Call {
             op,
-            class: target.class.or(known),
+            class: target.class.or(file_class),
             path: &target.path.to_string_lossy(),
             offset: target.offset,
             number: self.calls,
@@ -245,11 +246,11 @@ impl State {
         let action = self.script.decide(&call, &mut self.random);
         if op.is_change() && self.crash_at_change == Some(self.changes) {
             self.crashed = true;
-            return Ok(Pass::Cut);
+            return Ok(GateDecision::Cut);
         }
         match action {
-            None => Ok(Pass::Whole),
-            Some(Action::Short(n)) => Ok(Pass::Short(n)),
+            None => Ok(GateDecision::Whole),
+            Some(Action::Short(n)) => Ok(GateDecision::Short(n)),
             Some(Action::Error(errno)) => {
                 self.lose_pages_of_a_failed_sync(op, target);
                 Err(match errno {
@@ -346,14 +347,14 @@ impl Vfs for SimFs {
             if dir != other {
                 return Err(io::ErrorKind::CrossesDevices.into());
             }
-            let over = state.disk.dir(dir)?.view.get(to).copied();
-            if over == Some(node) {
+            let replaced = state.disk.dir(dir)?.view.get(to).copied();
+            if replaced == Some(node) {
                 return Ok(());
             }
             let change = DirChange::Rename { from: from.to_owned(), to: to.to_owned() };
             state.disk.change_dir(dir, change);
-            if let Some(over) = over {
-                state.disk.unlink(over);
+            if let Some(replaced) = replaced {
+                state.disk.unlink(replaced);
             }
             Ok(())
         })
@@ -400,15 +401,16 @@ impl Vfs for SimFs {
     }
 
     fn keep_private(&self, _: &Path) -> io::Result<()> {
-        Ok(()) // Nobody else is there.
+        // A simulated disk has no other users.
+        Ok(())
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         self.call(Op::SyncDir, Target::path(dir), |state, pass| {
             let node = state.disk.find(dir)?;
             match pass {
-                Pass::Cut => Ok(()),
-                Pass::Whole | Pass::Short(_) => state.disk.sync_dir(node),
+                GateDecision::Cut => Ok(()),
+                GateDecision::Whole | GateDecision::Short(_) => state.disk.sync_dir(node),
             }
         })
     }
@@ -467,8 +469,8 @@ impl SimFile {
 
     fn sync(&self) -> io::Result<()> {
         self.fs.call(Op::Sync, self.target(0, 0), |state, pass| match pass {
-            Pass::Cut => Ok(()),
-            Pass::Whole | Pass::Short(_) => state.disk.sync_file(self.node),
+            GateDecision::Cut => Ok(()),
+            GateDecision::Whole | GateDecision::Short(_) => state.disk.sync_file(self.node),
         })
     }
 }
@@ -476,7 +478,7 @@ impl SimFile {
 impl VfsFile for SimFile {
     fn read_at(&self, buffer: &mut [u8], at: u64) -> io::Result<usize> {
         self.fs.call(Op::Read, self.target(at, buffer.len() as u64), |state, pass| {
-            let limit = if let Pass::Short(n) = pass { n } else { usize::MAX };
+            let limit = if let GateDecision::Short(n) = pass { n } else { usize::MAX };
             let content = &state.disk.file(self.node)?.view;
             let rest = content.get(at as usize..).unwrap_or_default();
             let n = buffer.len().min(rest.len()).min(limit);
@@ -489,14 +491,14 @@ impl VfsFile for SimFile {
         self.check_writable()?;
         self.fs.call(Op::Write, self.target(at, bytes.len() as u64), |state, pass| {
             state.fold_bytes(bytes);
-            let limit = if let Pass::Short(n) = pass { n } else { usize::MAX };
+            let limit = if let GateDecision::Short(n) = pass { n } else { usize::MAX };
             let len = state.disk.file(self.node)?.view.len() as u64;
             let fits = (len + state.free_space()).saturating_sub(at) as usize;
             let n = bytes.len().min(limit).min(fits);
             if n == 0 && !bytes.is_empty() && limit > 0 {
                 return Err(state.full());
             }
-            let cut = matches!(pass, Pass::Cut);
+            let cut = matches!(pass, GateDecision::Cut);
             let bytes = bytes[..n].to_vec();
             state.disk.change_file(self.node, Change::Write { at, bytes, cut })?;
             Ok(n)

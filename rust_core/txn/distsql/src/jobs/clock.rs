@@ -1,9 +1,10 @@
 //! Clock rounds, which give a snapshot of all groups its timestamp.
 //!
-//! Every acknowledged commit has reached a majority of its group in stamped frames: two nodes or more, if the group
-//! has three voters. So once this node has merged the clocks of all nodes but one, read later than a statement
-//! arrived, its own clock is at or above every commit acknowledged before that statement. The voters of smaller groups
-//! must all answer. This needs no exact list of any group's members.
+//! Every acknowledged commit has reached a majority of its group in frames that carry the sender's clock: two
+//! nodes or more, if the group has three voters. So once this node has merged the clocks of all nodes but
+//! one, read later than a statement arrived, its own clock is at or above every commit acknowledged before
+//! that statement. The voters of smaller groups must all answer. This needs no exact list of any group's
+//! members.
 //!
 //! Nodes that are down cannot answer, and must not stop queries of other groups. A round without them is *partial*:
 //! it covers only the groups of which a majority has answered.
@@ -79,7 +80,7 @@ impl ClockRounds {
         self.sent.1 + RESEND_NS
     }
 
-    /// Notes a peer's answer, whose stamp the clock has merged. It counts for earlier rounds too.
+    /// Notes a peer's answer, whose timestamp the clock has merged. The answer counts for earlier rounds too.
     pub fn note_answer(&mut self, peer: NodeId, round: u64) {
         if round <= self.sent.0 {
             let answered = self.answered.entry(peer).or_default();
@@ -123,11 +124,11 @@ mod tests {
     }
 
     /// One letter a node: answered, slow or down; a capital is the only voter of a shard.
-    fn of(nodes: &str) -> Option<Coverage> {
-        coverage(nodes.chars().enumerate().map(|(at, it)| PolledNode {
-            has_answered: it.eq_ignore_ascii_case(&'a'),
-            is_down: it.eq_ignore_ascii_case(&'d'),
-            is_indispensable: it.is_uppercase(),
+    fn coverage_of(nodes: &str) -> Option<Coverage> {
+        coverage(nodes.chars().enumerate().map(|(at, letter)| PolledNode {
+            has_answered: letter.eq_ignore_ascii_case(&'a'),
+            is_down: letter.eq_ignore_ascii_case(&'d'),
+            is_indispensable: letter.is_uppercase(),
             votes_for_catalog: at < 3,
         }))
     }
@@ -135,16 +136,16 @@ mod tests {
     #[test]
     fn a_round_does_without_one_node_unless_that_alone_holds_a_shard() {
         for nodes in ["a", "aas", "aad", "aaaas", "aaAAd"] {
-            assert_eq!(of(nodes), Some(Coverage::All), "{nodes}");
+            assert_eq!(coverage_of(nodes), Some(Coverage::All), "{nodes}");
         }
         for nodes in ["as", "ass", "aaass", "aaads", "aaS"] {
-            assert_eq!(of(nodes), None, "{nodes}");
+            assert_eq!(coverage_of(nodes), None, "{nodes}");
         }
     }
 
     #[test]
     fn a_round_without_nodes_that_are_down_is_partial_and_needs_a_majority() {
-        assert_eq!([of("aaadd"), of("aaD")], [Some(Coverage::Partial); 2]);
-        assert_eq!([of("add"), of("addaa")], [None; 2]);
+        assert_eq!([coverage_of("aaadd"), coverage_of("aaD")], [Some(Coverage::Partial); 2]);
+        assert_eq!([coverage_of("add"), coverage_of("addaa")], [None; 2]);
     }
 }

@@ -16,7 +16,8 @@ use super::run::Run;
 use super::snapshot::{Fences, groups_of};
 use super::{Flows, Query};
 
-/// Each round costs a round trip and a run. Changing a unique value that has found the row takes three.
+/// Each round costs a round trip and a run. A statement that finds its row by a unique value, and changes
+/// that value, takes three rounds.
 const ROUNDS_MAX: u32 = 4;
 /// A run that takes this many steps without a result is too long to be repeated for each shard.
 pub(super) const YIELDS_MAX: u32 = 4;
@@ -55,20 +56,22 @@ impl Demand {
     pub fn of(query: &Query) -> Option<Self> {
         let first_sets = query.first_sets.as_ref()?;
         // A rollback of locked reads notes their whole tables.
-        if query.caller.transaction.as_ref().is_some_and(|it| it.has_locked_reads) {
+        if query.caller.transaction.as_ref().is_some_and(|transaction| transaction.has_locked_reads)
+        {
             return None;
         }
 
-        let pinned = stored_tables(query).filter(|it| it.read_sets().count() < it.sets().len());
-        let sets = pinned.flat_map(|it| it.read_sets()).chain(first_sets.iter().copied());
+        let pinned =
+            stored_tables(query).filter(|table| table.read_sets().count() < table.sets().len());
+        let sets = pinned.flat_map(|table| table.read_sets()).chain(first_sets.iter().copied());
         let mut groups: Set<GroupId> = sets.map(group_of_set).chain([GroupId::ROWS]).collect();
-        groups.extend(query.caller.held.map(|it| it.group));
+        groups.extend(query.caller.held.map(|locks| locks.group));
         if matches!(query.planned.query.command, Command::Settle(_)) {
             groups.extend(written_groups(query));
         }
 
         let all = groups_of(query);
-        groups.retain(|it| all.contains(it));
+        groups.retain(|group| all.contains(group));
         (groups.len() + 1 < all.len()).then_some(Self { groups, rounds: 0 })
     }
 
@@ -82,7 +85,7 @@ impl Demand {
 
     /// Returns the further groups without which a step's result does not count, and adds them.
     pub fn grow(&mut self, query: &Query, run: &Run, result: &Result<Progress>) -> Set<GroupId> {
-        let Some(misses) = run.storage.as_ref().and_then(|it| it.misses.as_ref()) else {
+        let Some(misses) = run.storage.as_ref().and_then(|storage| storage.misses.as_ref()) else {
             return Set::new();
         };
         let mut needed: Set<GroupId> =
@@ -113,20 +116,20 @@ impl Demand {
     /// A group of each table that has no fenced one. Only a leader can tell that a table is unchanged and not locked.
     fn for_unchecked_tables(&self, query: &Query) -> Set<GroupId> {
         let is_checked =
-            |table: &Table| self.groups.iter().any(|it| table.reads_set(set_of_group(*it)));
+            |table: &Table| self.groups.iter().any(|group| table.reads_set(set_of_group(*group)));
         stored_tables(query)
-            .filter(|it| !is_checked(it))
-            .filter_map(|it| it.read_sets().next())
+            .filter(|table| !is_checked(table))
+            .filter_map(|table| table.read_sets().next())
             .map(group_of_set)
             .collect()
     }
 }
 
 fn stored_tables(query: &Query) -> impl Iterator<Item = &Arc<Table>> {
-    query.planned.tables.iter().filter(|it| it.colocation != NO_COLOCATION)
+    query.planned.tables.iter().filter(|table| table.colocation != NO_COLOCATION)
 }
 
 fn written_groups(query: &Query) -> impl Iterator<Item = GroupId> {
-    let parts = query.caller.transaction.iter().flat_map(|it| &it.groups);
-    parts.filter(|(_, it)| it.has_rows()).map(|(group, _)| *group)
+    let parts = query.caller.transaction.iter().flat_map(|transaction| &transaction.groups);
+    parts.filter(|(_, written)| written.has_rows()).map(|(group, _)| *group)
 }

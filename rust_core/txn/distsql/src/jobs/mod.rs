@@ -42,7 +42,7 @@ use phantom_gateway::cluster::Cluster;
 use phantom_gateway::front::FrontId;
 use phantom_gateway::{FlowEvent, Gateway, Input, LEADER_WAIT_NS, Owner, SpanResult, Start};
 use phantom_leader::admission::{Ticket, Waiter};
-use phantom_leader::work::{Draw, FlowId, Held, Level, ShardReply, ShardWork, Work};
+use phantom_leader::work::{Draw, FlowId, Level, SessionLocks, ShardReply, ShardWork, Work};
 use phantom_leader::{Running, Stepped};
 use phantom_mvcc::Overlay;
 use phantom_runtime::{Mailbox, Runtime};
@@ -72,7 +72,7 @@ pub struct Caller {
     /// Its pid.
     pub pid: u32,
     /// Its advisory locks.
-    pub held: Option<Held>,
+    pub held: Option<SessionLocks>,
     /// How long it waits for locks, in milliseconds; 0 is no limit.
     pub lock_timeout_ms: u32,
 }
@@ -80,7 +80,8 @@ pub struct Caller {
 impl Caller {
     /// Whether its session holds any lock.
     fn has_locks(&self) -> bool {
-        self.held.is_some() || self.transaction.as_ref().is_some_and(|it| !it.groups.is_empty())
+        self.held.is_some()
+            || self.transaction.as_ref().is_some_and(|transaction| !transaction.groups.is_empty())
     }
 }
 
@@ -102,7 +103,7 @@ pub struct Query {
     pub repeated_reads: phantom_leader::RepeatedReads,
     /// Its distributed plan, of which `planned` is the gateway's part.
     pub pushdown: Option<Pushdown>,
-    /// The values of sequences that were drawn for it already.
+    /// The values of sequences that were allocated for it already.
     pub values: Vec<SequenceValues>,
     /// Set if the query reads at a statement's view that lacks later writes to its tables.
     pub view: Option<ViewWrites>,
@@ -125,7 +126,10 @@ pub struct ViewWrites {
 
 impl Query {
     fn level(&self) -> Level {
-        self.caller.transaction.as_ref().map_or(Level::ReadCommitted, |it| it.level)
+        self.caller
+            .transaction
+            .as_ref()
+            .map_or(Level::ReadCommitted, |transaction| transaction.level)
     }
 
     fn read_ts(&self) -> Option<Timestamp> {
@@ -140,8 +144,10 @@ impl Query {
 
     /// The rows and the intents that its transaction has written in a group.
     fn written_in(&self, group: GroupId) -> (Arc<Overlay>, Arc<[u64]>) {
-        let written = self.caller.transaction.as_ref().and_then(|it| it.groups.get(&group));
-        written.map_or_default(|it| (Arc::clone(&it.overlay), Arc::clone(&it.intents)))
+        let written =
+            self.caller.transaction.as_ref().and_then(|transaction| transaction.groups.get(&group));
+        written
+            .map_or_default(|written| (Arc::clone(&written.overlay), Arc::clone(&written.intents)))
     }
 
     /// The number of its transaction's log entries with intents.
@@ -149,8 +155,8 @@ impl Query {
         self.caller
             .transaction
             .iter()
-            .flat_map(|it| it.groups.values())
-            .map(|it| it.intents.len())
+            .flat_map(|transaction| transaction.groups.values())
+            .map(|written| written.intents.len())
             .sum()
     }
 
@@ -212,8 +218,8 @@ enum Wait {
     Clock(u64, Nanos),
     /// An index of a local replica, until a deadline.
     Replica(GroupId, LogIndex, Nanos),
-    /// The log, which must cover the clock before that issues stamps.
-    Stamps,
+    /// The log, which must cover the clock before the clock issues timestamps.
+    Timestamps,
     /// The end of a pause.
     Until(Nanos),
 }
@@ -222,12 +228,12 @@ enum Wait {
 struct Flows<'a, 'c> {
     context: &'a mut Context<'c>,
     id: u64,
-    job: &'a mut Link,
+    job: &'a mut JobLink,
     queues: &'a mut Queues,
 }
 
 /// A job's connection to its owner and its leaders.
-struct Link {
+struct JobLink {
     owner: Owner,
     caller: Caller,
     in_flight: Set<GroupId>,
@@ -259,7 +265,8 @@ impl Flows<'_, '_> {
 
     /// Sends a request as a part of the transaction, if there is one.
     fn send_part(&mut self, group: GroupId, work: Work) {
-        let mut part = self.job.caller.transaction.as_ref().map(|it| it.part(group));
+        let mut part =
+            self.job.caller.transaction.as_ref().map(|transaction| transaction.part(group));
         if let (Some(part), Work::Shard(ShardWork::Fence(_))) = (&mut part, &work) {
             // A fence reads no rows, so none travel.
             (part.overlay, part.intents) = Default::default();
@@ -267,23 +274,38 @@ impl Flows<'_, '_> {
         self.start(group, work, part);
     }
 
-    fn start(&mut self, group: GroupId, work: Work, part: Option<phantom_gateway::Part>) {
+    fn start(
+        &mut self,
+        group: GroupId,
+        work: Work,
+        part: Option<phantom_gateway::TransactionPart>,
+    ) {
         let Caller { pid, held, lock_timeout_ms, .. } = self.job.caller;
-        let held = held.filter(|it| it.group == group);
+        let held = held.filter(|locks| locks.group == group);
         let start = Start::new(Owner::Span(self.id, group), group, work);
         self.job.in_flight.insert(group);
-        self.context.step(Input::Start(Start { part, pid, held, lock_timeout_ms, ..start }));
+        self.context.step(Input::Start(Start {
+            part,
+            pid,
+            session_locks: held,
+            lock_timeout_ms,
+            ..start
+        }));
     }
 
     /// The catalog of all databases, with the changes of the job's transaction.
     fn catalog(&self) -> Arc<CatalogSnapshot> {
-        let written =
-            self.job.caller.transaction.as_ref().and_then(|it| it.groups.get(&GroupId::ROWS));
-        self.context.node.catalog.with_written(written.map(|it| &*it.overlay))
+        let written = self
+            .job
+            .caller
+            .transaction
+            .as_ref()
+            .and_then(|transaction| transaction.groups.get(&GroupId::ROWS));
+        self.context.node.catalog.with_written(written.map(|written| &*written.overlay))
     }
 
     /// Requests values of sequences, by OID and count.
-    fn draw(&mut self, calls: Vec<(u32, u64)>) {
+    fn request_values(&mut self, calls: Vec<(u32, u64)>) {
         for (group, draw) in Draw::taking(&self.catalog(), calls) {
             let work = Work::Shard(ShardWork::Draw(Box::new(draw)));
             // Sequences that the transaction has created or altered are in its overlay.
@@ -309,7 +331,8 @@ impl Flows<'_, '_> {
 
     fn has_visited(&self, group: GroupId) -> bool {
         let transaction = self.job.caller.transaction.as_ref();
-        transaction.is_some_and(|it| self.context.gateway.has_visited(it.txn, group))
+        transaction
+            .is_some_and(|transaction| self.context.gateway.has_visited(transaction.txn, group))
     }
 
     fn next_flow(&self) -> FlowId {
@@ -348,9 +371,9 @@ impl Flows<'_, '_> {
     }
 
     /// Reports values of sequences at once: `currval` has them even if the statement fails.
-    fn report_sequences(&mut self, drawn: phantom_types::SideEffects) {
-        if !drawn.is_empty() {
-            self.notify(FlowEvent::Sequences(drawn));
+    fn report_sequences(&mut self, allocated: phantom_types::SideEffects) {
+        if !allocated.is_empty() {
+            self.notify(FlowEvent::Sequences(allocated));
         }
     }
 
@@ -385,7 +408,7 @@ impl Flows<'_, '_> {
     }
 }
 
-enum Kind {
+enum JobKind {
     Statement(Box<Statement>),
     Snapshot(SnapshotJob),
     /// Holds the unsent requests, and the answers joined so far.
@@ -409,25 +432,31 @@ enum Event {
     Failed(Error),
 }
 
-impl Kind {
+impl JobKind {
     fn step(&mut self, event: Event, flows: &mut Flows<'_, '_>) -> Result<()> {
         match (self, event) {
             (_, Event::Failed(error)) => return Err(error),
-            (Self::Load(it), event) => return it.step(event, flows),
-            (Self::Statement(it), Event::Start) => return it.start(flows),
-            (Self::Statement(it), Event::Resume) => return it.resume(flows),
-            (Self::Statement(it), Event::Answer(of, result)) => {
-                return it.answered(of, result, flows);
+            (Self::Load(load), event) => return load.step(event, flows),
+            (Self::Statement(statement), Event::Start) => return statement.start(flows),
+            (Self::Statement(statement), Event::Resume) => return statement.resume(flows),
+            (Self::Statement(statement), Event::Answer(answering_group, result)) => {
+                return statement.answered(answering_group, result, flows);
             }
-            (Self::Statement(it), Event::Stepped(stepped)) => {
-                return it.stepped(stepped, flows).or_else(|error| it.on_error(error, flows));
+            (Self::Statement(statement), Event::Stepped(stepped)) => {
+                return statement
+                    .stepped(stepped, flows)
+                    .or_else(|error| statement.on_error(error, flows));
             }
-            (Self::Statement(it), Event::Served(resumption)) => {
-                return it.served(*resumption, flows);
+            (Self::Statement(statement), Event::Served(resumption)) => {
+                return statement.served(*resumption, flows);
             }
-            (Self::Statement(it), Event::Credit(bytes)) => it.add_credit(bytes, flows),
-            (Self::Statement(it), Event::Task(event)) => return it.on_task(event, flows),
-            (Self::Snapshot(it), event) => return it.step(event, flows),
+            (Self::Statement(statement), Event::Credit(bytes)) => {
+                statement.add_credit(bytes, flows);
+            }
+            (Self::Statement(statement), Event::Task(event)) => {
+                return statement.on_task(event, flows);
+            }
+            (Self::Snapshot(snapshot), event) => return snapshot.step(event, flows),
             (Self::Each(requests, _), Event::Start) => {
                 for (group, work) in std::mem::take(requests) {
                     flows.send_part(group, work);
@@ -437,18 +466,23 @@ impl Kind {
                 let result = join(joined.take(), group, result)?;
                 if flows.is_waiting() { *joined = Some(result) } else { flows.end(result) }
             }
-            (Self::Tables(it), Event::Start) => it.start(flows),
-            (Self::Tables(it), Event::Answer(of, result)) => {
-                if let Some(kept) = it.answered(of, result, flows)? {
-                    flows.end(FlowEvent::Spanned(Box::new(SpanResult { count: 1, kept })));
+            (Self::Tables(locking), Event::Start) => locking.start(flows),
+            (Self::Tables(locking), Event::Answer(answering_group, result)) => {
+                if let Some(kept) = locking.answered(answering_group, result, flows)? {
+                    flows.end(FlowEvent::Spanned(Box::new(SpanResult {
+                        count: 1,
+                        accepted_writes: kept,
+                    })));
                 }
             }
-            (Self::Backfill(it), Event::Start) => it.start(flows),
-            (Self::Backfill(it), Event::Resume) => it.end_step(flows),
-            (Self::Backfill(it), Event::Answer(of, result)) => {
-                return it.answered(of, result, flows);
+            (Self::Backfill(backfill), Event::Start) => backfill.start(flows),
+            (Self::Backfill(backfill), Event::Resume) => backfill.end_step(flows),
+            (Self::Backfill(backfill), Event::Answer(answering_group, result)) => {
+                return backfill.answered(answering_group, result, flows);
             }
-            (Self::Backfill(it), Event::Backfilled(worked)) => return it.worked(worked, flows),
+            (Self::Backfill(backfill), Event::Backfilled(worked)) => {
+                return backfill.on_task_output(worked, flows);
+            }
             (Self::Statement(_) | Self::Each(..) | Self::Tables(_) | Self::Backfill(_), _) => {}
         }
         Ok(())
@@ -459,11 +493,12 @@ impl Kind {
 fn join(joined: Option<FlowEvent>, group: GroupId, result: FlowEvent) -> Result<FlowEvent> {
     Ok(match (joined, result) {
         (_, FlowEvent::Failed(error)) => return Err(error),
-        (None, FlowEvent::Uncommitted(kept)) => {
-            FlowEvent::Spanned(Box::new(SpanResult { count: 0, kept: vec![(group, *kept)] }))
-        }
+        (None, FlowEvent::Uncommitted(kept)) => FlowEvent::Spanned(Box::new(SpanResult {
+            count: 0,
+            accepted_writes: vec![(group, *kept)],
+        })),
         (Some(FlowEvent::Spanned(mut all)), FlowEvent::Uncommitted(kept)) => {
-            all.kept.push((group, *kept));
+            all.accepted_writes.push((group, *kept));
             FlowEvent::Spanned(all)
         }
         (Some(FlowEvent::SystemRows(all)), FlowEvent::SystemRows(rows)) => {
@@ -491,7 +526,7 @@ fn join(joined: Option<FlowEvent>, group: GroupId, result: FlowEvent) -> Result<
 pub struct Spans {
     front: FrontId,
     intents_from_bytes: usize,
-    jobs: Map<u64, (Kind, Link)>,
+    jobs: Map<u64, (JobKind, JobLink)>,
     by_owner: Map<Owner, u64>,
     next: u64,
     events: VecDeque<(u64, Event)>,
@@ -525,23 +560,23 @@ impl Spans {
         let (caller, kind) = match request {
             Request::Query(query) => {
                 let caller = query.caller.clone();
-                (caller, Kind::Statement(Box::new(Statement::new(*query, gateway.next_flow()))))
+                (caller, JobKind::Statement(Box::new(Statement::new(*query, gateway.next_flow()))))
             }
             Request::Snapshot { strict_in } => {
-                (Caller::default(), Kind::Snapshot(SnapshotJob::new(strict_in)))
+                (Caller::default(), JobKind::Snapshot(SnapshotJob::new(strict_in)))
             }
-            Request::Tables(caller, locking) => (caller, Kind::Tables(locking)),
-            Request::Load(load) => (load.caller().clone(), Kind::Load(load)),
-            Request::Backfill(caller, backfill) => (caller, Kind::Backfill(backfill)),
+            Request::Tables(caller, locking) => (caller, JobKind::Tables(locking)),
+            Request::Load(load) => (load.caller().clone(), JobKind::Load(load)),
+            Request::Backfill(caller, backfill) => (caller, JobKind::Backfill(backfill)),
             Request::Each(caller, requests) => {
                 assert!(!requests.is_empty(), "a job without requests would never end");
-                (caller, Kind::Each(requests, None))
+                (caller, JobKind::Each(requests, None))
             }
         };
         let id = self.front.take(&mut self.next);
         let (in_flight, covered_voters, ticket, is_reported_queued, end) = Default::default();
         let link =
-            Link { owner, caller, in_flight, covered_voters, ticket, is_reported_queued, end };
+            JobLink { owner, caller, in_flight, covered_voters, ticket, is_reported_queued, end };
         self.jobs.insert(id, (kind, link));
         assert!(self.by_owner.insert(owner, id).is_none(), "{owner:?} already has a job");
         self.events.push_back((id, Event::Start));
@@ -609,11 +644,13 @@ impl Spans {
     pub fn poll(&mut self, cluster: &mut dyn Cluster, now: Nanos) {
         let Queues { rounds, waiting, stepped, loaded, backfilled, fragments, .. } =
             &mut self.queues;
-        self.events.extend(fragments.poll(now).into_iter().map(|(id, it)| (id, Event::Task(it))));
-        self.events.extend(stepped.take().into_iter().map(|(id, it)| (id, Event::Stepped(it))));
-        self.events.extend(loaded.take().into_iter().map(|(id, it)| (id, Event::Loaded(it))));
+        self.events
+            .extend(fragments.poll(now).into_iter().map(|(id, event)| (id, Event::Task(event))));
+        self.events.extend(stepped.take().into_iter().map(|(id, step)| (id, Event::Stepped(step))));
+        self.events
+            .extend(loaded.take().into_iter().map(|(id, output)| (id, Event::Loaded(output))));
         let backfilled = backfilled.take().into_iter();
-        self.events.extend(backfilled.map(|(id, it)| (id, Event::Backfilled(it))));
+        self.events.extend(backfilled.map(|(id, output)| (id, Event::Backfilled(output))));
 
         waiting.retain(|id, wait| {
             let event = match *wait {
@@ -632,7 +669,7 @@ impl Spans {
                 {
                     Event::Resume
                 }
-                Wait::Stamps if cluster.tick().is_some() => Event::Resume,
+                Wait::Timestamps if cluster.tick().is_some() => Event::Resume,
                 Wait::Until(end) if now >= end => Event::Resume,
                 _ => return true,
             };
@@ -652,7 +689,7 @@ impl Spans {
         let deadlines = self.queues.waiting.values().filter_map(|wait| match wait {
             Wait::Clock(..) => Some(self.queues.rounds.resend_at()),
             Wait::Replica(_, _, end) | Wait::Until(end) => Some(*end),
-            Wait::Stamps => None,
+            Wait::Timestamps => None,
         });
         deadlines.chain(self.queues.fragments.next_deadline()).min()
     }
@@ -693,14 +730,17 @@ impl Spans {
         else {
             return true;
         };
-        let (owner, txn) = (job.owner, job.caller.transaction.as_ref().map(|it| it.txn));
+        let (owner, txn) =
+            (job.owner, job.caller.transaction.as_ref().map(|transaction| transaction.txn));
         let first_flow = match kind {
-            Kind::Statement(it) => Some(it.first_flow()),
-            Kind::Backfill(it) => Some(it.first_flow()),
-            Kind::Snapshot(_) | Kind::Each(..) | Kind::Tables(_) | Kind::Load(_) => None,
+            JobKind::Statement(statement) => Some(statement.first_flow()),
+            JobKind::Backfill(backfill) => Some(backfill.first_flow()),
+            JobKind::Snapshot(_) | JobKind::Each(..) | JobKind::Tables(_) | JobKind::Load(_) => {
+                None
+            }
         };
         let context = phantom_gateway::Context { leaders: cluster, now };
-        // First, so that the session finds its overlays unshared.
+        // Remove the job before its result is queued, so that the session finds its overlays unshared.
         self.remove(id, gateway, context);
         if let (Err(_), Some(txn), Some(from)) = (result, txn, first_flow) {
             // The session may bind the statement again, and must not meet these intents.

@@ -29,7 +29,8 @@ pub fn lock_proxies(
     then: ApplyAction,
 ) {
     let is_parent = |table: &&Arc<Table>| table.has_proxies() && !table.referenced_by.is_empty();
-    let parents: Map<u32, _> = tables.iter().filter(is_parent).map(|it| (it.oid, it)).collect();
+    let parents: Map<u32, _> =
+        tables.iter().filter(is_parent).map(|table| (table.oid, table)).collect();
     for parent in parents.into_values().filter(|_| !mutant!("no_proxies_of_parents")) {
         let removed = writes.iter().zip(write_modes(tables, writes)).filter(|(write, mode)| {
             let is_new = write.seen == Seen::Nothing && write.row.is_some();
@@ -60,7 +61,8 @@ pub fn lock_proxies(
 
 /// The sets of the distributed tables that refer to a reference table. Those in `bound` may be uncommitted.
 fn sets_of_children(parent: &Table, bound: &[Arc<Table>], catalog: &CatalogSnapshot) -> Set<u32> {
-    let table = |oid: &u32| bound.iter().find(|it| it.oid == *oid).or(catalog.table_by_oid(*oid));
+    let table =
+        |oid: &u32| bound.iter().find(|table| table.oid == *oid).or(catalog.table_by_oid(*oid));
     let children = parent.referenced_by.iter().filter(|_| parent.has_proxies()).filter_map(table);
     children.filter(|child| child.is_distributed()).flat_map(|child| child.sets()).collect()
 }

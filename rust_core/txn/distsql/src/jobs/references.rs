@@ -27,9 +27,9 @@ struct PendingCatchUp {
 /// The statements of a node that wait for local and reference tables.
 #[derive(Default)]
 pub struct ReferenceReads {
-    /// Those of the next request, and one range over all their tables.
+    /// The waiters of the next request, and one range over all their tables.
     next: Option<(Waiters, KeyRange)>,
-    /// Those of the request in flight.
+    /// The waiters of the request in flight.
     sent: Option<Waiters>,
     answered: VecDeque<PendingCatchUp>,
 }
@@ -89,6 +89,6 @@ impl ReferenceReads {
 
     /// The earliest timer deadline.
     pub fn next_deadline(&self) -> Option<Nanos> {
-        self.answered.front().map(|it| it.give_up)
+        self.answered.front().map(|pending| pending.give_up)
     }
 }

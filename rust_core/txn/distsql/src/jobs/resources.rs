@@ -63,7 +63,7 @@ impl Resources {
             clock: Arc::clone(clock),
             intents_from_bytes: leaders.intents_from_bytes,
             repeats: 0,
-            random: SecureRandom::drawn(&mut leaders.random),
+            random: SecureRandom::seeded_from(&mut leaders.random),
         }
     }
 }

@@ -90,7 +90,7 @@ impl Run {
     /// row is an error instead, since its new version may or may not belong to the result.
     pub fn take_failed_attempt(&mut self, verdict: Verdict) -> Option<CallRequest> {
         let has_failed = verdict == Verdict::Skipped;
-        let request = self.request.take_if(|it| has_failed && it.number == TRY_LOCKS)?;
+        let request = self.request.take_if(|request| has_failed && request.number == TRY_LOCKS)?;
         Some(CallRequest { arguments: vec![vec![Datum::Bool(false)]], ..request })
     }
 
@@ -101,7 +101,7 @@ impl Run {
 
     /// Continues a paused run over the transaction's present writes. Its scans stay at the statement's view.
     pub fn reopen(&mut self, query: &Query, fences: Fences, flows: &Flows<'_, '_>) -> Result<()> {
-        let fetcher = self.storage.as_ref().and_then(|it| it.fetcher.clone());
+        let fetcher = self.storage.as_ref().and_then(|storage| storage.fetcher.clone());
         let storage = Arc::new(fences.open(query, query.read_ts(), fetcher, flows.context)?.0);
         self.parked.as_mut().expect("a paused run is parked").set_storage(storage.clone());
         self.storage = Some(storage);
@@ -155,7 +155,7 @@ impl UncheckedRun {
 /// The executor's input for a run.
 pub(super) fn input_of(
     query: &Query,
-    hidden_keys: Vec<[u8; 12]>,
+    row_ids: Vec<[u8; 12]>,
     values: Vec<SequenceValues>,
     is_cancelled: &Arc<AtomicBool>,
     flows: &mut Flows<'_, '_>,
@@ -164,9 +164,10 @@ pub(super) fn input_of(
     let cluster_time = flows.context.cluster.clock_now();
     let clock_ms = flows.context.cluster.wall_ms(cluster_time);
     let node = &mut *flows.context.node;
-    let draws =
-        VolatileState::of(&mut node.random).at(clock_ms).with_clock(Some(Arc::clone(&node.clock)));
-    draws.add(values);
+    let volatile_state = VolatileState::seeded_from(&mut node.random)
+        .with_cluster_time(clock_ms)
+        .with_clock(Some(Arc::clone(&node.clock)));
+    volatile_state.add(values);
     let memory = node.memory.for_fragments();
     let meter = Meter::of_query(&memory, Arc::clone(is_cancelled));
     let has_choice = planned.needs_statistics();
@@ -175,12 +176,16 @@ pub(super) fn input_of(
         query: Arc::clone(&planned.query),
         tables: planned.tables.clone(),
         parameters: Arc::clone(parameters),
-        eval: EvalContext { meter, draws, ..eval.clone() },
-        hidden_keys,
+        eval: EvalContext { meter, volatile_state, ..eval.clone() },
+        hidden_keys: row_ids,
         memory,
         defers: *defers,
         clock: Some(Arc::clone(&node.clock)),
-        known: if has_choice { node.catalog.known(&planned.tables, &overlay) } else { vec![] },
+        known: if has_choice {
+            node.catalog.planner_statistics(&planned.tables, &overlay)
+        } else {
+            vec![]
+        },
     }
 }
 
@@ -205,7 +210,7 @@ pub(super) fn is_plain_insert(query: &Query) -> bool {
     let reads_rows =
         !bound.from.is_empty() || !bound.with.is_empty() || bound.is_nested() || bound.pauses();
     // Parents must exist in the snapshot, and belong to a serializable transaction's reads.
-    let has_parents = query.planned.tables.iter().any(|it| !it.foreign_keys.is_empty());
+    let has_parents = query.planned.tables.iter().any(|table| !table.foreign_keys.is_empty());
     let needs_snapshot = (has_conflict_clause
         || has_parents && query.level() > Level::ReadCommitted)
         && query.read_ts().is_some();
@@ -215,7 +220,7 @@ pub(super) fn is_plain_insert(query: &Query) -> bool {
 
 /// Requests that keep the written tables' schemas from changing. A lock in one of a table's groups suffices.
 pub(super) fn schema_locks(query: &Query, then: ApplyAction) -> Map<GroupId, Apply> {
-    let sets = query.planned.written_tables().filter_map(|it| it.read_sets().next());
+    let sets = query.planned.written_tables().filter_map(|table| table.read_sets().next());
     let groups: Set<_> = sets.map(group_of_set).collect();
     let lock =
         |group| (group, Apply { needs_locks: true, ..empty(&query.planned.tables, group, then) });
@@ -253,12 +258,12 @@ pub(super) fn delivery_of(rows: Rows, flows: &Flows<'_, '_>) -> Result<Delivery>
 /// Whether a statement may give a row a primary or unique key that another row has.
 pub(super) fn takes_keys(query: &Query) -> bool {
     query.planned.query.writes().zip(query.planned.written_tables()).any(|(write, table)| {
-        let unique = table.indexes.iter().filter(|it| it.is_unique).flat_map(Index::reads);
+        let unique = table.indexes.iter().filter(|index| index.is_unique).flat_map(Index::reads);
         let mut columns = table.primary_key.iter().copied().chain(unique);
         match &write.command {
             Command::Insert(_) => columns.next().is_some(),
             Command::Update { assignments } => {
-                columns.any(|it| assignments.iter().any(|(assigned, _)| *assigned == it))
+                columns.any(|column| assignments.iter().any(|(assigned, _)| *assigned == column))
             }
             _ => false,
         }

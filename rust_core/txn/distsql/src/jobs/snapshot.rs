@@ -23,7 +23,7 @@ use phantom_leader::work::{Fence, KeyRange, Level, ShardWork, Work};
 use phantom_leader::{GroupStorage, StorageCheck, TakenRows, WRITER, schema_key_in, stale_schema};
 use phantom_memory::Meter;
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
-use phantom_mvcc::{Mode, Reader, Reading, View};
+use phantom_mvcc::{Mode, ReadGuard, Reader, View};
 use phantom_types::EvalContext;
 
 use super::demand::Misses;
@@ -45,7 +45,7 @@ pub fn groups_of(query: &Query) -> Set<GroupId> {
     let mut groups: Set<GroupId> =
         stored.flat_map(|table| table.read_sets()).map(group_of_set).collect();
     let is_analysis = matches!(query.planned.query.command, Command::Analyze(_));
-    groups.extend(query.caller.held.map(|it| it.group));
+    groups.extend(query.caller.held.map(|locks| locks.group));
     // That group has the statistics and the former descriptors.
     if is_analysis || !query.changed_tables.is_empty() {
         groups.insert(GroupId::ROWS);
@@ -68,7 +68,7 @@ pub struct Fences {
     /// The groups that were fenced on demand; `None` if all were fenced at once.
     demanded: Option<Set<GroupId>>,
     /// Keeps the versions at `at` for the groups that are fenced later.
-    reading: Option<Reading>,
+    reading: Option<ReadGuard>,
     /// The indexes that the local replicas have not applied yet.
     missing: Map<GroupId, LogIndex>,
     /// The leaders' answers.
@@ -107,10 +107,15 @@ impl Fences {
         let is_serializable = query.level() == Level::Serializable
             && !(mutant!("demanded_shards_not_read") && self.demanded.is_some());
         let checks_reads = is_serializable
-            || query.caller.transaction.as_ref().is_some_and(|it| it.has_locked_reads);
+            || query
+                .caller
+                .transaction
+                .as_ref()
+                .is_some_and(|transaction| transaction.has_locked_reads);
         let recording = query.caller.transaction.as_ref().filter(|_| is_serializable);
-        self.reads =
-            recording.map(|it| it.reads.clone()).or_else(|| query.pushdown.as_ref()?.reads());
+        self.reads = recording
+            .map(|transaction| transaction.reads.clone())
+            .or_else(|| query.pushdown.as_ref()?.reads());
         for group in groups {
             let mut fence = fence_of(query, set_of_group(group), self.at);
             fence.records_reads = recording.is_some();
@@ -120,7 +125,7 @@ impl Fences {
             }
             let only_reads = fence.skips.is_empty();
             let work = ShardWork::Fence(Box::new(fence));
-            let has_session_locks = query.caller.held.is_some_and(|it| it.group == group);
+            let has_session_locks = query.caller.held.is_some_and(|locks| locks.group == group);
             // A leader needs the transaction only to note its reads, or to know its own locks.
             if checks_reads || has_session_locks || flows.has_visited(group) {
                 flows.send_part(group, Work::Shard(work));
@@ -270,7 +275,8 @@ impl Fences {
         context: &Context<'_>,
     ) -> Result<(ShardedStorage, Option<(StorageCheck, Reader)>)> {
         let mut open = |written| self.open_sets(query, snapshot, written, &mut fetcher, context);
-        let current = open(query.caller.transaction.as_ref().map(|it| &it.groups))?;
+        let current =
+            open(query.caller.transaction.as_ref().map(|transaction| &transaction.groups))?;
         let earlier = query.view.as_ref().map(|view| open(Some(&view.groups))).transpose()?;
 
         let mut storage = ShardedStorage::new(current.sets, current.newest_sets, fetcher);
@@ -279,7 +285,7 @@ impl Fences {
         if let Some((earlier, view)) = earlier.zip(query.view.as_ref()) {
             storage.show_view(earlier.sets, view.written_by_routines.clone());
         }
-        if self.demanded.as_ref().is_some_and(|it| it.len() < groups_of(query).len()) {
+        if self.demanded.as_ref().is_some_and(|groups| groups.len() < groups_of(query).len()) {
             storage.note_misses_in(&Misses::of(query));
         }
         Ok((storage, current.check))
@@ -298,7 +304,7 @@ impl Fences {
         let at = snapshot.unwrap_or(self.at);
         let is_of_transaction = snapshot.is_some() && !query.has_view_timestamp();
         let has_newest = snapshot.is_some() && query.planned.query.is_write();
-        let is_bulk = matches!(&query.planned.query.command, Command::Insert(it) if it.rows.len() >= BULK_ROWS);
+        let is_bulk = matches!(&query.planned.query.command, Command::Insert(insert) if insert.rows.len() >= BULK_ROWS);
 
         // Read each group from the local replica if possible, and otherwise from its leader.
         for group in self.demanded.clone().unwrap_or_else(|| groups_of(query)) {
@@ -315,7 +321,8 @@ impl Fences {
             let needs_check =
                 group == GroupId::ROWS && snapshot.is_some() && !query.changed_tables.is_empty();
             if let Some(seen) = is_local.then(|| view(at)).flatten() {
-                let newest = has_newest.then(|| view(self.at).ok_or_else(late)).transpose()?;
+                let newest =
+                    has_newest.then(|| view(self.at).ok_or_else(too_old_error)).transpose()?;
                 if needs_check {
                     let tables = StorageCheck::of(
                         query.changed_tables.clone(),
@@ -328,22 +335,23 @@ impl Fences {
                     .searching(&context.node.indexes)
                     .counting(context.node.key_counts.of(group))
                     .recording(self.reads.clone());
-                newest_sets.extend(local.shared_newest().map(|it| (set, SetStorage::Local(it))));
+                newest_sets
+                    .extend(local.shared_newest().map(|storage| (set, SetStorage::Local(storage))));
                 sets.insert(set, SetStorage::Local(local.into()));
                 continue;
             }
             if !self.may_be_remote(group) {
-                return Err(if is_local { late() } else { behind(group) });
+                return Err(if is_local { too_old_error() } else { behind(group) });
             }
             if needs_check {
                 // Only a local replica can show the descriptors of an older snapshot.
-                return Err(late());
+                return Err(too_old_error());
             }
             phantom_base::mark!("a_shard_is_read_from_its_leader");
             if fetcher.is_none() {
                 // Peers keep their versions for the reads that this node has registered.
                 let reading = context.node.horizon.read_elsewhere(at);
-                *fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?));
+                *fetcher = Some(context.node.fetchers.create(reading.ok_or_else(too_old_error)?));
             }
             let pages =
                 Pages::new(fetcher.clone().expect("the fetcher exists"), group, at, intents);
@@ -435,16 +443,16 @@ fn fence_of(query: &Query, set: u32, at: Timestamp) -> Fence {
         let global = table.indexes.iter().filter(|index| index.is_global(table));
         reads.extend(global.map(|index| range(RelationId { set, number: index.storage_id })));
     }
-    let skipped = planned.locks.iter().filter(|lock| lock.taken == WaitPolicy::Skip);
+    let skipped = planned.locks.iter().filter(|lock| lock.wait_policy == WaitPolicy::Skip);
     let skipped = skipped.filter_map(|lock| planned.tables.get(usize::from(lock.relation)));
     let mut skips: Vec<KeyRange> = skipped.filter_map(rows_of).collect();
     if planned.takes_locks() {
         skips.push(range(RelationId::schema(set)));
     }
     let conflicts = planned.awaited_conflicts().collect();
-    let is_here = |oid| planned.tables.iter().any(|it| it.oid == oid && it.reads_set(set));
+    let is_here = |oid| planned.tables.iter().any(|table| table.oid == oid && table.reads_set(set));
     let mut repeated_reads = query.repeated_reads.clone();
-    repeated_reads.again.retain(|(oid, _)| is_here(*oid));
+    repeated_reads.reused.retain(|(oid, _)| is_here(*oid));
     Fence {
         at,
         reads: reads.into_iter().collect(),
@@ -456,7 +464,7 @@ fn fence_of(query: &Query, set: u32, at: Timestamp) -> Fence {
     }
 }
 
-fn late() -> Error {
+fn too_old_error() -> Error {
     let message = "could not serialize access: the statement's snapshot is too old";
     Error::new(sqlstate::SERIALIZATION_FAILURE, message).with_hint("Nothing was done; try again.")
 }

@@ -85,7 +85,10 @@ impl ShardedStorage {
     /// Makes all its views note the sets that they lack.
     pub(super) fn note_misses_in(&mut self, misses: &Arc<Misses>) {
         self.misses = Some(Arc::clone(misses));
-        self.newest.iter_mut().chain(&mut self.current).for_each(|it| it.note_misses_in(misses));
+        self.newest
+            .iter_mut()
+            .chain(&mut self.current)
+            .for_each(|storage| storage.note_misses_in(misses));
     }
 
     /// Fails if one of these sets of a table must be fenced first.
@@ -167,8 +170,8 @@ impl ShardedStorage {
 
     /// Whether the local sets, which share one engine, wait for the disk.
     fn has_disk_bound_set(&self) -> bool {
-        let local = self.sets.values().find(|it| matches!(it, SetStorage::Local(_)));
-        local.is_some_and(|it| it.rows().is_disk_bound())
+        let local = self.sets.values().find(|storage| matches!(storage, SetStorage::Local(_)));
+        local.is_some_and(|storage| storage.rows().is_disk_bound())
     }
 
     fn of_key(&self, table: &Table, key: &[u8]) -> Result<&dyn Storage> {
@@ -281,7 +284,7 @@ impl Storage for ShardedStorage {
         let mut keys = Vec::new();
         for set in table
             .sets()
-            .filter(|set| self.misses.as_ref().is_none_or(|it| it.written.contains(set)))
+            .filter(|set| self.misses.as_ref().is_none_or(|misses| misses.written.contains(set)))
         {
             self.require(table, [set]).ok()?;
             keys.extend(self.sets.get(&set)?.rows().written(table)?);
@@ -348,14 +351,14 @@ impl Storage for ShardedStorage {
         if self.fetcher.is_some() || self.misses.is_some() {
             return self.scan(table, start, end);
         }
-        let mut found = Merge::default();
+        let mut merge = Merge::default();
         for set in table.sets_of_span(start, end).filter(|set| table.reads_set(*set)) {
-            found.add(self.of_set(table, set)?.scan(table, start, end)?, false)?;
-            if !found.heads.is_empty() {
+            merge.add(self.of_set(table, set)?.scan(table, start, end)?, false)?;
+            if !merge.heads.is_empty() {
                 break;
             }
         }
-        Ok(Box::new(found))
+        Ok(Box::new(merge))
     }
 
     fn scan_back(
@@ -449,6 +452,10 @@ impl RowSource for Merge {
             self.skipped += PeekMut::pop(first).source.skipped();
         }
         let first = self.heads.peek();
-        Ok(first.map(|it| ScannedRow { key: &it.key, bytes: &it.bytes, version: it.version }))
+        Ok(first.map(|head| ScannedRow {
+            key: &head.key,
+            bytes: &head.bytes,
+            version: head.version,
+        }))
     }
 }

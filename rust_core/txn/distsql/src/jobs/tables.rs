@@ -43,7 +43,7 @@ impl TableLocking {
     /// A job that locks stored tables beside their descriptors and in their shards; `None` if none
     /// of them is distributed.
     pub fn of<'t>(tables: impl Iterator<Item = &'t Arc<Table>>, mode: Mode) -> Option<Self> {
-        Some(Self::new(tables, mode)).filter(|it| it.keys.len() > 1)
+        Some(Self::new(tables, mode)).filter(|locking| locking.keys.len() > 1)
     }
 
     /// Like `of`, for at least one table of any kind.
@@ -89,7 +89,7 @@ impl TableLocking {
         };
         for (group, keys) in self.keys.iter().skip(skipped).take(count) {
             let ask = AdvisoryAsk::Tables(TableLocks { keys: keys.clone(), mode: self.mode, step });
-            flows.send_part(*group, Work::Advisory(Advisory { beside: None, ask }));
+            flows.send_part(*group, Work::Advisory(Advisory { sibling_txn: None, ask }));
         }
     }
 

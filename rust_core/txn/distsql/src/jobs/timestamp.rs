@@ -41,7 +41,7 @@ impl SnapshotJob {
             (Event::Resume | Event::Answer(..), _) => {}
             _ => return Ok(()),
         }
-        if flows.is_waiting() || self.bundles.as_ref().is_some_and(|it| !it.is_empty()) {
+        if flows.is_waiting() || self.bundles.as_ref().is_some_and(|bundles| !bundles.is_empty()) {
             return Ok(());
         }
 
@@ -49,7 +49,8 @@ impl SnapshotJob {
         let at = flows.context.cluster.clock_now();
         match flows.context.node.horizon.read(GroupId::ROWS, at, &Arc::default()) {
             Some(reading) => flows.end(FlowEvent::Snapshot(reading)),
-            // This thread was paused, and the core's has collected beyond that time.
+            // This thread was paused, and meanwhile the core's thread has collected the versions beyond that
+            // time.
             None => flows.await_clock_round(),
         }
         Ok(())
@@ -73,6 +74,6 @@ fn ask_all_leaders(database: Option<u32>, flows: &mut Flows<'_, '_>) -> Bundles 
     let catalog = flows.context.node.catalog.of_database(database);
     let tables = catalog.find(Term::NotLocal).filter_map(|oid| catalog.table_by_oid(oid));
     let groups: Set<_> =
-        tables.flat_map(|it| it.sets()).map(group_of_set).chain([GroupId::ROWS]).collect();
+        tables.flat_map(|table| table.sets()).map(group_of_set).chain([GroupId::ROWS]).collect();
     Bundles::send(groups.into_iter().map(|group| (group, fence.clone())).collect(), flows)
 }

@@ -16,7 +16,7 @@ use phantom_leader::catalog::bound_table;
 use phantom_leader::work::{
     Apply, ApplyAction, FlowId, RowLock, ShardWork, UncommittedResult, Verdict, Work,
 };
-use phantom_leader::{mode_of, own_of, whole_key_of, write_modes};
+use phantom_leader::{mode_of, overlay_entry_of, storage_key_of, write_modes};
 use phantom_mvcc::key::{group_of_set, set_of_group};
 
 use super::Flows;
@@ -32,7 +32,7 @@ pub fn split(
     let new = |group| Apply { needs_locks, ..empty(tables, group, then) };
     for (write, mode) in writes.iter().zip(write_modes(tables, writes)) {
         let group = group_of_set(write.table.set_of(&write.key));
-        let (key, mut own) = own_of(write);
+        let (key, mut own) = overlay_entry_of(write);
         if then == ApplyAction::Hold {
             own.row = None;
         }
@@ -44,8 +44,8 @@ pub fn split(
         if row.taken == WaitPolicy::Fail && apply.nowait_table.is_empty() {
             apply.nowait_table.clone_from(&row.table.name);
         }
-        let (key, mode) = (whole_key_of(&row.table, &row.key), mode_of(row.strength));
-        apply.locks.push(RowLock { key, version: row.version, mode, taken: row.taken });
+        let (key, mode) = (storage_key_of(&row.table, &row.key), mode_of(row.strength));
+        apply.locks.push(RowLock { key, version: row.version, mode, wait_policy: row.taken });
         apply.needs_locks = true;
     }
     applies
@@ -85,8 +85,9 @@ impl Applying {
         // Wait for table locks in all groups at once, so that later writers queue before they hold
         // any lock.
         let waits = may_wait && applies.len() == 1
-            || applies.values().all(|it| it.then == ApplyAction::HoldTables);
-        let applies: Map<_, _> = applies.into_iter().map(|(of, it)| (of, Arc::new(it))).collect();
+            || applies.values().all(|apply| apply.then == ApplyAction::HoldTables);
+        let applies: Map<_, _> =
+            applies.into_iter().map(|(target, apply)| (target, Arc::new(apply))).collect();
         let first_flow = flows.next_flow();
         for (group, apply) in &applies {
             flows.send_part(*group, Work::Shard(ShardWork::Apply(Arc::clone(apply), waits)));

@@ -9,7 +9,7 @@ use phantom_groups::entry::TxnId;
 use phantom_leader::work::{PartState, ShardReply};
 
 use super::ledger::Ledger;
-use super::{Client, Commits, Open, never_prepared};
+use super::{Client, Commits, OpenCommit, never_prepared};
 use crate::gateway::{Context, FlowEvent, Gateway, Owner};
 
 impl Commits {
@@ -40,8 +40,9 @@ impl Commits {
     /// Starts the second round. `client` receives the commit timestamp, or `MIN` if no part remains and no
     /// participant knows of a commit.
     pub fn commit_held(&mut self, client: Owner, txn: TxnId, participants: &[GroupId], now: Nanos) {
-        let recovery = Open::new(txn, Ledger::new(participants, None), "prepared", now);
-        let mut open = Open { client: Some(Client::new(client)), is_strict: true, ..recovery };
+        let recovery = OpenCommit::new(txn, Ledger::new(participants, None), "prepared", now);
+        let mut open =
+            OpenCommit { client: Some(Client::new(client)), is_strict: true, ..recovery };
         self.events.push(open.report(self.next));
         self.add(open);
     }

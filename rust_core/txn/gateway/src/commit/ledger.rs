@@ -36,7 +36,8 @@ impl Ledger {
     /// Creates a ledger without answers. `began` is when the Prepare requests were sent; recovery
     /// passes `None`.
     pub fn new(participants: &[GroupId], began: Option<Timestamp>) -> Self {
-        let participants = participants.iter().map(|it| (*it, Participant::default())).collect();
+        let participants =
+            participants.iter().map(|group| (*group, Participant::default())).collect();
         Self { participants, began, committed: None, has_veto: false, is_aborted: false }
     }
 

@@ -109,13 +109,13 @@ impl Client {
 }
 
 /// One commit that is being coordinated or recovered.
-struct Open {
+struct OpenCommit {
     txn: TxnId,
     ledger: Ledger,
     /// The reason for opening the commit: `client`, `prepared` or `outcome`.
     origin: &'static str,
     is_strict: bool,
-    /// Whether its parts are only to be held.
+    /// Whether the commit's parts are only to be held, for a client's PREPARE TRANSACTION.
     is_hold: bool,
     client: Option<Client>,
     /// The groups with a request in flight, and whether that is their Prepare.
@@ -123,7 +123,7 @@ struct Open {
     /// Replies that the coordinator has not seen.
     unreported: Vec<(GroupId, &'static str)>,
     /// Whether every reply has been the expected one, so that the coordinator has seen none.
-    is_smooth: bool,
+    is_undisturbed: bool,
     /// The first participant's reason to refuse.
     refusal: Option<Error>,
     expires: Nanos,
@@ -145,13 +145,13 @@ pub struct Commits {
     records: Records,
     /// Whether undisturbed commits are announced. Otherwise each step waits for the coordinator.
     announces: bool,
-    open: Map<u64, Open>,
+    open: Map<u64, OpenCommit>,
     next: u64,
     /// When commits are reported to the coordinator.
     due: Set<(Nanos, u64)>,
-    /// Resolved commits that are not reported yet, and when that is due.
+    /// The numbers of resolved commits that are not reported yet, and the time at which their report is due.
     resolved: (Vec<u64>, Nanos),
-    /// The same for announced commits.
+    /// Like `resolved`, for announced commits.
     batch: (Vec<u64>, Nanos),
     forgets: Forgets,
     next_search: Nanos,
@@ -210,14 +210,14 @@ impl Commits {
 
     /// Whether a client waits for the outcome of a commit.
     pub fn has_client(&self, client: Owner) -> bool {
-        self.open.values().flat_map(|open| &open.client).any(|it| it.owner == client)
+        self.open.values().flat_map(|open| &open.client).any(|waiter| waiter.owner == client)
             || self.answers.iter().any(|(owner, _)| *owner == client)
     }
 
     /// Answers a client at once if its outcome is known, and only Prepares in flight delay the answer.
     /// Returns whether it did.
     pub fn hurry_answer(&mut self, client: Owner) -> bool {
-        let is_due = |it: &Client| it.owner == client && it.is_answer_due;
+        let is_due = |waiter: &Client| waiter.owner == client && waiter.is_answer_due;
         let found = self.open.iter().find(|(_, open)| open.client.as_ref().is_some_and(is_due));
         let Some((&number, _)) = found else { return false };
         self.answer(number);
@@ -229,14 +229,17 @@ impl Commits {
         let Commit { client, txn, prepares, is_strict, memory } = commit;
         let groups: Vec<GroupId> = prepares.iter().map(|start| start.group).collect();
         let ledger = Ledger::new(&groups, Some(context.leaders.hlc()));
-        let number = self.add(Open {
+        let number = self.add(OpenCommit {
             is_strict,
-            is_hold: prepares.iter().filter_map(|it| it.work.as_prepare()).any(|it| it.is_held),
+            is_hold: prepares
+                .iter()
+                .filter_map(|start| start.work.as_prepare())
+                .any(|prepare| prepare.is_held),
             client: Some(Client::new(client)),
             in_flight: groups.iter().map(|group| (*group, true)).collect(),
-            is_smooth: !is_strict && self.announces,
+            is_undisturbed: !is_strict && self.announces,
             memory,
-            ..Open::new(txn, ledger, "client", context.now)
+            ..OpenCommit::new(txn, ledger, "client", context.now)
         });
         for start in prepares {
             let owner = Owner::Commit(number, start.group);
@@ -244,7 +247,7 @@ impl Commits {
         }
     }
 
-    fn add(&mut self, open: Open) -> u64 {
+    fn add(&mut self, open: OpenCommit) -> u64 {
         let number = self.front.take(&mut self.next);
         self.open.insert(number, open);
         number
@@ -287,12 +290,12 @@ impl Commits {
             _ => "lost",
         };
         open.unreported.push((group, reply));
-        open.is_smooth &= reply == if was_prepare { "prepared" } else { "committed" };
+        open.is_undisturbed &= reply == if was_prepare { "prepared" } else { "committed" };
 
         // An undisturbed commit proceeds here. Any other is reported to the coordinator in Python.
-        if open.is_smooth {
+        if open.is_undisturbed {
             if open.in_flight.is_empty() {
-                self.advance_smoothly(number, gateway, context);
+                self.advance_undisturbed(number, gateway, context);
             }
         } else if reply == "lost" {
             mark!("a_participants_reply_was_lost");
@@ -318,8 +321,8 @@ impl Commits {
     /// Answers the client if the coordinator has asked for that, and every part has voted or refused. A
     /// client that is told of an abort expects its locks to be free, and NOWAIT waits only for a part with a vote.
     fn answer_if_due(&mut self, number: u64) {
-        let is_due = |open: &Open| {
-            open.client.as_ref().is_some_and(|it| it.is_answer_due)
+        let is_due = |open: &OpenCommit| {
+            open.client.as_ref().is_some_and(|client| client.is_answer_due)
                 && !open.in_flight.values().any(|is_prepare| *is_prepare)
         };
         if self.open.get(&number).is_some_and(is_due) {
@@ -328,7 +331,7 @@ impl Commits {
     }
 
     /// Announces a commit that has all its votes, or adds it to the batch once it is resolved.
-    fn advance_smoothly(&mut self, number: u64, gateway: &mut Gateway, context: Context<'_>) {
+    fn advance_undisturbed(&mut self, number: u64, gateway: &mut Gateway, context: Context<'_>) {
         let open = self.open.get_mut(&number).expect("the entry is open");
         if open.ledger.is_finished() {
             if self.batch.0.is_empty() {
@@ -445,7 +448,9 @@ impl Commits {
         }
         while let Some((_, number)) = self.due.first().copied().filter(|(at, _)| *at <= now) {
             self.due.pop_first();
-            if let Some(open) = self.open.get_mut(&number).filter(|it| !it.unreported.is_empty()) {
+            if let Some(open) =
+                self.open.get_mut(&number).filter(|open| !open.unreported.is_empty())
+            {
                 self.events.push(open.report(number));
             }
         }
@@ -474,6 +479,7 @@ impl Commits {
         }
     }
 
+    /// Whether this front recovers the commits of others. Only the node's first front does.
     fn recovers(&self) -> bool {
         self.front.index() == 0
     }
@@ -484,15 +490,15 @@ impl Commits {
         let now = context.leaders.hlc();
         let old = self.records.select(|group, record| {
             let age_ms = if record.part.is_some() { RECOVER_AFTER_MS } else { OUTCOME_KEPT_MS };
-            now.ms() >= record.stamp.ms() + age_ms
+            now.ms() >= record.timestamp.ms() + age_ms
                 && !record.is_held()
                 && context.leaders.leader(group) == gateway.node()
         });
 
         // Start a bounded number of recoveries, one for each transaction.
-        let mut known: Set<TxnId> = self.open.values().map(|open| open.txn).collect();
+        let mut open_txns: Set<TxnId> = self.open.values().map(|open| open.txn).collect();
         let under_way = self.open.values().filter(|open| open.origin != "client").count();
-        let new = old.into_iter().filter(|(txn, _)| known.insert(*txn));
+        let new = old.into_iter().filter(|(txn, _)| open_txns.insert(*txn));
         for (txn, record) in new.take(RECOVERIES_MAX.saturating_sub(under_way)) {
             let origin = if record.part.is_some() { "prepared" } else { "outcome" };
             if record.part.is_some() {
@@ -500,7 +506,8 @@ impl Commits {
                 self.counts.recoveries += 1;
             }
             let ledger = Ledger::new(&record.participants, None);
-            let mut open = Open { is_strict: true, ..Open::new(txn, ledger, origin, context.now) };
+            let mut open =
+                OpenCommit { is_strict: true, ..OpenCommit::new(txn, ledger, origin, context.now) };
             self.events.push(open.report(self.next));
             self.add(open);
         }
@@ -513,12 +520,12 @@ impl Commits {
         let is_tidy = (!self.recovers() || self.records.is_empty()) && self.forgets.is_empty();
         let search = (!is_tidy).then_some(self.next_search);
         let [resolved, batch] =
-            [&self.resolved, &self.batch].map(|(it, at)| it.first().map(|_| *at));
+            [&self.resolved, &self.batch].map(|(numbers, at)| numbers.first().map(|_| *at));
         [due, expires, search, resolved, batch].into_iter().flatten().min()
     }
 }
 
-impl Open {
+impl OpenCommit {
     fn new(txn: TxnId, ledger: Ledger, origin: &'static str, now: Nanos) -> Self {
         Self {
             txn,
@@ -529,7 +536,7 @@ impl Open {
             client: None,
             in_flight: Map::new(),
             unreported: Vec::new(),
-            is_smooth: false,
+            is_undisturbed: false,
             refusal: None,
             expires: now + OPEN_NS,
             memory: Share::default(),

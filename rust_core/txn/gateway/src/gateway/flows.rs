@@ -49,7 +49,7 @@ pub struct EncodedBatch {
 }
 
 impl EncodedBatch {
-    /// Decodes them.
+    /// Decodes the rows.
     ///
     /// # Errors
     /// `XX000` if the bytes are not such rows.
@@ -84,7 +84,7 @@ pub struct Flow {
     /// How many of those losses were broken links.
     pub breaks: u32,
     /// The deadline for finding a leader.
-    pub give_up: Nanos,
+    pub gives_up_at: Nanos,
     pub has_rows: bool,
     /// Memory for the plan and parameters.
     _memory: Share,
@@ -125,7 +125,7 @@ impl Flow {
             redirects: 0,
             losses: 0,
             breaks: 0,
-            give_up,
+            gives_up_at: give_up,
             has_rows: false,
             _memory: memory,
         }
@@ -142,7 +142,7 @@ impl Flow {
     }
 
     /// Whether the next leader can determine if the flow has committed.
-    pub fn can_be_asked_for(&self) -> bool {
+    pub fn can_query_outcome(&self) -> bool {
         let is_bound =
             self.sent.is_some_and(|sent| sent.term.is_some()) || self.in_doubt_term.is_some();
         self.is_write && is_bound && !self.has_rows
@@ -162,7 +162,7 @@ impl Flow {
         if self.in_doubt_term.is_none() {
             self.in_doubt_term = self.sent.and_then(|sent| sent.term);
             self.losses += 1;
-            self.give_up = now + LEADER_WAIT_NS;
+            self.gives_up_at = now + LEADER_WAIT_NS;
         }
     }
 
@@ -210,16 +210,21 @@ fn cached_revision(
         return None;
     }
     let holder = holders.entry((flow.fragment.txn, flow.fragment.group));
-    let holder = holder.or_insert(Holder { leader, has: None, receipt: None, locking_pid: None });
+    let holder = holder.or_insert(Holder {
+        leader,
+        overlay_revision: None,
+        receipt: None,
+        locking_pid: None,
+    });
     holder.locking_pid = holder.locking_pid.or_else(|| flow.locking_pid());
     if std::mem::replace(&mut holder.leader, leader) != leader {
-        holder.has = None;
+        holder.overlay_revision = None;
     }
     // A fence has no rows, and leaves the leader's copy as it is.
     if matches!(flow.fragment.work, Work::Shard(ShardWork::Fence(_))) {
         return None;
     }
-    holder.has.take()
+    holder.overlay_revision.take()
 }
 
 impl Gateway {
@@ -257,44 +262,44 @@ impl Gateway {
 
         // Find the destination, and wait if it is unknown or unreachable.
         let leader = context.leaders.leader(flow.fragment.group);
-        let of_replica = flow.fragment.staleness.is_some();
-        let leader = if of_replica { self.node } else { leader };
-        let is_here = leader == self.node;
-        if !is_here && (leader == NodeId::NONE || !context.leaders.is_connected(leader)) {
+        let is_follower_read = flow.fragment.staleness.is_some();
+        let leader = if is_follower_read { self.node } else { leader };
+        let is_local = leader == self.node;
+        if !is_local && (leader == NodeId::NONE || !context.leaders.is_connected(leader)) {
             self.wait(id, context.now + LOOK_AGAIN_NS);
             return;
         }
 
         // Record this attempt.
-        let id = self.rename(id);
+        let id = self.renumber(id);
         self.waiting.remove(&id);
         let flow = self.live.get_mut(&id).expect("the flow is live");
         // A Prepare whose leader is lost is never sent again: the coordinator asks for its status.
         let is_prepare = matches!(flow.fragment.work, Work::Shard(_));
-        let is_bound = flow.is_write && !is_prepare;
-        let term = is_bound.then(|| context.leaders.term(flow.fragment.group));
+        let is_bound_to_term = flow.is_write && !is_prepare;
+        let term = is_bound_to_term.then(|| context.leaders.term(flow.fragment.group));
         flow.sent = Some(Sent { to: leader, gives_up_at: None, term });
         flow.fragment.in_term = term.unwrap_or(ANY_TERM);
 
         // An earlier attempt may have committed, so request its outcome instead of running again.
-        if let Some(lost) = flow.in_doubt_term {
+        if let Some(lost_term) = flow.in_doubt_term {
             let Fragment { group, txn, catalog_version, .. } = flow.fragment;
-            let ask = Fragment::autocommit(group, txn, catalog_version, Work::Ask(lost));
+            let ask = Fragment::autocommit(group, txn, catalog_version, Work::Ask(lost_term));
             let ask = ToLeader::Run(Fragment { flow: id, ..ask });
-            self.effects.push_back(if is_here {
-                Effect::Here(group, ask)
+            self.effects.push_back(if is_local {
+                Effect::SendLocally(group, ask)
             } else {
                 Effect::Send(leader, Section::Requests, wire::encode_to_leader(&ask, false))
             });
             return;
         }
 
-        let has = cached_revision(&mut self.transactions, flow, leader);
+        let leader_revision = cached_revision(&mut self.transactions, flow, leader);
 
         // A local leader takes the request by value.
-        if is_here {
+        if is_local {
             let fragment = Fragment { flow: id, ..flow.fragment.clone() };
-            self.effects.push_back(Effect::Here(fragment.group, ToLeader::Run(fragment)));
+            self.effects.push_back(Effect::SendLocally(fragment.group, ToLeader::Run(fragment)));
             return;
         }
 
@@ -303,17 +308,17 @@ impl Gateway {
             Work::Query(query) => match &query.call {
                 Call::Local { planned, .. } => {
                     let sent = self.sent_plans.entry(leader).or_default();
-                    is_unknown(sent, planned.hash, &planned.encoded)
+                    must_send_plan(sent, planned.hash, &planned.encoded)
                 }
                 Call::Remote { .. } => true,
             },
             _ => false,
         };
-        let along = wire::RequestParts {
+        let included_parts = wire::RequestParts {
             tree: has_tree,
-            rows: has != Some(flow.fragment.overlay.revision()),
+            rows: leader_revision != Some(flow.fragment.overlay.revision()),
         };
-        let message = wire::encode_work(&flow.fragment, id, along);
+        let message = wire::encode_work(&flow.fragment, id, included_parts);
         if message.len() + wire::envelope::HEAD_BYTES > MESSAGE_BYTES_MAX {
             let error = too_large("statement", message.len());
             self.finish(id, FlowEvent::Failed(error));
@@ -324,13 +329,13 @@ impl Gateway {
 
     /// Makes a flow wait until `look_again` at the latest. Replies to its earlier attempt are ignored.
     pub(super) fn wait(&mut self, id: FlowId, look_again: Nanos) {
-        let id = self.rename(id);
+        let id = self.renumber(id);
         self.waiting.insert(id);
         self.look_again = self.look_again.min(look_again);
     }
 
     /// Gives a flow that was already sent a new id, so that late replies to the old id are dropped.
-    fn rename(&mut self, id: FlowId) -> FlowId {
+    fn renumber(&mut self, id: FlowId) -> FlowId {
         let flow = self.live.get_mut(&id).expect("only live flows have names");
         if flow.sent.take().is_none() {
             return id;
@@ -347,7 +352,7 @@ impl Gateway {
         let Some(flow) = self.live.get(&id) else { return };
         let Some(Sent { to, .. }) = flow.sent else { return };
         self.effects.push_back(if to == self.node {
-            Effect::Here(flow.fragment.group, message)
+            Effect::SendLocally(flow.fragment.group, message)
         } else {
             Effect::Send(to, Section::Requests, wire::encode_to_leader(&message, false))
         });
@@ -356,10 +361,13 @@ impl Gateway {
     /// Ends a flow that has failed, unless the next leader can decide or run it.
     fn on_failure(&mut self, context: Context<'_>, id: FlowId, error: Error) {
         let flow = self.live.get_mut(&id).expect("the flow is live");
-        if error.sqlstate == sqlstate::STATEMENT_COMPLETION_UNKNOWN && flow.can_be_asked_for() {
+        if error.sqlstate == sqlstate::STATEMENT_COMPLETION_UNKNOWN && flow.can_query_outcome() {
             flow.mark_in_doubt(context.now);
             self.wait(id, context.now);
-        } else if is_damaged_copy(&error) && flow.can_start_again() && context.now < flow.give_up {
+        } else if is_damaged_copy(&error)
+            && flow.can_start_again()
+            && context.now < flow.gives_up_at
+        {
             flow.fragment.staleness = None;
             self.wait(id, context.now + DAMAGED_AGAIN_NS);
         } else {
@@ -399,13 +407,13 @@ impl Gateway {
                 flow.has_rows |= !sequences.events.is_empty();
                 self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Sequences(sequences)));
             }
-            Reply::Queued(it) => notify(FlowEvent::Queued(it)),
-            Reply::Progress(it) => notify(FlowEvent::Progress(it)),
+            Reply::Queued(is_queued) => notify(FlowEvent::Queued(is_queued)),
+            Reply::Progress(counts) => notify(FlowEvent::Progress(counts)),
             Reply::RowsRead(count) => notify(FlowEvent::RowsRead(count)),
             Reply::Finished { count, commit } => {
                 self.finish(id, FlowEvent::Finished(count, commit));
             }
-            Reply::Uncommitted(kept) => self.finish(id, FlowEvent::Uncommitted(kept)),
+            Reply::Uncommitted(result) => self.finish(id, FlowEvent::Uncommitted(result)),
             Reply::SystemRows(rows) => self.finish(id, FlowEvent::SystemRows(rows)),
             Reply::Shard(reply) => self.finish(id, FlowEvent::Shard(reply)),
             Reply::Registered(receipt) => {
@@ -429,7 +437,7 @@ impl Gateway {
                 }
                 flow.redirects += u32::from(leader != NodeId::NONE);
                 if !std::mem::replace(&mut flow.is_refused, true) {
-                    flow.give_up = context.now + LEADER_WAIT_NS;
+                    flow.gives_up_at = context.now + LEADER_WAIT_NS;
                 }
                 if flow.redirects > NOT_LEADER_MAX {
                     let error = no_leader(flow.fragment.group, flow.is_write, context.leaders);
@@ -461,7 +469,7 @@ fn types_of(work: &Work) -> Vec<TypeId> {
 }
 
 /// Whether a plan must be sent to a peer, and records it as sent. Peers do not cache large plans.
-fn is_unknown(sent: &mut Set<u128>, hash: u128, tree: &[u8]) -> bool {
+fn must_send_plan(sent: &mut Set<u128>, hash: u128, tree: &[u8]) -> bool {
     if tree.len() > PLAN_BYTES_MAX {
         return true;
     }
@@ -487,12 +495,12 @@ mod tests {
     fn a_plan_is_sent_once_unless_it_is_too_large_to_be_kept() {
         let mut sent = Set::new();
         let (small, large) = (vec![0; PLAN_BYTES_MAX], vec![0; PLAN_BYTES_MAX + 1]);
-        assert!(is_unknown(&mut sent, 1, &small));
-        assert!(!is_unknown(&mut sent, 1, &small));
-        assert!(is_unknown(&mut sent, 2, &large));
-        assert!(is_unknown(&mut sent, 2, &large));
+        assert!(must_send_plan(&mut sent, 1, &small));
+        assert!(!must_send_plan(&mut sent, 1, &small));
+        assert!(must_send_plan(&mut sent, 2, &large));
+        assert!(must_send_plan(&mut sent, 2, &large));
         for hash in 0..10_000 {
-            is_unknown(&mut sent, hash, &small);
+            must_send_plan(&mut sent, hash, &small);
             assert!(sent.len() <= SENT_PLANS_MAX);
         }
     }

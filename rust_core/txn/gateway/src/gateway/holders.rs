@@ -14,7 +14,7 @@ pub(super) struct Holder {
     /// `NONE` once the link to it is gone.
     pub leader: NodeId,
     /// The revision of the leader's copy of the transaction's overlay.
-    pub has: Option<u64>,
+    pub overlay_revision: Option<u64>,
     /// The last receipt from this group.
     pub receipt: Option<Grant>,
     /// The pid of the transaction's session, once a request may have taken locks in this group.
@@ -50,7 +50,8 @@ impl Gateway {
 
     /// Ends a transaction in the groups that `is_over` selects.
     pub(super) fn end(&mut self, txn: TxnId, is_over: impl Fn(GroupId) -> bool) {
-        for (group, holder) in self.holders(txn).filter(|(of, _)| is_over(*of)).collect::<Vec<_>>()
+        for (group, holder) in
+            self.holders(txn).filter(|(visited, _)| is_over(*visited)).collect::<Vec<_>>()
         {
             self.transactions.remove(&(txn, group));
             self.release(holder, group, ToLeader::End(group, txn));
@@ -71,7 +72,7 @@ impl Gateway {
         }
     }
 
-    /// Sends a message that releases locks. A peer is to confirm it.
+    /// Sends a message that releases locks. If the leader is a peer, notes that it must confirm the release.
     pub(super) fn release(&mut self, holder: Holder, group: GroupId, message: ToLeader) {
         self.has_releases = true;
         self.notify_leader(holder.leader, group, message);
@@ -105,7 +106,7 @@ impl Gateway {
     /// Sends a message that needs no reply, unless `leader` is `NONE`.
     fn notify_leader(&mut self, leader: NodeId, group: GroupId, message: ToLeader) {
         if leader == self.node {
-            self.effects.push_back(Effect::Here(group, message));
+            self.effects.push_back(Effect::SendLocally(group, message));
         } else if leader != NodeId::NONE {
             let bytes = wire::encode_to_leader(&message, false);
             self.effects.push_back(match message {

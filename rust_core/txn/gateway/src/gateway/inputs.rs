@@ -7,11 +7,11 @@ use phantom_groups::entry::TxnId;
 use phantom_groups::frame::Section;
 use phantom_leader::read_set::ReadSet;
 use phantom_leader::work::{
-    Finish, FlowId, Grant, Held, KeyRange, Level, Reply, RowCounts, ShardReply, Staleness,
+    Finish, FlowId, Grant, KeyRange, Level, Reply, RowCounts, SessionLocks, ShardReply, Staleness,
     SystemRows, ToLeader, UncommittedResult, Work,
 };
 use phantom_mvcc::key::set_of_group;
-use phantom_mvcc::{Mode, Overlay, Reading};
+use phantom_mvcc::{Mode, Overlay, ReadGuard};
 use phantom_types::SideEffects;
 
 use super::{Delivery, Loaded};
@@ -59,11 +59,11 @@ pub struct Start {
     /// The operation to perform.
     pub work: Work,
     /// The enclosing transaction; `None` for autocommit.
-    pub part: Option<Part>,
+    pub part: Option<TransactionPart>,
     /// The session's pid, or 0 without a session.
     pub pid: u32,
     /// The session's advisory locks, if any.
-    pub held: Option<Held>,
+    pub session_locks: Option<SessionLocks>,
     /// The lock timeout in milliseconds; 0 means no limit.
     pub lock_timeout_ms: u32,
     /// The staleness bound, for a follower read.
@@ -81,7 +81,7 @@ impl Start {
             work,
             part: None,
             pid: 0,
-            held: None,
+            session_locks: None,
             lock_timeout_ms: 0,
             staleness: None,
         }
@@ -129,7 +129,7 @@ impl Written {
 impl Transaction {
     /// The transaction state to send to a group with a statement that leaves the transaction open.
     #[inline]
-    pub fn part(&self, group: GroupId) -> Part {
+    pub fn part(&self, group: GroupId) -> TransactionPart {
         let Self { txn, level, read_ts, .. } = *self;
         let Written { overlay, intents, grant } =
             self.groups.get(&group).cloned().unwrap_or_default();
@@ -139,7 +139,7 @@ impl Transaction {
         } else {
             Vec::new()
         };
-        Part {
+        TransactionPart {
             txn,
             level,
             read_ts,
@@ -153,9 +153,9 @@ impl Transaction {
     }
 
     /// The state to send with the commit. It has all reads, since earlier requests may have been lost.
-    pub fn last_part(&self, group: GroupId) -> Part {
+    pub fn last_part(&self, group: GroupId) -> TransactionPart {
         let reads = self.reads.all(&set_of_group(group).to_be_bytes()).into_iter().collect();
-        Part { finish: Finish::Commit, reads, ..self.part(group) }
+        TransactionPart { finish: Finish::Commit, reads, ..self.part(group) }
     }
 
     /// The size of the writes buffered on this node, in bytes.
@@ -165,7 +165,7 @@ impl Transaction {
 }
 
 /// The state of a multi-statement transaction that accompanies a request to one group.
-pub struct Part {
+pub struct TransactionPart {
     /// The transaction.
     pub txn: TxnId,
     /// The isolation level.
@@ -193,7 +193,7 @@ pub enum Input {
     /// A leader's reply to a flow.
     Reply(NodeId, FlowId, Reply),
     /// The owner has consumed this many bytes of rows, so the leader may send more.
-    Taken(Owner, usize),
+    Consumed(Owner, usize),
     /// The owner abandons its flow, and receives nothing further from it.
     Cancel(Owner),
     /// The owner asks to cancel a write. The leader still reports the outcome, since it may be too
@@ -223,7 +223,7 @@ pub enum Input {
 #[derive(Debug)]
 pub enum Effect {
     /// A message for a group's leader on this node.
-    Here(GroupId, ToLeader),
+    SendLocally(GroupId, ToLeader),
     /// A message for a peer.
     Send(NodeId, Section, Vec<u8>),
     /// A request to a peer that may be delayed, since no client waits for it.
@@ -232,7 +232,8 @@ pub enum Effect {
     Notify(Owner, FlowEvent),
 }
 
-/// A result of a flow, delivered to its owner. All but the first four end the flow.
+/// A result of a flow, delivered to its owner. Reports of rows, sequences, progress and admission leave the
+/// flow running.
 #[derive(Debug)]
 pub enum FlowEvent {
     /// A part of the result rows.
@@ -264,7 +265,7 @@ pub enum FlowEvent {
     /// The result of a step of a bulk load.
     Loaded(Box<Loaded>),
     /// A snapshot of all groups.
-    Snapshot(Reading),
+    Snapshot(ReadGuard),
     /// The request failed.
     Failed(Error),
 }
@@ -275,7 +276,7 @@ pub struct SpanResult {
     /// The rows returned or written.
     pub count: u64,
     /// The writes that each leader has accepted, in order.
-    pub kept: Vec<(GroupId, UncommittedResult)>,
+    pub accepted_writes: Vec<(GroupId, UncommittedResult)>,
 }
 
 /// This node's view of the cluster.

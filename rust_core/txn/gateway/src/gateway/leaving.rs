@@ -23,21 +23,22 @@ impl Gateway {
         self.sent_plans.remove(&peer);
         // The peer releases these transactions' locks when the link closes.
         for holder in self.transactions.values_mut().filter(|holder| holder.leader == peer) {
-            (holder.leader, holder.has) = (NodeId::NONE, None);
+            (holder.leader, holder.overlay_revision) = (NodeId::NONE, None);
         }
         // Drop queued messages to the peer, which would not arrive.
         self.effects.retain(|effect| match effect {
             Effect::Send(to, ..) | Effect::SendLazily(to, _) => *to != peer,
-            Effect::Here(..) | Effect::Notify(..) => true,
+            Effect::SendLocally(..) | Effect::Notify(..) => true,
         });
         self.effects.extend(self.releases.peer_gone(peer));
-        let there = self.live.iter_mut().filter(|(_, flow)| flow.is_at(peer)).map(|(id, flow)| {
-            // A query for its outcome does not run the request.
-            flow.breaks += u32::from(flow.in_doubt_term.is_none());
-            *id
-        });
-        // In the order in which they were sent.
-        for id in there.collect::<Set<FlowId>>() {
+        let flows_at_peer =
+            self.live.iter_mut().filter(|(_, flow)| flow.is_at(peer)).map(|(id, flow)| {
+                // A query for its outcome does not run the request.
+                flow.breaks += u32::from(flow.in_doubt_term.is_none());
+                *id
+            });
+        // Handle the flows in the order in which they were sent.
+        for id in flows_at_peer.collect::<Set<FlowId>>() {
             self.lose_leader(context, id, "the connection to its leader was lost");
         }
     }
@@ -77,7 +78,7 @@ impl Gateway {
     /// Ends a flow whose leader will not answer, or lets it wait for another if that is harmless.
     fn lose_leader(&mut self, context: Context<'_>, id: FlowId, why: &str) {
         let flow = self.live.get_mut(&id).expect("only live flows have leaders");
-        if flow.can_be_asked_for() {
+        if flow.can_query_outcome() {
             flow.mark_in_doubt(context.now);
             self.wait(id, context.now);
             return;
@@ -92,7 +93,7 @@ impl Gateway {
                 .with_hint("Nothing was done; try again.")
         } else {
             flow.losses += 1;
-            flow.give_up = context.now + LEADER_WAIT_NS;
+            flow.gives_up_at = context.now + LEADER_WAIT_NS;
             match check_losses(context, flow, why) {
                 Ok(()) => return self.wait(id, context.now),
                 Err(error) => error,

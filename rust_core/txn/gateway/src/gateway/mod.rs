@@ -46,8 +46,8 @@ use self::flows::Flow;
 pub use self::flows::{Delivery, EncodedBatch};
 use self::holders::Holder;
 pub use self::inputs::{
-    Context, Effect, FillPhase, FlowEvent, Input, Leaders, Owner, Part, SpanResult, Start, TaskId,
-    Transaction, Written,
+    Context, Effect, FillPhase, FlowEvent, Input, Leaders, Owner, SpanResult, Start, TaskId,
+    Transaction, TransactionPart, Written,
 };
 pub use self::leaving::SILENCE_NS;
 pub use self::parts::{LARGE_BYTES, Links, MESSAGE_BYTES_MAX, Parts};
@@ -57,7 +57,7 @@ use crate::front::FrontId;
 
 /// How long a statement waits while its group has no leader.
 pub const LEADER_WAIT_NS: Nanos = 10_000_000_000;
-/// The pause of a statement while a whole copy takes over from a damaged one.
+/// How long a statement waits before a retry, while an intact replica takes over from a damaged one.
 pub const DAMAGED_AGAIN_NS: Nanos = 100_000_000;
 /// The interval at which waiting flows look for a leader, and sent flows check that theirs still leads.
 pub const LOOK_AGAIN_NS: Nanos = 10_000_000;
@@ -87,6 +87,7 @@ pub struct Gateway {
     /// Whether a message that releases locks was queued since `take_has_releases`.
     has_releases: bool,
     releases: Releases,
+    /// When waiting flows next look for a leader.
     look_again: Nanos,
     /// When sent flows next check that their leader still leads.
     check_leaders: Nanos,
@@ -197,7 +198,7 @@ impl Gateway {
         match input {
             Input::Start(start) => self.start(context, start),
             Input::Reply(from, id, reply) => self.reply(context, from, id, reply),
-            Input::Taken(owner, bytes) => self.taken(owner, bytes),
+            Input::Consumed(owner, bytes) => self.return_credit(owner, bytes),
             Input::Cancel(owner) => self.cancel(owner),
             Input::AskToCancel(owner) => self.ask_to_cancel(owner),
             Input::End(txn) => self.end(txn, |_| true),
@@ -220,7 +221,8 @@ impl Gateway {
     }
 
     fn start(&mut self, context: Context<'_>, start: Start) {
-        let Start { owner, group, catalog_version, work, part, pid, held, .. } = start;
+        let Start { owner, group, catalog_version, work, part, pid, session_locks: held, .. } =
+            start;
         self.sent += u64::from(!matches!(owner, Owner::Control(_) | Owner::Commit(..)));
         let staleness = start.staleness.filter(|_| context.leaders.is_readable(group));
         let (lock_timeout_ms, staleness) = (start.lock_timeout_ms, staleness.map(Box::new));
@@ -229,8 +231,9 @@ impl Gateway {
         let refused = memory.resize(work.size_bytes()).err();
         let txn = part.as_ref().map_or_else(|| self.next_txn(context.leaders), |part| part.txn);
         let fragment = Fragment::autocommit(group, txn, catalog_version, work);
-        let mut fragment = Fragment { pid, held, lock_timeout_ms, staleness, ..fragment };
-        if let Some(Part {
+        let mut fragment =
+            Fragment { pid, session_locks: held, lock_timeout_ms, staleness, ..fragment };
+        if let Some(TransactionPart {
             txn: _,
             level,
             read_ts,
@@ -295,7 +298,7 @@ impl Gateway {
         self.look_again = now + LOOK_AGAIN_NS;
         for id in self.waiting.iter().copied().collect::<Vec<_>>() {
             let flow = self.live.get(&id).expect("waiting flows are live");
-            if now < flow.give_up {
+            if now < flow.gives_up_at {
                 self.send(context, id);
             } else {
                 let error = match flow.in_doubt_term {
@@ -307,7 +310,7 @@ impl Gateway {
         }
     }
 
-    fn taken(&mut self, owner: Owner, bytes: usize) {
+    fn return_credit(&mut self, owner: Owner, bytes: usize) {
         let Some(id) = self.by_owner.get(&owner).copied() else { return };
         self.send_to_leader(id, ToLeader::Credit(id, bytes as u64));
     }
@@ -318,7 +321,7 @@ impl Gateway {
             self.waiting.remove(&id);
             let flow = self.live.remove(&id).expect("owners have live flows");
             // Outside a transaction, no later message releases its locks.
-            if let Some(sent) = flow.sent.filter(|it| it.to != self.node)
+            if let Some(sent) = flow.sent.filter(|sent| sent.to != self.node)
                 && flow.fragment.is_autocommit()
                 && let Some(pid) = flow.locking_pid()
             {
@@ -345,13 +348,13 @@ impl Gateway {
             self.commits += u64::from(has_committed && matches!(flow.owner, Owner::Session(..)));
             match (flow.fragment.work.ends_transaction(), &event) {
                 // The commit may not have reached the leader that holds the locks.
-                (true, FlowEvent::Failed(_)) => self.end(txn, |of| of == group),
+                (true, FlowEvent::Failed(_)) => self.end(txn, |visited| visited == group),
                 (true, _) => drop(self.transactions.remove(&(txn, group))),
-                (_, FlowEvent::Uncommitted(kept)) => {
+                (_, FlowEvent::Uncommitted(result)) => {
                     // The leader has applied the same writes to its copy of the overlay.
-                    let revision = flow.fragment.overlay.revision() + kept.writes.len() as u64;
+                    let revision = flow.fragment.overlay.revision() + result.writes.len() as u64;
                     if let Some(holder) = self.transactions.get_mut(&(txn, group)) {
-                        holder.has = Some(revision);
+                        holder.overlay_revision = Some(revision);
                     }
                 }
                 _ => {}
@@ -365,11 +368,11 @@ impl Gateway {
 /// Builds a transaction id from the begin timestamp, the gateway's node id and a counter.
 fn txn_id(node: NodeId, begin: Timestamp, number: u64) -> TxnId {
     let mut id = [0; 16];
-    let (stamp, rest) = id.split_at_mut(8);
-    stamp.copy_from_slice(&begin.0.to_be_bytes());
-    let (at, last) = rest.split_at_mut(4);
-    at.copy_from_slice(&node.0.to_be_bytes());
-    last.copy_from_slice(&((number & 0xFFFF_FFFF) as u32).to_be_bytes());
+    let (timestamp_bytes, rest) = id.split_at_mut(8);
+    timestamp_bytes.copy_from_slice(&begin.0.to_be_bytes());
+    let (node_bytes, number_bytes) = rest.split_at_mut(4);
+    node_bytes.copy_from_slice(&node.0.to_be_bytes());
+    number_bytes.copy_from_slice(&((number & 0xFFFF_FFFF) as u32).to_be_bytes());
     id
 }
 

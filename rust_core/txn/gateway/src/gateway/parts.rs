@@ -52,7 +52,7 @@ pub trait Links {
 /// An outgoing message. Its parts are cut as the link drains, so that no turn copies all of it.
 struct Outgoing {
     section: Section,
-    stamp: Option<Timestamp>,
+    timestamp: Option<Timestamp>,
     bytes: Vec<u8>,
     sent_bytes: usize,
     /// Whether the last part may wait for a later frame.
@@ -66,8 +66,8 @@ impl Outgoing {
 
     /// The next part, and the bytes of the message that are sent with it.
     fn next_part(&self) -> (Vec<u8>, usize) {
-        let stamp = self.stamp.filter(|_| self.sent_bytes == 0);
-        let head_bytes = stamp.map_or(0, |_| wire::envelope::HEAD_BYTES);
+        let timestamp = self.timestamp.filter(|_| self.sent_bytes == 0);
+        let head_bytes = timestamp.map_or(0, |_| wire::envelope::HEAD_BYTES);
         let end = self.bytes.len().min(self.sent_bytes + PART_BYTES - head_bytes);
         let chunk = self.bytes.get(self.sent_bytes..end).unwrap_or_default();
         let first = if self.sent_bytes == 0 { FIRST } else { 0 };
@@ -75,7 +75,7 @@ impl Outgoing {
 
         let mut part = Vec::with_capacity(1 + head_bytes + chunk.len() + PART_TRAILER_BYTES);
         part.push(first | last);
-        wire::envelope::begin(stamp, &mut part);
+        wire::envelope::begin(timestamp, &mut part);
         part.extend_from_slice(chunk);
         (part, end)
     }
@@ -85,9 +85,9 @@ impl Outgoing {
 fn overtake(peer: NodeId, queue: &mut VecDeque<Outgoing>, links: &mut impl Links) -> usize {
     let (mut waiting, mut has_waiting_end, mut bytes) = (Set::new(), false, 0);
     queue.retain(|message| {
-        let own = subjects(message.section, &message.bytes);
+        let message_subjects = subjects(message.section, &message.bytes);
         let must_wait = message.bytes.len() + wire::envelope::HEAD_BYTES > PART_BYTES
-            || own.iter().any(|it| waiting.contains(it))
+            || message_subjects.iter().any(|subject| waiting.contains(subject))
             || has_waiting_end && message.section == Section::Requests;
         if !must_wait {
             let (mut part, _) = message.next_part();
@@ -97,8 +97,8 @@ fn overtake(peer: NodeId, queue: &mut VecDeque<Outgoing>, links: &mut impl Links
                 return false;
             }
         }
-        has_waiting_end |= matches!(own[..], [Subject::Transaction(_)]);
-        waiting.extend(own);
+        has_waiting_end |= matches!(message_subjects[..], [Subject::Transaction(_)]);
+        waiting.extend(message_subjects);
         true
     });
     bytes
@@ -124,22 +124,23 @@ impl Parts {
         self.requests
     }
 
-    /// Queues a message for a peer, in an envelope if there is a stamp.
+    /// Queues a message for a peer, in an envelope if there is a timestamp.
     pub fn push(
         &mut self,
         peer: NodeId,
         section: Section,
-        stamp: Option<Timestamp>,
+        timestamp: Option<Timestamp>,
         message: Vec<u8>,
     ) {
-        let head_bytes = stamp.map_or(0, |_| wire::envelope::HEAD_BYTES);
+        let head_bytes = timestamp.map_or(0, |_| wire::envelope::HEAD_BYTES);
         assert!(
             head_bytes + message.len() <= MESSAGE_BYTES_MAX,
             "the message exceeds the receiver's limit"
         );
-        self.requests += u64::from(stamp.is_some() && section == Section::Requests);
+        self.requests += u64::from(timestamp.is_some() && section == Section::Requests);
         self.memory.count(self.memory.held() + message.len());
-        let message = Outgoing { section, stamp, bytes: message, sent_bytes: 0, is_lazy: false };
+        let message =
+            Outgoing { section, timestamp, bytes: message, sent_bytes: 0, is_lazy: false };
         self.waiting.entry(peer).or_default().push_back(message);
     }
 
@@ -148,7 +149,7 @@ impl Parts {
         &mut self,
         gateway: NodeId,
         flow: FlowId,
-        stamp: Option<Timestamp>,
+        timestamp: Option<Timestamp>,
         reply: &Reply,
     ) {
         let rows = if let Reply::Rows(rows) = reply { rows.size_bytes() } else { 0 };
@@ -158,7 +159,7 @@ impl Parts {
             let error = too_large("answer", message.len());
             message = wire::encode_reply(flow, &Reply::Failed(error));
         }
-        self.push(gateway, Section::Replies, stamp, message);
+        self.push(gateway, Section::Replies, timestamp, message);
     }
 
     /// Lets the message that was just queued for a peer wait for a later frame.
@@ -291,8 +292,11 @@ mod tests {
 
     /// The order in which a large request of flow and transaction 1, and some later ones, arrive.
     fn arrivals(later: &[ToLeader]) -> Vec<usize> {
-        let mut messages: Vec<_> =
-            [run(1)].iter().chain(later).map(|it| wire::encode_to_leader(it, false)).collect();
+        let mut messages: Vec<_> = [run(1)]
+            .iter()
+            .chain(later)
+            .map(|message| wire::encode_to_leader(message, false))
+            .collect();
         messages[0].resize(LARGE_BYTES, 0);
         let (mut sender, mut receiver) = (Parts::default(), Parts::default());
         for message in &messages {
@@ -306,7 +310,9 @@ mod tests {
             for part in link.0 {
                 let whole = receiver.receive(NodeId(1), Section::Requests, &part).unwrap();
                 order.extend(
-                    whole.map(|whole| messages.iter().position(|it| *it == *whole).unwrap()),
+                    whole.map(|whole| {
+                        messages.iter().position(|message| *message == *whole).unwrap()
+                    }),
                 );
             }
         }
@@ -333,10 +339,12 @@ mod tests {
             leader.push_reply(NodeId(2), flow, None, &Reply::Rows(rows));
         }
         let parts = sent(&mut leader);
-        let whole =
-            parts.iter().filter_map(|it| gateway.receive(NodeId(1), Section::Replies, it).unwrap());
-        let order: Vec<_> =
-            whole.map(|it| (wire::decode_reply(&it).unwrap().0, it.len() > LARGE_BYTES)).collect();
+        let whole = parts
+            .iter()
+            .filter_map(|part| gateway.receive(NodeId(1), Section::Replies, part).unwrap());
+        let order: Vec<_> = whole
+            .map(|message| (wire::decode_reply(&message).unwrap().0, message.len() > LARGE_BYTES))
+            .collect();
         assert_eq!(order, [(2, false), (1, true), (1, false)]);
     }
 

@@ -14,7 +14,7 @@ struct Awaited {
     /// The pid of the session whose locks were released.
     pid: u32,
     peer: NodeId,
-    give_up: Nanos,
+    gives_up_at: Nanos,
 }
 
 /// The confirmations that a gateway waits for. Their ids come from the sequence of its flows.
@@ -54,32 +54,32 @@ impl Releases {
     }
 
     pub(super) fn await_reply(&mut self, id: FlowId, pid: u32, peer: NodeId, now: Nanos) {
-        self.awaited.insert(id, Awaited { pid, peer, give_up: now + LEADER_WAIT_NS });
+        self.awaited.insert(id, Awaited { pid, peer, gives_up_at: now + LEADER_WAIT_NS });
         self.by_pid.insert((pid, id));
     }
 
     /// Takes a peer's reply. Returns the notification of its session, if it is a confirmation.
     pub(super) fn confirm(&mut self, from: NodeId, id: FlowId) -> Option<Effect> {
-        self.awaited.get(&id).filter(|it| it.peer == from)?;
+        self.awaited.get(&id).filter(|awaited| awaited.peer == from)?;
         self.remove(id)
     }
 
     /// Stops waiting for a peer whose link has closed, which releases all of this node's locks there.
     /// Returns the notifications of the sessions concerned.
     pub(super) fn peer_gone(&mut self, peer: NodeId) -> Vec<Effect> {
-        self.remove_if(|it| it.peer == peer)
+        self.remove_if(|awaited| awaited.peer == peer)
     }
 
     /// Like `peer_gone`, for the peers that are silent or have had long enough. A frozen node must not
     /// keep a client from its answer.
     pub(super) fn expire(&mut self, context: Context<'_>) -> Vec<Effect> {
-        self.remove_if(|it| {
-            context.now >= it.give_up || !context.leaders.hears(it.peer, SILENCE_NS)
+        self.remove_if(|awaited| {
+            context.now >= awaited.gives_up_at || !context.leaders.hears(awaited.peer, SILENCE_NS)
         })
     }
 
     fn remove_if(&mut self, is_over: impl Fn(&Awaited) -> bool) -> Vec<Effect> {
-        let over = self.awaited.iter().filter(|(_, it)| is_over(it));
+        let over = self.awaited.iter().filter(|(_, awaited)| is_over(awaited));
         let ids: Vec<FlowId> = over.map(|(id, _)| *id).collect();
         ids.into_iter().filter_map(|id| self.remove(id)).collect()
     }

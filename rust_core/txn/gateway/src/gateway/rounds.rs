@@ -32,7 +32,7 @@ pub struct Round {
     /// The sequence values in the rows.
     pub values: Vec<SequenceValues>,
     /// The last of those values, for `currval`.
-    pub drawn: SideEffects,
+    pub last_values: SideEffects,
     /// Memory for the parts, and for the chunks that the session holds until the round is written.
     pub memory: Share,
 }

@@ -10,7 +10,7 @@ use phantom_catalog::{FIRST_DATABASE, Hint, NO_COLOCATION, Table};
 use phantom_mvcc::key::RelationId;
 use phantom_types::{FIRST_USER_OID, is_temporary};
 
-use super::{Catalog, KnownTables};
+use super::{Catalog, StatisticsChanges};
 
 /// The rows and index entries that were written, by storage id.
 #[derive(Default)]
@@ -27,14 +27,14 @@ impl Churn {
 }
 
 impl Catalog {
-    /// A recent measurement of `stored_bytes`, which is close enough to choose a plan.
+    /// A recent measurement of a table's `stored_bytes`, which is close enough to choose a plan.
     pub(super) fn planning_bytes(&self, table: &Table) -> u64 {
         let writes = self.churn.lock().0.get(&table.storage_id).copied().unwrap_or(0);
         self.sizes.get(table.storage_id, writes, || self.stored_bytes(table, table.storage_id))
     }
 
     /// Starts counting anew for the tables that have new statistics.
-    pub(super) fn reset_churn(&self, analysed: &KnownTables) {
+    pub(super) fn reset_churn(&self, analysed: &StatisticsChanges) {
         let catalog = self.snapshot();
         let tables = analysed.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid));
         let mut churn = self.churn.lock();
@@ -46,29 +46,41 @@ impl Catalog {
     /// tables that were written since their last ANALYZE. With `all` the others are listed too.
     pub fn encode_churn(&self, all: bool) -> Vec<u8> {
         let (counts, local) = (self.churn.lock().0.clone(), self.sets());
-        let (mut found, mut kept) = (Vec::new(), Set::new());
+        let (mut report, mut live_storage_ids) = (Vec::new(), Set::new());
         for database in self.snapshot().databases() {
-            let seen = self.of_database(Some(database.oid).filter(|oid| *oid != FIRST_DATABASE));
-            for table in seen.tables().filter(|table| is_analysed(table)) {
+            let database_catalog =
+                self.of_database(Some(database.oid).filter(|oid| *oid != FIRST_DATABASE));
+            for table in database_catalog.tables().filter(|table| is_analysed(table)) {
                 let count = counts.get(&table.storage_id);
-                kept.insert(table.storage_id);
+                live_storage_ids.insert(table.storage_id);
                 if count.is_none() && !all {
                     continue;
                 }
                 // Assume that shards without a local replica change at the same rate.
-                let here = table.sets().filter(|set| local.contains(set)).count().max(1) as u64;
-                let written = count.unwrap_or(&0) * table.sets().len() as u64 / here;
-                let then = seen.statistics(table);
-                let (rows, bytes) = then.map_or((None, 0), |it| (it.rows, it.stored_bytes));
-                let now = self.stored_bytes(table, table.storage_id);
+                let local_shards =
+                    table.sets().filter(|set| local.contains(set)).count().max(1) as u64;
+                let written = count.unwrap_or(&0) * table.sets().len() as u64 / local_shards;
+                let analysed = database_catalog.statistics(table);
+                let (rows, bytes) = analysed
+                    .map_or((None, 0), |statistics| (statistics.rows, statistics.stored_bytes));
+                let bytes_now = self.stored_bytes(table, table.storage_id);
                 let hints = table.parameters(Hint::TABLE, 0);
-                let hints: Vec<_> = hints.map(|it| (it.name.clone(), it.value.clone())).collect();
-                found.push((database.name.clone(), table.oid, written, rows, bytes, now, hints));
+                let hints: Vec<_> =
+                    hints.map(|hint| (hint.name.clone(), hint.value.clone())).collect();
+                report.push((
+                    database.name.clone(),
+                    table.oid,
+                    written,
+                    rows,
+                    bytes,
+                    bytes_now,
+                    hints,
+                ));
             }
         }
         // This drops the counts of indexes and of dropped tables.
-        self.churn.lock().0.retain(|number, _| kept.contains(number) || !all);
-        cbor::encode(found)
+        self.churn.lock().0.retain(|number, _| live_storage_ids.contains(number) || !all);
+        cbor::encode(report)
     }
 }
 

@@ -43,7 +43,7 @@ impl Catalog {
 fn tables_in(catalog: &CatalogSnapshot, range: &RangeInclusive<RelationId>) -> Vec<(u32, String)> {
     let mut found = Vec::new();
     for table in catalog.tables().filter(|table| table.colocation != NO_COLOCATION) {
-        for number in table.indexes.iter().map(|it| it.storage_id).chain([table.storage_id]) {
+        for number in table.indexes.iter().map(|index| index.storage_id).chain([table.storage_id]) {
             if table.sets().any(|set| range.contains(&RelationId { set, number })) {
                 found.push((number, format!("{}.{}", table.schema, table.name)));
             }
@@ -68,7 +68,7 @@ pub fn tables_by_database(
 /// Replaces the relations in the error of a damaged file by the tables of one database.
 pub fn with_lost_tables(error: Error, catalog: &CatalogSnapshot) -> Error {
     let Some(range) = lost_relations(&error) else { return error };
-    let names: Set<String> = tables_in(catalog, &range).into_iter().map(|it| it.1).collect();
+    let names: Set<String> = tables_in(catalog, &range).into_iter().map(|(_, name)| name).collect();
     let shown = names.iter().take(NAMED_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
     match names.len() {
         0 => error.with_detail(NO_TABLES),

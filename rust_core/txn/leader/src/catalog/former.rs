@@ -24,7 +24,7 @@ impl FormerTables {
     /// `XX001` for a row that does not decode.
     pub fn set(&mut self, oid: u32, row: Option<&[u8]>) -> Result<()> {
         // A nameless descriptor is the tombstone of a CREATE TABLE that never finished.
-        let is_named = |object: &Object| object.table().is_some_and(|it| !it.name.is_empty());
+        let is_named = |object: &Object| object.table().is_some_and(|table| !table.name.is_empty());
         match row.map(Object::decode).transpose()?.filter(is_named) {
             Some(object) => self.stored.insert(oid, object),
             None => self.stored.remove(&oid),
@@ -37,7 +37,8 @@ impl FormerTables {
     pub fn changes(&mut self, oids: &[u32], schema: &Map<u32, u32>) -> OwnObjects {
         let mut changes = OwnObjects::new();
         for oid in oids {
-            let valid = self.stored.get(oid).filter(|it| schema.get(oid) == Some(&it.version()));
+            let valid =
+                self.stored.get(oid).filter(|object| schema.get(oid) == Some(&object.version()));
             let version = valid.map(Object::version);
             let before = match version {
                 Some(version) => self.shown.insert(*oid, version),

@@ -33,8 +33,8 @@ use phantom_mvcc::key::{DATA, FIRST_SET, RelationId, group_of_set, row_of, set_o
 use phantom_mvcc::{Overlay, Reader};
 use phantom_pg_catalog::SystemCatalog;
 use phantom_types::{
-    CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Part, Relations, Right,
-    RowRequest, Securable, SequenceBounds, Sizes,
+    CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, RelationPart, Relations,
+    Right, RowRequest, Securable, SequenceBounds, Sizes,
 };
 
 use churn::Churn;
@@ -50,13 +50,13 @@ const _: () =
     assert!(RelationId::STATISTICS.number == STATISTICS, "the statistics relation has two IDs");
 
 /// Changes of table statistics, by OID; `None` removes them.
-pub type KnownTables = Vec<(u32, Option<Arc<Statistics>>)>;
+pub type StatisticsChanges = Vec<(u32, Option<Arc<Statistics>>)>;
 
 /// The newest applied catalog, shared between the apply worker and the binders.
 #[derive(Clone, Default)]
 pub struct Catalog {
-    shown: Arc<RwLock<PublishedCatalog>>,
-    /// The version of `shown`, which each statement reads several times. It is written under that lock.
+    published: Arc<RwLock<PublishedCatalog>>,
+    /// The version of `published`, which each statement reads several times. It is written under that lock.
     version: Arc<AtomicU64>,
     /// The database from which names are seen, if that is not the first.
     database: Option<u32>,
@@ -84,39 +84,43 @@ pub struct Catalog {
 #[derive(Clone, Default)]
 struct PublishedCatalog {
     all: Arc<CatalogSnapshot>,
-    of: Map<u32, Arc<CatalogSnapshot>>,
+    by_database: Map<u32, Arc<CatalogSnapshot>>,
 }
 
 impl PublishedCatalog {
     /// Applies changes of objects and statistics.
-    fn change(&mut self, version: u64, changes: &OwnObjects, known: &KnownTables) {
-        for (database, seen) in &mut self.of {
-            let next = seen.with(version, seen_from(*database, changes));
-            *seen = Arc::new(next.with_statistics(known.clone()));
+    fn change(&mut self, version: u64, changes: &OwnObjects, statistics: &StatisticsChanges) {
+        for (database, view) in &mut self.by_database {
+            let next = view.with(version, seen_from(*database, changes));
+            *view = Arc::new(next.with_statistics(statistics.clone()));
         }
         let next = self.all.with(version, changes.clone());
-        self.all = Arc::new(next.with_statistics(known.clone()));
+        self.all = Arc::new(next.with_statistics(statistics.clone()));
         let all = &self.all;
-        self.of
+        self.by_database
             .retain(|database, _| all.has_databases() && all.database_by_oid(*database).is_some());
     }
 }
 
 impl Sizes for Catalog {
-    fn relation(&self, oid: u32, part: Part) -> Option<u64> {
+    fn relation(&self, oid: u32, part: RelationPart) -> Option<u64> {
         let catalog = self.snapshot();
         let Some(table) = catalog.table_by_oid(oid) else {
             let Some((table, index)) = catalog.index_by_oid(oid) else {
                 // A primary key has no storage apart from its table.
                 return catalog.relation_name(oid).map(|_| 0);
             };
-            let own = part == Part::Own;
-            return Some(if own { self.stored_bytes(table, index.storage_id) } else { 0 });
+            let is_main_storage = part == RelationPart::Own;
+            return Some(if is_main_storage {
+                self.stored_bytes(table, index.storage_id)
+            } else {
+                0
+            });
         };
         Some(match part {
             _ if table.colocation == NO_COLOCATION => 0,
-            Part::Own => self.stored_bytes(table, table.storage_id),
-            Part::Indexes => {
+            RelationPart::Own => self.stored_bytes(table, table.storage_id),
+            RelationPart::Indexes => {
                 let indexes = table.indexes.iter();
                 indexes.map(|index| self.stored_bytes(table, index.storage_id)).sum()
             }
@@ -126,7 +130,9 @@ impl Sizes for Catalog {
     fn database(&self, oid: u32) -> Option<u64> {
         self.snapshot().database_by_oid(oid)?;
         let catalog = self.of_database(Some(oid));
-        let parts = catalog.tables().flat_map(|it| [(it.oid, Part::Own), (it.oid, Part::Indexes)]);
+        let parts = catalog
+            .tables()
+            .flat_map(|table| [(table.oid, RelationPart::Own), (table.oid, RelationPart::Indexes)]);
         Some(parts.filter_map(|(table, part)| self.relation(table, part)).sum())
     }
 }
@@ -284,7 +290,7 @@ impl Catalog {
                 .remote_sizes
                 .lock()
                 .get(&set)
-                .and_then(|it| it.get(&number).copied())
+                .and_then(|entries| entries.get(&number).copied())
                 .unwrap_or(0),
             bytes => bytes,
         }
@@ -301,23 +307,23 @@ impl Catalog {
     /// The current snapshot, across all databases.
     #[inline]
     pub fn snapshot(&self) -> Arc<CatalogSnapshot> {
-        Arc::clone(&self.shown.read().all)
+        Arc::clone(&self.published.read().all)
     }
 
     /// The current snapshot as seen from a database; `None` is the first database.
     pub fn of_database(&self, database: Option<u32>) -> Arc<CatalogSnapshot> {
         let database = database.unwrap_or(FIRST_DATABASE);
-        let shown = self.shown.read();
-        if !shown.all.has_databases() {
-            return Arc::clone(&shown.all);
+        let published = self.published.read();
+        if !published.all.has_databases() {
+            return Arc::clone(&published.all);
         }
-        if let Some(seen) = shown.of.get(&database) {
-            return Arc::clone(seen);
+        if let Some(view) = published.by_database.get(&database) {
+            return Arc::clone(view);
         }
-        drop(shown);
-        let PublishedCatalog { all, of } = &mut *self.shown.write();
-        let seen = of.entry(database).or_insert_with(|| Arc::new(all.of_database(database)));
-        Arc::clone(seen)
+        drop(published);
+        let PublishedCatalog { all, by_database: of } = &mut *self.published.write();
+        let view = of.entry(database).or_insert_with(|| Arc::new(all.of_database(database)));
+        Arc::clone(view)
     }
 
     /// A handle that resolves names in a database; `None` is the first database.
@@ -338,23 +344,23 @@ impl Catalog {
 
     /// Sets the indexes of earlier releases that queries may read. The version stays, since no descriptor changes.
     pub fn clear_indexes(&self, cleared: ClearedIndexes) {
-        let shown = &mut *self.shown.write();
-        Arc::make_mut(&mut shown.all).cleared_indexes = cleared;
-        shown.of.clear();
+        let published = &mut *self.published.write();
+        Arc::make_mut(&mut published.all).cleared_indexes = cleared;
+        published.by_database.clear();
     }
 
     /// Changes the snapshot, which must get a new version.
     fn publish(&self, change: impl FnOnce(&mut PublishedCatalog)) {
-        let mut shown = self.shown.write();
-        change(&mut shown);
-        self.version.store(shown.all.version(), Ordering::Release);
+        let mut published = self.published.write();
+        change(&mut published);
+        self.version.store(published.all.version(), Ordering::Release);
     }
 
-    /// The descriptor version in a table's schema key in a set, as seen by a transaction with the
-    /// writes `own`; `None` if there is no such key.
-    pub fn schema_version(&self, set: u32, oid: u32, own: &Overlay) -> Option<u32> {
-        let written =
-            (!own.is_empty()).then(|| own.get(&RelationId::schema(set).key(&number_key(oid))));
+    /// The descriptor version in a table's schema key in a set, as seen by a transaction with the writes
+    /// `overlay`; `None` if there is no such key.
+    pub fn schema_version(&self, set: u32, oid: u32, overlay: &Overlay) -> Option<u32> {
+        let written = (!overlay.is_empty())
+            .then(|| overlay.get(&RelationId::schema(set).key(&number_key(oid))));
         match written.flatten() {
             Some(written) => schema_row(written.row.as_deref()?).map(|(version, _)| version),
             None if set == FIRST_SET => self.schema.lock().get(&oid).copied(),
@@ -373,7 +379,7 @@ impl Catalog {
         self.sizes.clear();
     }
 
-    /// The colocation sets of this node's readable replicas, that of the system too.
+    /// The colocation sets of this node's readable replicas, including the system set.
     pub fn sets(&self) -> Vec<u32> {
         self.placement.read().sets().collect()
     }
@@ -445,23 +451,24 @@ impl Catalog {
         }
 
         // Statistics that do not decode count as absent.
-        let mut known = KnownTables::new();
+        let mut statistics_changes = StatisticsChanges::new();
         let relation = RelationId::STATISTICS;
         let mut rows = reader.scan(&relation.prefix(), &relation.end())?;
         while let Some(entry) = rows.next()? {
             let oid = RelationId::parse(entry.key).and_then(|(_, columns)| key_number(columns));
             let statistics = Statistics::decode(entry.row).ok().flatten().map(Arc::new);
-            known.extend(oid.map(|oid| (oid, statistics)));
+            statistics_changes.extend(oid.map(|oid| (oid, statistics)));
         }
 
         // Publish the snapshot, under a version that always increases.
         let version = position.max(self.version() + 1);
         *self.schema.lock() = schema;
         *self.former.lock() = former;
-        let mut loaded = CatalogSnapshot::default().with(version, changes).with_statistics(known);
-        self.publish(|shown| {
-            loaded.cleared_indexes = shown.all.cleared_indexes.clone();
-            *shown = PublishedCatalog { all: Arc::new(loaded), of: Map::new() };
+        let mut loaded =
+            CatalogSnapshot::default().with(version, changes).with_statistics(statistics_changes);
+        self.publish(|published| {
+            loaded.cleared_indexes = published.all.cleared_indexes.clone();
+            *published = PublishedCatalog { all: Arc::new(loaded), by_database: Map::new() };
         });
         Ok(())
     }
@@ -481,7 +488,7 @@ impl Catalog {
 
     /// The observer through which the apply worker updates this catalog.
     pub fn watcher(&self) -> Box<dyn Observer> {
-        Box::new(CatalogWatcher { catalog: self.clone(), is_partial: false })
+        Box::new(CatalogWatcher { catalog: self.clone(), is_being_replaced: false })
     }
 }
 
@@ -501,13 +508,14 @@ impl phantom_indexer::AppliedCatalog for Catalog {
 
 struct CatalogWatcher {
     catalog: Catalog,
-    /// The catalog's group is being replaced. Until then the catalog in memory stays as it was.
-    is_partial: bool,
+    /// Whether a snapshot is replacing the catalog's group. Until that ends, the catalog in memory stays as
+    /// it was.
+    is_being_replaced: bool,
 }
 
 impl Observer for CatalogWatcher {
     fn forget(&mut self, gid: GroupId) {
-        self.is_partial |= gid == self.catalog.group();
+        self.is_being_replaced |= gid == self.catalog.group();
         self.catalog.lost_shards.lock().remove(&set_of_group(gid));
         self.catalog.shard_schemas.lock().retain(|(set, _), _| group_of_set(*set) != gid);
     }
@@ -517,20 +525,22 @@ impl Observer for CatalogWatcher {
         let reader = Reader::newest(Arc::clone(replaced.engine), Visibility::up_to(u64::MAX));
         match set {
             SYSTEM_SET => catalog.has_new_ranges.store(true, Ordering::Relaxed),
-            FIRST_SET => self.is_partial = false,
+            FIRST_SET => self.is_being_replaced = false,
             _ => return catalog.load_shard(&reader, set),
         }
-        if self.is_partial {
+        if self.is_being_replaced {
             return Ok(());
         }
         catalog.load_objects(&reader, replaced.engine.position(catalog.group().0))
     }
 
     fn applied(&mut self, applied: &Applied<'_>) {
-        let (mut changes, mut known) = (OwnObjects::new(), KnownTables::new());
+        let (mut changes, mut statistics_changes) = (OwnObjects::new(), StatisticsChanges::new());
         // The OIDs whose schema key or former descriptor this batch writes.
         let mut touched = Vec::new();
         let mut churn = self.catalog.churn.lock();
+
+        // Collect the batch's changes, by system relation.
         for op in Ops::new(applied.batch.ops) {
             let op = op.expect("a batch was checked before it was proposed");
             // The last eight bytes of a versioned key are its timestamp.
@@ -568,7 +578,8 @@ impl Observer for CatalogWatcher {
             } else if relation == RelationId::STATISTICS {
                 // Unreadable statistics are ignored: correctness does not depend on them.
                 let statistics = row.and_then(|row| Statistics::decode(row).ok()?);
-                known.extend(key_number(columns).map(|oid| (oid, statistics.map(Arc::new))));
+                statistics_changes
+                    .extend(key_number(columns).map(|oid| (oid, statistics.map(Arc::new))));
             } else if relation.set > FIRST_SET && relation == RelationId::schema(relation.set) {
                 let Some(name) = key_number(columns).map(|oid| (relation.set, oid)) else {
                     continue;
@@ -583,20 +594,22 @@ impl Observer for CatalogWatcher {
                 touched.extend(key_number(columns));
             }
         }
+
+        // Publish them as one new snapshot.
         drop(churn);
-        if !known.is_empty() {
-            self.catalog.reset_churn(&known);
+        if !statistics_changes.is_empty() {
+            self.catalog.reset_churn(&statistics_changes);
         }
         if !touched.is_empty() {
             let schema = self.catalog.schema.lock();
             changes.splice(..0, self.catalog.former.lock().changes(&touched, &schema));
         }
-        if !(changes.is_empty() && known.is_empty()) {
+        if !(changes.is_empty() && statistics_changes.is_empty()) {
             // Versions follow the log of the catalog's group; the system group's indexes are unrelated.
             let index = if applied.gid == GroupId::SYSTEM { 0 } else { applied.index.0 };
-            self.catalog.publish(|shown| {
-                let version = index.max(shown.all.version() + 1);
-                shown.change(version, &changes, &known);
+            self.catalog.publish(|published| {
+                let version = index.max(published.all.version() + 1);
+                published.change(version, &changes, &statistics_changes);
             });
         }
     }

@@ -95,7 +95,7 @@ impl Catalog {
             for set in table.sets() {
                 let Some(relations) = sizes.get_mut(&set) else { continue };
                 let numbers =
-                    table.indexes.iter().map(|it| it.storage_id).chain([table.storage_id]);
+                    table.indexes.iter().map(|index| index.storage_id).chain([table.storage_id]);
                 relations.extend(numbers.map(|number| (number, self.local_bytes_of(set, number))));
             }
         }
@@ -123,17 +123,19 @@ impl Catalog {
 
     /// Writes [[database, descriptor, is sequence]..] of all distributed and reference tables, and sequences in homes.
     pub fn encode_distributed(&self) -> Vec<u8> {
-        let mut found = Vec::new();
+        let mut descriptors = Vec::new();
         for database in self.snapshot().databases() {
-            let seen = self.of_database(Some(database.oid).filter(|oid| *oid != FIRST_DATABASE));
-            let tables =
-                seen.tables_with(Term::NotLocal).chain(seen.tables_with(Term::HomeSequence));
-            found
+            let database_catalog =
+                self.of_database(Some(database.oid).filter(|oid| *oid != FIRST_DATABASE));
+            let tables = database_catalog
+                .tables_with(Term::NotLocal)
+                .chain(database_catalog.tables_with(Term::HomeSequence));
+            descriptors
                 .extend(tables.map(|table| {
                     (database.name.clone(), table.encode(), table.sequence.is_some())
                 }));
         }
-        cbor::encode(field::Of(&found))
+        cbor::encode(field::Of(&descriptors))
     }
 }
 

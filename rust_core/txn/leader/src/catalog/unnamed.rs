@@ -21,7 +21,7 @@ impl Catalog {
     ///
     /// # Errors
     /// `XX001` for rows that do not decode.
-    pub fn unnamed(set: u32, oldest: &Reader, newest: &Reader) -> Result<Vec<KeySpan>> {
+    pub fn unreferenced_spans(set: u32, oldest: &Reader, newest: &Reader) -> Result<Vec<KeySpan>> {
         let versions = schema_versions(set, oldest)?;
         let mut named = Vec::new();
         let mut undescribed: Set<u32> = versions.keys().copied().collect();
@@ -45,15 +45,15 @@ impl Catalog {
         }
         // Release 0.1 stored a table's rows under the number after its OID.
         named.extend(undescribed.into_iter().map(|oid| oid.saturating_add(1)));
-        Ok(between(set, named))
+        Ok(spans_outside(set, named))
     }
 
     /// The same for a shard, whose own schema keys say which tables it holds. `catalog` only supplies their
     /// descriptors; `None` if it has other versions of them, because one of the two replicas lags.
     ///
     /// # Errors
-    /// As `unnamed`.
-    pub fn unnamed_in_shard(
+    /// As `unreferenced_spans`.
+    pub fn unreferenced_spans_in_shard(
         set: u32,
         shard: &Reader,
         catalog: &Reader,
@@ -69,7 +69,7 @@ impl Catalog {
             named.push(table.storage_id);
             named.extend(table.indexes.iter().map(|index| index.storage_id));
         }
-        Ok(Some(between(set, named)))
+        Ok(Some(spans_outside(set, named)))
     }
 }
 
@@ -85,7 +85,7 @@ pub(super) fn schema_versions(set: u32, reader: &Reader) -> Result<Map<u32, u32>
 }
 
 /// The spans of a colocation set's rows that lie outside the given relations.
-fn between(set: u32, mut named: Vec<u32>) -> Vec<KeySpan> {
+fn spans_outside(set: u32, mut named: Vec<u32>) -> Vec<KeySpan> {
     named.sort_unstable();
     let mut from = RelationId { set, number: FIRST_USER_OID }.prefix();
     let mut spans = Vec::new();
@@ -132,7 +132,7 @@ mod tests {
         let is_collected = || {
             let reader = Reader::newest(engine.clone(), Visibility::up_to(u64::MAX));
             let key = RelationId { set: 1, number: table.storage_id }.key(&[7]);
-            let spans = Catalog::unnamed(1, &reader, &reader).unwrap();
+            let spans = Catalog::unreferenced_spans(1, &reader, &reader).unwrap();
             spans.iter().any(|(start, end)| *start <= key && key < *end)
         };
         assert!(is_collected());
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn the_spans_cover_exactly_the_user_relations_without_a_descriptor() {
         let named = vec![20_003, 16_384, 20_000, 20_001, 20_001];
-        let spans = between(1, named.clone());
+        let spans = spans_outside(1, named.clone());
         assert!(spans.windows(2).all(|pair| pair[0].1 < pair[1].0), "{spans:?}");
         let has = |set, number| {
             let key = RelationId { set, number }.key(&[7]);

@@ -27,7 +27,7 @@ pub enum Absence {
     /// A key has a row, or an intent of another transaction.
     Refuted,
     /// Keys are left for another step.
-    Open,
+    Unfinished,
 }
 
 /// The progress of a check.
@@ -57,7 +57,7 @@ impl AbsenceCheck {
         let is_taken = |key: &[u8]| -> Result<bool> {
             let has_intent =
                 !open.is_empty() && view.intents_over(&[key.to_vec()], open)?.is_some();
-            let former = snapshot.as_ref().map(|it| it.get(key)).transpose()?.flatten();
+            let former = snapshot.as_ref().map(|view| view.get(key)).transpose()?.flatten();
             Ok(has_intent || former.is_some() || view.get(key)?.is_some())
         };
         for key in std::mem::take(&mut self.unstored) {
@@ -78,10 +78,11 @@ impl AbsenceCheck {
             }
         }
         (self.next, self.lookups) = (end, LOOKUPS_MAX.min(2 * self.lookups));
-        Ok(if end == self.rows.count() { Absence::Proven } else { Absence::Open })
+        Ok(if end == self.rows.count() { Absence::Proven } else { Absence::Unfinished })
     }
 
-    /// Passes new keys for as long as few stored keys lie between them. Returns whether one is taken.
+    /// Checks new keys by one scan of the stored keys, for as long as few stored keys lie between them.
+    /// Returns whether a new key is taken.
     fn scan(&mut self, view: &View, is_taken: &dyn Fn(&[u8]) -> Result<bool>) -> Result<bool> {
         let rows = &*self.rows;
         while rows.get(self.next).is_some_and(|new| !new.is_unique) {

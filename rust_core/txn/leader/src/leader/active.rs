@@ -10,7 +10,7 @@ use phantom_groups::entry::BoundTable;
 use phantom_groups::write_queue::WriteTicket;
 use phantom_lsm::PlannedRead;
 use phantom_memory::{QueryMemory, Share};
-use phantom_mvcc::{KeySpans, Mode, Overlay, Own, Reader, Reads, View};
+use phantom_mvcc::{BufferedRow, KeySpans, Mode, Overlay, Reader, Reads, View};
 use phantom_runtime::Pool;
 use phantom_types::SideEffects;
 
@@ -36,6 +36,7 @@ use super::work::{
 /// any.
 pub const CREDIT_BYTES: i64 = 1 << 20;
 
+/// A request that a leader has accepted and not yet answered.
 pub struct Active {
     pub origin: Origin,
     pub scope: Scope,
@@ -58,28 +59,29 @@ pub struct Active {
     pub intent_keys: KeySpans,
     /// Set if the commit is one part of a commit across groups.
     pub prepare: Option<Box<Prepare>>,
-    /// Whether a read has met a commit across groups, and takes a new timestamp for that once.
+    /// Whether a read has met a commit across groups, and therefore takes a new timestamp. That happens at
+    /// most once.
     pub has_met_prepared: bool,
     /// The outcome of its `ReuseCheck`.
     pub reuses_key: Option<Arc<AtomicBool>>,
     /// A read waits for the prepared parts with votes up to this timestamp.
     pub admitted_upto: Timestamp,
     /// Writes over rows that are buffered at the gateway, to be returned to it.
-    pub kept: Vec<(Vec<u8>, Own)>,
+    pub writes_to_buffer: Vec<(Vec<u8>, BufferedRow)>,
     /// Bytes of rows that may still be sent.
     pub credit: i64,
     pub budget: StepBudget,
-    /// Memory for the plan and parameters, held for the life of the request.
+    /// Memory for the plan and parameters, held until the request ends.
     _statement: Share,
     /// Memory for fetched rows while a worker evaluates them.
-    pub found: Share,
+    pub fetch_memory: Share,
     /// Memory for rows to return or write, held until the reply.
-    pub held: Share,
+    pub result_memory: Share,
     /// The keys of its commit in flight, which session threads must not read.
-    pub raised: Option<Raised>,
-    /// The place of its next write in the node's queue, if there was pressure.
+    pub raised_keys: Option<Raised>,
+    /// The place of the request's next write in the node's write queue, if there was pressure.
     pub write_ticket: Option<WriteTicket>,
-    /// Whether it has given up that ticket to wait for a lock.
+    /// Whether the request has given up that ticket in order to wait for a lock.
     pub has_left_window: bool,
     pub pieces: Pieces,
     /// The commits up to this timestamp are covered by a `StoredWritesCheck`.
@@ -117,13 +119,13 @@ impl Active {
             intent_keys: KeySpans::default(),
             admitted_upto: Timestamp::MIN,
             intents: Vec::new(),
-            kept: Vec::new(),
+            writes_to_buffer: Vec::new(),
             credit: CREDIT_BYTES,
             budget,
             _statement: statement,
-            found: memory.share(),
-            held: memory.share(),
-            raised: None,
+            fetch_memory: memory.share(),
+            result_memory: memory.share(),
+            raised_keys: None,
             write_ticket: None,
             has_left_window: false,
             pieces: Pieces::default(),
@@ -142,7 +144,7 @@ impl Active {
     }
 
     /// Returns the flag through which a worker sees cancellation.
-    pub fn flag(&mut self) -> Arc<AtomicBool> {
+    pub fn cancellation_flag(&mut self) -> Arc<AtomicBool> {
         let is_cancelled = self.is_cancelled;
         self.cancelled.get_or_insert_with(|| Arc::new(AtomicBool::new(is_cancelled))).clone()
     }
@@ -153,7 +155,7 @@ pub enum Job {
     Point(PointJob),
     Steps(Box<StepsJob>),
     /// A query bound to a newer catalog than this node has applied.
-    OfNewer(Box<Query>),
+    AwaitsCatalog(Box<Query>),
     /// A query that cannot start yet.
     Blocked(Box<Query>, Blocker),
     /// A query that waits for sequence values.
@@ -178,17 +180,17 @@ pub enum Blocker {
 }
 
 impl Job {
-    /// The OID of the table that it reads with SKIP LOCKED, if any.
-    pub fn queue(&self) -> Option<u32> {
+    /// The OID of the table that the job reads with SKIP LOCKED, if any.
+    pub fn skip_locked_table(&self) -> Option<u32> {
         let Self::Steps(job) = self else { return None };
         job.planned().queue()
     }
 
-    /// The values that a query has drawn from sequences.
-    pub fn drawn(&self) -> Option<SideEffects> {
+    /// The values that a query has taken from sequences.
+    pub fn allocated_values(&self) -> Option<SideEffects> {
         match self {
-            Self::Point(job) => Some(job.drawn()),
-            Self::Steps(job) => Some(job.drawn.clone()),
+            Self::Point(job) => Some(job.allocated_values()),
+            Self::Steps(job) => Some(job.allocated_values.clone()),
             _ => None,
         }
     }
@@ -198,7 +200,7 @@ impl Job {
         context: &mut Context<'_>,
         work: Work,
         catalog_version: u64,
-        own: &Overlay,
+        overlay: &Overlay,
         locks: SchemaLocks<'_>,
     ) -> Result<Option<Job>, Error> {
         Ok(Some(match work {
@@ -212,10 +214,12 @@ impl Job {
             Work::Shard(ShardWork::Prepare(prepare)) => Job::Commit(prepare.tables),
             Work::Shard(work) => Job::Shard(work),
             Work::Locks | Work::Ask(_) => unreachable!("this work needs no job"),
-            Work::Query(query) if context.shared.lacks_catalog_of(&query, catalog_version, own) => {
-                Job::OfNewer(query)
+            Work::Query(query)
+                if context.shared.lacks_catalog_of(&query, catalog_version, overlay) =>
+            {
+                Job::AwaitsCatalog(query)
             }
-            Work::Query(query) => return point::query_job(context, *query, own, locks),
+            Work::Query(query) => return point::query_job(context, *query, overlay, locks),
         }))
     }
 
@@ -226,21 +230,24 @@ impl Job {
             Self::WriteRows(_) | Self::Commit(_) | Self::Reservation(_) | Self::Advisory(_) => true,
             Self::Steps(_)
             | Self::ReadRows(_)
-            | Self::OfNewer(_)
+            | Self::AwaitsCatalog(_)
             | Self::Blocked(..)
             | Self::WantsValues(..)
             | Self::Shard(_) => false,
         }
     }
 
-    /// The full keys that the job writes or locks, with their lock modes. A commit takes them from
+    /// The storage keys that the job writes or locks, with their lock modes. A commit takes them from
     /// `overlay`.
     pub fn latched_keys(&self, overlay: &Overlay) -> Vec<(Vec<u8>, Mode)> {
-        let mode = |own: &Own| mode_of_write(own.seen > Timestamp::MIN, own.row.is_some());
+        let mode = |buffered: &BufferedRow| {
+            mode_of_write(buffered.seen > Timestamp::MIN, buffered.row.is_some())
+        };
         match self {
-            Self::Commit(_) => {
-                overlay.compared().map(|(key, own)| (key.clone(), mode(own))).collect()
-            }
+            Self::Commit(_) => overlay
+                .writes_to_check()
+                .map(|(key, buffered)| (key.clone(), mode(buffered)))
+                .collect(),
             Self::Point(job) => job.latched_keys(),
             Self::Steps(job) => job.latched_keys(),
             Self::Shard(ShardWork::Apply(apply, _)) => {
@@ -259,7 +266,7 @@ impl Job {
             }
             Self::Advisory(Advisory { ask: AdvisoryAsk::Tables(locks), .. }) => locks.wanted(),
             Self::ReadRows(_)
-            | Self::OfNewer(_)
+            | Self::AwaitsCatalog(_)
             | Self::Blocked(..)
             | Self::WantsValues(..)
             | Self::Advisory(_)
@@ -276,13 +283,13 @@ impl Job {
     }
 
     /// Whether the job releases advisory locks.
-    pub fn leaves_locks(&self) -> bool {
+    pub fn releases_locks(&self) -> bool {
         matches!(self, Self::Advisory(Advisory { ask: AdvisoryAsk::Leave(_), .. }))
     }
 
     /// Whether the job is running again on the newest rows, now that it holds its locks.
-    pub fn looks_again(&self) -> bool {
-        matches!(self, Self::Steps(job) if job.looks_again())
+    pub fn is_rereading_under_locks(&self) -> bool {
+        matches!(self, Self::Steps(job) if job.is_rereading_under_locks())
     }
 
     /// The timestamp that a statement shares with the local and reference tables that it reads.
@@ -322,7 +329,7 @@ impl Job {
     /// The keys or span that the job reads at a timestamp, if any.
     pub fn reads(&self) -> Option<Reads> {
         Some(match self {
-            Self::Point(job) => Reads::Keys(job.full_keys()),
+            Self::Point(job) => Reads::Keys(job.storage_keys()),
             Self::Steps(job) => job.reads(),
             Self::ReadRows(spans) => rows::reads(spans),
             Self::Shard(ShardWork::Fence(fence)) => fence.span(),
@@ -340,6 +347,7 @@ impl Job {
     }
 }
 
+/// What a request is waiting for.
 pub enum Stage {
     /// Not started.
     New,
@@ -397,7 +405,7 @@ pub struct Answer {
     pub rows: Vec<Rows>,
     pub count: u64,
     /// Writes for the gateway to buffer, if the transaction continues.
-    pub kept: Vec<(Vec<u8>, Own)>,
+    pub writes_to_buffer: Vec<(Vec<u8>, BufferedRow)>,
     /// Whether the request locked rows without writing them.
     pub locks_rows: bool,
     /// The request's effects on sequences.
@@ -464,7 +472,7 @@ pub enum TaskOutput {
     /// The rows of a point statement have at least this many bytes, and were not copied.
     LargeRows(usize),
     /// Another transaction's intents, at this timestamp, cover one of the keys.
-    Taken(Timestamp),
+    CoveredByIntents(Timestamp),
     /// A key of a bulk load has a row or an intent.
     Occupied,
     /// The keys that a point statement touches.
@@ -480,7 +488,8 @@ pub enum TaskOutput {
 }
 
 impl Task {
-    /// The workers for the task, if it needs any. Those of a statement by key run no scans.
+    /// The worker pool for the task, if it needs one. Statements by key have their own pool, which runs no
+    /// long scans.
     pub fn pool(&self) -> Option<Pool> {
         Some(match self {
             Self::Step(running) if running.has_next_result() => return None,
@@ -503,7 +512,7 @@ impl Task {
                     view.stored().prefetch(keys.iter().map(|key| PlannedRead::Key(key)));
                 }
                 match checks.run(&view, &keys) {
-                    Ok(Some(at)) => TaskOutput::Taken(at),
+                    Ok(Some(at)) => TaskOutput::CoveredByIntents(at),
                     Err(error) => TaskOutput::Fetched(Err(error)),
                     Ok(None) => rows::fetch(&view, &keys, wanted, memory)
                         .unwrap_or_else(|error| TaskOutput::Fetched(Err(error))),
@@ -511,9 +520,9 @@ impl Task {
             }
             Self::Absence(mut task) => {
                 let (check, fetch) = &mut *task;
-                match check.step(&fetch.view, &fetch.checks.open) {
+                match check.step(&fetch.view, &fetch.checks.open_intents) {
                     Ok(Absence::Proven) => return Self::Fetch(Box::new(task.1)).turn(),
-                    Ok(Absence::Open) => return Turn::Again(Self::Absence(task)),
+                    Ok(Absence::Unfinished) => return Turn::Again(Self::Absence(task)),
                     Ok(Absence::Refuted) => TaskOutput::Occupied,
                     Err(error) => TaskOutput::Fetched(Err(error)),
                 }

@@ -33,7 +33,7 @@ impl GroupLeader {
         let (group, set) = (self.group, self.set());
         let active = &mut self.active[request];
         if let Job::Point(job) = &active.job
-            && let Err(error) = active.held.resize(job.size_bytes())
+            && let Err(error) = active.result_memory.resize(job.size_bytes())
         {
             self.fail(context, request, error);
             return;
@@ -43,7 +43,7 @@ impl GroupLeader {
 
         // Check that the request belongs in this group, and pin its snapshot.
         let (snapshot, has_snapshot) = (active.scope.read_ts, active.scope.has_snapshot());
-        let has_snapshot = has_snapshot && active.scope.keeps();
+        let has_snapshot = has_snapshot && active.scope.stays_open();
         let reads_rows = !matches!(active.job, Job::WriteRows(_) | Job::Advisory(_));
         match &active.job {
             Job::Shard(_) => return self.begin_shard_work(context, request),
@@ -68,7 +68,7 @@ impl GroupLeader {
 
         // Start the job's first stage.
         match &active.job {
-            Job::OfNewer(_) => {
+            Job::AwaitsCatalog(_) => {
                 active.stage = Stage::Catalog;
                 context.effects.push_back(Effect::Catalog(group, request));
             }
@@ -76,7 +76,7 @@ impl GroupLeader {
                 let blocker = blocker.clone();
                 self.block(context, request, blocker);
             }
-            Job::WantsValues(..) => self.draw_values(context, request),
+            Job::WantsValues(..) => self.allocate_values(context, request),
             // Lock first, so that the transaction's snapshot includes all commits made before it got the
             // lock.
             Job::Advisory(_) => self.latch(context, request),
@@ -92,7 +92,7 @@ impl GroupLeader {
     /// Asks for a read barrier, unless the request has to wait for its turn first (`claims`).
     pub(super) fn read_in_turn(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = &mut self.active[request];
-        let queue = active.job.queue();
+        let queue = active.job.skip_locked_table();
         if queue.is_some_and(|table| self.claims.join(table, request)) {
             active.stage = Stage::Turn;
         } else {
@@ -141,21 +141,26 @@ impl GroupLeader {
     }
 
     /// Parks a request until a blocker has gone.
-    pub(super) fn block(&mut self, context: &mut Context<'_>, request: RequestId, on: Blocker) {
+    pub(super) fn block(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        blocker: Blocker,
+    ) {
         // Locks that are taken before the prepared parts are restored could conflict with theirs.
-        let is_early = !self.is_ready && matches!(on, Blocker::Schema(_));
+        let is_early = !self.is_ready && matches!(blocker, Blocker::Schema(_));
         let active = &mut self.active[request];
         if self.term.is_none() || is_early || self.transactions.is_lost(active) {
-            return self.outlived(context, request);
+            return self.retry_after_lost_term(context, request);
         }
         active.stage = Stage::Blocked;
-        match on {
+        match blocker {
             Blocker::Clock => {
-                self.unstamped.push(request);
-                context.shared.awaits_stamps = true;
+                self.awaiting_timestamp.push(request);
+                context.shared.awaits_timestamps = true;
             }
             Blocker::Schema(key) => {
-                self.transactions.attach_session_locks(active, &mut self.admissions);
+                self.transactions.attach_session_locks(active, &mut self.lock_table);
                 self.wait_for(context, request, vec![(key, WRITER)]);
             }
         }
@@ -166,7 +171,7 @@ impl GroupLeader {
         let active = &mut self.active[request];
         active.waits_until = None;
         match active.job {
-            Job::Steps(_) | Job::Shard(_) => self.draw_values(context, request),
+            Job::Steps(_) | Job::Shard(_) => self.allocate_values(context, request),
             _ => self.start_query(context, request, Ok(())),
         }
     }
@@ -179,13 +184,14 @@ impl GroupLeader {
         result: Result<(), Error>,
     ) {
         let active = &mut self.active[request];
-        let (origin, own, owner) = (active.origin, Arc::clone(&active.overlay), active.scope.owner);
+        let (origin, overlay, owner) =
+            (active.origin, Arc::clone(&active.overlay), active.scope.owner);
         let job = std::mem::replace(&mut active.job, Job::ReadRows(Vec::new()));
-        let (Job::OfNewer(query) | Job::Blocked(query, _)) = job else {
+        let (Job::AwaitsCatalog(query) | Job::Blocked(query, _)) = job else {
             unreachable!("the request is not waiting to start")
         };
-        let locks = SchemaLocks::new(&self.admissions, self.group, owner);
-        match result.and_then(|()| point::query_job(context, *query, &own, locks)) {
+        let locks = SchemaLocks::new(&self.lock_table, self.group, owner);
+        match result.and_then(|()| point::query_job(context, *query, &overlay, locks)) {
             Ok(Some(job)) => {
                 active.job = job;
                 self.begin(context, request);
@@ -199,12 +205,12 @@ impl GroupLeader {
         }
     }
 
-    /// Resumes a request whose barrier has opened at `stamp`.
-    pub(super) fn opened(
+    /// Resumes a request whose barrier has opened at `timestamp`.
+    pub(super) fn barrier_opened(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
-        stamp: Timestamp,
+        timestamp: Timestamp,
         term: Term,
     ) {
         if !self.is_ready && context.shared.horizon.has_prepared(self.group) {
@@ -217,57 +223,60 @@ impl GroupLeader {
             Stage::Confirm(result) if active.latched_in == Some(term) => {
                 self.answer(context, request, result, Timestamp::MIN);
             }
-            Stage::Confirm(_) => self.outlived(context, request),
+            Stage::Confirm(_) => self.retry_after_lost_term(context, request),
             Stage::Snapshot => {
-                if self.transactions.take_snapshot(context, active, stamp) {
+                if self.transactions.take_snapshot(context, active, timestamp) {
                     self.begin(context, request);
                 } else {
                     self.return_to_gateway(context, request);
                 }
             }
-            Stage::Barrier => self.admit_read(context, request, stamp, term),
+            Stage::Barrier => self.admit_read(context, request, timestamp, term),
             _ => panic!("the request is not waiting for a barrier"),
         }
     }
 
-    /// Admits a read whose barrier has opened at `stamp`, or makes it wait for commits in flight.
+    /// Admits a read whose barrier has opened at `timestamp`, or makes it wait for commits in flight.
     ///
     /// A commit across groups may have been acknowledged before the read began, and yet lie above that
-    /// timestamp. So the read takes a new one, once: after it has waited for a prepared part, or else if a
-    /// greater decision has arrived during the barrier.
+    /// timestamp. So the read takes a new timestamp, at most once: after it has waited for a prepared part,
+    /// or else if a commit at a greater timestamp was decided during the barrier.
     fn admit_read(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
-        stamp: Timestamp,
+        timestamp: Timestamp,
         term: Term,
     ) {
         let has_prepared = !self.shards.prepared.is_empty();
-        let is_overtaken = self.shards.newest_decision > stamp && !mutant!("read_below_a_decision");
+        let is_overtaken =
+            self.shards.newest_decision > timestamp && !mutant!("read_below_a_decision");
         let active = &mut self.active[request];
         let reads = active.job.reads().expect("only reads ask for such a barrier");
         if active.scope.staleness.is_some() {
             // No commit at or below this timestamp is outstanding.
-            active.scope.read_ts = Some(stamp);
-            return self.read(context, request, stamp, term, Some(reads));
+            active.scope.read_ts = Some(timestamp);
+            return self.read(context, request, timestamp, term, Some(reads));
         }
         // A transaction with a snapshot reads at the snapshot, not at the barrier's timestamp.
-        let snapshot = active.scope.read_ts.filter(|_| !active.job.looks_again());
+        let snapshot = active.scope.read_ts.filter(|_| !active.job.is_rereading_under_locks());
         let snapshot = snapshot.or(active.job.references_at());
-        let at = snapshot.unwrap_or(stamp);
-        let given = if let Job::Shard(work) = &active.job { work.read_ts() } else { None };
+        let at = snapshot.unwrap_or(timestamp);
+        let requested_ts = if let Job::Shard(work) = &active.job { work.read_ts() } else { None };
         // A prepared schema change above the snapshot may be in the catalog already.
-        let upto = given.unwrap_or(if has_prepared { stamp } else { at });
-        let may_stamp_again = snapshot.is_none() && given.is_none() && !active.has_met_prepared;
+        let upto = requested_ts.unwrap_or(if has_prepared { timestamp } else { at });
+        let may_take_new_timestamp =
+            snapshot.is_none() && requested_ts.is_none() && !active.has_met_prepared;
 
         // Record the read set, and look for earlier proposals in flight.
-        if given.is_none() {
+        if requested_ts.is_none() {
             self.transactions.note_reads(active, &reads);
         }
-        let reads = active.with_schema_changes(self.group, &self.admissions, reads);
-        let is_admitted = self.admissions.read(request, &reads, upto);
+        let reads = active.with_schema_changes(self.group, &self.lock_table, reads);
+        let is_admitted = self.lock_table.read(request, &reads, upto);
         active.admitted_upto = upto;
-        active.has_met_prepared = may_stamp_again && (is_overtaken || has_prepared && !is_admitted);
+        active.has_met_prepared =
+            may_take_new_timestamp && (is_overtaken || has_prepared && !is_admitted);
 
         // Wait for those proposals, take a newer timestamp, or read now.
         if !is_admitted {
@@ -284,13 +293,13 @@ impl GroupLeader {
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
-        stamp: Timestamp,
+        timestamp: Timestamp,
         term: Term,
     ) {
         if self.active[request].has_met_prepared {
             self.ask_barrier(context, request, Stage::Barrier);
         } else {
-            self.read(context, request, stamp, term, None);
+            self.read(context, request, timestamp, term, None);
         }
     }
 
@@ -300,19 +309,19 @@ impl GroupLeader {
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
-        stamp: Timestamp,
+        timestamp: Timestamp,
         term: Term,
         reads: Option<Reads>,
     ) {
         // Leadership, advisory locks and the schema may have changed during the wait.
         let active = &mut self.active[request];
-        let of_replica = active.scope.staleness.is_some();
-        if !of_replica && self.term != Some(term) {
+        let is_follower_read = active.scope.staleness.is_some();
+        if !is_follower_read && self.term != Some(term) {
             self.return_to_gateway(context, request);
             return;
         }
-        let held = active.scope.held;
-        if !self.transactions.has_locks_of(self.term, held) {
+        let session_locks = active.scope.session_locks;
+        if !self.transactions.has_locks_of(self.term, session_locks) {
             self.fail(context, request, lost_advisory_locks());
             return;
         }
@@ -325,22 +334,22 @@ impl GroupLeader {
             return;
         }
         let active = &mut self.active[request];
-        if self.shards.awaits_resolution(context, self.group, request, active, stamp, term) {
+        if self.shards.awaits_resolution(context, self.group, request, active, timestamp, term) {
             return;
         }
         if let Job::Shard(_) = active.job {
-            return self.fenced(context, request, stamp);
+            return self.answer_fence_or_read(context, request, timestamp);
         }
 
         // Pin the row versions that the read sees.
         let scope = &active.scope;
         // A statement that runs again has waited for all commits so far, but still reads its snapshot.
-        let (own, at) = (Arc::clone(&scope.intents), scope.read_ts.unwrap_or(stamp));
+        let (own_intents, at) = (Arc::clone(&scope.intents), scope.read_ts.unwrap_or(timestamp));
         let horizon = &context.shared.horizon;
-        let reading = if of_replica {
-            Some(horizon.read_applied(self.group, stamp))
+        let reading = if is_follower_read {
+            Some(horizon.read_applied(self.group, timestamp))
         } else {
-            horizon.read(self.group, at, &own)
+            horizon.read(self.group, at, &own_intents)
         };
         let Some(reading) = reading else {
             phantom_base::mark!("a_read_is_too_late_for_its_stamp");
@@ -355,23 +364,24 @@ impl GroupLeader {
         // Run the job over that view.
         match &self.active[request].job {
             Job::Point(job) => {
-                let keys = if let Some(Reads::Keys(keys)) = reads { keys } else { job.full_keys() };
+                let keys =
+                    if let Some(Reads::Keys(keys)) = reads { keys } else { job.storage_keys() };
                 match self.watch_locks(context, request, &keys) {
-                    Ok(open) => {
-                        let checks = Checks { open, storage: check, ..Checks::default() };
+                    Ok(open_intents) => {
+                        let checks = Checks { open_intents, storage: check, ..Checks::default() };
                         let view = view.of_snapshot(self.active[request].scope.has_snapshot());
                         self.fetch(context, request, &view, keys, checks);
                     }
                     Err(error) => self.fail(context, request, error),
                 }
             }
-            Job::Steps(_) => self.start_steps(context, request, (view, check), stamp),
+            Job::Steps(_) => self.start_steps(context, request, (view, check), timestamp),
             Job::ReadRows(spans) => {
                 let task = Task::Scan(reader, spans.clone());
                 self.give_to_worker(context, request, task);
             }
             Job::WriteRows(_) | Job::Commit(_) => unreachable!("writes of rows take latches first"),
-            Job::OfNewer(_)
+            Job::AwaitsCatalog(_)
             | Job::Blocked(..)
             | Job::WantsValues(..)
             | Job::Reservation(_)
@@ -386,22 +396,22 @@ impl GroupLeader {
     pub(super) fn latch(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = &mut self.active[request];
         if self.term.is_none() || self.transactions.is_lost(active) {
-            self.outlived(context, request);
+            self.retry_after_lost_term(context, request);
         } else if !self.is_ready {
             self.unready.push(request);
             active.stage = Stage::Ready;
         } else if active.throttle(context, self.group, request) {
             active.stage = Stage::Throttled;
-        } else if self.shards.prepared.is_blocking(active, &self.admissions) {
+        } else if self.shards.prepared.is_blocking(active, &self.lock_table) {
             active.write_ticket = None;
             active.stage = Stage::Prepared;
             self.shards.parked.push(request);
-        } else if self.transactions.attach_session_locks(active, &mut self.admissions) {
-            self.advise(context, request);
+        } else if self.transactions.attach_session_locks(active, &mut self.lock_table) {
+            self.run_advisory_request(context, request);
         } else if active.as_apply().is_some() {
             self.lock_apply(context, request);
         } else {
-            match active.taken_row(&self.admissions) {
+            match active.contended_row(&self.lock_table) {
                 None => self.lock(context, request),
                 Some((WaitPolicy::Skip, _)) => self.run_again(context, request),
                 Some((_, table)) => self.fail(context, request, not_available(&table.name)),
@@ -416,24 +426,25 @@ impl GroupLeader {
         if let Job::Steps(job) = &active.job {
             wanted.extend_from_slice(job.proxies());
         }
-        let (owner, held, is_prepare) =
-            (active.scope.owner, active.scope.held, active.prepare.is_some());
+        let (owner, session_locks, is_prepare) =
+            (active.scope.owner, active.scope.session_locks, active.prepare.is_some());
         let set = set_of_group(self.group).to_be_bytes();
         if !wanted.iter().all(|(key, _)| key.starts_with(&set)) {
             return self.fail(context, request, misrouted());
         }
 
         if let Some(Err(error)) =
-            active.unlocked_reads.as_ref().map(|it| it.check_open(&self.admissions, owner))
+            active.unlocked_reads.as_ref().map(|reads| reads.check_open(&self.lock_table, owner))
         {
             return self.fail(context, request, error);
         }
 
-        // A row that is locked during the wait for its table would deadlock with the table's holder.
-        let tables = active.schema_locks(self.group, &self.admissions);
-        let is_closed =
-            tables.iter().any(|(key, mode)| self.admissions.is_taken(owner, key, *mode));
-        if is_closed && !is_prepare && !wanted.is_empty() {
+        // Wait for the tables first: holding a row lock during that wait could deadlock with the table's
+        // holder.
+        let tables = active.schema_locks(self.group, &self.lock_table);
+        let is_table_locked =
+            tables.iter().any(|(key, mode)| self.lock_table.is_taken(owner, key, *mode));
+        if is_table_locked && !is_prepare && !wanted.is_empty() {
             active.stage = Stage::Tables;
             self.wait_for(context, request, tables);
             return;
@@ -441,31 +452,31 @@ impl GroupLeader {
 
         // Likewise, the holder of a descriptor or of its schema key may go on to need the other.
         if matches!(&active.job, Job::WriteRows(puts) if rows::keep_versions(puts))
-            && let Some(taken) =
-                wanted.iter().find(|(key, mode)| self.admissions.is_taken(owner, key, *mode))
+            && let Some(contended) =
+                wanted.iter().find(|(key, mode)| self.lock_table.is_taken(owner, key, *mode))
         {
             active.stage = Stage::Tables;
             self.release(request);
-            self.wait_for(context, request, vec![taken.clone()]);
+            self.wait_for(context, request, vec![contended.clone()]);
             return;
         }
 
-        let is_partial = active.postpone_positions(self.group, &self.admissions, &mut wanted);
-        active.expect_rows(&self.admissions, &mut wanted);
+        let is_partial = active.postpone_positions(self.group, &self.lock_table, &mut wanted);
+        active.expect_rows(&self.lock_table, &mut wanted);
         wanted.extend(tables);
-        if active.prepare.as_ref().is_some_and(|it| !it.is_held) {
+        if active.prepare.as_ref().is_some_and(|prepare| !prepare.is_held) {
             // The session's advisory locks must outlast this leader until the other groups have committed.
-            wanted.extend(self.advisory_locks_of(held));
+            wanted.extend(self.advisory_locks_of(session_locks));
         }
         self.watches.note_locks(&wanted);
-        let mark = self.admissions.mark(owner);
-        let asked = self.admissions.lock(request, owner, wanted);
-        if asked == LockOutcome::Waits && matches!(self.active[request].job, Job::WriteRows(_)) {
-            self.admissions.let_give_way(request, mark);
+        let mark = self.lock_table.mark(owner);
+        let outcome = self.lock_table.lock(request, owner, wanted);
+        if outcome == LockOutcome::Waits && matches!(self.active[request].job, Job::WriteRows(_)) {
+            self.lock_table.let_give_way(request, mark);
         }
-        self.freed.extend(self.admissions.overtaking.drain(..));
-        match asked {
-            LockOutcome::Held if is_partial => self.freed.push_back(request),
+        self.resumable.extend(self.lock_table.overtaking.drain(..));
+        match outcome {
+            LockOutcome::Held if is_partial => self.resumable.push_back(request),
             LockOutcome::Held => self.latched(context, request),
             LockOutcome::Waits if is_prepare => self.fail(context, request, lost_registration()),
             LockOutcome::Waits => self.begin_to_wait(context, request),
@@ -483,19 +494,20 @@ impl GroupLeader {
         active.readmit(context, self.group, request);
 
         // The session's advisory locks may have been lost during the wait.
-        let held = active.scope.held;
-        if !self.transactions.has_locks_of(self.term, held) {
+        let session_locks = active.scope.session_locks;
+        if !self.transactions.has_locks_of(self.term, session_locks) {
             self.fail(context, request, lost_advisory_locks());
             return;
         }
         if let Job::Advisory(_) = active.job {
-            self.advised(context, request, true);
+            self.answer_advisory_request(context, request, true);
             return;
         }
 
-        // No row has a new hidden key, and the commit compares the keys of kept writes anyway.
+        // No row can exist under a new row ID, and the commit validates the keys of buffered writes anyway.
+        // So skip the lookup.
         if let Job::Point(job) = &active.job
-            && active.scope.keeps()
+            && active.scope.stays_open()
             && job.has_only_new_keys()
         {
             let found = vec![None; job.keys().len()];
@@ -518,11 +530,11 @@ impl GroupLeader {
             bytes_max: context.shared.memory.bytes,
         };
         let wanted = match &self.active[request].job {
-            Job::Point(job) => rows(job.lookup_restarts_from_bytes()),
+            Job::Point(job) => rows(job.lookup_restart_threshold_bytes()),
             Job::WriteRows(_) | Job::Reservation(_) => rows(usize::MAX),
             _ => LookupData::Versions,
         };
-        let view = self.shards.prepared.over(view, &keys);
+        let view = self.shards.prepared.with_decided_rows(view, &keys);
         let needs_worker = !checks.is_empty();
         let cached = if needs_worker { Ok(None) } else { rows::fetch_cached(&view, &keys, wanted) };
         match cached {
@@ -550,7 +562,7 @@ impl GroupLeader {
         if pieces::are_due(active, context, &[]) {
             return pieces::begin(self, context, request, TaskOutput::Fetched(Ok((found, memory))));
         }
-        active.found = memory;
+        active.fetch_memory = memory;
         match &active.job {
             Job::Point(_) => self.point_found(context, request, found),
             Job::Steps(_) => self.steps_checked(context, request, &found),
@@ -563,7 +575,7 @@ impl GroupLeader {
             }
             Job::Shard(_) => self.apply_checked(context, request, &found),
             Job::ReadRows(_)
-            | Job::OfNewer(_)
+            | Job::AwaitsCatalog(_)
             | Job::Blocked(..)
             | Job::WantsValues(..)
             | Job::Advisory(_) => {
@@ -581,32 +593,32 @@ fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: Re
         let keys =
             latched.iter().filter(|(_, mode)| *mode == Mode::Update).map(|(key, _)| key.clone());
         let keys: Vec<Vec<u8>> = keys.collect();
-        let snapshot = leader.shards.prepared.over(&snapshot, &keys).into_owned();
-        Box::new(rows::ReuseCheck {
-            snapshot,
-            keys,
-            has_found: Arc::clone(active.reuses_key.get_or_insert_default()),
-        })
+        let snapshot = leader.shards.prepared.with_decided_rows(&snapshot, &keys).into_owned();
+        let has_found = Arc::clone(active.reuses_key.get_or_insert_default());
+        Box::new(rows::ReuseCheck { snapshot, keys, has_found })
     });
     let keys: Vec<Vec<u8>> = latched.into_iter().map(|(key, _)| key).collect();
     // A commit validates against committed rows, so it ignores its own overlay.
-    let own = if let Job::Commit(_) = active.job { Arc::default() } else { active.overlay.clone() };
+    let overlay =
+        if let Job::Commit(_) = active.job { Arc::default() } else { active.overlay.clone() };
     let intents = Arc::clone(&active.scope.intents);
-    // Take both atomically: a commit in between would be neither seen nor waited for.
-    let (sight, open) = context.shared.horizon.newest(leader.group, &intents);
+    // Take the visibility and the open intents atomically: a commit in between would be neither seen nor
+    // waited for.
+    let (visibility, open) = context.shared.horizon.newest(leader.group, &intents);
     let open =
         if open.is_empty() { open } else { leader.transactions.intents_of_others(active, open) };
-    let mut view = View::new(Reader::newest(Arc::clone(&context.shared.engine), sight), &own);
+    let mut view =
+        View::new(Reader::newest(Arc::clone(&context.shared.engine), visibility), &overlay);
     if let Some(rows) = active.as_apply().and_then(|(apply, _)| apply.inserts.clone()) {
         let load = BulkAdmission {
             request,
             owner: active.scope.owner,
             set: set_of_group(leader.group),
-            admissions: &mut leader.admissions,
+            lock_table: &mut leader.lock_table,
             watches: &mut leader.watches,
             prepared: &leader.shards.prepared,
             memory: &context.shared.memory,
-            snapshot: reuse.map(|it| it.snapshot),
+            snapshot: reuse.map(|check| check.snapshot),
         };
         return match load.admit(rows, &view, open, keys) {
             Ok(Some(task)) => leader.give_to_worker(context, request, task),
@@ -614,10 +626,12 @@ fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: Re
             Err(error) => leader.fail(context, request, error),
         };
     }
-    let reuse = reuse.filter(|it| !it.passes_cached(&leader.shards.prepared.over(&view, &it.keys)));
+    let reuse = reuse.filter(|check| {
+        !check.passes_cached(&leader.shards.prepared.with_decided_rows(&view, &check.keys))
+    });
     let prepared = &leader.shards.prepared;
     let mut checks = match ListingCheck::begin(context.shared, prepared, active, &view, &keys) {
-        Ok(listing) => Checks { open, reuse, listing, ..Checks::default() },
+        Ok(listing) => Checks { open_intents: open, reuse, listing, ..Checks::default() },
         Err(error) => return leader.fail(context, request, error),
     };
     // An INSERT reads the newest rows; its reads are noted once it is evaluated.
@@ -627,18 +641,21 @@ fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: Re
             leader.transactions.note_reads(active, &Reads::Keys(keys.clone()));
         }
         if has_snapshot && let Some(snapshot) = leader.transactions.snapshot_view(context, active) {
-            let (now, then) = (prepared.over(&view, &keys), prepared.over(&snapshot, &keys));
-            match rows::is_changed_cached(&now, &then, &keys) {
+            let (newest_rows, snapshot_rows) = (
+                prepared.with_decided_rows(&view, &keys),
+                prepared.with_decided_rows(&snapshot, &keys),
+            );
+            match rows::is_changed_cached(&newest_rows, &snapshot_rows, &keys) {
                 Cached::Hit(true) => return leader.fail(context, request, concurrent_update()),
                 Cached::Hit(false) => {}
-                Cached::Miss => checks.newest = Some(Box::new(now.into_owned())),
+                Cached::Miss => checks.newest = Some(Box::new(newest_rows.into_owned())),
             }
             checks.storage = active.storage_check(context.shared, leader.group, snapshot.stored());
             view = snapshot.of_snapshot(true);
         }
     }
     checks.unlocked_reads = active.unlocked_reads.clone().and_then(|reads| {
-        let marks = leader.shards.prepared.over(&view, &reads.keys());
+        let marks = leader.shards.prepared.with_decided_rows(&view, &reads.keys());
         (!reads.pass_cached(&marks)).then(|| Box::new((reads, marks.into_owned())))
     });
     checks.storage.marks = check_marks(leader, context, request);

@@ -11,9 +11,9 @@ pub struct NoSpace {
     /// Whether leadership is moving, or may move, to another node.
     pub is_leaving: bool,
     /// This node's own disk, if it is full.
-    pub own: Option<FullDisk>,
+    pub local_disk: Option<FullDisk>,
     /// The names of members whose disks are full.
-    pub full: Vec<String>,
+    pub full_members: Vec<String>,
 }
 
 /// A disk with less free space than its reserve. Sizes are in bytes.
@@ -49,9 +49,10 @@ impl GroupLeader {
 }
 
 fn disk_full(group: GroupId, target: &str, free_space: &NoSpace) -> Error {
-    let message = match &free_space.own {
+    let message = match &free_space.local_disk {
         Some(FullDisk { name, free, total, reserve }) => {
-            let (free, total, reserve) = (shown(*free), shown(*total), shown(*reserve));
+            let (free, total, reserve) =
+                (format_size(*free), format_size(*total), format_size(*reserve));
             format!(
                 "could not extend {target}: the disk of node {name} has {free} of {total} free, \
                  and {reserve} are kept in reserve"
@@ -61,13 +62,13 @@ fn disk_full(group: GroupId, target: &str, free_space: &NoSpace) -> Error {
             format!("could not extend {target}: too few members of group {} have space", group.0)
         }
     };
-    let names = free_space.full.join(", ");
+    let names = free_space.full_members.join(", ");
     Error::new(sqlstate::DISK_FULL, message)
         .with_detail(format!("Full disks of group {}: {names}. Nothing was done.", group.0))
         .with_hint("Delete rows, drop tables, or give the disks more space: writes then resume automatically.")
 }
 
 /// Formats a size in MiB or GiB.
-fn shown(bytes: u64) -> String {
+fn format_size(bytes: u64) -> String {
     if bytes >= 10 << 30 { format!("{} GiB", bytes >> 30) } else { format!("{} MiB", bytes >> 20) }
 }

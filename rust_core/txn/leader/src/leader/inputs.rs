@@ -56,7 +56,7 @@ pub enum Input {
     /// A worker has finished a task.
     Worked(RequestId, TaskOutput),
     /// The log has advanced, so the clock can issue timestamps again.
-    Stamps,
+    TimestampsAvailable,
     /// The current time, which expires lock waits and triggers housekeeping.
     Time(Nanos),
 }
@@ -120,15 +120,15 @@ pub enum Effect {
 pub trait Replica {
     /// Issues a timestamp above all that this node has issued or seen. Returns `None` until the
     /// clock's durable upper bound covers it.
-    fn tick(&mut self) -> Option<Timestamp>;
+    fn next_timestamp(&mut self) -> Option<Timestamp>;
     /// The agreed wall time in Unix milliseconds, by which keys expire.
     fn clock_ms(&mut self) -> u64;
     /// The last known leader of a group.
     fn leader(&self, group: GroupId) -> NodeId;
     /// Monotonic time.
     fn now(&self) -> Nanos;
-    /// Advances the clock to `stamp`. Returns false if `stamp` is too far ahead.
-    fn observe(&mut self, stamp: Timestamp) -> bool;
+    /// Advances the clock to `timestamp`. Returns false if `timestamp` is too far ahead.
+    fn observe(&mut self, timestamp: Timestamp) -> bool;
     /// The applied index of a group.
     fn applied(&self, group: GroupId) -> LogIndex;
     /// Whether the cluster has shards.
@@ -151,8 +151,9 @@ pub struct Context<'a> {
 
 impl Context<'_> {
     /// Issues a timestamp whose lowest bit is `parity`.
-    pub(super) fn tick_with_parity(&mut self, parity: u64) -> Option<Timestamp> {
-        std::iter::from_fn(|| self.replica.tick()).find(|stamp| stamp.0 & 1 == parity)
+    pub(super) fn next_timestamp_with_parity(&mut self, parity: u64) -> Option<Timestamp> {
+        std::iter::from_fn(|| self.replica.next_timestamp())
+            .find(|timestamp| timestamp.0 & 1 == parity)
     }
 
     pub(super) fn reply(&mut self, origin: Origin, reply: Reply) {

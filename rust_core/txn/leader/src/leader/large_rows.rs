@@ -33,9 +33,9 @@ pub fn restart_in_steps(leader: &mut GroupLeader, context: &mut Context<'_>, req
     let set = leader.set();
     let active = &mut leader.active[request];
     let Job::Point(job) = &mut active.job else { unreachable!("the caller matched the job") };
-    active.job = Job::Steps(Box::new(job.in_steps().in_set(set)));
+    active.job = Job::Steps(Box::new(job.to_steps_job().in_set(set)));
     active.latched_in = None;
-    active.held.release();
+    active.result_memory.release();
     leader.read_in_turn(context, request);
 }
 
@@ -45,5 +45,5 @@ fn release(leader: &mut GroupLeader, request: RequestId) {
     }
     let active = &mut leader.active[request];
     active.write_ticket = None;
-    active.found.release();
+    active.fetch_memory.release();
 }

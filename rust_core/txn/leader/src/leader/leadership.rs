@@ -30,7 +30,7 @@ impl GroupLeader {
 
     /// Returns a write to its gateway for a retry, because leadership was lost (and perhaps regained)
     /// while it ran. The write had no effect.
-    pub(super) fn outlived(&mut self, context: &mut Context<'_>, request: RequestId) {
+    pub(super) fn retry_after_lost_term(&mut self, context: &mut Context<'_>, request: RequestId) {
         phantom_base::mark!("a_write_outlived_its_leadership");
         self.return_to_gateway(context, request);
     }
@@ -40,14 +40,14 @@ impl GroupLeader {
     pub(super) fn is_turned_away(&self, context: &Context<'_>, fragment: &Fragment) -> bool {
         // A session that holds advisory locks must be able to release them.
         let opens = fragment.finish == Finish::Keep
-            && fragment.held.is_none()
+            && fragment.session_locks.is_none()
             && !self.transactions.contains(fragment.txn);
         let is_held_back =
             self.turns_away_until > 0 && context.replica.now() < self.turns_away_until;
         opens && (is_held_back || context.replica.is_transferring(self.group))
     }
 
-    pub(super) fn led(&mut self, context: &mut Context<'_>, term: Term) {
+    pub(super) fn on_became_leader(&mut self, context: &mut Context<'_>, term: Term) {
         self.term = Some(term);
         self.is_ready = false;
         self.read_gate =
@@ -55,13 +55,13 @@ impl GroupLeader {
         if !mutant!("reservations_outlive_their_term") {
             context.shared.sequences(self.set()).forget();
         }
-        // Refused only where leadership went again, which is an input of its own.
+        // This barrier is refused only if leadership is lost again, and `Input::Lost` handles that.
         context.effects.push_back(Effect::Barrier(self.group, READY));
     }
 
     /// Handles the loss of leadership by returning waiting requests to their gateways. Proposals and
     /// barriers in flight get their own inputs later, and a running scan keeps its snapshot.
-    pub(super) fn lost(&mut self, context: &mut Context<'_>) {
+    pub(super) fn on_lost_leadership(&mut self, context: &mut Context<'_>) {
         // Stop lease reads, and drop the state that belongs to this term.
         if !mutant!("gate_open_after_a_step_down") {
             self.close_read_gate();
@@ -99,7 +99,7 @@ impl GroupLeader {
             )
         };
         let stranded = self.active.iter().filter(|(_, active)| is_stranded(&active.stage));
-        // In the order in which they came.
+        // Return them in the order of their arrival.
         for request in stranded.map(|(request, _)| *request).collect::<Set<_>>() {
             if !self.active.contains(request) {
                 continue; // It ended together with the request that it awaited.
@@ -153,7 +153,7 @@ impl GroupLeader {
             // The cancellation is noticed when the worker or the proposal returns.
             Stage::Working | Stage::Writing(..) | Stage::Proposed(..) => {}
             // The locks are released already, and others may hold them.
-            Stage::Confirm(_) if active.job.leaves_locks() => {}
+            Stage::Confirm(_) if active.job.releases_locks() => {}
             _ => self.fail(context, request, cancelled()),
         }
     }

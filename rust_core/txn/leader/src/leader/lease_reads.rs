@@ -27,9 +27,9 @@ use phantom_statement::Planned;
 use phantom_types::{Batch, Datum, EvalContext, VolatileState};
 
 use super::leased_storage::LeasedStorage;
-use super::rows::HERE_BYTES_MAX;
+use super::rows::INLINE_BYTES_MAX;
 use super::steps::short::{self, QueryCounts};
-use super::storage::whole_key_of;
+use super::storage::storage_key_of;
 use super::transactions::repeated_reads::RepeatedReads;
 use super::work::{Call, Fragment, Work};
 use super::{GroupLeader, Shared};
@@ -52,19 +52,20 @@ impl GroupLeader {
         self.read_gate.iter().for_each(|gate| gate.close());
     }
 
-    /// Keeps session threads from reading the keys of a commit, until the result is dropped.
-    pub(super) fn raise<'k>(
+    /// Raises the keys of a commit: marks them as in flight, so that session threads do not read them until
+    /// the result is dropped. `covers_group` raises all keys of the group.
+    pub(super) fn raise_keys<'k>(
         &self,
         keys: impl Iterator<Item = &'k Vec<u8>>,
-        is_wide: bool,
+        covers_group: bool,
     ) -> Option<Raised> {
-        let mut last = None;
+        let mut last_prefix = None;
         let with_prefix = |key: &'k Vec<u8>| {
             let prefix = RelationId::parse(key).map(|(_, rest)| &key[..key.len() - rest.len()]);
-            let is_new = std::mem::replace(&mut last, prefix) != prefix;
+            let is_new = std::mem::replace(&mut last_prefix, prefix) != prefix;
             prefix.filter(|_| is_new).into_iter().chain([key.as_slice()])
         };
-        Some(self.read_gate.as_ref()?.raise(keys.flat_map(with_prefix), is_wide))
+        Some(self.read_gate.as_ref()?.raise(keys.flat_map(with_prefix), covers_group))
     }
 }
 
@@ -124,7 +125,7 @@ impl LeaseReads {
             horizon: Arc::clone(&leaders.horizon),
             catalog: leaders.catalog.clone(),
             clock: leaders.clock.clone(),
-            random: SecureRandom::drawn(&mut leaders.random),
+            random: SecureRandom::seeded_from(&mut leaders.random),
             snapshot: None,
             reads: 0,
             samples: leaders.samples.clone(),
@@ -144,8 +145,9 @@ impl LeaseReads {
         self.snapshot = None;
     }
 
-    /// The newest row under a whole key, if that is known without the leader and without the disk.
-    /// `now` is from after the read's arrival. All rows that are found between two calls of `release` are of one snapshot.
+    /// The newest row under a storage key, if that is known without the leader and without the disk. `now`
+    /// must be from after the read's arrival. All rows that are found between two calls of `release` belong
+    /// to one snapshot.
     pub fn get(
         &mut self,
         (group, table): (GroupId, &Table),
@@ -179,9 +181,9 @@ impl LeaseReads {
                 .add(table, RelationId::parse(key).and_then(|(_, key)| table.bits_of_key(key)));
         }
         let name = (group, table.oid, table.version);
-        let known = readers.iter().position(|(of, _)| *of == name);
-        if let Some(place) = known {
-            return Some(&readers[place].1);
+        let cached_position = readers.iter().position(|(reader_name, _)| *reader_name == name);
+        if let Some(position) = cached_position {
+            return Some(&readers[position].1);
         }
         let stored =
             self.catalog.schema_version(set_of_group(group), table.oid, &Overlay::default());
@@ -199,7 +201,7 @@ impl LeaseReads {
 
     /// The rows of a request if it is a plain read that needs no leader.
     pub fn answer(&mut self, fragment: &mut Fragment, hlc: &dyn ReadClock) -> Option<LeaseResult> {
-        let is_plain = fragment.is_autocommit() && fragment.held.is_none();
+        let is_plain = fragment.is_autocommit() && fragment.session_locks.is_none();
         let Work::Query(query) = &mut fragment.work else { return None };
         let Call::Local { planned, parameters } = &query.call else { return None };
         if !is_plain || planned.takes_locks() || !planned.sequences.is_empty() {
@@ -210,8 +212,9 @@ impl LeaseReads {
             return None;
         }
         let eval = &mut query.eval;
-        eval.draws =
-            VolatileState::of(&mut self.random).at(hlc.wall_ms(now)).with_clock(self.clock.clone());
+        eval.volatile_state = VolatileState::seeded_from(&mut self.random)
+            .with_cluster_time(hlc.wall_ms(now))
+            .with_clock(self.clock.clone());
         if !query.is_point {
             let at = (fragment.group, (hlc, now));
             let answer = self.run_short(at, planned, parameters, eval, &mut query.needs_worker);
@@ -219,7 +222,7 @@ impl LeaseReads {
         }
         let meter = std::mem::replace(&mut eval.meter, Meter::brief());
         let answer = self.evaluate((fragment.group, (hlc, now)), planned, parameters, eval);
-        let is_whole = !eval.meter.ran_out() && eval.draws.side_effects().is_empty();
+        let is_whole = !eval.meter.ran_out() && eval.volatile_state.side_effects().is_empty();
         eval.meter = meter;
         answer
             .filter(|_| is_whole && self.is_unmarked(fragment.group, &query.repeated_reads))
@@ -228,11 +231,11 @@ impl LeaseReads {
 
     /// Whether cached rows of the snapshot that a query has just read show no mark that would fail it.
     fn is_unmarked(&self, group: GroupId, reads: &RepeatedReads) -> bool {
-        let mut readers = self.snapshot.iter().flat_map(|it| &it.readers);
+        let mut readers = self.snapshot.iter().flat_map(|snapshot| &snapshot.readers);
         reads.is_empty()
-            || readers.find(|((of, ..), _)| *of == group).is_some_and(|(_, reader)| {
-                reads.pass_cached(group, &View::new(reader.clone(), &self.unwritten))
-            })
+            || readers.find(|((reader_group, ..), _)| *reader_group == group).is_some_and(
+                |(_, reader)| reads.pass_cached(group, &View::new(reader.clone(), &self.unwritten)),
+            )
     }
 
     fn evaluate(
@@ -242,20 +245,22 @@ impl LeaseReads {
         parameters: &[Datum],
         eval: &EvalContext,
     ) -> Option<LeaseResult> {
-        let point = planned.point.as_ref().filter(|it| !it.watches_locks)?;
+        let point = planned.point.as_ref().filter(|plan| !plan.watches_locks)?;
         let [table] = planned.tables.as_slice() else { return None };
         let run = point.run(parameters, eval);
         let touched = contain("computation of keys", || run.touches(&[], false)).ok()?;
         let (set, mut size_bytes) = (set_of_group(group).to_be_bytes(), 0);
         let mut found = Vec::with_capacity(touched.keys().len());
-        for (of, key, _) in point.places(&touched) {
-            let key = Some(whole_key_of(of, key)).filter(|key| key.starts_with(&set))?;
+        for (key_table, key, _) in point.places(&touched) {
+            let key = Some(storage_key_of(key_table, key)).filter(|key| key.starts_with(&set))?;
             let Cached::Hit(row) = self.get((group, table), &key, time) else { return None };
             size_bytes += row.as_ref().map_or(0, |row| row.bytes().len());
-            if size_bytes > HERE_BYTES_MAX {
+            if size_bytes > INLINE_BYTES_MAX {
                 return None;
             }
-            found.push(row.map(|it| StoredRow { bytes: it.bytes().to_vec(), version: it.version }));
+            found.push(
+                row.map(|row| StoredRow { bytes: row.bytes().to_vec(), version: row.version }),
+            );
         }
         // Without keys nothing has checked the lease or the schema.
         if found.is_empty() {
@@ -276,7 +281,7 @@ impl LeaseReads {
         needs_worker: &mut bool,
     ) -> Option<LeaseResult> {
         let set = set_of_group(group);
-        let is_here = |it: &Arc<Table>| it.sets().contains(&set) && !it.has_global_index();
+        let is_here = |table: &Arc<Table>| table.sets().contains(&set) && !table.has_global_index();
         if !short::is_promising(planned, parameters) || !planned.tables.iter().all(is_here) {
             return None;
         }
@@ -305,7 +310,7 @@ impl LeaseReads {
             planned.short_runs.note_attempt(false);
             *needs_worker = true;
         }
-        let result = result.filter(|it| it.finished.side_effects.is_empty())?;
+        let result = result.filter(|result| result.finished.side_effects.is_empty())?;
         mark!("a_front_runs_a_short_query");
         planned.short_runs.note_attempt(true);
         self.queries.add_short(&result);

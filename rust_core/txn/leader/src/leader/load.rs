@@ -33,14 +33,15 @@ impl KeyCount {
     }
 }
 
-/// Lets the queries that read a replica past its leader add to that leader's count.
+/// The key counts of this node's leaders, so that a query which reads a replica without going through its
+/// leader can add to them.
 #[derive(Clone, Default)]
 pub struct KeyCounts(Arc<Mutex<Map<GroupId, KeyCount>>>);
 
 impl KeyCounts {
     /// Replaces the leaders whose groups are counted.
     pub fn set<'a>(&self, leaders: impl Iterator<Item = &'a GroupLeader>) {
-        *self.0.lock() = leaders.map(|it| (it.group, it.load.keys.clone())).collect();
+        *self.0.lock() = leaders.map(|leader| (leader.group, leader.load.keys.clone())).collect();
     }
 
     /// The latest count of a group's keys, if there is one.
@@ -58,13 +59,13 @@ impl Load {
     /// Whether a session holds an advisory lock at a leader, and would lose it in a transfer.
     pub fn has_advisory_locks(leader: &GroupLeader) -> bool {
         let locks = RelationId::advisory(leader.set());
-        !leader.admissions.is_free(&locks.prefix(), &locks.end())
+        !leader.lock_table.is_free(&locks.prefix(), &locks.end())
     }
 
     /// A leader's group, term, requests and keys; `None` unless it leads.
     pub fn of(leader: &GroupLeader) -> Option<[u64; 4]> {
         let under_lease =
-            leader.read_gate.as_ref().map_or(0, |it| it.reads.load(Ordering::Relaxed));
+            leader.read_gate.as_ref().map_or(0, |gate| gate.reads.load(Ordering::Relaxed));
         let keys = leader.load.keys.0.load(Ordering::Relaxed);
         Some([
             leader.group.0,

@@ -52,6 +52,7 @@ mod leadership;
 mod lease_reads;
 mod leased_storage;
 mod load;
+mod newer_parents;
 mod pieces;
 mod point;
 pub mod proxies;
@@ -76,18 +77,18 @@ use phantom_base::read_gate::Gate;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Nanos, NodeId, Set, Term, Timestamp, mutant};
 use phantom_groups::entry::TxnId;
-use phantom_mvcc::Admissions;
+use phantom_mvcc::LockTable;
 use phantom_raft::Outcome;
 
 use active::{Active, Answer, Job, Stage};
 pub use active::{CREDIT_BYTES, Task, TaskOutput, Turn};
-pub use commit::{ENTRY_BYTES_MAX, own_of, unknown_outcome};
+pub use commit::{ENTRY_BYTES_MAX, overlay_entry_of, unknown_outcome};
 pub use free_space::{FullDisk, NoSpace};
 pub use inputs::{Context, Effect, Input, Refusal, Replica};
 pub use leadership::cancelled;
 pub use lease_reads::{KEY_SLOTS, LeaseReads, ReadClock};
 pub use load::{KeyCount, KeyCounts, Load};
-pub use query_inputs::{hidden_keys, read_parameters, use_local_names};
+pub use query_inputs::{generate_row_ids, read_parameters, use_local_names};
 pub use refusals::snapshot_too_old;
 use requests::Requests;
 pub use samples::HashSamples;
@@ -99,19 +100,19 @@ pub use steps::{
     Progress, Restarts, Running, Stepped, encode_run, has_left_its_shard, leaves_its_shard,
     removal_locks, run_bytes, too_much_returned, write_modes,
 };
-pub use storage::{GroupStorage, TakenRows, whole_key_of, whole_span};
+pub use storage::{GroupStorage, TakenRows, storage_key_of, storage_span};
 use transactions::advisory::lost_advisory_locks;
+use transactions::commits::CommitStatus;
 pub use transactions::commits::Commits;
-use transactions::commits::Ended;
 pub use transactions::exclusive::{
-    UnlockedReads, changed_since_use, mark_key, of_holder, of_holders_writes, of_key_changes,
+    UnlockedReads, changed_since_use, holder_mark, holders_writes_mark, key_changes_mark, mark_key,
     readers_key,
 };
 use transactions::gates::Gates;
 use transactions::intents::AbandonedIntents;
 pub use transactions::listings::reuse_mark;
 pub use transactions::locks::{lost_locks, mode_of};
-pub use transactions::outcomes::expired as expired_outcomes;
+pub use transactions::outcomes::expired_upto as expired_outcomes;
 pub use transactions::repeated_reads::RepeatedReads;
 use transactions::schema::SchemaLocks;
 pub use transactions::schema::{WRITER, schema_key_in};
@@ -145,31 +146,32 @@ pub struct GroupLeader {
     is_ready: bool,
     /// Writes that wait for `is_ready`.
     unready: Vec<RequestId>,
-    admissions: Admissions,
+    lock_table: LockTable,
     transactions: Transactions,
     recent: RecentWrites,
     watches: Watches,
     gates: Gates,
-    /// See `Input::TurnAway`.
+    /// Until this time, requests that would open a transaction are refused (`Input::TurnAway`).
     turns_away_until: Nanos,
     active: Requests,
     by_origin: Map<Origin, RequestId>,
     /// Requests whose wait has ended, queued to resume.
-    freed: VecDeque<RequestId>,
+    resumable: VecDeque<RequestId>,
     /// Latched writes that wait until the clock can issue a timestamp.
-    unstamped: Vec<RequestId>,
+    awaiting_timestamp: Vec<RequestId>,
     /// The deadlines of lock waits.
     deadlines: Set<(Nanos, RequestId)>,
     /// Requests that wait for values, by sequence.
     awaiting_values: Map<u32, Vec<RequestId>>,
     claims: claims::Claims,
     abandoned: AbandonedIntents,
-    /// Whether the replicas may hold pieces that no entry has ended.
+    /// Whether the replicas may hold pieces of large rows that no entry has used or dropped.
     may_have_pieces: bool,
     shards: Shards,
-    /// Set from the first term on, if the node has session threads.
+    /// The gate through which session threads read under the lease (`lease_reads`). Set from the first term
+    /// on, if the node has such threads.
     read_gate: Option<Arc<Gate>>,
-    /// The work that it has done.
+    /// The requests and key reads that this leader has served.
     pub load: Load,
 }
 
@@ -181,7 +183,7 @@ impl GroupLeader {
             term: None,
             is_ready: false,
             unready: Vec::new(),
-            admissions: Admissions::default(),
+            lock_table: LockTable::default(),
             transactions: Transactions::new(group),
             recent: RecentWrites::default(),
             watches: Watches::default(),
@@ -189,8 +191,8 @@ impl GroupLeader {
             turns_away_until: 0,
             active: Requests::default(),
             by_origin: Map::new(),
-            freed: VecDeque::new(),
-            unstamped: Vec::new(),
+            resumable: VecDeque::new(),
+            awaiting_timestamp: Vec::new(),
             deadlines: Set::new(),
             awaiting_values: Map::new(),
             claims: claims::Claims::default(),
@@ -226,7 +228,7 @@ impl GroupLeader {
     /// The number of keys in the lock table.
     #[cfg(test)]
     pub(crate) fn locked_keys(&self) -> usize {
-        self.admissions.shown(|_| true).iter().map(|(key, ..)| key).collect::<Set<_>>().len()
+        self.lock_table.list_locks(|_| true).iter().map(|(key, ..)| key).collect::<Set<_>>().len()
     }
 
     /// Whether a request from this origin is active.
@@ -242,7 +244,7 @@ impl GroupLeader {
             Input::Queued(request, is_queued) => self.on_queued(context, request, is_queued),
             Input::Cancel(origin) => self.cancel(context, origin),
             Input::End(txn) => self.end_transaction(txn),
-            Input::Leave(txn, locks) => self.leave_locks(txn, &locks),
+            Input::Leave(txn, locks) => self.release_advisory_locks(txn, &locks),
             Input::Undo(txn, from) => self.undo(txn, from),
             Input::Forget(txn) => {
                 if self.leads() {
@@ -251,8 +253,8 @@ impl GroupLeader {
             }
             Input::Hurry => self.shards.hurry_prepared(context, self.group),
             Input::GatewayGone(gateway) => self.gateway_gone(context, gateway),
-            Input::Led(term) => self.led(context, term),
-            Input::Lost => self.lost(context),
+            Input::Led(term) => self.on_became_leader(context, term),
+            Input::Lost => self.on_lost_leadership(context),
             Input::TurnAway(until) => self.turns_away_until = until,
             Input::Open(READY, _, term) => self.became_ready(context, term),
             Input::Ended(ABORTS, outcome) => {
@@ -263,7 +265,9 @@ impl GroupLeader {
                 self.resolution_ended(context, token, outcome);
             }
             Input::Refused(VALUES_IN_USE, _) => self.may_have_pieces = true,
-            Input::Stamps => self.freed.extend(std::mem::take(&mut self.unstamped)),
+            Input::TimestampsAvailable => {
+                self.resumable.extend(std::mem::take(&mut self.awaiting_timestamp));
+            }
             Input::Time(now) => {
                 self.expire_lock_waits(context, now);
                 self.tidy(context, now);
@@ -276,7 +280,9 @@ impl GroupLeader {
             | Input::WriteAdmitted(request)
             | Input::Worked(request, _)
                 if !self.active.contains(request) => {} // It was ended meanwhile.
-            Input::Open(request, stamp, term) => self.opened(context, request, stamp, term),
+            Input::Open(request, timestamp, term) => {
+                self.barrier_opened(context, request, timestamp, term);
+            }
             Input::Ended(request, outcome) if self.active[request].pieces.are_being_sent() => {
                 pieces::ended(self, context, request, outcome);
             }
@@ -292,7 +298,7 @@ impl GroupLeader {
                 assert!(is_waiting, "an admitted write was not waiting");
                 self.latch(context, request);
             }
-            Input::Worked(request, worked) => self.worked(context, request, worked),
+            Input::Worked(request, worked) => self.on_task_output(context, request, worked),
         }
         self.resume_freed(context);
         self.schedule_housekeeping(context);
@@ -313,27 +319,29 @@ impl GroupLeader {
         }
         let prepare = fragment.work.as_prepare().cloned().map(Box::new);
 
+        // Find the transaction's buffered writes, and create the job.
         let Some(overlay) = self.transactions.written_before(&fragment) else {
             return context.reply(origin, Reply::NeedPlan);
         };
         let request = context.shared.next_request();
         let scope = Scope::of(&fragment, request | OWNERS, staleness);
         let Scope { txn, owner, level, finish, .. } = scope;
-        let Fragment { lock_timeout_ms, visit, known, budget, mut work, .. } = fragment;
+        let Fragment { lock_timeout_ms, visit, overlay_revision, budget, mut work, .. } = fragment;
         if let Work::Query(query) = &mut work {
             // Execution in steps checks row versions before it writes, to the overlay or as intents.
             let is_small = overlay.size_bytes() <= context.shared.intents_from_bytes / 2;
             query.is_point &= is_small || level == Level::ReadCommitted;
-            query.defers = finish == Finish::Keep;
+            query.defers_checks = finish == Finish::Keep;
         }
         let repeated_reads = work.take_repeated_reads();
         let catalog_version = fragment.catalog_version;
         let mut statement = context.shared.memory.share();
-        let has_come = known.is_none() && !context.shared.is_here(origin.gateway);
-        let copied = if has_come { overlay.size_bytes() } else { 0 };
+        let is_overlay_copied =
+            overlay_revision.is_none() && !context.shared.is_here(origin.gateway);
+        let overlay_bytes = if is_overlay_copied { overlay.size_bytes() } else { 0 };
         let holder = self.transactions.owner_of(txn).unwrap_or(owner);
-        let locks = SchemaLocks::new(&self.admissions, self.group, holder);
-        let job = match statement.resize(work.copied_bytes() + copied) {
+        let locks = SchemaLocks::new(&self.lock_table, self.group, holder);
+        let job = match statement.resize(work.copied_bytes() + overlay_bytes) {
             Ok(()) => Job::of(context, work, catalog_version, &overlay, locks),
             Err(error) => Err(error),
         };
@@ -342,6 +350,8 @@ impl GroupLeader {
             Ok(None) => return context.reply(origin, Reply::NeedPlan),
             Err(error) => return context.reply(origin, Reply::Failed(error)),
         };
+
+        // Attach the request to its transaction, and start it.
         let commits = matches!(job, Job::Commit(_));
         let committed = if commits {
             self.transactions.take_intents(&mut self.abandoned, txn, &scope.intents)
@@ -350,9 +360,9 @@ impl GroupLeader {
         };
         let wants_receipt =
             visit == Visit::First || visit == Visit::Again && !self.transactions.contains(txn);
-        let Self { transactions, admissions, recent, .. } = self;
+        let Self { transactions, lock_table: admissions, recent, .. } = self;
         let scope = transactions.enter(admissions, recent, scope, origin, commits, visit);
-        transactions.read_set(&scope).inspect(|it| it.add(fragment.reads));
+        transactions.read_set(&scope).inspect(|read_set| read_set.add(fragment.reads));
         if let Some(receipt) =
             transactions.receipt_of(self.term, txn).filter(|_| wants_receipt && !commits)
         {
@@ -372,7 +382,7 @@ impl GroupLeader {
     /// The error for a request that relies on locks, intents or a registration that this leader lacks.
     fn lost_state(&self, fragment: &Fragment) -> Option<phantom_base::Error> {
         match &fragment.work {
-            _ if !self.transactions.has_locks_of(self.term, fragment.held) => {
+            _ if !self.transactions.has_locks_of(self.term, fragment.session_locks) => {
                 Some(lost_advisory_locks())
             }
             _ if self.transactions.has_lost_intents(fragment) => Some(lost_locks()),
@@ -400,7 +410,7 @@ impl GroupLeader {
             _ if self.is_turned_away(context, fragment) => self.not_leader(context, origin),
             Work::Ask(term) => self.report_outcome(context, origin, fragment.txn, term),
             Work::Locks => {
-                let locks = self.transactions.shown_locks(&self.active, &self.admissions);
+                let locks = self.transactions.shown_locks(&self.active, &self.lock_table);
                 context.reply(origin, Reply::SystemRows(vec![locks]));
             }
             _ => return false,
@@ -416,9 +426,11 @@ impl GroupLeader {
             return self.not_leader(context, origin);
         }
         let commit = match context.shared.commits.ended(self.group, txn) {
-            Ended::Committed(commit) => commit,
-            Ended::Not => Timestamp::MIN,
-            Ended::Unknown => return context.reply(origin, Reply::Failed(unknown_outcome())),
+            CommitStatus::Committed(commit) => commit,
+            CommitStatus::NotCommitted => Timestamp::MIN,
+            CommitStatus::Unknown => {
+                return context.reply(origin, Reply::Failed(unknown_outcome()));
+            }
         };
         context.reply(origin, Reply::Finished { count: 0, commit });
     }
@@ -459,14 +471,14 @@ impl GroupLeader {
             if result.is_ok() { self.transactions.keep_intents(active) } else { Vec::new() };
         let has_locks = locks_rows || !intents.is_empty();
         let grant = if has_locks {
-            self.transactions.grant(context.shared, active, &self.admissions)
+            self.transactions.grant(context.shared, active, &self.lock_table)
         } else {
             None
         };
         let mut active = self.end(request);
         match result {
-            Ok(Answer { rows, count, mut kept, side_effects, .. }) => {
-                kept.append(&mut active.kept);
+            Ok(Answer { rows, count, writes_to_buffer: mut kept, side_effects, .. }) => {
+                kept.append(&mut active.writes_to_buffer);
                 for rows in rows {
                     context.reply(active.origin, Reply::Rows(rows));
                 }
@@ -474,7 +486,7 @@ impl GroupLeader {
                     context.reply(active.origin, Reply::Sequences(part));
                 }
                 let origin = active.origin;
-                let end = if active.scope.keeps() {
+                let end = if active.scope.stays_open() {
                     let read_ts = active.scope.read_ts.unwrap_or_default();
                     self.transactions.keep_written(context.shared, *active, &kept);
                     let result = UncommittedResult { count, read_ts, writes: kept, grant, intents };
@@ -493,19 +505,19 @@ impl GroupLeader {
     /// Removes a request, releases its latches and queues their waiters.
     fn end(&mut self, request: RequestId) -> Box<Active> {
         let waiting = self.take_value_waiters(request);
-        self.freed.extend(waiting);
+        self.resumable.extend(waiting);
         let active = self.active.remove(request);
         // A request whose link closed is not in `by_origin`: its flow id may have been reused.
         if active.origin.gateway != NodeId::NONE {
             self.by_origin.remove(&active.origin);
         }
-        self.admissions.forget_read(request);
+        self.lock_table.forget_read(request);
         self.give_up_intents(active.intents.iter().copied());
         let Scope { owner, txn, .. } = active.scope;
-        self.admissions.unlatch_bulk(request, owner);
-        if active.scope.keeps() {
+        self.lock_table.unlatch_bulk(request, owner);
+        if active.scope.stays_open() {
             if self.transactions.is_latest(&active) {
-                self.freed.extend(self.admissions.give_up(owner));
+                self.resumable.extend(self.lock_table.cancel_wait(owner));
             }
         } else {
             if let Job::Commit(_) = active.job {
@@ -522,32 +534,34 @@ impl GroupLeader {
         loop {
             self.abandoned.abort(context, self.group);
             let stage = |request| self.active.get(request).map(|active| &active.stage);
-            let next = self.freed.pop_front().or_else(|| self.claims.next(stage));
+            let next = self.resumable.pop_front().or_else(|| self.claims.next(stage));
             let Some(next) = next else { return };
             let Some(active) = self.active.get(next) else { continue };
             match active.stage {
                 Stage::Latches => self.latched(context, next),
                 Stage::Intents(at) => self.resume_after_intents(context, next, at),
-                Stage::InFlight(stamp, term) => {
-                    self.resume_read(context, next, stamp, term);
+                Stage::InFlight(timestamp, term) => {
+                    self.resume_read(context, next, timestamp, term);
                 }
                 Stage::Turn => self.ask_barrier(context, next, Stage::Barrier),
                 Stage::Prepared | Stage::Tables => self.latch(context, next),
                 Stage::Blocked => self.unblocked(context, next),
                 Stage::Gate(_) => self.pass_gate(context, next),
-                Stage::Values => self.draw_values(context, next),
+                Stage::Values => self.allocate_values(context, next),
                 _ => {}
             }
         }
     }
 }
 
-/// Reports a failure, after the values that the statement has drawn from sequences: `currval` keeps those.
+/// Reports a failure. First reports the values that the statement has taken from sequences, because `currval`
+/// keeps those.
 fn reply_failed(context: &mut Context<'_>, set: u32, active: &Active, error: Error) {
     let loss = if is_stale_schema(&error) { context.shared.catalog.loss_of(set) } else { None };
     let error = loss.unwrap_or(error);
-    if let Some(drawn) = active.job.drawn().filter(|drawn| !drawn.is_empty()) {
-        context.reply(active.origin, Reply::Sequences(drawn));
+    if let Some(allocated) = active.job.allocated_values().filter(|allocated| !allocated.is_empty())
+    {
+        context.reply(active.origin, Reply::Sequences(allocated));
     }
     context.reply(active.origin, Reply::Failed(error));
 }

@@ -17,7 +17,7 @@ use phantom_types::FIRST_USER_OID;
 use super::active::{Active, Job, Stage, TaskOutput};
 use super::commit::ENTRY_BYTES_MAX;
 use super::requests::Requests;
-use super::storage::whole_key;
+use super::storage::storage_key;
 use super::work::{ApplyAction, ShardWork};
 use super::{Context, Effect, GroupLeader, VALUES_IN_USE};
 
@@ -52,18 +52,18 @@ struct Sending {
     ticket: Option<WriteTicket>,
 }
 
-/// The logged values by their address and size. They are known only while the held result is
-/// delivered, and so cannot be freed meanwhile.
+/// The logged values, by their address and size in memory. The list exists only while the held result is
+/// delivered, so the values cannot be freed and their addresses reused meanwhile.
 #[derive(Default)]
 pub struct LoggedValues(Vec<((usize, usize), ValueId)>);
 
-fn place_of(bytes: &[u8]) -> (usize, usize) {
+fn address_and_size(bytes: &[u8]) -> (usize, usize) {
     (bytes.as_ptr().addr(), bytes.len())
 }
 
 impl LoggedValues {
     pub fn id_of(&self, bytes: &[u8]) -> Option<ValueId> {
-        self.0.iter().find(|(place, _)| *place == place_of(bytes)).map(|(_, id)| *id)
+        self.0.iter().find(|(place, _)| *place == address_and_size(bytes)).map(|(_, id)| *id)
     }
 }
 
@@ -96,10 +96,11 @@ fn large_values<'a>(
         |key: &[u8], row| of_row(key, row).filter(|_| active.overlay.get(key).is_none());
     let of_writes = |writes: &'a [RowWrite], is_part: bool| {
         let large = writes.iter().filter(|write| write.row.as_deref().is_some_and(is_large));
-        let values: Vec<_> =
-            large.filter_map(|it| unless_buffered(&whole_key(it), it.row.as_deref())).collect();
+        let values: Vec<_> = large
+            .filter_map(|write| unless_buffered(&storage_key(write), write.row.as_deref()))
+            .collect();
         let is_logged =
-            || is_part || !active.scope.keeps() || active.writes_intents(context, writes);
+            || is_part || !active.scope.stays_open() || active.writes_intents(context, writes);
         if values.is_empty() || is_logged() { values } else { Vec::new() }
     };
     let of_run = |bytes| Vec::from_iter(is_large(bytes).then_some(Value { head: &[], bytes }));
@@ -137,7 +138,7 @@ fn evaluated_writes(result: &TaskOutput) -> &[RowWrite] {
 /// Whether a request must log pieces before it goes on to its write.
 pub fn are_due(active: &Active, context: &Context<'_>, evaluated: &[RowWrite]) -> bool {
     let bytes: usize =
-        large_values(active, context, evaluated).iter().map(|it| it.bytes.len()).sum();
+        large_values(active, context, evaluated).iter().map(|value| value.bytes.len()).sum();
     (1..=ENTRY_BYTES_MAX).contains(&bytes)
         && active.pieces.logged.0.is_empty()
         && active.pieces.unused_rounds < UNUSED_ROUNDS_MAX
@@ -166,14 +167,14 @@ pub fn send_next(leader: &mut GroupLeader, context: &mut Context<'_>, request: R
     active.stage = Stage::Working;
     let mut sending = active.pieces.sending.take().expect("pieces are being sent");
     if active.is_cancelled || active.latched_in != leader.term {
-        return leader.worked(context, request, sending.result);
+        return leader.on_task_output(context, request, sending.result);
     }
 
     let values = large_values(active, context, evaluated_writes(&sending.result));
     let Some((value, id)) = values.iter().zip(&sending.ids).nth(sending.finished) else {
-        let places = values.iter().map(|value| place_of(value.bytes));
+        let places = values.iter().map(|value| address_and_size(value.bytes));
         active.pieces.logged = LoggedValues(places.zip(sending.ids).collect());
-        leader.worked(context, request, sending.result);
+        leader.on_task_output(context, request, sending.result);
         if leader.active.contains(request) {
             leader.active[request].pieces.logged = LoggedValues::default();
         }
@@ -211,7 +212,7 @@ pub fn ended(
 ) {
     if outcome != Outcome::Committed || !leader.is_in_its_term(request) {
         mark!("a_write_loses_its_leader_between_pieces");
-        return leader.outlived(context, request);
+        return leader.retry_after_lost_term(context, request);
     }
     let active = &mut leader.active[request];
     let sending = active.pieces.sending.as_mut().expect("pieces are being sent");
@@ -234,7 +235,7 @@ pub fn ended(
 /// Makes the replicas drop the pieces of writes that have failed. Returns whether others are in use.
 pub fn drop_unused(requests: &Requests, context: &mut Context<'_>, group: GroupId) -> bool {
     let sending = requests.values().filter_map(|active| active.pieces.sending.as_ref());
-    let mut ids: Vec<ValueId> = sending.flat_map(|it| &it.ids).copied().collect();
+    let mut ids: Vec<ValueId> = sending.flat_map(|sending| &sending.ids).copied().collect();
     ids.sort_unstable();
     context.effects.push_back(Effect::Propose(group, VALUES_IN_USE, NewEntry::values_in_use(&ids)));
     !ids.is_empty()

@@ -14,26 +14,30 @@ use phantom_executor::point::{PointPlan, TouchedKeys};
 use phantom_executor::{RowWrite, Seen, StoredRow, concurrent_update};
 use phantom_ir::bound::{Command, Insert, RowLock};
 use phantom_memory::Meter;
-use phantom_mvcc::{Admissions, Mode, Overlay, Reads, RequestId};
+use phantom_mvcc::{LockTable, Mode, Overlay, Reads, RequestId};
 use phantom_statement::Planned;
 use phantom_types::{Datum, EvalContext, SideEffects, VolatileState};
 
 use super::active::{Active, Answer, Blocker, Job, Stage, Task, TaskOutput};
 use super::commit::USUAL_ENTRY_BYTES_MAX;
-use super::query_inputs::{hidden_keys, read_parameters, use_local_names};
-use super::rows::{Checks, HERE_BYTES_MAX, rows_for};
-use super::sequences::{Calls, see_sequences};
+use super::newer_parents::has_newer_parent;
+use super::query_inputs::{generate_row_ids, read_parameters, use_local_names};
+use super::rows::{Checks, INLINE_BYTES_MAX, rows_for};
+use super::sequences::{Calls, refresh_sequences};
 use super::shared::stale_schema;
 use super::steps::StepsJob;
-use super::storage::{whole_key, whole_key_of};
+use super::storage::{storage_key, storage_key_of};
 use super::transactions::Transactions;
 use super::transactions::locks::{mode_of, mode_of_write};
 use super::transactions::schema::{SchemaLocks, schema_key_in};
 use super::work::{Call, Level, Query};
 use super::{Context, GroupLeader, large_rows, pieces};
 
-/// The size up to which a call and its rows surely fit a usual entry.
+/// The size limit of a point statement's plan and parameters, and of its rows. It leaves an eighth of
+/// `USUAL_ENTRY_BYTES_MAX` for the rest of the log entry.
 const POINT_BYTES_MAX: usize = USUAL_ENTRY_BYTES_MAX / 8 * 7;
+/// Stands for the primary key where an arbiter of ON CONFLICT is named by the OID of its index.
+const PRIMARY_KEY_ARBITER: u32 = 0;
 
 /// A point plan with its parameters and the keys that it touches.
 #[derive(Clone)]
@@ -42,32 +46,37 @@ pub struct PointJob {
     planned: Arc<Planned>,
     parameters: Arc<[Datum]>,
     eval: EvalContext,
-    hidden_keys: Vec<[u8; 12]>,
+    /// The generated row IDs for new rows of a table without a primary key.
+    row_ids: Vec<[u8; 12]>,
     touched: TouchedKeys,
     /// Whether the gateway is on this node, so that rows need no encoding.
     is_local: bool,
-    /// See `Query::defers`.
-    defers: bool,
-    effort: Effort,
-    /// Whether it took weaker locks on keys that others hold, assuming that rows exist under them.
+    /// Whether foreign key checks may be deferred to the commit.
+    defers_checks: bool,
+    effort: InlineCost,
+    /// Whether the job may lack a full lock on one of its keys, because it expects a row to exist there. See
+    /// `expect_rows` and `release_unneeded`.
     expects_rows: bool,
-    /// For an INSERT with a snapshot: whether a row newer than the snapshot has one of its keys.
+    /// For an INSERT with a snapshot: whether one of the keys to insert belongs to a row that is newer than
+    /// the snapshot.
     meets_newer_row: bool,
-    /// For an INSERT with a snapshot: the whole keys of parents that do not exist.
+    /// For an INSERT with a snapshot: the storage keys of the rows that its foreign keys refer to, but that
+    /// do not exist.
     missing_parents: Vec<Vec<u8>>,
     /// The statement's foreign key violation, while the missing parents are looked up in the
     /// snapshot.
     violation: Option<Error>,
-    /// The size of its only row, once that has turned out to be large; otherwise 0.
+    /// The size of the statement's only row, once that row has turned out to be large; otherwise 0.
     pub large_row_bytes: usize,
-    /// The state of its sequences before the keys drew from them.
-    first_draws: Option<Box<VolatileState>>,
+    /// The volatile state from before the computation of the keys took values from sequences. A restart in
+    /// steps begins from it.
+    initial_volatile_state: Option<Box<VolatileState>>,
 }
 
 /// Whether a point plan is cheap enough for the node's thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Effort {
-    Little,
+enum InlineCost {
+    Cheap,
     /// Too expensive, and a worker has yet to compute the keys.
     TooMuchForKeys,
     /// Too expensive, but the keys are known.
@@ -78,12 +87,16 @@ enum Effort {
 pub struct Evaluated {
     answer: Answer,
     pub writes: Vec<RowWrite>,
-    /// See `Effect::found`.
+    /// The positions, among the statement's keys, of those under which a row was found.
     found: Vec<usize>,
 }
 
 fn written_bytes(evaluated: &Result<Evaluated>) -> usize {
-    evaluated.iter().flat_map(|it| &it.writes).map(RowWrite::size_bytes).sum()
+    evaluated
+        .iter()
+        .flat_map(|evaluated_plan| &evaluated_plan.writes)
+        .map(RowWrite::size_bytes)
+        .sum()
 }
 
 impl PointJob {
@@ -99,17 +112,17 @@ impl PointJob {
             planned,
             parameters,
             eval,
-            hidden_keys,
+            row_ids: hidden_keys,
             touched: TouchedKeys::default(),
             is_local,
-            defers,
-            effort: Effort::Little,
+            defers_checks: defers,
+            effort: InlineCost::Cheap,
             expects_rows: false,
             meets_newer_row: false,
             missing_parents: Vec::new(),
             violation: None,
             large_row_bytes: 0,
-            first_draws: None,
+            initial_volatile_state: None,
         }
     }
 
@@ -140,7 +153,7 @@ impl PointJob {
         matches!(self.planned.query.command, Command::Insert(_))
     }
 
-    /// Whether it touches only the hidden keys that were just drawn for its new rows.
+    /// Whether the statement touches only the row IDs that were just generated for its new rows.
     pub fn has_only_new_keys(&self) -> bool {
         let plan = self.plan();
         self.is_insert()
@@ -153,19 +166,19 @@ impl PointJob {
         &self.planned.tables
     }
 
-    /// See `PointPlan::watches_locks`.
+    /// Whether the statement is a SELECT without a locking clause that calls `phantom.lock_token()`.
     pub fn watches_locks(&self) -> bool {
         self.plan().watches_locks
     }
 
     /// The state that the statement's functions read.
     pub fn draws_mut(&mut self) -> &mut VolatileState {
-        &mut self.eval.draws
+        &mut self.eval.volatile_state
     }
 
     /// Whether the keys are still to be found by a worker.
     pub fn wants_keys(&self) -> bool {
-        self.effort == Effort::TooMuchForKeys
+        self.effort == InlineCost::TooMuchForKeys
     }
 
     /// The keys that the statement touches, without their table prefix.
@@ -173,29 +186,29 @@ impl PointJob {
         self.touched.keys()
     }
 
-    /// The full storage keys, in the order of `keys`.
-    pub fn full_keys(&self) -> Vec<Vec<u8>> {
+    /// The storage keys, in the order of `keys`.
+    pub fn storage_keys(&self) -> Vec<Vec<u8>> {
         self.latched_keys().into_iter().map(|(key, _)| key).collect()
     }
 
-    /// The full keys with their lock modes. Parents of foreign keys are locked in `KeyShare` mode.
+    /// The storage keys with their lock modes. Parents of foreign keys are locked in `KeyShare` mode.
     pub fn latched_keys(&self) -> Vec<(Vec<u8>, Mode)> {
-        let own = self.mode();
-        let places = self.plan().places(&self.touched);
-        let locked = |(table, key, refers): (&Arc<Table>, &Vec<u8>, bool)| {
-            (whole_key_of(table, key), if refers { Mode::KeyShare } else { own })
+        let row_mode = self.mode();
+        let touched_keys = self.plan().places(&self.touched);
+        let with_mode = |(table, key, is_parent): (&Arc<Table>, &Vec<u8>, bool)| {
+            (storage_key_of(table, key), if is_parent { Mode::KeyShare } else { row_mode })
         };
-        places.map(locked).collect()
+        touched_keys.map(with_mode).collect()
     }
 
-    /// Offers its keys to a sampler.
+    /// Offers the statement's keys to a sampler.
     pub(super) fn sample(&self, sampler: &super::samples::Sampler) {
         for (table, key, _) in self.plan().places(&self.touched) {
             sampler.note(table, table.bits_of_key(key));
         }
     }
 
-    /// Whether the statement touches a key of a distributed table outside `set`.
+    /// Whether the statement touches a key of a distributed table outside the shard `set`.
     pub fn is_outside(&self, set: u32) -> bool {
         self.plan()
             .places(&self.touched)
@@ -211,45 +224,50 @@ impl PointJob {
     /// Computes the keys that the statement touches.
     pub fn find_keys(&self) -> Result<TouchedKeys> {
         contain("computation of keys", || {
-            self.plan().run(&self.parameters, &self.eval).touches(&self.hidden_keys, self.defers)
+            self.plan().run(&self.parameters, &self.eval).touches(&self.row_ids, self.defers_checks)
         })
     }
 
-    /// Computes the keys inline, or leaves that to a worker if it takes long. A worker also repeats a failure of
-    /// a statement that draws from sequences, since only a request can report the values drawn.
+    /// Computes the keys inline, or leaves that to a worker if it takes long.
+    ///
+    /// If the computation fails in a statement that uses sequences, a worker repeats it too. The job is then
+    /// part of a request, which can report the sequence values that were used up.
     fn try_keys(&mut self) -> Result<()> {
-        let draws = (!self.planned.sequences.is_empty()).then(|| self.eval.draws.clone());
+        let saved_state =
+            (!self.planned.sequences.is_empty()).then(|| self.eval.volatile_state.clone());
         let touched = self.find_keys();
-        if self.eval.meter.ran_out() || touched.is_err() && draws.is_some() {
-            self.effort = Effort::TooMuchForKeys;
-            if let Some(draws) = draws {
-                self.eval.draws = draws;
+        if self.eval.meter.ran_out() || touched.is_err() && saved_state.is_some() {
+            self.effort = InlineCost::TooMuchForKeys;
+            if let Some(saved_state) = saved_state {
+                self.eval.volatile_state = saved_state;
             }
         } else {
             self.touched = touched?;
-            self.first_draws = draws.map(Box::new);
+            self.initial_volatile_state = saved_state.map(Box::new);
         }
         Ok(())
     }
 
-    /// Evaluates the plan inline. Returns `None`, and draws no values, if that takes long or yields large rows.
-    fn try_evaluate(&mut self, found: &[Option<StoredRow>]) -> Option<Result<Evaluated>> {
-        let draws = (!self.planned.sequences.is_empty()).then(|| self.eval.draws.clone());
+    /// Evaluates the plan inline. Returns `None`, and uses up no sequence values, if that takes long or
+    /// yields large rows.
+    fn try_evaluate(&mut self, stored_rows: &[Option<StoredRow>]) -> Option<Result<Evaluated>> {
+        let saved_state =
+            (!self.planned.sequences.is_empty()).then(|| self.eval.volatile_state.clone());
         self.eval.meter = Meter::brief();
-        let evaluated = self.evaluate(found);
+        let evaluated = self.evaluate(stored_rows);
         if !self.eval.meter.ran_out() && written_bytes(&evaluated) <= POINT_BYTES_MAX {
             return Some(evaluated);
         }
-        self.effort = Effort::TooMuch;
-        if let Some(draws) = draws {
-            self.eval.draws = draws;
+        self.effort = InlineCost::TooMuch;
+        if let Some(saved_state) = saved_state {
+            self.eval.volatile_state = saved_state;
         }
         None
     }
 
     /// The values of sequences that the statement uses up, even if it fails.
-    pub fn drawn(&self) -> SideEffects {
-        self.eval.draws.side_effects_if_used_up()
+    pub fn allocated_values(&self) -> SideEffects {
+        self.eval.volatile_state.side_effects_if_used_up()
     }
 
     /// The size of the new rows that the job holds until they are written.
@@ -263,12 +281,19 @@ impl PointJob {
             let run = self.plan().run(&self.parameters, &self.eval);
             let effect = run.effect(&self.touched, found)?;
             let rows = rows_for(self.is_local, effect.rows);
-            let locks_rows = self.lock().is_some() && effect.count > 0 || effect.refers;
-            let drawn = self.touched.side_effects().clone().then(self.eval.draws.side_effects());
-            let side_effects = SideEffects { events: effect.events, ..drawn };
-            let answer =
-                Answer { rows, count: effect.count, kept: Vec::new(), locks_rows, side_effects };
-            Ok(Evaluated { answer, writes: effect.writes, found: effect.found })
+            let locks_rows =
+                self.lock().is_some() && effect.count > 0 || effect.has_read_dependencies;
+            let allocated =
+                self.touched.side_effects().clone().then(self.eval.volatile_state.side_effects());
+            let side_effects = SideEffects { events: effect.events, ..allocated };
+            let answer = Answer {
+                rows,
+                count: effect.count,
+                writes_to_buffer: Vec::new(),
+                locks_rows,
+                side_effects,
+            };
+            Ok(Evaluated { answer, writes: effect.writes, found: effect.found_positions })
         })
     }
 
@@ -278,21 +303,22 @@ impl PointJob {
         (insert.skip_conflicts || insert.update.is_some()).then_some(insert)
     }
 
-    /// The rows of `found` that conflict on an arbiter of ON CONFLICT.
-    fn in_conflict<'a>(&self, found: &'a [Option<StoredRow>]) -> Vec<&'a StoredRow> {
+    /// The stored rows that conflict on an arbiter of ON CONFLICT.
+    fn conflicting_rows<'a>(&self, stored_rows: &'a [Option<StoredRow>]) -> Vec<&'a StoredRow> {
         let Some(insert) = self.on_conflict() else { return Vec::new() };
-        let own = self.tables().first().map(|table| table.oid);
-        let is_arbiter = |(table, _, refers): (&Arc<Table>, &Vec<u8>, bool)| {
-            let index = if own == Some(table.oid) { 0 } else { table.oid };
-            !refers && (insert.arbiters.is_empty() || insert.arbiters.contains(&index))
+        let target_oid = self.tables().first().map(|table| table.oid);
+        let is_arbiter = |(table, _, is_parent): (&Arc<Table>, &Vec<u8>, bool)| {
+            let index = if target_oid == Some(table.oid) { PRIMARY_KEY_ARBITER } else { table.oid };
+            !is_parent && (insert.arbiters.is_empty() || insert.arbiters.contains(&index))
         };
         let arbiters = self.plan().places(&self.touched).map(is_arbiter);
-        let rows = arbiters.zip(found).filter(|(is_arbiter, _)| *is_arbiter);
+        let rows = arbiters.zip(stored_rows).filter(|(is_arbiter, _)| *is_arbiter);
         rows.filter_map(|(_, row)| row.as_ref()).collect()
     }
 
-    /// The size of its rows beyond which the statement starts again (`large_rows`).
-    pub fn restarts_from_bytes(&self) -> usize {
+    /// The total size of rows beyond which the statement starts again (`large_rows`); `usize::MAX` if it
+    /// never does.
+    pub fn restart_threshold_bytes(&self) -> usize {
         let restarts = match self.keys().len() {
             0 => false,
             1 => self.planned.query.is_write() && self.large_row_bytes == 0,
@@ -301,25 +327,27 @@ impl PointJob {
         if restarts { POINT_BYTES_MAX } else { usize::MAX }
     }
 
-    /// Like `restarts_from_bytes`, for the rows that it looks up. Those of one key count only if they are rewritten.
-    pub fn lookup_restarts_from_bytes(&self) -> usize {
+    /// Like `restart_threshold_bytes`, for the rows that the statement looks up. A statement with a single
+    /// key restarts only if it rewrites that row.
+    pub fn lookup_restart_threshold_bytes(&self) -> usize {
         let rewrites = match &self.planned.query.command {
             Command::Insert(insert) => insert.update.is_some(),
             command => matches!(command, Command::Update { .. }),
         };
         let may_restart = self.violation.is_none() && (rewrites || self.keys().len() > 1);
-        if may_restart { self.restarts_from_bytes() } else { usize::MAX }
+        if may_restart { self.restart_threshold_bytes() } else { usize::MAX }
     }
 
-    /// The same statement for the executor.
-    pub fn in_steps(&self) -> StepsJob {
-        let draws = self.first_draws.as_deref().unwrap_or(&self.eval.draws).clone();
+    /// The same statement as a job for the general executor, which runs it in steps (`steps`).
+    pub fn to_steps_job(&self) -> StepsJob {
+        let volatile_state =
+            self.initial_volatile_state.as_deref().unwrap_or(&self.eval.volatile_state).clone();
         StepsJob::new(
             self.planned.clone(),
             self.parameters.clone(),
-            EvalContext { draws, ..self.eval.clone() },
-            self.hidden_keys.clone(),
-            (self.is_local, self.defers),
+            EvalContext { volatile_state, ..self.eval.clone() },
+            self.row_ids.clone(),
+            (self.is_local, self.defers_checks),
         )
     }
 
@@ -335,60 +363,69 @@ impl PointJob {
 pub(super) fn query_job(
     context: &mut Context<'_>,
     query: Query,
-    own: &Overlay,
+    overlay: &Overlay,
     locks: SchemaLocks<'_>,
 ) -> Result<Option<Job>> {
-    let Query { mut is_point, call, eval, defers, values, built, needs_worker, .. } = query;
-    is_point &= call.size_bytes() <= POINT_BYTES_MAX;
+    let Query { call, eval, defers_checks, values, indexed_table, needs_worker, .. } = query;
+    let mut is_point = query.is_point && call.size_bytes() <= POINT_BYTES_MAX;
 
     // Give the statement this node's randomness, clock and names.
-    let draws = VolatileState::of(&mut context.shared.random).at(context.replica.clock_ms());
-    let draws = draws.with_clock(context.shared.clock.clone());
-    let mut eval = EvalContext { draws, ..eval };
+    let volatile_state = VolatileState::seeded_from(&mut context.shared.random)
+        .with_cluster_time(context.replica.clock_ms());
+    let volatile_state = volatile_state.with_clock(context.shared.clock.clone());
+    let mut eval = EvalContext { volatile_state, ..eval };
     let database = eval.format.names.database();
     if matches!(call, Call::Remote { .. }) {
-        use_local_names(&context.shared.catalog, &mut eval, own)?;
+        use_local_names(&context.shared.catalog, &mut eval, overlay)?;
     }
 
     // An index build has its own job. Any other statement needs its plan.
-    if let Some(table) = &built {
+    if let Some(table) = &indexed_table {
         let job = StepsJob::building(&call, eval, table, locks.set())?;
         return Ok(job.map(|job| Job::Steps(Box::new(job))));
     }
-    let Some(planned) = context.shared.planned(&call, own, database)? else { return Ok(None) };
-    // Only the executor reads the parents in reference tables from a shard.
+    let Some(planned) = context.shared.planned(&call, overlay, database)? else { return Ok(None) };
+    // A point plan in a shard cannot read the parents of foreign keys in reference tables. Only the general
+    // executor can.
     is_point &= !planned.mixes_shards_and_references();
-    // A statement that scans locks its rows afterwards, but must see the rows of the transaction
-    // that holds its table.
+    // A statement that scans locks its rows only afterwards. If another transaction has locked one of its
+    // tables, the statement must wait now, so that the scan sees that transaction's rows.
     let scans_first = !is_point && planned.takes_locks();
-    let closed = planned.tables.iter().find(|table| scans_first && locks.is_closed(table.oid));
-    let blocker = match closed {
+    let locked_table =
+        planned.tables.iter().find(|table| scans_first && locks.blocks_writers(table.oid));
+    let blocker = match locked_table {
         Some(table) => Some(Blocker::Schema(schema_key_in(locks.set(), table.oid))),
         None if !values.is_empty() => None,
-        None => see_sequences(context.shared, &planned.sequences, &[], own, locks)?,
+        None => refresh_sequences(context.shared, &planned.sequences, &[], overlay, locks)?,
     };
     let node = context.shared.node();
-    let keys = || hidden_keys(node, || context.replica.tick(), &planned).ok_or(Blocker::Clock);
-    let hidden_keys = match blocker.map_or_else(keys, Err) {
+    let keys = || {
+        generate_row_ids(node, || context.replica.next_timestamp(), &planned).ok_or(Blocker::Clock)
+    };
+    let row_ids = match blocker.map_or_else(keys, Err) {
         Ok(keys) => keys,
         Err(blocker) => {
-            let query = Query { defers, values, built, ..Query::new(call, eval, is_point) };
+            let query =
+                Query { defers_checks, values, indexed_table, ..Query::new(call, eval, is_point) };
             return Ok(Some(Job::Blocked(Box::new(query), blocker)));
         }
     };
 
-    // Draw the sequence values, or wait for a new reservation.
+    // Allocate the sequence values, or wait for a new reservation.
     if !values.is_empty() {
-        eval.draws.add(values);
+        eval.volatile_state.add(values);
     } else if !planned.sequences.is_empty() {
-        let calls = planned.sequences.iter().map(|(of, count)| (*of, u64::from(*count)));
+        let calls =
+            planned.sequences.iter().map(|(sequence, count)| (*sequence, u64::from(*count)));
         let calls: Calls = calls.collect();
-        let Some(is_enough) = context.shared.sequences(locks.set()).draw(&calls, &eval.draws)
+        let Some(is_enough) =
+            context.shared.sequences(locks.set()).allocate_into(&calls, &eval.volatile_state)
         else {
-            let query = Query { defers, values, built, ..Query::new(call, eval, is_point) };
+            let query =
+                Query { defers_checks, values, indexed_table, ..Query::new(call, eval, is_point) };
             return Ok(Some(Job::WantsValues(Box::new(query), calls)));
         };
-        // Execution in steps can draw more values.
+        // If the values may not suffice, run in steps: that execution can ask for more.
         is_point &= is_enough;
     }
 
@@ -398,14 +435,14 @@ pub(super) fn query_job(
         Call::Remote { parameters, .. } => (read_parameters(&planned, &parameters)?.into(), false),
     };
     if !is_point {
-        let mut job = StepsJob::new(planned, parameters, eval, hidden_keys, (is_local, defers));
+        let mut job = StepsJob::new(planned, parameters, eval, row_ids, (is_local, defers_checks));
         job.needs_worker = needs_worker;
         return Ok(Some(Job::Steps(Box::new(job.in_set(locks.set())))));
     }
     if planned.point.is_none() {
         return Err(Error::internal("query has no point plan"));
     }
-    let mut job = PointJob::new(planned, parameters, eval, hidden_keys, (is_local, defers));
+    let mut job = PointJob::new(planned, parameters, eval, row_ids, (is_local, defers_checks));
     job.try_keys()?;
     Ok(Some(Job::Point(job)))
 }
@@ -419,19 +456,19 @@ impl Active {
     }
 
     fn point_for_worker(&mut self, context: &Context<'_>) -> Box<PointJob> {
-        let flag = self.flag();
-        self.point_job().for_worker(Meter::of_query(&context.shared.memory, flag))
+        let is_cancelled = self.cancellation_flag();
+        self.point_job().for_worker(Meter::of_query(&context.shared.memory, is_cancelled))
     }
 
     /// Weakens an INSERT's locks on keys that others hold in a weak mode, so that it does not wait for a
     /// conflicting row that will stay anyway. Such locks last long only on existing rows. If no row is found
     /// after all, the INSERT takes the full lock (`needs_stronger_lock`).
-    pub(super) fn expect_rows(&mut self, admissions: &Admissions, wanted: &mut [(Vec<u8>, Mode)]) {
+    pub(super) fn expect_rows(&mut self, lock_table: &LockTable, wanted: &mut [(Vec<u8>, Mode)]) {
         let owner = self.scope.owner;
         let Job::Point(job) = &mut self.job else { return };
         let Some(mode) = job.mode_of_conflict().filter(|_| !job.expects_rows) else { return };
         for (key, wanted) in wanted.iter_mut().filter(|(_, wanted)| *wanted == Mode::Update) {
-            let is_taken = |mode| admissions.is_taken(owner, key, mode);
+            let is_taken = |mode| lock_table.is_taken(owner, key, mode);
             if is_taken(Mode::Update) && !is_taken(mode) {
                 *wanted = mode;
                 job.expects_rows = true;
@@ -443,69 +480,78 @@ impl Active {
     /// transaction keeps to those that the actual writes need.
     fn release_unneeded(
         &mut self,
-        admissions: &mut Admissions,
+        lock_table: &mut LockTable,
         freed: &mut VecDeque<RequestId>,
         writes: &[RowWrite],
     ) {
         let Job::Point(job) = &mut self.job else { return };
-        if !self.scope.keeps() || job.on_conflict().is_none() {
+        if !self.scope.stays_open() || job.on_conflict().is_none() {
             return;
         }
-        // If the statement reads again, it requests the missing locks then.
+        // The narrowed locks may not suffice if the statement reads again. This flag makes
+        // `needs_stronger_lock` check for that.
         job.expects_rows = true;
         let of_parents = |(key, mode)| (key, (mode == Mode::KeyShare).then_some(mode));
         let of_write = |write: &RowWrite| {
             let was_there = matches!(write.seen, Seen::Version(_));
-            (whole_key(write), Some(mode_of_write(was_there, write.row.is_some())))
+            (storage_key(write), Some(mode_of_write(was_there, write.row.is_some())))
         };
         let mut needed: Map<Vec<u8>, Option<Mode>> = Map::new();
         for (key, mode) in
             job.latched_keys().into_iter().map(of_parents).chain(writes.iter().map(of_write))
         {
-            let most = needed.entry(key).or_default();
-            *most = mode.max(*most);
+            let strongest = needed.entry(key).or_default();
+            *strongest = mode.max(*strongest);
         }
+        // `narrow` only weakens locks, so the strongest mode leaves those on other keys as they are.
         let needed = |key: &[u8]| needed.get(key).copied().unwrap_or(Some(Mode::Update));
-        freed.extend(admissions.narrow(self.scope.owner, self.scope.mark, needed));
+        freed.extend(lock_table.narrow(self.scope.owner, self.scope.mark, needed));
     }
 
-    /// A statement with a list of keys locks them all before it reads. This releases those under which it
-    /// has found no row, so that others may insert them.
+    /// A statement with a list of keys locks them all before it reads. This releases the keys under which it
+    /// has found no row, so that others may insert them. `found_positions` are the sorted positions of the
+    /// other keys.
     fn release_unfound(
         &self,
-        admissions: &mut Admissions,
+        lock_table: &mut LockTable,
         freed: &mut VecDeque<RequestId>,
-        found: &[usize],
+        found_positions: &[usize],
     ) {
         let Job::Point(job) = &self.job else { return };
-        if !self.scope.keeps() || found.is_empty() || found.len() == job.keys().len() {
+        if !self.scope.stays_open()
+            || found_positions.is_empty()
+            || found_positions.len() == job.keys().len()
+        {
             return;
         }
-        let keys = job.full_keys().into_iter().enumerate();
-        let unfound: Set<Vec<u8>> =
-            keys.filter(|(at, _)| found.binary_search(at).is_err()).map(|(_, key)| key).collect();
+        let keys = job.storage_keys().into_iter().enumerate();
+        let unfound: Set<Vec<u8>> = keys
+            .filter(|(position, _)| found_positions.binary_search(position).is_err())
+            .map(|(_, key)| key)
+            .collect();
+        // `narrow` only weakens locks, so the strongest mode leaves a lock as it is.
         let needed = |key: &[u8]| (!unfound.contains(key)).then_some(Mode::Update);
-        freed.extend(admissions.narrow(self.scope.owner, self.scope.mark, needed));
+        freed.extend(lock_table.narrow(self.scope.owner, self.scope.mark, needed));
     }
 
     /// Whether a request needs a stronger lock, because a row that it expected is missing.
-    fn needs_stronger_lock(&self, admissions: &Admissions, found: &[Option<StoredRow>]) -> bool {
+    fn needs_stronger_lock(&self, lock_table: &LockTable, found: &[Option<StoredRow>]) -> bool {
         let Job::Point(job) = &self.job else { return false };
         if !job.expects_rows {
             return false;
         }
-        let mut places = job.latched_keys().into_iter().zip(found);
-        places.any(|((key, mode), row)| {
-            row.is_none() && !admissions.holds(self.scope.owner, &key, mode)
+        let mut keys_with_rows = job.latched_keys().into_iter().zip(found);
+        keys_with_rows.any(|((key, mode), row)| {
+            row.is_none() && !lock_table.holds(self.scope.owner, &key, mode)
         })
     }
 
     /// Reserves memory for the rows that a worker evaluates.
-    fn hold_found(&mut self, context: &Context<'_>, bytes: usize) -> Result<()> {
-        let mut found = context.shared.memory.share();
-        self.found.release();
-        found.resize(bytes)?;
-        self.found = found;
+    fn reserve_for_fetched_rows(&mut self, context: &Context<'_>, bytes: usize) -> Result<()> {
+        let mut reservation = context.shared.memory.share();
+        self.fetch_memory.release();
+        reservation.resize(bytes)?;
+        self.fetch_memory = reservation;
         Ok(())
     }
 
@@ -514,17 +560,17 @@ impl Active {
         if !self.scope.has_snapshot() || !self.point_job().is_insert() {
             return;
         }
-        let (mut taken, mut missing) = (Vec::new(), Vec::new());
+        let (mut conflicting_rows, mut missing_parents) = (Vec::new(), Vec::new());
         for ((key, mode), row) in self.point_job().latched_keys().into_iter().zip(found) {
             match (mode, row) {
-                (Mode::KeyShare, None) => missing.push(key),
-                (Mode::Update, Some(row)) => taken.push(row),
+                (Mode::KeyShare, None) => missing_parents.push(key),
+                (Mode::Update, Some(row)) => conflicting_rows.push(row),
                 _ => {}
             }
         }
-        let meets_newer_row = transactions.is_beyond_snapshot(self, taken.into_iter());
+        let meets_newer_row = transactions.is_beyond_snapshot(self, conflicting_rows.into_iter());
         let job = self.point_job();
-        (job.meets_newer_row, job.missing_parents) = (meets_newer_row, missing);
+        (job.meets_newer_row, job.missing_parents) = (meets_newer_row, missing_parents);
     }
 
     /// Notes the keys of a serializable INSERT as read. This follows its evaluation: a duplicate key is a
@@ -533,7 +579,7 @@ impl Active {
         let is_serializable = self.scope.level == Level::Serializable;
         let job = self.point_job();
         if is_serializable && job.is_insert() {
-            let reads = Reads::Keys(job.full_keys());
+            let reads = Reads::Keys(job.storage_keys());
             transactions.note_reads(self, &reads);
         }
     }
@@ -560,7 +606,7 @@ impl GroupLeader {
             }
             Ok(touched) => {
                 let job = self.active[request].point_job();
-                (job.touched, job.effort) = (touched, Effort::TooMuch);
+                (job.touched, job.effort) = (touched, InlineCost::TooMuch);
                 self.begin(context, request);
             }
         }
@@ -575,12 +621,12 @@ impl GroupLeader {
     ) {
         let active = &mut self.active[request];
         if let Some(violation) = active.point_job().violation.take() {
-            // A parent that the snapshot has was deleted by a concurrent transaction.
+            // If the snapshot still has the parent, a concurrent transaction has deleted it.
             let was_there = found.iter().any(Option::is_some);
             let error = if was_there { concurrent_update() } else { violation };
-            return self.prove(context, request, true, Err(error));
+            return self.confirm_and_reply(context, request, true, Err(error));
         }
-        if active.needs_stronger_lock(&self.admissions, &found) {
+        if active.needs_stronger_lock(&self.lock_table, &found) {
             // Release before locking again: two requests that upgrade the same lock would deadlock.
             self.release(request);
             self.latch(context, request);
@@ -589,8 +635,8 @@ impl GroupLeader {
 
         // Fail on a conflicting row that is newer than the snapshot.
         let active = &mut self.active[request];
-        let in_conflict = active.point_job().in_conflict(&found);
-        if self.transactions.is_beyond_snapshot(active, in_conflict.into_iter()) {
+        let conflicting_rows = active.point_job().conflicting_rows(&found);
+        if self.transactions.is_beyond_snapshot(active, conflicting_rows.into_iter()) {
             self.fail(context, request, concurrent_update());
             return;
         }
@@ -602,15 +648,15 @@ impl GroupLeader {
         // Evaluate a cheap plan on this thread.
         let job = active.point_job();
         let bytes = found.iter().flatten().map(|row| row.bytes.len()).sum();
-        if job.effort == Effort::Little
-            && bytes <= HERE_BYTES_MAX
+        if job.effort == InlineCost::Cheap
+            && bytes <= INLINE_BYTES_MAX
             && let Some(evaluated) = job.try_evaluate(&found)
         {
             return self.point_evaluated(context, request, evaluated);
         }
 
         // Give an expensive plan to a worker.
-        if let Err(error) = active.hold_found(context, bytes) {
+        if let Err(error) = active.reserve_for_fetched_rows(context, bytes) {
             self.fail(context, request, error);
             return;
         }
@@ -618,7 +664,7 @@ impl GroupLeader {
         self.give_to_worker(context, request, task);
     }
 
-    /// Finishes an evaluated point plan: passes on its writes, or replies through `prove`.
+    /// Finishes an evaluated point plan: passes on its writes, or replies through `confirm_and_reply`.
     pub(super) fn point_evaluated(
         &mut self,
         context: &mut Context<'_>,
@@ -626,44 +672,43 @@ impl GroupLeader {
         evaluated: Result<Evaluated>,
     ) {
         let job = self.active[request].point_job();
-        let written = written_bytes(&evaluated);
-        if written > job.restarts_from_bytes() {
-            return large_rows::restart(self, context, request, written);
+        let write_bytes = written_bytes(&evaluated);
+        if write_bytes > job.restart_threshold_bytes() {
+            return large_rows::restart(self, context, request, write_bytes);
         }
-        if evaluated
-            .as_ref()
-            .is_ok_and(|it| pieces::are_due(&self.active[request], context, &it.writes))
-        {
+        if evaluated.as_ref().is_ok_and(|evaluated_plan| {
+            pieces::are_due(&self.active[request], context, &evaluated_plan.writes)
+        }) {
             let active = &mut self.active[request];
-            active.found.release();
-            return match active.held.resize(written) {
+            active.fetch_memory.release();
+            return match active.result_memory.resize(write_bytes) {
                 Ok(()) => pieces::begin(self, context, request, TaskOutput::Evaluated(evaluated)),
                 Err(error) => self.fail(context, request, error),
             };
         }
         let job = self.active[request].point_job();
-        let (takes_locks, made) = (job.takes_locks(), job.size_bytes());
+        let (takes_locks, new_row_bytes) = (job.takes_locks(), job.size_bytes());
         let planned = job.planned.clone();
         let evaluated = match evaluated {
-            Err(error) if job.meets_newer_row => Err(self.conflict_or(request, error)),
+            Err(error) if job.meets_newer_row => Err(self.serialization_failure_or(request, error)),
             evaluated => evaluated,
         };
 
         // Replace the reservation for the rows found by one for the result.
         let active = &mut self.active[request];
         active.note_inserted_keys(&mut self.transactions);
-        active.found.release();
+        active.fetch_memory.release();
         // The rows of a read are sent at once and need no reservation.
         let evaluated = evaluated.and_then(|evaluated| {
             let bytes = if takes_locks { evaluated.answer.size_bytes() } else { 0 };
-            active.held.resize(made + bytes).map(|()| evaluated)
+            active.result_memory.resize(new_row_bytes + bytes).map(|()| evaluated)
         });
 
         // Write the rows. Without writes, reply once the result is confirmed.
         let result = match evaluated {
             Ok(Evaluated { answer, writes, found }) if !writes.is_empty() || answer.locks_rows => {
-                active.release_unneeded(&mut self.admissions, &mut self.freed, &writes);
-                active.release_unfound(&mut self.admissions, &mut self.freed, &found);
+                active.release_unneeded(&mut self.lock_table, &mut self.resumable, &writes);
+                active.release_unfound(&mut self.lock_table, &mut self.resumable, &found);
                 return self.write(context, request, &planned.tables, &writes, answer);
             }
             // The statement may have waited for a schema change, which makes its rows and constraints stale.
@@ -675,7 +720,7 @@ impl GroupLeader {
             }
             evaluated => evaluated.map(|evaluated| evaluated.answer),
         };
-        self.prove(context, request, takes_locks, result);
+        self.confirm_and_reply(context, request, takes_locks, result);
     }
 
     /// Reports a foreign key violation, after looking whether the transaction's snapshot still has the parent.
@@ -687,13 +732,13 @@ impl GroupLeader {
                 active.point_job().violation = Some(error);
                 self.fetch(context, request, &snapshot, missing, Checks::default());
             }
-            _ => self.prove(context, request, true, Err(error)),
+            _ => self.confirm_and_reply(context, request, true, Err(error)),
         }
     }
 
     /// Answers a plain read at once. For a request that took locks but wrote nothing, first confirms with a
     /// barrier that this node was the leader when it read.
-    pub(super) fn prove(
+    pub(super) fn confirm_and_reply(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
@@ -701,7 +746,7 @@ impl GroupLeader {
         result: Result<Answer>,
     ) {
         if takes_locks && !self.is_in_its_term(request) {
-            self.outlived(context, request);
+            self.retry_after_lost_term(context, request);
         } else if takes_locks {
             self.ask_barrier(context, request, Stage::Confirm(result));
             // Nothing is written, so the latches can be released before the barrier opens.
@@ -710,20 +755,4 @@ impl GroupLeader {
             self.answer(context, request, result, Timestamp::MIN);
         }
     }
-}
-
-/// Whether an INSERT has found a parent that has changed since its snapshot. The snapshot may lack that row, which
-/// only execution in steps finds out.
-fn has_newer_parent(
-    active: &Active,
-    transactions: &Transactions,
-    found: &[Option<StoredRow>],
-) -> bool {
-    let Job::Point(job) = &active.job else { return false };
-    if !active.scope.has_snapshot() || !job.is_insert() {
-        return false;
-    }
-    let parents =
-        job.latched_keys().into_iter().zip(found).filter(|((_, mode), _)| *mode == Mode::KeyShare);
-    transactions.is_beyond_snapshot(active, parents.filter_map(|(_, row)| row.as_ref()))
 }

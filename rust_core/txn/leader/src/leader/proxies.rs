@@ -29,25 +29,26 @@ pub fn proxy(set: u32, table: u32, key: &[u8]) -> Vec<u8> {
     RelationId::proxies(set).key(&[&table.to_be_bytes(), key].concat())
 }
 
-/// Whether a whole key is a proxy.
+/// Whether a storage key is a proxy.
 pub fn is_proxy(key: &[u8]) -> bool {
-    RelationId::parse(key).is_some_and(|(of, _)| of == RelationId::proxies(of.set))
+    RelationId::parse(key)
+        .is_some_and(|(relation, _)| relation == RelationId::proxies(relation.set))
 }
 
 /// The locks that keep a shard from adding children of these rows of a table.
 pub fn locks_of_removal(set: u32, table: u32, rows: &[(&[u8], WaitPolicy)]) -> Vec<RowLock> {
     // Expecting no row makes these ordinary locks.
-    let lock = |key: &[u8], mode, taken| RowLock {
+    let lock = |key: &[u8], mode, wait_policy| RowLock {
         key: proxy(set, table, key),
         version: Some(Timestamp::MIN),
         mode,
         // SKIP LOCKED has to wait: its next run could not tell which row was taken.
-        taken: if taken == WaitPolicy::Fail { taken } else { WaitPolicy::Wait },
+        wait_policy: if wait_policy == WaitPolicy::Fail { wait_policy } else { WaitPolicy::Wait },
     };
-    let taken = rows.first().map_or(WaitPolicy::Wait, |(_, taken)| *taken);
+    let wait_policy = rows.first().map_or(WaitPolicy::Wait, |(_, wait_policy)| *wait_policy);
     if rows.len() > ROWS_MAX {
-        return vec![lock(&[], Mode::Update, taken)];
+        return vec![lock(&[], Mode::Update, wait_policy)];
     }
-    let of_rows = rows.iter().map(|(key, taken)| lock(key, Mode::Update, *taken));
-    of_rows.chain([lock(&[], Mode::Share, taken)]).collect()
+    let of_rows = rows.iter().map(|(key, wait_policy)| lock(key, Mode::Update, *wait_policy));
+    of_rows.chain([lock(&[], Mode::Share, wait_policy)]).collect()
 }

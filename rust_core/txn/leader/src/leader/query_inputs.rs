@@ -1,4 +1,4 @@
-//! The inputs that a node adds to a query before it runs: parameters, names and hidden keys.
+//! The inputs that a node adds to a query before it runs: parameters, names and row IDs.
 
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
@@ -11,27 +11,27 @@ use phantom_types::{Datum, EvalContext, NO_TYPMOD, format};
 use crate::catalog::Catalog;
 
 /// Resolves the names of a remote query by this node's catalog: relation names are not sent.
-pub fn use_local_names(catalog: &Catalog, eval: &mut EvalContext, own: &Overlay) -> Result<()> {
+pub fn use_local_names(catalog: &Catalog, eval: &mut EvalContext, overlay: &Overlay) -> Result<()> {
     let database = eval.format.names.database();
-    let (path, asker) = (eval.format.names.path().cloned(), eval.format.names.asker());
-    let catalog = catalog.seen_by(own, database)?;
+    let (path, asker) = (eval.format.names.path().cloned(), eval.format.names.current_role());
+    let catalog = catalog.seen_by(overlay, database)?;
     if database.is_some() {
         eval.database = catalog.database().name.as_str().into();
     }
-    let names = catalog_view(catalog).along(path).asked_by(asker).in_database(database);
+    let names = catalog_view(catalog).with_search_path(path).with_role(asker).in_database(database);
     Arc::make_mut(&mut eval.format).names = names;
     Ok(())
 }
 
 /// Generates row ids from the node id and the clock, for an INSERT into a table without a primary key.
 /// Returns `None` while the clock cannot issue timestamps.
-pub fn hidden_keys(
+pub fn generate_row_ids(
     node: NodeId,
     mut tick: impl FnMut() -> Option<Timestamp>,
     planned: &Planned,
 ) -> Option<Vec<[u8; 12]>> {
-    let counts = planned.query.writes().map(|write| write.hidden_keys_wanted(&planned.tables));
-    (0..counts.sum::<usize>()).map(|_| Some(hidden_key(node, tick()?))).collect()
+    let counts = planned.query.writes().map(|write| write.row_ids_wanted(&planned.tables));
+    (0..counts.sum::<usize>()).map(|_| Some(row_id(node, tick()?))).collect()
 }
 
 /// Decodes the parameters of a query from a peer.
@@ -48,10 +48,10 @@ pub fn read_parameters(planned: &Planned, values: &[Option<Vec<u8>>]) -> Result<
     contain("input of values", || types.iter().zip(values).enumerate().map(read).collect())
 }
 
-fn hidden_key(node: NodeId, stamp: Timestamp) -> [u8; 12] {
+fn row_id(node: NodeId, timestamp: Timestamp) -> [u8; 12] {
     let mut key = [0; 12];
     let (first, rest) = key.split_at_mut(4);
     first.copy_from_slice(&node.0.to_be_bytes());
-    rest.copy_from_slice(&stamp.0.to_be_bytes());
+    rest.copy_from_slice(&timestamp.0.to_be_bytes());
     key
 }

@@ -9,7 +9,7 @@ use phantom_executor::{StoredRow, concurrent_update};
 use phantom_lsm::Cached;
 use phantom_memory::Share;
 use phantom_mvcc::key::{FIRST_SET, RelationId};
-use phantom_mvcc::{Overlay, Own, Reader, Reads, RequestId, Seen, View};
+use phantom_mvcc::{BufferedRow, Overlay, Reader, Reads, RequestId, View, ViewRow};
 use phantom_types::{Batch, ValueRef};
 
 use super::active::{Answer, Job, Stage, TaskOutput};
@@ -27,8 +27,9 @@ use crate::columns;
 /// The minimum size of every part of a result but the last, in bytes. A part exceeds it by less than a row.
 const PART_BYTES: usize = 256 << 10;
 
-/// More than this is copied by a worker: 16 MiB of rows take the node's thread some milliseconds.
-pub(super) const HERE_BYTES_MAX: usize = 1 << 20;
+/// The most bytes that the node's thread copies itself. A worker copies more: 16 MiB of rows take some
+/// milliseconds.
+pub(super) const INLINE_BYTES_MAX: usize = 1 << 20;
 
 /// The data that a lookup returns for each row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +42,7 @@ pub(super) enum LookupData {
 
 impl LookupData {
     /// Copies the requested data of a row.
-    fn of(self, row: &Seen<'_>) -> StoredRow {
+    fn of(self, row: &ViewRow<'_>) -> StoredRow {
         let bytes = match self {
             Self::Rows { .. } => row.bytes().to_vec(),
             Self::Versions => Vec::new(),
@@ -54,7 +55,7 @@ impl LookupData {
 #[derive(Default)]
 pub(super) struct Checks {
     /// Sorted timestamps of other transactions' intents, which must not cover the keys.
-    pub open: Vec<Timestamp>,
+    pub open_intents: Vec<Timestamp>,
     pub storage: StorageCheck,
     /// The newest rows, if the lookup reads a snapshot whose rows must not have changed since.
     pub newest: Option<Box<View>>,
@@ -95,7 +96,7 @@ impl ReuseCheck {
 
 impl Checks {
     pub fn is_empty(&self) -> bool {
-        self.open.is_empty()
+        self.open_intents.is_empty()
             && self.storage.is_empty()
             && self.newest.is_none()
             && self.reuse.is_none()
@@ -129,12 +130,12 @@ impl Checks {
                 }
             }
         }
-        view.intents_over(keys, &self.open)
+        view.intents_over(keys, &self.open_intents)
     }
 }
 
 /// Whether a row that a snapshot sees was updated or deleted since.
-fn is_changed(now: Option<&Seen<'_>>, then: Option<&Seen<'_>>) -> bool {
+fn is_changed(now: Option<&ViewRow<'_>>, then: Option<&ViewRow<'_>>) -> bool {
     then.is_some_and(|then| now.is_none_or(|now| now.version() != then.version()))
 }
 
@@ -167,7 +168,7 @@ pub(super) fn fetch_cached(
         if wanted != LookupData::Versions {
             bytes += row.as_ref().map_or(0, |row| row.bytes().len());
         }
-        if bytes > HERE_BYTES_MAX {
+        if bytes > INLINE_BYTES_MAX {
             return Ok(None);
         }
         found.push(row.as_ref().map(|row| wanted.of(row)));
@@ -227,11 +228,12 @@ fn encode_rows(batch: &Batch) -> Vec<Rows> {
     }
     let mut parts = Vec::new();
     let (mut start, mut bytes) = (0, 0);
-    for (at, row) in rows.iter().enumerate() {
-        bytes += batch.columns().iter().map(|of| value_bytes(of.value(*row))).sum::<usize>();
-        if bytes >= PART_BYTES || at + 1 == rows.len() {
-            parts.extend(rows.get(start..=at).map(encoded));
-            (start, bytes) = (at + 1, 0);
+    for (position, row) in rows.iter().enumerate() {
+        bytes +=
+            batch.columns().iter().map(|column| value_bytes(column.value(*row))).sum::<usize>();
+        if bytes >= PART_BYTES || position + 1 == rows.len() {
+            parts.extend(rows.get(start..=position).map(encoded));
+            (start, bytes) = (position + 1, 0);
         }
     }
     parts
@@ -271,9 +273,9 @@ pub(super) fn reads(spans: &[RowSpan]) -> Reads {
     Reads::Span(start, end)
 }
 
-/// The keys of the puts that write to relation `of`.
-pub(super) fn keys_of(puts: &[RowPut], of: RelationId) -> impl Iterator<Item = &[u8]> {
-    puts.iter().filter(move |put| relation(put.relation) == of).map(|put| &*put.key)
+/// The keys of the puts that write to the relation `target`.
+pub(super) fn keys_of(puts: &[RowPut], target: RelationId) -> impl Iterator<Item = &[u8]> {
+    puts.iter().filter(move |put| relation(put.relation) == target).map(|put| &*put.key)
 }
 
 /// Whether puts replace descriptors and only hold their schema keys, as VALIDATE CONSTRAINT does.
@@ -305,31 +307,32 @@ pub(super) fn check(puts: &[RowPut]) -> Result<()> {
     Ok(())
 }
 
-/// The full keys of the rows to write.
+/// The storage keys of the rows to write.
 pub(super) fn keys(puts: &[RowPut]) -> Vec<Vec<u8>> {
     puts.iter().map(|put| relation(put.relation).key(&put.key)).collect()
 }
 
 impl GroupLeader {
-    /// A reader of a table at a barrier that has just opened, unless a read would have to wait for this leader
-    /// to become ready, or be bound again. Its keys must also pass `is_committing`.
+    /// A reader of a table at a barrier that has just opened. Returns `None` if the read would have to wait
+    /// for this leader to become ready, or be bound again. The caller must also check each key with
+    /// `is_committing`.
     pub fn reader_at_once(
         &self,
         shared: &Shared,
         table: &Table,
-        (stamp, term): (Timestamp, Term),
+        (timestamp, term): (Timestamp, Term),
     ) -> Option<Reader> {
         let version = shared.catalog.schema_version(self.set(), table.oid, &Overlay::default());
         if self.term != Some(term) || !self.is_ready || version != Some(table.version) {
             return None;
         }
-        let reading = shared.horizon.read(self.group, stamp, &Arc::default())?;
+        let reading = shared.horizon.read(self.group, timestamp, &Arc::default())?;
         Some(Reader::new(Arc::clone(&shared.engine), reading))
     }
 
-    /// Whether a read of a key at `stamp` would wait for a commit in flight or a prepared part.
-    pub fn is_committing(&self, key: &[u8], stamp: Timestamp) -> bool {
-        self.admissions.is_committing(key, stamp) || self.shards.prepared.has_decided(key)
+    /// Whether a read of a key at `timestamp` would wait for a commit in flight or a prepared part.
+    pub fn is_committing(&self, key: &[u8], timestamp: Timestamp) -> bool {
+        self.lock_table.is_committing(key, timestamp) || self.shards.prepared.has_decided(key)
     }
 
     pub(super) fn system_rows(
@@ -355,7 +358,7 @@ impl GroupLeader {
         found: &[Option<StoredRow>],
     ) {
         let active = &self.active[request];
-        let keeps = active.scope.keeps();
+        let stays_open = active.scope.stays_open();
         let Job::WriteRows(puts) = &active.job else { unreachable!("the caller matched the job") };
         let is_held = |put: &RowPut| matches!(put.expected, Expected::Held(_));
         // Rows that are copied or validated under a schema key are complete only if that lock lasts until the
@@ -371,9 +374,9 @@ impl GroupLeader {
 
         // Only the precondition `Unused` needs the current time.
         let now = if puts.iter().any(|put| put.expected == Expected::Unused) {
-            match context.replica.tick() {
+            match context.replica.next_timestamp() {
                 Some(now) => now,
-                None => return self.await_stamp(context, request, None),
+                None => return self.await_timestamp(context, request, None),
             }
         } else {
             Timestamp::MIN
@@ -382,21 +385,27 @@ impl GroupLeader {
         // Check the preconditions. Then return the writes to the transaction, or propose them.
         let mut answer = Answer { count: puts.len() as u64, locks_rows, ..Answer::default() };
         let written = puts.iter().zip(found).filter(|(put, _)| !is_held(put));
-        let unmet = puts.iter().zip(found).find_map(|(put, found)| unmet(put, found.as_ref(), now));
+        let unmet = puts
+            .iter()
+            .zip(found)
+            .find_map(|(put, found)| unmet_precondition(put, found.as_ref(), now));
         if let Some(error) = unmet {
-            self.prove(context, request, true, Err(error));
+            self.confirm_and_reply(context, request, true, Err(error));
         } else if let Some(guard) = guard_of_statement(
             self,
             request,
             written.clone().map(|(put, _)| relation(put.relation).key(&put.key)),
         ) {
             await_guard(self, context, request, guard, None);
-        } else if keeps {
-            let kept = |(put, found): (&RowPut, &Option<StoredRow>)| {
+        } else if stays_open {
+            let to_buffered_write = |(put, found): (&RowPut, &Option<StoredRow>)| {
                 let row = put.value.as_deref().map(Arc::from);
-                (relation(put.relation).key(&put.key), Own { row, seen: version(found.as_ref()) })
+                (
+                    relation(put.relation).key(&put.key),
+                    BufferedRow { row, seen: version(found.as_ref()) },
+                )
             };
-            answer.kept = written.map(kept).collect();
+            answer.writes_to_buffer = written.map(to_buffered_write).collect();
             // Confirm leadership: a deposed leader may have read stale rows.
             self.ask_barrier(context, request, Stage::Confirm(Ok(answer)));
         } else {
@@ -415,7 +424,7 @@ fn version(found: Option<&StoredRow>) -> Timestamp {
 }
 
 /// The error for a put whose precondition does not hold, if any.
-fn unmet(put: &RowPut, found: Option<&StoredRow>, now: Timestamp) -> Option<Error> {
+fn unmet_precondition(put: &RowPut, found: Option<&StoredRow>, now: Timestamp) -> Option<Error> {
     match &put.expected {
         Expected::Anything => None,
         Expected::Version(seen) => (*seen != version(found).0).then(|| {
@@ -432,7 +441,7 @@ fn unmet(put: &RowPut, found: Option<&StoredRow>, now: Timestamp) -> Option<Erro
         Expected::Held(row) => {
             found.map_or(!row.is_empty(), |found| found.bytes != *row).then(stale_schema)
         }
-        Expected::Unused => outcomes::before(version(found), now),
+        Expected::Unused => outcomes::already_committed(version(found), now),
     }
 }
 
@@ -491,7 +500,7 @@ mod tests {
             let expected = Expected::Row(Some(expected));
             let write = RowPut { expected, ..put(RelationId::TABLES, 7, b"") };
             let found = StoredRow { bytes, version: Timestamp::MIN };
-            unmet(&write, Some(&found), Timestamp::MIN).is_none()
+            unmet_precondition(&write, Some(&found), Timestamp::MIN).is_none()
         };
         assert!(is_met(in_format_1(1), in_current_format(1)));
         assert!(is_met(in_current_format(1), in_format_1(1)));

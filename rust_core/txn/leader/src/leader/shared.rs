@@ -68,11 +68,11 @@ pub struct Shared {
     /// The source of randomness for volatile functions.
     pub random: SecureRandom,
     /// The number of statement restarts.
-    pub repeats: u64,
-    /// How its queries have run.
+    pub restarts: u64,
+    /// How this node's queries have run.
     pub queries: super::QueryCounts,
     /// Whether a write is waiting for the clock to issue a timestamp.
-    pub awaits_stamps: bool,
+    pub awaits_timestamps: bool,
     /// Reserved sequence values, by set.
     sequences: phantom_base::Map<u32, Sequences>,
     /// The size in bytes beyond which a transaction's writes are stored as intents.
@@ -113,10 +113,10 @@ impl Shared {
             memory,
             plans: Cache::new(PLANS),
             next_request: 1,
-            random: SecureRandom::drawn(&mut SeededRandom::new(node.0.into())),
-            repeats: 0,
+            random: SecureRandom::seeded_from(&mut SeededRandom::new(node.0.into())),
+            restarts: 0,
             queries: super::QueryCounts::default(),
-            awaits_stamps: false,
+            awaits_timestamps: false,
             sequences: phantom_base::Map::new(),
             intents_from_bytes: USUAL_ENTRY_BYTES_MAX / 2,
             pieces_from_bytes: USUAL_ENTRY_BYTES_MAX,
@@ -129,7 +129,7 @@ impl Shared {
 
     /// The admission ticket of a new query.
     pub(super) fn ticket(&self, group: GroupId, request: RequestId) -> Ticket {
-        self.heavy.as_ref().map_or_default(|it| it.ticket(Waiter::Leader(group, request)))
+        self.heavy.as_ref().map_or_default(|queue| queue.ticket(Waiter::Leader(group, request)))
     }
 
     /// This node.
@@ -177,14 +177,16 @@ impl Shared {
         &mut self,
         query: &Query,
         catalog_version: u64,
-        own: &Overlay,
+        overlay: &Overlay,
     ) -> bool {
         let database = query.eval.format.names.database();
         // A local plan was bound to this node's catalog, so only a remote one can be ahead.
         matches!(query.call, Call::Remote { .. })
-            && query.built.is_none()
+            && query.indexed_table.is_none()
             && catalog_version > self.catalog.snapshot().version()
-            && self.planned(&query.call, own, database).is_err_and(|error| is_stale_schema(&error))
+            && self
+                .planned(&query.call, overlay, database)
+                .is_err_and(|error| is_stale_schema(&error))
     }
 
     /// The plan that a query names, bound to the descriptors that this node has applied or that its
@@ -192,10 +194,10 @@ impl Shared {
     pub(super) fn planned(
         &mut self,
         call: &Call,
-        own: &Overlay,
+        overlay: &Overlay,
         database: Option<u32>,
     ) -> Result<Option<Arc<Planned>>> {
-        let snapshot = self.catalog.seen_by(own, database)?;
+        let snapshot = self.catalog.seen_by(overlay, database)?;
 
         // A local call carries its plan, and a remote one names it by hash.
         let (hash, tree) = match call {
@@ -205,8 +207,8 @@ impl Shared {
             Call::Local { .. } => return Err(stale_schema()),
             Call::Remote { hash, tree, .. } => (hash, tree),
         };
-        if let Some(known) = self.plans.get(hash).filter(|known| is_current(known, &snapshot)) {
-            return Ok(Some(known.clone()));
+        if let Some(cached) = self.plans.get(hash).filter(|cached| is_current(cached, &snapshot)) {
+            return Ok(Some(cached.clone()));
         }
 
         // On a cache miss, decode the plan and resolve its tables in the same versions.
@@ -227,7 +229,7 @@ impl Shared {
             return Err(Error::internal("plan does not match its hash"));
         }
         let applied = self.catalog.snapshot();
-        self.plans.sweep_if_due(|known| is_current(known, &applied));
+        self.plans.sweep_if_due(|cached| is_current(cached, &applied));
         self.plans.insert(planned.hash, planned.clone(), tree.len());
         Ok(Some(planned))
     }

@@ -10,7 +10,7 @@ use phantom_indexer::Watcher;
 use phantom_ir::bound::LockStrength;
 use phantom_lsm::{Cached, Direction, PlannedRead, Span, Visibility, brief};
 use phantom_mvcc::key::{InlineKey, PREFIX_BYTES, RelationId};
-use phantom_mvcc::{Mode, OWN, RequestId, Seen, View, ViewIter};
+use phantom_mvcc::{Mode, OWN, RequestId, View, ViewIter, ViewRow};
 use phantom_optimizer::path::Place;
 
 use super::samples::Sampler;
@@ -25,14 +25,14 @@ pub fn relation_in(set: u32, table: &Table) -> RelationId {
     RelationId { set, number: table.storage_id }
 }
 
-/// The full key of a row or index entry, prefixed by its set and relation.
-pub fn whole_key_of(table: &Table, key: &[u8]) -> Vec<u8> {
+/// The storage key of a row or index entry: its key, prefixed by its set and relation.
+pub fn storage_key_of(table: &Table, key: &[u8]) -> Vec<u8> {
     RelationId { set: table.set_of(key), number: table.storage_id }.key(key)
 }
 
-/// The full key of a row to write.
-pub fn whole_key(write: &RowWrite) -> Vec<u8> {
-    whole_key_of(&write.table, &write.key)
+/// The storage key of a row to write.
+pub fn storage_key(write: &RowWrite) -> Vec<u8> {
+    storage_key_of(&write.table, &write.key)
 }
 
 /// Rows as a transaction sees them.
@@ -48,20 +48,20 @@ pub struct GroupStorage {
     is_snapshot: bool,
     /// For the newest rows beside a snapshot: the versions that the snapshot sees, and whether `get` has returned
     /// any other.
-    beside: Option<(Visibility, AtomicBool)>,
+    snapshot_visibility: Option<(Visibility, AtomicBool)>,
     /// For deferred constraints, which read the newest rows: the transaction's snapshot, and whether `get` has
     /// missed a row that it has.
-    earlier: Option<(View, AtomicBool)>,
-    /// The vector indexes that it may search.
+    transaction_snapshot: Option<(View, AtomicBool)>,
+    /// The vector indexes that queries may search.
     indexes: Option<Watcher>,
     /// The read set of a serializable transaction.
     reads: Option<ReadSet>,
-    /// The count of its reads, unless a leader runs the query and counts them itself.
+    /// The count of keys read, unless a leader runs the query and counts them itself.
     keys: Option<KeyCount>,
     sampler: Option<Sampler>,
 }
 
-/// Rows locked by other transactions, by full key, each with the weakest mode that conflicts.
+/// Rows locked by other transactions, by storage key, each with the weakest mode that conflicts.
 pub type TakenRows = Map<Vec<u8>, Mode>;
 
 impl GroupStorage {
@@ -82,8 +82,11 @@ impl GroupStorage {
                 intents: Arc::clone(&intents),
                 newest: None,
                 is_snapshot: false,
-                beside: Some((view.stored().sight().clone(), AtomicBool::new(false))),
-                earlier: None,
+                snapshot_visibility: Some((
+                    view.stored().visibility().clone(),
+                    AtomicBool::new(false),
+                )),
+                transaction_snapshot: None,
                 indexes: None,
                 reads: None,
                 keys: None,
@@ -98,8 +101,8 @@ impl GroupStorage {
             intents,
             newest,
             is_snapshot,
-            beside: None,
-            earlier,
+            snapshot_visibility: None,
+            transaction_snapshot: earlier,
             indexes: None,
             reads: None,
             keys: None,
@@ -107,7 +110,7 @@ impl GroupStorage {
         }
     }
 
-    /// Lets it search the vector indexes of this node.
+    /// Lets queries search the vector indexes of this node.
     #[must_use]
     pub fn searching(self, indexes: &Watcher) -> Self {
         Self { indexes: Some(indexes.clone()), ..self }
@@ -119,7 +122,7 @@ impl GroupStorage {
         Self { keys, ..self }
     }
 
-    /// Gives it the vector indexes and the sampler of a leader's request.
+    /// Adds the vector indexes and the sampler of a leader's request.
     #[must_use]
     pub(super) fn of_request(self, shared: &Shared, request: RequestId) -> Self {
         Self { sampler: shared.samples.of_request(request), ..self.searching(&shared.indexes) }
@@ -134,7 +137,8 @@ impl GroupStorage {
         Self { reads, ..self }
     }
 
-    /// The whole key of a row that is being read.
+    /// Records the read of a row in the sampler, the read set and the key count. Returns the row's storage
+    /// key.
     fn read_key(&self, table: &Table, key: &[u8]) -> InlineKey {
         if let Some(sampler) = &self.sampler {
             sampler.note(table, table.bits_of_key(key));
@@ -150,15 +154,15 @@ impl GroupStorage {
     }
 
     /// The row of a key, in place.
-    fn row(&self, table: &Table, key: &[u8]) -> Result<Option<Seen<'_>>> {
+    fn row(&self, table: &Table, key: &[u8]) -> Result<Option<ViewRow<'_>>> {
         let key = self.read_key(table, key);
         let row = self.view.get(&key)?;
-        if let (Some((snapshot, has_missed)), None) = (&self.earlier, &row)
+        if let (Some((snapshot, has_missed)), None) = (&self.transaction_snapshot, &row)
             && snapshot.get(&key)?.is_some()
         {
             has_missed.store(true, Ordering::Relaxed);
         }
-        if let (Some((snapshot, has_met)), Some(row)) = (&self.beside, &row)
+        if let (Some((snapshot, has_met)), Some(row)) = (&self.snapshot_visibility, &row)
             && !self.is_own(row.version())
             && !snapshot.sees(row.version().0)
         {
@@ -169,7 +173,9 @@ impl GroupStorage {
 
     /// Whether a deferred constraint check has missed a row that was deleted since the snapshot.
     pub fn has_missed_deleted_row(&self) -> bool {
-        self.earlier.as_ref().is_some_and(|(_, has_missed)| has_missed.load(Ordering::Relaxed))
+        self.transaction_snapshot
+            .as_ref()
+            .is_some_and(|(_, has_missed)| has_missed.load(Ordering::Relaxed))
     }
 
     /// Whether a constraint check has found a row that the snapshot does not see.
@@ -179,7 +185,9 @@ impl GroupStorage {
 
     /// Whether this view of the newest rows has returned a row that the snapshot does not see.
     pub fn has_returned_newer_row(&self) -> bool {
-        self.beside.as_ref().is_some_and(|(_, has_met)| has_met.load(Ordering::Relaxed))
+        self.snapshot_visibility
+            .as_ref()
+            .is_some_and(|(_, has_met)| has_met.load(Ordering::Relaxed))
     }
 
     /// The view of the newest rows.
@@ -189,7 +197,7 @@ impl GroupStorage {
 
     /// Whether this version is visible in the view.
     pub fn sees(&self, version: Timestamp) -> bool {
-        version == OWN || self.view.stored().sight().sees(version.0)
+        version == OWN || self.view.stored().visibility().sees(version.0)
     }
 
     /// Has the disk fetch the first blocks of these places side by side.
@@ -202,7 +210,7 @@ impl GroupStorage {
         for place in places {
             match place {
                 Place::Key(key) => keys.push(relation.key(key)),
-                Place::Span(span) => spans.push(whole_span(relation, span.bounds())),
+                Place::Span(span) => spans.push(storage_span(relation, span.bounds())),
             }
         }
         let spans = spans.iter().map(|(start, end)| Span { start: Some(start), end: Some(end) });
@@ -237,20 +245,20 @@ impl GroupStorage {
     }
 }
 
-/// The whole keys that bound a span of a relation.
-pub fn whole_span(relation: RelationId, span: KeySpan<'_>) -> (Vec<u8>, Vec<u8>) {
+/// The storage keys that bound a span of a relation.
+pub fn storage_span(relation: RelationId, span: KeySpan<'_>) -> (Vec<u8>, Vec<u8>) {
     let (from, to) = inline_span(relation, span);
     (from.to_vec(), to.to_vec())
 }
 
 fn inline_span(relation: RelationId, (start, end): KeySpan<'_>) -> (InlineKey, InlineKey) {
     let whole = |key: Option<&[u8]>, bound: &[u8]| {
-        key.map_or_else(|| InlineKey::from(bound), |it| relation.inline_key(it))
+        key.map_or_else(|| InlineKey::from(bound), |key| relation.inline_key(key))
     };
     (whole(start, &relation.prefix()), whole(end, &relation.end()))
 }
 
-fn stored(row: &Seen<'_>) -> StoredRow {
+fn stored(row: &ViewRow<'_>) -> StoredRow {
     StoredRow { bytes: row.bytes().to_vec(), version: row.version() }
 }
 
@@ -325,7 +333,7 @@ impl Storage for GroupStorage {
         }
         // Any new row could be a neighbour.
         if let Some(reads) = &self.reads {
-            reads.add([whole_span(self.relation(table), (None, None))]);
+            reads.add([storage_span(self.relation(table), (None, None))]);
         }
         self.indexes.as_ref()?.nearest(self.relation(table), &self.view, search)
     }
@@ -340,7 +348,7 @@ impl Storage for GroupStorage {
     }
 
     fn size_bytes(&self, table: &Table, span: KeySpan<'_>) -> Result<u64> {
-        let (from, to) = whole_span(self.relation(table), span);
+        let (from, to) = storage_span(self.relation(table), span);
         self.view.stored().bytes_between(&from, &to)
     }
 
@@ -350,7 +358,7 @@ impl Storage for GroupStorage {
         span: KeySpan<'_>,
         pieces: usize,
     ) -> Result<Vec<Vec<u8>>> {
-        let (from, to) = whole_span(self.relation(table), span);
+        let (from, to) = storage_span(self.relation(table), span);
         let keys = self.view.stored().keys_between((&from, &to), pieces)?;
         // Skip keys shorter than the relation's prefix: they belong to no row.
         Ok(keys.iter().filter_map(|key| Some(key.get(PREFIX_BYTES..)?.to_vec())).collect())

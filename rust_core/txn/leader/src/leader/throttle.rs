@@ -18,7 +18,7 @@ impl Active {
     fn logged_bytes(&self, intents_from_bytes: usize) -> usize {
         let unless_buffered = |bytes| {
             let fits = self.overlay.size_bytes() + bytes <= intents_from_bytes;
-            if fits && self.scope.keeps() { 0 } else { bytes }
+            if fits && self.scope.stays_open() { 0 } else { bytes }
         };
         match &self.job {
             Job::Commit(_) => self.overlay.size_bytes(),

@@ -10,11 +10,11 @@ use super::{Context, GroupLeader, large_rows};
 impl GroupLeader {
     /// Handles a worker's result. Discards it if the request was cancelled, or if its latches belong to an
     /// earlier term.
-    pub(super) fn worked(
+    pub(super) fn on_task_output(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
-        worked: TaskOutput,
+        output: TaskOutput,
     ) {
         let active = &mut self.active[request];
         if active.is_cancelled {
@@ -22,19 +22,19 @@ impl GroupLeader {
             return;
         }
         let latched_in = active.latched_in;
-        let has_outlived = latched_in.is_some() && latched_in != self.term;
-        match worked {
+        let is_from_earlier_term = latched_in.is_some() && latched_in != self.term;
+        match output {
             TaskOutput::Fetched(_)
             | TaskOutput::LargeRows(_)
-            | TaskOutput::Taken(_)
+            | TaskOutput::CoveredByIntents(_)
             | TaskOutput::Evaluated(_)
-                if has_outlived =>
+                if is_from_earlier_term =>
             {
-                self.outlived(context, request);
+                self.retry_after_lost_term(context, request);
             }
             TaskOutput::Fetched(found) => self.fetched(context, request, found),
             TaskOutput::LargeRows(bytes) => large_rows::restart(self, context, request, bytes),
-            TaskOutput::Taken(at) => self.wait_for_intents(context, request, at),
+            TaskOutput::CoveredByIntents(at) => self.wait_for_intents(context, request, at),
             TaskOutput::Occupied => self.send_verdict(context, request, Verdict::Changed),
             TaskOutput::Keys(keys) => self.keys_found(context, request, keys),
             TaskOutput::Evaluated(evaluated) => self.point_evaluated(context, request, evaluated),

@@ -123,7 +123,7 @@ pub(crate) fn eval() -> EvalContext {
         database: Arc::from("postgres"),
         server_version: Arc::from("x"),
         meter: Meter::default(),
-        draws: phantom_types::VolatileState::default(),
+        volatile_state: phantom_types::VolatileState::default(),
     }
 }
 

@@ -71,7 +71,7 @@ use words::{fragment, refusal, shown};
 
 use crate::catalog::{Catalog, schema_value};
 use crate::intent_records::RecordWatcher;
-use crate::leader::work::{Grant, Held, Origin, Reply, Rows, UncommittedResult};
+use crate::leader::work::{Grant, Origin, Reply, Rows, SessionLocks, UncommittedResult};
 use crate::leader::{
     ABORTS, Context, Effect, GroupLeader, Input, KEY_SLOTS, LeaseReads, READY, ReadClock, Replica,
     Shared, Task, TaskOutput, Turn, schema_key_in,
@@ -92,7 +92,7 @@ impl Replica for FakeReplica {
         self.now() / 1_000_000
     }
 
-    fn tick(&mut self) -> Option<Timestamp> {
+    fn next_timestamp(&mut self) -> Option<Timestamp> {
         if self.is_stuck {
             return None;
         }
@@ -360,7 +360,7 @@ impl LeaderScene {
             "credit" => Input::Credit(origin(), number(words, 2)),
             "cancel" => Input::Cancel(origin()),
             "gone" => Input::GatewayGone(NodeId(number(words, 1) as u32)),
-            "stamps" => Input::Stamps,
+            "stamps" => Input::TimestampsAvailable,
             "pass" => {
                 self.replica.now += number(words, 1) * 1_000_000;
                 Input::Time(self.replica.now)
@@ -383,7 +383,7 @@ impl LeaderScene {
         let (batch, at) = (batch_of(&entry), [(GROUP.0, self.index)]);
         self.engine.apply(&[batch.ops], &at, needs).expect("the memtable has space");
         let (index, term) = (LogIndex(self.index), Term(self.term));
-        let seen_from = phantom_mvcc::intents::seen_from(batch.ops);
+        let seen_from = phantom_mvcc::intents::visible_from(batch.ops);
         let applied = Applied { gid: GROUP, index, term, batch, seen_from };
         let horizon = Arc::clone(&self.shared.horizon);
         RecordWatcher(horizon, Arc::clone(&self.shared.commits)).applied(&applied);
@@ -391,10 +391,10 @@ impl LeaderScene {
     }
 
     /// The advisory locks of the transaction that the option `held` names.
-    fn held(&self, words: &[&str]) -> Option<Held> {
+    fn held(&self, words: &[&str]) -> Option<SessionLocks> {
         let txn = named(words, "held")?;
         let grant = self.transactions.get(&txn)?.grant?;
-        Some(Held { group: GroupId::ROWS, txn: [txn as u8; 16], grant })
+        Some(SessionLocks { group: GroupId::ROWS, txn: [txn as u8; 16], grant })
     }
 
     fn drive(&mut self, request: u64, seen: &mut Vec<String>) {

@@ -14,11 +14,11 @@ use super::harness::{bound, eval, named, number, table};
 use super::{GROUP, OWN, Open};
 use crate::catalog::{number_key, schema_value};
 use crate::leader::work::{
-    Advisory, AdvisoryAsk, Apply, ApplyAction, Call, Expected, Finish, Fragment, Grant, Held,
-    Level, NewRow, Origin, Prepare, Query, Reply, Resolution, RowPut, Rows, ShardWork, SortedRows,
-    Staleness, ToLeader, UncommittedResult, Work,
+    Advisory, AdvisoryAsk, Apply, ApplyAction, Call, Expected, Finish, Fragment, Grant, Level,
+    NewRow, Origin, Prepare, Query, Reply, Resolution, RowPut, Rows, SessionLocks, ShardWork,
+    SortedRows, Staleness, ToLeader, UncommittedResult, Work,
 };
-use crate::leader::{NoSpace, Refusal, whole_key_of};
+use crate::leader::{NoSpace, Refusal, storage_key_of};
 
 /// The options that may precede a request's text.
 const OPTIONS: [&str; 11] = [
@@ -40,7 +40,7 @@ pub fn fragment(
     origin: Origin,
     words: &[&str],
     open: Option<Open>,
-    held: Option<Held>,
+    held: Option<SessionLocks>,
 ) -> Fragment {
     let is_option = |word: &&&str| OPTIONS.iter().any(|name| word.starts_with(name));
     let text: Vec<&str> = words[2..].iter().skip_while(is_option).copied().collect();
@@ -63,7 +63,7 @@ pub fn fragment(
         }])
     } else if let ["LOCK" | "LEAVE", ..] = text.as_slice() {
         let beside = named(words, "beside").map(|txn| [txn as u8; 16]);
-        Work::Advisory(Advisory { beside, ask: advisory(&text) })
+        Work::Advisory(Advisory { sibling_txn: beside, ask: advisory(&text) })
     } else {
         let planned = bound(&text.join(" "), version);
         let is_point = planned.point.is_some();
@@ -74,7 +74,7 @@ pub fn fragment(
     let catalog = named(words, "catalog").unwrap_or(1);
     let mut fragment =
         Fragment { flow: origin.flow, ..Fragment::autocommit(GROUP, [7; 16], catalog, work) };
-    fragment.held = held;
+    fragment.session_locks = held;
     fragment.in_term = Term(named(words, "only").unwrap_or_default());
     fragment.staleness = named(words, "stale")
         .map(|ms| Box::new(Staleness { max_ns: Some(ms * 1_000_000), seen: Timestamp::MIN }));
@@ -130,7 +130,7 @@ fn load(keys: &[&str], version: u32) -> Apply {
         for key in first.parse().expect("a key")..=last.parse().expect("a key") {
             let (values, mut row) = ([Datum::Int4(key), Datum::Int4(0)], Vec::new());
             layout_of(&table).encode(&values, &mut row).expect("a short row");
-            let key = whole_key_of(&table, &key_of(&table, &values).expect("a short key"));
+            let key = storage_key_of(&table, &key_of(&table, &values).expect("a short key"));
             rows.push(&[], NewRow { key: &key, row: &row, is_unique: true });
         }
     }
@@ -180,7 +180,11 @@ pub fn refusal(word: &str) -> Refusal {
         "not-leader" => Refusal::NotLeader,
         "full" | "leaving" => {
             let is_leaving = word == "leaving";
-            Refusal::NoSpace(NoSpace { is_leaving, own: None, full: vec!["n2".to_owned()] })
+            Refusal::NoSpace(NoSpace {
+                is_leaving,
+                local_disk: None,
+                full_members: vec!["n2".to_owned()],
+            })
         }
         other => panic!("unknown refusal {other}"),
     }
@@ -194,8 +198,10 @@ pub fn shown(reply: &Reply) -> String {
         }
         Reply::Rows(Rows::Remote { count, .. }) => format!("{count} rows, encoded"),
         Reply::Sequences(side_effects) => {
-            let drawn =
-                side_effects.drawn.iter().map(|(sequence, value)| format!("{sequence} at {value}"));
+            let drawn = side_effects
+                .allocated
+                .iter()
+                .map(|(sequence, value)| format!("{sequence} at {value}"));
             format!("drawn {}", drawn.collect::<Vec<_>>().join(", "))
         }
         Reply::Finished { count, commit: Timestamp::MIN } => format!("finished {count}"),
@@ -203,7 +209,9 @@ pub fn shown(reply: &Reply) -> String {
         Reply::Failed(error) => format!("failed {} {}", error.sqlstate, error.message),
         Reply::NotLeader(leader) => format!("not the leader, but {leader}"),
         Reply::Queued(is_queued) => format!("queued: {is_queued}"),
-        Reply::Progress(it) => format!("{} rows scanned, {} written", it.scanned, it.written),
+        Reply::Progress(counts) => {
+            format!("{} rows scanned, {} written", counts.scanned, counts.written)
+        }
         Reply::RowsRead(count) => format!("{count} rows read"),
         Reply::Registered(_) => "registered".to_owned(),
         Reply::Shard(reply) => format!("{reply:?}"),

@@ -21,7 +21,7 @@ const CLOCK_ROUND: u8 = 0xFE;
 /// The first byte of an announcement.
 pub const ANNOUNCEMENT: u8 = 0xFD;
 
-/// Appends the head of an envelope, if there is a stamp.
+/// Appends the head of an envelope, if there is a timestamp.
 pub fn begin(stamp: Option<Timestamp>, bytes: &mut Vec<u8>) {
     if let Some(stamp) = stamp {
         bytes.push(ENVELOPE);
@@ -29,7 +29,7 @@ pub fn begin(stamp: Option<Timestamp>, bytes: &mut Vec<u8>) {
     }
 }
 
-/// Splits a message into its stamp, if it has one, and its content.
+/// Splits a message into its timestamp, if it has one, and its content.
 pub fn open(bytes: &[u8]) -> (Option<Timestamp>, &[u8]) {
     match bytes.strip_prefix(&[ENVELOPE]).and_then(<[u8]>::split_first_chunk) {
         Some((stamp, content)) => (Some(Timestamp(u64::from_be_bytes(*stamp))), content),

@@ -106,7 +106,7 @@ pub fn append_reply(flow: FlowId, reply: &Reply, bytes: &mut Vec<u8>) {
         },
         Reply::Sequences(effects) => SentReply::Sequences {
             flow,
-            drawn: Cow::Borrowed(&effects.drawn),
+            drawn: Cow::Borrowed(&effects.allocated),
             set: Cow::Borrowed(&effects.set),
             notifications: Cow::Borrowed(&effects.notifications),
             events: Cow::Borrowed(&effects.events),
@@ -143,7 +143,7 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
         }
         SentReply::Sequences { flow, drawn, set, notifications, events } => {
             let effects = SideEffects {
-                drawn: drawn.into(),
+                allocated: drawn.into(),
                 set: set.into(),
                 signals: Vec::new(),
                 notifications: notifications.into(),

@@ -13,8 +13,8 @@ use super::work::SentWork;
 use super::writes::BufferedWrites;
 use crate::leader::UnlockedReads;
 use crate::leader::work::{
-    ANY_TERM, Finish, FlowId, Fragment, Grant, Held, KeyRange, Level, ShardWork, ToLeader, Visit,
-    Work,
+    ANY_TERM, Finish, FlowId, Fragment, Grant, KeyRange, Level, SessionLocks, ShardWork, ToLeader,
+    Visit, Work,
 };
 
 /// Room for the usual fields of a request, apart from its values.
@@ -136,7 +136,7 @@ impl<'a> SentLocks<'a> {
         let has_visit = fragment.visit != Visit::Untracked;
         let is_needed = fragment.lock_timeout_ms > 0
             || fragment.grant.is_some()
-            || fragment.held.is_some()
+            || fragment.session_locks.is_some()
             || fragment.pid > 0
             || has_visit
             || fragment.in_term > ANY_TERM
@@ -150,7 +150,7 @@ impl<'a> SentLocks<'a> {
             lock_timeout_ms: fragment.lock_timeout_ms,
             grant: fragment.grant,
             intents: Cow::Borrowed(&fragment.intents),
-            held: fragment.held.map(|held| (held.txn, held.grant)),
+            held: fragment.session_locks.map(|held| (held.txn, held.grant)),
             pid: fragment.pid,
             in_term: fragment.in_term,
             is_first_visit: has_visit.then_some(fragment.visit == Visit::First),
@@ -166,7 +166,7 @@ impl<'a> SentLocks<'a> {
         if !self.intents.is_empty() {
             fragment.intents = self.intents.into();
         }
-        fragment.held = self.held.map(|(txn, grant)| Held { group, txn, grant });
+        fragment.session_locks = self.held.map(|(txn, grant)| SessionLocks { group, txn, grant });
         fragment.pid = self.pid;
         fragment.in_term = self.in_term;
         fragment.visit = match self.is_first_visit {
@@ -214,7 +214,8 @@ fn encode(request: &SentRequest<'_>, capacity: usize) -> Vec<u8> {
 }
 
 fn sent_run(fragment: &Fragment, flow: FlowId, parts: RequestParts) -> SentRequest<'_> {
-    let Fragment { group, txn, catalog_version, level, read_ts, known, .. } = *fragment;
+    let Fragment { group, txn, catalog_version, level, read_ts, overlay_revision: known, .. } =
+        *fragment;
     let work = SentWork::of(&fragment.work, parts.tree);
     let locks = SentLocks::of(fragment);
     if fragment.is_autocommit() {
@@ -273,7 +274,7 @@ pub fn decode_to_leader(bytes: &[u8]) -> Read<ToLeader> {
                 Some(writes) => {
                     fragment.overlay = Arc::new(writes.0.into_owned().at_revision(revision));
                 }
-                None => fragment.known = Some(revision),
+                None => fragment.overlay_revision = Some(revision),
             }
             run(flow, fragment, locks)
         }

@@ -130,7 +130,7 @@ impl<'a> SentContext<'a> {
         let sends_styles = format.bytea_output != BytesOutput::Hex
             || format.interval_output != IntervalOutput::Postgres
             || path.is_some()
-            || names.asker().or(names.database()).is_some()
+            || names.current_role().or(names.database()).is_some()
             || sends_hnsw;
 
         Self {
@@ -143,7 +143,7 @@ impl<'a> SentContext<'a> {
             bytea_output: sends_styles.then_some(format.bytea_output),
             interval_output: sends_styles.then_some(format.interval_output),
             path: path.cloned(),
-            role: names.asker(),
+            role: names.current_role(),
             database: names.database(),
             hnsw: sends_hnsw.then_some((hnsw.ef_search, hnsw.max_scan_tuples, hnsw.uses_index)),
             text,
@@ -164,7 +164,10 @@ impl<'a> SentContext<'a> {
             locales: Locales::C,
             hnsw: SearchSettings::default(),
             text: TextSettings::default(),
-            names: built_in_view().along(self.path).asked_by(self.role).in_database(self.database),
+            names: built_in_view()
+                .with_search_path(self.path)
+                .with_role(self.role)
+                .in_database(self.database),
         };
         if let Some((ef_search, max_scan_tuples, uses_index)) = self.hnsw {
             format.hnsw = SearchSettings { ef_search, max_scan_tuples, uses_index, ..format.hnsw };
@@ -185,7 +188,7 @@ impl<'a> SentContext<'a> {
             database: Database::first_name(),
             server_version: phantom_settings::version_text(),
             meter: phantom_memory::Meter::default(),
-            draws: phantom_types::VolatileState::default(),
+            volatile_state: phantom_types::VolatileState::default(),
         })
     }
 }

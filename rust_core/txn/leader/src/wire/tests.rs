@@ -1,8 +1,9 @@
 //! Damaged messages are refused.
 
 use crate::leader::work::{
-    Advisory, AdvisoryAsk, Apply, ApplyAction, Call, Expected, Finish, Fragment, Grant, Held,
-    Level, NewRow, Query, RowPut, ShardWork, SortedRows, TableLocks, TableStep, ToLeader, Work,
+    Advisory, AdvisoryAsk, Apply, ApplyAction, Call, Expected, Finish, Fragment, Grant, Level,
+    NewRow, Query, RowPut, SessionLocks, ShardWork, SortedRows, TableLocks, TableStep, ToLeader,
+    Work,
 };
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Random, SeededRandom, Term, Timestamp};
@@ -21,7 +22,7 @@ fn run() -> ToLeader {
         database: Arc::from("postgres"),
         server_version: Arc::from("x"),
         meter: phantom_memory::Meter::default(),
-        draws: phantom_types::VolatileState::default(),
+        volatile_state: phantom_types::VolatileState::default(),
     };
     let call = Call::Remote {
         hash: 1 << 100,
@@ -37,12 +38,15 @@ fn advisory() -> [ToLeader; 6] {
     let left = vec![(vec![1], None), (vec![2], Some(Mode::Share))];
     let take = AdvisoryAsk::Take { key: vec![1], mode: Mode::Update, waits: true };
     let run = |beside, ask| {
-        let work = Work::Advisory(Advisory { beside, ask });
-        let held =
-            Held { group: GroupId(2), txn: [5; 16], grant: Grant { term: Term(3), owner: 4 } };
+        let work = Work::Advisory(Advisory { sibling_txn: beside, ask });
+        let held = SessionLocks {
+            group: GroupId(2),
+            txn: [5; 16],
+            grant: Grant { term: Term(3), owner: 4 },
+        };
         let fragment = Fragment::autocommit(GroupId(2), [3; 16], 9, work);
         let pid = u32::from(fragment.txn[0]);
-        ToLeader::Run(Fragment { finish: Finish::Keep, pid, held: Some(held), ..fragment })
+        ToLeader::Run(Fragment { finish: Finish::Keep, pid, session_locks: Some(held), ..fragment })
     };
     let leave = run(Some([4; 16]), AdvisoryAsk::Leave(left.clone()));
     let (keys, step) = (vec![vec![1], vec![2]], TableStep::Drain(Timestamp(6)));
@@ -72,7 +76,7 @@ fn parts() -> [ToLeader; 4] {
     };
     let work = Work::Commit(vec![BoundTable { oid: 7, version: 1 }]);
     let commit = Fragment { finish: Finish::Commit, work, ..part.clone() };
-    let known = Fragment { overlay: Arc::default(), known: Some(2), ..part.clone() };
+    let known = Fragment { overlay: Arc::default(), overlay_revision: Some(2), ..part.clone() };
     let intents = Arc::from([5, 6]);
     let known = Fragment { lock_timeout_ms: 5, grant: None, intents, ..known };
     let put = RowPut { relation: 9, key: vec![1], value: None, expected: Expected::Unused };
@@ -100,7 +104,7 @@ fn the_rows_of_a_load_must_be_sorted() {
 #[test]
 fn damaged_bytes_are_refused_without_a_panic() {
     let sent = parts().into_iter().chain([run()]).chain(advisory());
-    let sent: Vec<_> = sent.map(|it| encode_to_leader(&it, true)).collect();
+    let sent: Vec<_> = sent.map(|message| encode_to_leader(&message, true)).collect();
     let mut random = SeededRandom::new(1);
     for _ in 0..60_000 {
         let mut damaged = sent[random.below(7) as usize].clone();

@@ -79,7 +79,7 @@ impl<'a> SentWork<'a> {
     /// A bound query's plan is included if `has_tree`.
     pub fn of(work: &'a Work, has_tree: bool) -> Self {
         match work {
-            Work::Query(query) => match &query.built {
+            Work::Query(query) => match &query.indexed_table {
                 Some(table) => {
                     Self::Build(table.encode(), Box::new(Self::of_query(query, has_tree)))
                 }
@@ -88,7 +88,9 @@ impl<'a> SentWork<'a> {
             Work::ReadRows(spans) => Self::ReadRows(spans.into()),
             Work::WriteRows(puts) => Self::WriteRows(puts.into()),
             Work::Commit(tables) => Self::Commit(tables.into()),
-            Work::Advisory(Advisory { beside, ask }) => Self::Advisory(*beside, Cow::Borrowed(ask)),
+            Work::Advisory(Advisory { sibling_txn: beside, ask }) => {
+                Self::Advisory(*beside, Cow::Borrowed(ask))
+            }
             Work::Locks => Self::Locks,
             Work::Ask(term) => Self::Ask(*term),
             Work::Shard(work) => Self::Shard(SentShardWork::of(work)),
@@ -134,14 +136,14 @@ impl<'a> SentWork<'a> {
                 let Work::Query(mut query) = query.into_work()? else {
                     unreachable!("`decode_plain_query` has checked the tag")
                 };
-                query.built = Some(decode_table(&descriptor)?);
+                query.indexed_table = Some(decode_table(&descriptor)?);
                 Work::Query(query)
             }
             Self::ReadRows(spans) => Work::ReadRows(spans.into()),
             Self::WriteRows(puts) => Work::WriteRows(puts.into()),
             Self::Commit(tables) => Work::Commit(tables.into()),
             Self::Advisory(beside, ask) => {
-                Work::Advisory(Advisory { beside, ask: ask.into_owned() })
+                Work::Advisory(Advisory { sibling_txn: beside, ask: ask.into_owned() })
             }
             Self::Locks => Work::Locks,
             Self::Ask(term) => Work::Ask(term),

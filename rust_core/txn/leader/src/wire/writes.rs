@@ -11,13 +11,13 @@ use phantom_base::Timestamp;
 use phantom_base::cbor::field::{NotByte, read_list};
 use phantom_base::cbor::{Field, Read, Written, ensure};
 use phantom_base::sync::Arc;
-use phantom_mvcc::{Mode, Overlay, Own};
+use phantom_mvcc::{BufferedRow, Mode, Overlay};
 
 /// The rows of one statement.
-pub struct Writes<'a>(pub Cow<'a, [(Vec<u8>, Own)]>);
+pub struct Writes<'a>(pub Cow<'a, [(Vec<u8>, BufferedRow)]>);
 
 /// Like `Writes`, and each row ends with the mode of its lock.
-pub struct LockedWrites<'a>(pub Cow<'a, [(Vec<u8>, Own, Mode)]>);
+pub struct LockedWrites<'a>(pub Cow<'a, [(Vec<u8>, BufferedRow, Mode)]>);
 
 /// All rows of a transaction in one group.
 pub struct BufferedWrites<'a>(pub Cow<'a, Overlay>);
@@ -26,12 +26,17 @@ impl NotByte for Writes<'_> {}
 impl NotByte for LockedWrites<'_> {}
 impl NotByte for BufferedWrites<'_> {}
 
-fn sent<'a>(key: &'a [u8], own: &'a Own) -> (&'a ByteSlice, Option<&'a ByteSlice>, Timestamp) {
+fn sent<'a>(
+    key: &'a [u8],
+    own: &'a BufferedRow,
+) -> (&'a ByteSlice, Option<&'a ByteSlice>, Timestamp) {
     (key.into(), own.row.as_deref().map(Into::into), own.seen)
 }
 
-fn received((key, row, seen): (&ByteSlice, Option<&ByteSlice>, Timestamp)) -> (Vec<u8>, Own) {
-    (key.to_vec(), Own { row: row.map(|row| Arc::from(&**row)), seen })
+fn received(
+    (key, row, seen): (&ByteSlice, Option<&ByteSlice>, Timestamp),
+) -> (Vec<u8>, BufferedRow) {
+    (key.to_vec(), BufferedRow { row: row.map(|row| Arc::from(&**row)), seen })
 }
 
 impl<C> Field<C> for Writes<'_> {
@@ -72,7 +77,7 @@ impl<C> Field<C> for BufferedWrites<'_> {
 
     fn read(input: &mut Decoder<'_>, context: &mut C) -> Read<Self> {
         let mut overlay = Overlay::default();
-        for (key, Own { row, seen }) in Writes::read(input, context)?.0.into_owned() {
+        for (key, BufferedRow { row, seen }) in Writes::read(input, context)?.0.into_owned() {
             let is_consistent = overlay.get(&key).is_none() && overlay.allows(&key, seen);
             ensure(is_consistent, "inconsistent uncommitted rows")?;
             overlay.write(key, row, seen);

@@ -28,7 +28,7 @@
 //!
 //! So physical time lags after an outage of all nodes. Keys expire by the *agreed wall time* instead:
 //! the time nearest to physical time that the wall clocks of no majority are all ahead of, or all
-//! behind. It stamps nothing, so it may jump in either direction.
+//! behind. No timestamp is taken from it, so it may jump in either direction.
 
 mod peers;
 mod physical;
@@ -62,9 +62,9 @@ const LEAD_MAX_NS: Nanos = 50_000_000;
 /// A peer follows this node's time within this long, unless it hears other voters.
 const FOLLOW_NS: Nanos = 2 * peers::SAMPLE_NS;
 /// The interval between comparisons with the peers' clocks.
-const JUDGE_EVERY_NS: Nanos = 50_000_000;
+const COMPARE_EVERY_NS: Nanos = 50_000_000;
 /// Smaller steps forward are not reported.
-const TOLD_FROM_NS: Nanos = 1_000_000_000;
+const REPORTED_STEP_MIN_NS: Nanos = 1_000_000_000;
 /// Wall clocks that are this close to physical time agree with it.
 const WALL_NOISE_NS: Nanos = 20_000_000;
 const MS: Nanos = 1_000_000;
@@ -110,16 +110,16 @@ pub enum ClockEvent {
 /// The clock and its durable bound.
 #[derive(Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
-pub struct Stamps {
+pub struct NodeClock {
     shared: Arc<SharedClock>,
     physical: Physical,
     slew: Slew,
     peers: PeerClocks,
     reported_voters: ReportedVoters,
-    next_judgement: Nanos,
+    next_comparison: Nanos,
     /// Since when the majority that this node hears has been behind by more than the maximum offset.
     far_ahead_since: Option<Nanos>,
-    /// Whether it was ahead, and waits for a majority.
+    /// Whether this clock was ahead, and waits for a majority to catch up.
     is_waiting: bool,
     /// No bound is stored, and the time of a majority has not been received yet.
     is_new: bool,
@@ -127,14 +127,14 @@ pub struct Stamps {
     is_unconfirmed: bool,
     /// The clock resumed from a stored bound, after a downtime of unknown length.
     was_down: bool,
-    /// Whether it has been found ahead of a majority since it started.
+    /// Whether this clock has been found ahead of a majority since the node started.
     has_waited: bool,
-    /// Durable: no stamp above it is issued.
+    /// The durable bound: no timestamp above it is issued.
     bound: Timestamp,
     /// The next bound, and the log address at which it becomes durable.
     pending: Option<(Lsn, Timestamp)>,
     /// A timestamp that may have been issued and that physical time has not passed yet.
-    former: Option<Timestamp>,
+    must_pass: Option<Timestamp>,
     /// The log's sync latency.
     sync_ns: Nanos,
     /// This node's configured network profile.
@@ -142,7 +142,7 @@ pub struct Stamps {
     events: Vec<ClockEvent>,
 }
 
-impl Stamps {
+impl NodeClock {
     /// Restores the clock from the `bound` in the log. No voters are known yet.
     pub fn restore(bound: Option<Bound>, clock: &dyn Clock) -> Self {
         let begin = bound.map_or_else(
@@ -158,7 +158,7 @@ impl Stamps {
             slew: Slew::Hold,
             peers: PeerClocks::default(),
             reported_voters: ReportedVoters::default(),
-            next_judgement: 0,
+            next_comparison: 0,
             far_ahead_since: None,
             is_waiting: false,
             is_new: bound.is_none(),
@@ -167,7 +167,7 @@ impl Stamps {
             has_waited: false,
             bound: bound.map_or(Timestamp::MIN, |bound| bound.at),
             pending: None,
-            former: bound.map(|bound| bound.at),
+            must_pass: bound.map(|bound| bound.at),
             sync_ns: 0,
             network: Network::default(),
             events: vec![first],
@@ -176,14 +176,14 @@ impl Stamps {
 
     /// Advances the clock to physical time, and returns a new bound if one is due. The caller logs
     /// it and calls `extended`.
-    pub fn look(&mut self, clock: &dyn Clock, durable: Lsn) -> Option<Bound> {
-        if clock.monotonic_ns() >= self.next_judgement {
-            self.judge(clock);
+    pub fn advance(&mut self, clock: &dyn Clock, durable: Lsn) -> Option<Bound> {
+        if clock.monotonic_ns() >= self.next_comparison {
+            self.compare_with_peers(clock);
         }
-        let physical = self.physical.look(clock, self.slew);
+        let physical = self.physical.advance(clock, self.slew);
         let physical_ms = physical / MS;
-        if self.former.is_some_and(|former| physical_ms > former.ms()) {
-            self.former = None;
+        if self.must_pass.is_some_and(|former| physical_ms > former.ms()) {
+            self.must_pass = None;
             self.is_waiting = false;
             self.events.push(ClockEvent::Settled);
         }
@@ -191,15 +191,15 @@ impl Stamps {
             self.bound = self.bound.max(bound);
         }
         let issued_below = if self.is_settled() { self.bound } else { Timestamp::MIN };
-        self.shared.publish(physical, self.physical.looked_at(), issued_below);
+        self.shared.publish(physical, self.physical.updated_at(), issued_below);
         if !self.is_settled() || self.pending.is_some() {
             return None;
         }
-        let now_ms = self.shared.hlc.look(physical_ms).ms();
+        let now_ms = self.shared.hlc.now(physical_ms).ms();
         let ahead_ms = self.ahead_ms();
-        let short = self.bound.ms() < now_ms + ahead_ms / 2;
+        let needs_renewal = self.bound.ms() < now_ms + ahead_ms / 2;
         let at = Timestamp::from_ms(now_ms + ahead_ms);
-        short.then_some(Bound { at, slack_ms: ahead_ms })
+        needs_renewal.then_some(Bound { at, slack_ms: ahead_ms })
     }
 
     /// The bound was pushed into the log and ends at `end`.
@@ -237,46 +237,46 @@ impl Stamps {
     /// Whether the clock has a valid time that is past all timestamps that it may have issued
     /// earlier.
     pub fn is_settled(&self) -> bool {
-        self.former.is_none() && !self.is_new
+        self.must_pass.is_none() && !self.is_new
     }
 
-    /// A stamp above all issued and merged before; `None` while the bound that would cover it is
-    /// not durable.
+    /// Issues a timestamp above all that were issued or merged before; `None` while the bound that would
+    /// cover it is not durable.
     pub fn tick(&mut self, clock: &dyn Clock) -> Option<Timestamp> {
-        let physical_ms = self.look_if_issuing(clock)?;
+        let physical_ms = self.physical_ms_if_issuing(clock)?;
         // Another thread may have moved the clock meanwhile.
-        Some(self.shared.hlc.tick(physical_ms)).filter(|stamp| *stamp <= self.bound)
+        Some(self.shared.hlc.tick(physical_ms)).filter(|timestamp| *timestamp <= self.bound)
     }
 
     /// The current timestamp, without ticking; `None` unless the clock is settled and below its
     /// durable bound.
     pub fn present(&mut self, clock: &dyn Clock) -> Option<Timestamp> {
-        self.look_if_issuing(clock).map(|_| self.last()).filter(|last| *last < self.bound)
+        self.physical_ms_if_issuing(clock).map(|_| self.last()).filter(|last| *last < self.bound)
     }
 
-    /// Physical time, if stamps may be issued at it.
-    fn look_if_issuing(&mut self, clock: &dyn Clock) -> Option<u64> {
+    /// Physical time in milliseconds, if timestamps may be issued at it.
+    fn physical_ms_if_issuing(&mut self, clock: &dyn Clock) -> Option<u64> {
         if !self.is_settled() {
             return None;
         }
         let physical_ms = self.physical_ms(clock);
-        (self.shared.hlc.look(physical_ms) < self.bound).then_some(physical_ms)
+        (self.shared.hlc.now(physical_ms) < self.bound).then_some(physical_ms)
     }
 
-    /// Merges the stamp of a frame; refuses one too far ahead.
-    pub fn merge(&mut self, stamp: Timestamp, clock: &dyn Clock) -> Result<(), ClockAhead> {
+    /// Merges the timestamp of a frame; refuses one that is too far ahead.
+    pub fn merge(&mut self, timestamp: Timestamp, clock: &dyn Clock) -> Result<(), ClockAhead> {
         let mut physical_ms = self.physical_ms(clock);
         if self.is_new {
             // A new node's physical time may still be set back, but the hybrid clock never can.
-            physical_ms = physical_ms.min(stamp.ms());
+            physical_ms = physical_ms.min(timestamp.ms());
         }
-        self.shared.hlc.merge(stamp, physical_ms)
+        self.shared.hlc.merge(timestamp, physical_ms)
     }
 
     /// The current time for local use; the durable bound may not cover it.
     pub fn now(&mut self, clock: &dyn Clock) -> Timestamp {
         let physical_ms = self.physical_ms(clock);
-        self.shared.hlc.look(physical_ms)
+        self.shared.hlc.now(physical_ms)
     }
 
     /// How far other nodes' clocks may be ahead: the measured lead, plus the largest step that
@@ -306,7 +306,7 @@ impl Stamps {
         self.bound
     }
 
-    /// The newest stamp issued, merged or looked at.
+    /// The newest timestamp that was issued, merged or read from the clock.
     pub fn last(&self) -> Timestamp {
         self.shared.hlc.last()
     }
@@ -318,7 +318,7 @@ impl Stamps {
 
     /// The clock report for a peer.
     pub fn report(&mut self, to: NodeId, clock: &dyn Clock) -> ClockReport {
-        let physical_ns = self.physical.look(clock, self.slew);
+        let physical_ns = self.physical.advance(clock, self.slew);
         let ahead_ns = self.peers.ahead_of(to, physical_ns, clock.monotonic_ns());
         ClockReport {
             physical_ns,
@@ -345,20 +345,20 @@ impl Stamps {
     /// Records a peer's report. Call before handling the rest of its frame.
     pub fn hear(&mut self, peer: NodeId, report: ClockReport, clock: &dyn Clock) {
         self.peers.hear(peer, report, clock.monotonic_ns());
-        self.judge(clock);
+        self.compare_with_peers(clock);
     }
 
     fn physical_ms(&mut self, clock: &dyn Clock) -> u64 {
-        self.physical.look(clock, self.slew) / MS
+        self.physical.advance(clock, self.slew) / MS
     }
 
     /// Compares this node's time with its peers' times.
-    fn judge(&mut self, clock: &dyn Clock) {
-        let (own, now) = (self.physical.look(clock, self.slew), clock.monotonic_ns());
-        self.next_judgement = now + JUDGE_EVERY_NS;
+    fn compare_with_peers(&mut self, clock: &dyn Clock) {
+        let (own_time, now) = (self.physical.advance(clock, self.slew), clock.monotonic_ns());
+        self.next_comparison = now + COMPARE_EVERY_NS;
         if self.is_new {
-            let Some(first) = self.peers.first(own, now) else { return };
-            self.physical.put(first);
+            let Some(first) = self.peers.initial_time(own_time, now) else { return };
+            self.physical.step_to(first);
             self.is_new = false;
             self.events.push(ClockEvent::Settled);
         }
@@ -368,9 +368,10 @@ impl Stamps {
         if !self.is_settled() {
             return;
         }
-        let own = self.physical.look(clock, self.slew);
-        let is_far_behind = |time: Nanos| own > time + OFFSET_MAX_MS * MS;
-        let heard = self.peers.heard_at_most(own, now);
+        let own_time = self.physical.advance(clock, self.slew);
+        let is_far_behind = |time: Nanos| own_time > time + OFFSET_MAX_MS * MS;
+        let heard = self.peers.heard_at_most(own_time, now);
+        // Peers step forward to a voter's unconfirmed time, so such a node is not slowed for being ahead.
         let is_followed = self.is_unconfirmed && self.peers.counts_own();
         let Some(heard) = heard.filter(|heard| !is_followed || !is_far_behind(*heard)) else {
             // Without a majority, nothing limits how far a wrong wall clock could lead.
@@ -380,50 +381,56 @@ impl Stamps {
         self.is_unconfirmed = false;
 
         if is_far_behind(heard) {
-            let reached = self.peers.reached_at_most(own, now).filter(|it| is_far_behind(*it));
+            let reached =
+                self.peers.reached_at_most(own_time, now).filter(|time| is_far_behind(*time));
             let is_not_followed = now >= far_ahead_since + FOLLOW_NS;
             if let Some(time) = reached.or(is_not_followed.then_some(heard)) {
                 return self.wait(time);
             }
             self.far_ahead_since = Some(far_ahead_since);
         }
-        self.slew = if own > heard + LEAD_MAX_NS { Slew::Back } else { Slew::ToWall };
+        self.slew = if own_time > heard + LEAD_MAX_NS { Slew::Back } else { Slew::ToWall };
     }
 
     /// Renews the agreed wall time. Without a majority, it runs on as it is.
     fn agree_on_wall(&mut self, clock: &dyn Clock, now: Nanos) {
-        let own = self.physical.look(clock, self.slew);
-        let Some((earliest, latest)) = self.peers.wall_range(own, clock.wall_ns(), now) else {
+        let own_time = self.physical.advance(clock, self.slew);
+        let Some((earliest, latest)) = self.peers.wall_range(own_time, clock.wall_ns(), now) else {
             return;
         };
-        let agreed = own
+        let agreed = own_time
             .min(latest.saturating_add(WALL_NOISE_NS))
             .max(earliest.saturating_sub(WALL_NOISE_NS));
 
         // A small step back comes from a delayed report, and would revive keys that have just expired.
-        let step_back = self.shared.separate_wall_ns(clock).and_then(|it| it.checked_sub(agreed));
-        if step_back.is_none_or(|it| it == 0 || it > OFFSET_MAX_MS * MS) {
-            self.shared.publish_wall((agreed != own).then_some(agreed), now);
+        let step_back =
+            self.shared.separate_wall_ns(clock).and_then(|wall_ns| wall_ns.checked_sub(agreed));
+        if step_back.is_none_or(|step_ns| step_ns == 0 || step_ns > OFFSET_MAX_MS * MS) {
+            self.shared.publish_wall((agreed != own_time).then_some(agreed), now);
         }
     }
 
     /// Steps forward to a majority's time, or to a new node's unconfirmed time.
     fn go_forward(&mut self, clock: &dyn Clock, now: Nanos) {
-        let own = self.physical.look(clock, self.slew);
-        if let Some(led) = self.peers.unconfirmed(now).filter(|led| *led > own + LEAD_MAX_NS) {
+        let own_time = self.physical.advance(clock, self.slew);
+        if let Some(unconfirmed_time) = self
+            .peers
+            .unconfirmed(now)
+            .filter(|unconfirmed_time| *unconfirmed_time > own_time + LEAD_MAX_NS)
+        {
             mark!("follows_a_new_node");
             self.is_unconfirmed = true;
-            self.put_forward(own, led);
+            self.step_forward(own_time, unconfirmed_time);
         }
-        let own = self.physical.look(clock, self.slew);
-        let mut reached = self.peers.reached(own, now);
+        let own_time = self.physical.advance(clock, self.slew);
+        let mut reached = self.peers.reached(own_time, now);
         if self.is_waiting {
             // If silent voters counted as ahead, another fast node could lead this one away again.
-            reached = reached.min(self.peers.first(own, now));
+            reached = reached.min(self.peers.initial_time(own_time, now));
         }
-        if let Some(reached) = reached.filter(|reached| *reached > own) {
+        if let Some(reached) = reached.filter(|reached| *reached > own_time) {
             mark!("physical_time_goes_forward");
-            self.put_forward(own, reached);
+            self.step_forward(own_time, reached);
         }
         if self.was_down {
             self.rejoin_survivor(clock, now);
@@ -434,8 +441,8 @@ impl Stamps {
     /// restart together do not know their downtime, and as a majority they would make a surviving
     /// node wait as long again.
     fn rejoin_survivor(&mut self, clock: &dyn Clock, now: Nanos) {
-        let own = self.physical.look(clock, self.slew);
-        let is_far = |time: &Nanos| *time > own + OFFSET_MAX_MS * MS;
+        let own_time = self.physical.advance(clock, self.slew);
+        let is_far = |time: &Nanos| *time > own_time + OFFSET_MAX_MS * MS;
         // Nodes with fast wall clocks that form no majority must not lead each other away in turn.
         let furthest = if self.has_waited {
             self.peers.majority_with_own(now)
@@ -446,31 +453,31 @@ impl Stamps {
             return;
         };
         mark!("rejoins_a_survivor");
-        self.put_forward(own, to);
+        self.step_forward(own_time, to);
         // The step expires all promises at once, while a leader that is unaware of it may still
         // read under them.
         let wait_ns = self.network().support_ns() + OFFSET_MAX_MS * MS;
-        self.former = self.former.max(Some(Timestamp::from_ms((to + wait_ns) / MS)));
+        self.must_pass = self.must_pass.max(Some(Timestamp::from_ms((to + wait_ns) / MS)));
         self.slew = Slew::Hold;
         self.events.push(ClockEvent::Starts { wait_ns });
     }
 
-    fn put_forward(&mut self, own: Nanos, to: Nanos) {
-        self.physical.put(to);
-        if to - own >= TOLD_FROM_NS {
+    fn step_forward(&mut self, own: Nanos, to: Nanos) {
+        self.physical.step_to(to);
+        if to - own >= REPORTED_STEP_MIN_NS {
             self.events.push(ClockEvent::Forward { by_ns: to - own });
         }
     }
 
-    /// Takes the majority's time, and is silent until that has passed the last stamp.
+    /// Adopts the majority's time, and stays silent until that time has passed the last timestamp.
     fn wait(&mut self, reached: Nanos) {
         mark!("waits_for_the_time_of_a_majority");
         let last = self.shared.hlc.last();
-        self.former = Some(last);
+        self.must_pass = Some(last);
         self.is_waiting = true;
         self.has_waited = true;
         self.slew = Slew::Hold;
-        self.physical.put(reached);
+        self.physical.step_to(reached);
         let wait_ns = last.ms().saturating_mul(MS).saturating_sub(reached);
         self.events.push(ClockEvent::Waits { wait_ns });
     }

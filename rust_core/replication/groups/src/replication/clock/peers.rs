@@ -16,7 +16,7 @@ use phantom_base::bytes::Reader;
 use phantom_base::{Map, Nanos, NodeId, Set};
 use phantom_raft::Network;
 
-use super::physical::{at_least_after, closer_after};
+use super::physical::{at_least_after, drift_max};
 use crate::frame::BadFrame;
 
 /// How long the best bound is preferred to the newest one.
@@ -62,7 +62,8 @@ const ASKING: u8 = 16;
 
 fn network_of(flags: u8) -> Network {
     match flags >> NETWORK_AT & NETWORK_BITS {
-        0 => Network::Lan, // Of a release that has no other, too.
+        // Releases that know no other profile send 0 too.
+        0 => Network::Lan,
         1 => Network::Shared,
         _ => Network::Wan,
     }
@@ -123,7 +124,7 @@ struct PeerClock {
     physical_ns: Nanos,
     at: Nanos,
     /// Whether the newest report arrived over the current link.
-    is_of_link: bool,
+    is_from_current_link: bool,
 }
 
 impl PeerClock {
@@ -165,7 +166,7 @@ pub struct PeerClocks {
     voters: Voters,
     clocks: Map<NodeId, PeerClock>,
     /// The last connected incarnation of each peer.
-    lives: Map<NodeId, u32>,
+    incarnations: Map<NodeId, u32>,
     /// The network profile that each peer last reported, in any incarnation.
     networks: Map<NodeId, Network>,
 }
@@ -183,23 +184,23 @@ impl PeerClocks {
     /// Forgets a node that was removed.
     pub fn forget(&mut self, peer: NodeId) {
         self.clocks.remove(&peer);
-        self.lives.remove(&peer);
+        self.incarnations.remove(&peer);
         self.networks.remove(&peer);
     }
 
     /// The reports of the peers whose clocks count.
-    fn counted(&self, now: Nanos) -> impl Iterator<Item = &PeerClock> {
-        let counts = move |(peer, known): &(&NodeId, &PeerClock)| match self.voters.count() {
-            0 => known.is_fresh(now) && known.newest.is_settled,
+    fn counted_clocks(&self, now: Nanos) -> impl Iterator<Item = &PeerClock> {
+        let counts = move |(peer, clock): &(&NodeId, &PeerClock)| match self.voters.count() {
+            0 => clock.is_fresh(now) && clock.newest.is_settled,
             _ => self.voters.others.contains(peer),
         };
-        self.clocks.iter().filter(counts).map(|(_, known)| known)
+        self.clocks.iter().filter(counts).map(|(_, clock)| clock)
     }
 
     /// The number of clocks that count, whether or not they are in contact.
-    fn members(&self, now: Nanos) -> usize {
+    fn member_count(&self, now: Nanos) -> usize {
         match self.voters.count() {
-            0 => self.counted(now).count(),
+            0 => self.counted_clocks(now).count(),
             count => count,
         }
     }
@@ -211,7 +212,7 @@ impl PeerClocks {
 
     /// Records a new link. A new incarnation may have another clock, so its old report is dropped.
     pub fn connected(&mut self, peer: NodeId, incarnation: u32) {
-        if self.lives.insert(peer, incarnation) != Some(incarnation) {
+        if self.incarnations.insert(peer, incarnation) != Some(incarnation) {
             self.clocks.remove(&peer);
         }
         self.disconnected(peer);
@@ -220,8 +221,8 @@ impl PeerClocks {
     /// Records a closed link. Its report stays valid for a while, because a peer whose clock is
     /// refused only ever has short-lived links.
     pub fn disconnected(&mut self, peer: NodeId) {
-        if let Some(known) = self.clocks.get_mut(&peer) {
-            known.is_of_link = false;
+        if let Some(clock) = self.clocks.get_mut(&peer) {
+            clock.is_from_current_link = false;
         }
     }
 
@@ -229,43 +230,51 @@ impl PeerClocks {
     /// timestamps be sent: a refused one closes the link, and on another stream it could overtake
     /// this node's report on every new link.
     pub fn is_acquainted(&self, peer: NodeId) -> bool {
-        let known = self.clocks.get(&peer).filter(|known| known.is_of_link);
-        known.is_some_and(|it| it.knows_us() && !it.newest.is_asking && it.newest.is_settled)
+        let peer_clock =
+            self.clocks.get(&peer).filter(|peer_clock| peer_clock.is_from_current_link);
+        peer_clock.is_some_and(|clock| {
+            clock.knows_us() && !clock.newest.is_asking && clock.newest.is_settled
+        })
     }
 
     /// Whether the peer has reported on this link.
     pub fn has_reported(&self, peer: NodeId) -> bool {
-        self.clocks.get(&peer).is_some_and(|known| known.is_of_link)
+        self.clocks.get(&peer).is_some_and(|clock| clock.is_from_current_link)
     }
 
     pub fn hear(&mut self, peer: NodeId, report: ClockReport, now: Nanos) {
         self.networks.insert(peer, report.network);
         let physical_ns = report.physical_ns;
-        let first =
-            PeerClock { newest: report, newest_at: now, physical_ns, at: now, is_of_link: true };
-        let known = self.clocks.entry(peer).or_insert(first);
-        let stays_put = report.is_settled && known.newest.is_settled;
-        let is_better = known.at_least(now) > report.physical_ns;
-        if !(stays_put && is_better && now.saturating_sub(known.at) < SAMPLE_NS) {
-            (known.physical_ns, known.at) = (report.physical_ns, now);
+        let first = PeerClock {
+            newest: report,
+            newest_at: now,
+            physical_ns,
+            at: now,
+            is_from_current_link: true,
+        };
+        let clock = self.clocks.entry(peer).or_insert(first);
+        let stays_put = report.is_settled && clock.newest.is_settled;
+        let is_better = clock.at_least(now) > report.physical_ns;
+        if !(stays_put && is_better && now.saturating_sub(clock.at) < SAMPLE_NS) {
+            (clock.physical_ns, clock.at) = (report.physical_ns, now);
         }
-        (known.newest, known.newest_at, known.is_of_link) = (report, now, true);
+        (clock.newest, clock.newest_at, clock.is_from_current_link) = (report, now, true);
     }
 
-    /// How far a peer's clock is ahead of `own`, at least.
-    pub fn ahead_of(&self, peer: NodeId, own: Nanos, now: Nanos) -> i64 {
-        let known = self.clocks.get(&peer);
+    /// A lower bound of how far a peer's clock is ahead of `own_time`; `i64::MIN` without a report.
+    pub fn ahead_of(&self, peer: NodeId, own_time: Nanos, now: Nanos) -> i64 {
+        let clock = self.clocks.get(&peer);
         let signed = |time_ns: Nanos| i64::try_from(time_ns).unwrap_or(i64::MAX);
-        known.map_or(i64::MIN, |known| signed(known.at_least(now)) - signed(own))
+        clock.map_or(i64::MIN, |clock| signed(clock.at_least(now)) - signed(own_time))
     }
 
     /// An upper bound on how far the clocks of peers in recent contact are ahead of this node's.
     pub fn ahead_at_most(&self, now: Nanos) -> Nanos {
         let counts =
-            |known: &&PeerClock| known.is_fresh(now) && known.newest.is_settled && known.knows_us();
-        let ahead = |known: &PeerClock| {
-            let closer = closer_after(now.saturating_sub(known.newest_at));
-            closer.saturating_add_signed(known.newest.ahead_ns.saturating_neg())
+            |clock: &&PeerClock| clock.is_fresh(now) && clock.newest.is_settled && clock.knows_us();
+        let ahead = |clock: &PeerClock| {
+            let drift = drift_max(now.saturating_sub(clock.newest_at));
+            drift.saturating_add_signed(clock.newest.ahead_ns.saturating_neg())
         };
         self.clocks.values().filter(counts).map(ahead).max().unwrap_or_default()
     }
@@ -273,77 +282,81 @@ impl PeerClocks {
     /// A lower bound of the time that a majority has reached, from settled peers.
     pub fn reached(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
         let settled =
-            self.counted(now).filter(|known| known.is_fresh(now) && known.newest.is_settled);
-        agreed(self.with_own(settled.map(|known| known.at_least(now)), own), self.members(now))
+            self.counted_clocks(now).filter(|clock| clock.is_fresh(now) && clock.newest.is_settled);
+        majority_time_with_silent_ahead(
+            self.with_own(settled.map(|clock| clock.at_least(now)), own),
+            self.member_count(now),
+        )
     }
 
     /// A lower bound of the latest time of any settled peer.
     pub fn furthest(&self, now: Nanos) -> Option<Nanos> {
-        let counts = |known: &&PeerClock| known.is_fresh(now) && known.newest.is_settled;
-        self.clocks.values().filter(counts).map(|known| known.at_least(now)).max()
+        let counts = |clock: &&PeerClock| clock.is_fresh(now) && clock.newest.is_settled;
+        self.clocks.values().filter(counts).map(|clock| clock.at_least(now)).max()
     }
 
     /// The latest time that a majority would have reached if this node stepped to it.
     pub fn majority_with_own(&self, now: Nanos) -> Option<Nanos> {
         let settled =
-            self.counted(now).filter(|known| known.is_fresh(now) && known.newest.is_settled);
-        let times = self.with_own(settled.map(|known| known.at_least(now)), Nanos::MAX);
-        of_majority(times, self.members(now)).filter(|time| *time < Nanos::MAX)
+            self.counted_clocks(now).filter(|clock| clock.is_fresh(now) && clock.newest.is_settled);
+        let times = self.with_own(settled.map(|clock| clock.at_least(now)), Nanos::MAX);
+        majority_time(times, self.member_count(now)).filter(|time| *time < Nanos::MAX)
     }
 
     /// The latest unconfirmed time of any voter.
     pub fn unconfirmed(&self, now: Nanos) -> Option<Nanos> {
-        let counts = |known: &&PeerClock| {
-            known.is_fresh(now) && known.newest.is_settled && known.newest.is_unconfirmed
+        let counts = |clock: &&PeerClock| {
+            clock.is_fresh(now) && clock.newest.is_settled && clock.newest.is_unconfirmed
         };
-        self.counted(now).filter(counts).map(|known| known.at_least(now)).max()
+        self.counted_clocks(now).filter(counts).map(|clock| clock.at_least(now)).max()
     }
 
     /// An upper bound of the time that a majority has reached, from the peers' reports of this
     /// node's lead.
     pub fn reached_at_most(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
-        agreed(self.at_most(own, now), self.members(now))
+        majority_time_with_silent_ahead(self.at_most(own, now), self.member_count(now))
     }
 
     /// Like `reached_at_most`, but silent members do not count as ahead.
     pub fn heard_at_most(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
-        of_majority(self.at_most(own, now), self.members(now))
+        majority_time(self.at_most(own, now), self.member_count(now))
     }
 
     /// Upper bounds of the times of peers that exchange reports with this node, and `own`.
     fn at_most(&self, own: Nanos, now: Nanos) -> Vec<Nanos> {
-        let at_most = |known: &PeerClock| {
-            let counts = known.is_fresh(now) && known.newest.is_settled && known.knows_us();
-            let closer = closer_after(now.saturating_sub(known.newest_at)).cast_signed();
-            let ahead = known.newest.ahead_ns.saturating_sub(closer);
+        let at_most = |clock: &PeerClock| {
+            let counts = clock.is_fresh(now) && clock.newest.is_settled && clock.knows_us();
+            let drift = drift_max(now.saturating_sub(clock.newest_at)).cast_signed();
+            let ahead = clock.newest.ahead_ns.saturating_sub(drift);
             let at_most = own.saturating_add_signed(ahead.saturating_neg());
             // An upper bound below the peer's own report predates a clock step.
-            (counts && at_most >= known.at_least(now)).then_some(at_most)
+            (counts && at_most >= clock.at_least(now)).then_some(at_most)
         };
-        self.with_own(self.counted(now).filter_map(at_most), own)
+        self.with_own(self.counted_clocks(now).filter_map(at_most), own)
     }
 
     /// The first time of a node without a stored bound: the latest that a majority has reached.
-    pub fn first(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
-        let counted = self.counted(now).filter(|it| self.counts_own() || it.newest.is_settled);
-        let times = self.with_own(counted.map(|known| known.at_least(now)), own);
-        of_majority(times, self.members(now))
+    pub fn initial_time(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
+        let counted =
+            self.counted_clocks(now).filter(|clock| self.counts_own() || clock.newest.is_settled);
+        let times = self.with_own(counted.map(|peer_clock| peer_clock.at_least(now)), own);
+        majority_time(times, self.member_count(now))
     }
 
     /// The latest time that a majority's wall clocks have reached, and the earliest one that a majority's
     /// have not passed. Both are the median if an odd number of voters all report.
     pub fn wall_range(&self, own: Nanos, own_wall: Nanos, now: Nanos) -> Option<(Nanos, Nanos)> {
-        let bounds = |known: &PeerClock| {
-            let is_current = known.is_fresh(now) && known.newest.is_settled;
-            let lead_ns = known.newest.wall_lead_ns.filter(|_| is_current)?;
+        let bounds = |clock: &PeerClock| {
+            let is_current = clock.is_fresh(now) && clock.newest.is_settled;
+            let lead_ns = clock.newest.wall_lead_ns.filter(|_| is_current)?;
             // A delayed report makes the peer's physical time seem early, but leaves its lead as it is.
-            let physical = known.at_least(now);
+            let physical = clock.at_least(now);
             let wall = |physical: Nanos| physical.saturating_add_signed(lead_ns);
             Some((wall(physical), wall(physical.max(own))))
         };
-        let (lower, upper): (Vec<_>, Vec<_>) = self.counted(now).filter_map(bounds).unzip();
-        let members = self.members(now);
-        let reached = of_majority(self.with_own(lower.into_iter(), own_wall), members)?;
+        let (lower, upper): (Vec<_>, Vec<_>) = self.counted_clocks(now).filter_map(bounds).unzip();
+        let members = self.member_count(now);
+        let reached = majority_time(self.with_own(lower.into_iter(), own_wall), members)?;
 
         let mut upper = self.with_own(upper.into_iter(), own_wall);
         upper.sort_unstable();
@@ -357,22 +370,22 @@ impl PeerClocks {
 
     /// The sync latencies of members in recent contact, and `own`.
     pub fn syncs(&self, own: Nanos, now: Nanos) -> Vec<Nanos> {
-        let fresh = self.clocks.values().filter(|known| known.is_fresh(now));
-        fresh.map(|known| known.newest.sync_ns).chain([own]).collect()
+        let fresh = self.clocks.values().filter(|clock| clock.is_fresh(now));
+        fresh.map(|clock| clock.newest.sync_ns).chain([own]).collect()
     }
 }
 
 /// The latest time that a majority has reached. Silent members count as ahead, because their
 /// timestamps cannot be taken back, so the others must follow the fastest among them.
-fn agreed(mut times: Vec<Nanos>, members: usize) -> Option<Nanos> {
+fn majority_time_with_silent_ahead(mut times: Vec<Nanos>, members: usize) -> Option<Nanos> {
     let silent = members.checked_sub(times.len()).expect("only voters are counted");
-    let place = (members / 2).checked_sub(silent)?;
+    let rank = (members / 2).checked_sub(silent)?;
     times.sort_unstable_by(|a, b| b.cmp(a));
-    times.get(place).copied()
+    times.get(rank).copied()
 }
 
 /// The greatest time that a majority of the members has reached, judging by the reported `times`.
-fn of_majority(mut times: Vec<Nanos>, members: usize) -> Option<Nanos> {
+fn majority_time(mut times: Vec<Nanos>, members: usize) -> Option<Nanos> {
     times.sort_unstable_by(|a, b| b.cmp(a));
     times.get(members / 2).copied()
 }
@@ -385,13 +398,17 @@ mod tests {
 
     #[test]
     fn the_agreed_time_is_that_of_a_majority_and_silent_members_count_as_ahead() {
-        assert_eq!(agreed(vec![7], 1), Some(7));
-        assert_eq!(agreed(vec![7, 90, 5], 3), Some(7), "one that is wrong moves nobody");
-        assert_eq!(agreed(vec![90, 95, 5], 3), Some(90), "two do");
-        assert_eq!(agreed(vec![7, 90], 3), Some(90));
-        assert_eq!(agreed(vec![7], 3), None, "alone it knows nothing");
-        assert_eq!(agreed(vec![7, 90], 2), Some(7));
-        assert_eq!(agreed(vec![1, 2, 3, 4], 5), Some(3));
+        assert_eq!(majority_time_with_silent_ahead(vec![7], 1), Some(7));
+        assert_eq!(
+            majority_time_with_silent_ahead(vec![7, 90, 5], 3),
+            Some(7),
+            "one that is wrong moves nobody"
+        );
+        assert_eq!(majority_time_with_silent_ahead(vec![90, 95, 5], 3), Some(90), "two do");
+        assert_eq!(majority_time_with_silent_ahead(vec![7, 90], 3), Some(90));
+        assert_eq!(majority_time_with_silent_ahead(vec![7], 3), None, "alone it knows nothing");
+        assert_eq!(majority_time_with_silent_ahead(vec![7, 90], 2), Some(7));
+        assert_eq!(majority_time_with_silent_ahead(vec![1, 2, 3, 4], 5), Some(3));
     }
 
     #[test]
@@ -432,11 +449,11 @@ mod tests {
             wall_lead_ns: None,
         };
         let mut peers = PeerClocks::default();
-        assert_eq!(peers.first(S, 0), None, "its own wall clock is no majority");
+        assert_eq!(peers.initial_time(S, 0), None, "its own wall clock is no majority");
         for (node, time) in [(2, 10 * S), (3, 20 * S), (4, 90 * S), (5, 90 * S), (6, 90 * S)] {
             peers.hear(NodeId(node), report(time), 0);
         }
-        assert_eq!(peers.first(S, 0), Some(90 * S));
+        assert_eq!(peers.initial_time(S, 0), Some(90 * S));
         peers.set_voters(Voters::of(NodeId(1), [1, 2, 3].map(NodeId).into_iter()));
         assert_eq!(peers.reached(S, 0), Some(10 * S), "three learners move nobody");
         peers.set_voters(Voters::of(NodeId(1), [NodeId(3)].into_iter()));

@@ -8,7 +8,7 @@
 use phantom_base::{Clock, Nanos};
 
 /// Slewing changes the rate by at most one part in this many.
-const SLEW_PART: u64 = 20;
+const SLEW_DIVISOR: u64 = 20;
 
 /// Where physical time is slewed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,47 +26,49 @@ pub enum Slew {
 pub struct Physical {
     now_ns: Nanos,
     /// The monotonic time of the last update.
-    looked_at: Nanos,
+    updated_at: Nanos,
 }
 
 impl Physical {
     /// Time that is `now_ns` at this moment.
     pub fn starting_at(now_ns: Nanos, clock: &dyn Clock) -> Self {
-        Self { now_ns, looked_at: clock.monotonic_ns() }
+        Self { now_ns, updated_at: clock.monotonic_ns() }
     }
 
-    /// The time now.
-    pub fn look(&mut self, clock: &dyn Clock, slew: Slew) -> Nanos {
+    /// Advances physical time to the present, and returns it.
+    pub fn advance(&mut self, clock: &dyn Clock, slew: Slew) -> Nanos {
         let monotonic = clock.monotonic_ns();
-        let passed = monotonic.saturating_sub(self.looked_at);
-        self.looked_at = self.looked_at.max(monotonic);
-        let most = passed / SLEW_PART;
-        let plain = self.now_ns.saturating_add(passed);
+        let passed = monotonic.saturating_sub(self.updated_at);
+        self.updated_at = self.updated_at.max(monotonic);
+        let slew_max = passed / SLEW_DIVISOR;
+        let unslewed = self.now_ns.saturating_add(passed);
         self.now_ns = match slew {
-            Slew::Hold => plain,
-            Slew::ToWall => clock.wall_ns().clamp(plain - most, plain.saturating_add(most)),
-            Slew::Back => plain - most,
+            Slew::Hold => unslewed,
+            Slew::ToWall => {
+                clock.wall_ns().clamp(unslewed - slew_max, unslewed.saturating_add(slew_max))
+            }
+            Slew::Back => unslewed - slew_max,
         };
         self.now_ns
     }
 
-    /// The monotonic time of the last `look`.
-    pub fn looked_at(&self) -> Nanos {
-        self.looked_at
+    /// The monotonic time of the last `advance`.
+    pub fn updated_at(&self) -> Nanos {
+        self.updated_at
     }
 
     /// Steps the time to `now_ns`.
-    pub fn put(&mut self, now_ns: Nanos) {
+    pub fn step_to(&mut self, now_ns: Nanos) {
         self.now_ns = now_ns;
     }
 }
 
 /// A lower bound of a physical time after `passed` of monotonic time.
 pub fn at_least_after(time_ns: Nanos, passed: Nanos) -> Nanos {
-    time_ns.saturating_add(passed - passed / SLEW_PART)
+    time_ns.saturating_add(passed - passed / SLEW_DIVISOR)
 }
 
 /// The most that the offset between two physical times can change in `passed`.
-pub fn closer_after(passed: Nanos) -> Nanos {
-    passed / SLEW_PART * 2
+pub fn drift_max(passed: Nanos) -> Nanos {
+    passed / SLEW_DIVISOR * 2
 }

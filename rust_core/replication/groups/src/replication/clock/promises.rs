@@ -46,9 +46,9 @@ pub fn read_support(log: &Log) -> Result<SupportState> {
 impl Replication {
     /// Passes the time to the Raft machine, once the clock is settled.
     pub(in crate::replication) fn update_raft_time(&mut self) {
-        if self.stamps.is_settled() {
-            let uncertainty_ms = self.stamps.uncertainty_ms(self.clock.monotonic_ns());
-            self.machine.look(self.stamps.now(&*self.clock), uncertainty_ms);
+        if self.node_clock.is_settled() {
+            let uncertainty_ms = self.node_clock.uncertainty_ms(self.clock.monotonic_ns());
+            self.machine.set_time(self.node_clock.now(&*self.clock), uncertainty_ms);
         }
     }
 
@@ -82,10 +82,10 @@ impl Replication {
     pub fn barrier_by_lease(&mut self, gid: GroupId) -> Option<BarrierOutcome> {
         self.refuse_while_starting().ok()?;
         let now = self.clock.monotonic_ns();
-        let stamp = self.stamps.tick(&*self.clock)?;
+        let timestamp = self.node_clock.tick(&*self.clock)?;
         // The clock was read just now.
-        self.machine.look(stamp, self.stamps.uncertainty_ms(now));
-        let open = self.machine.lease(now, gid, stamp)?;
+        self.machine.set_time(timestamp, self.node_clock.uncertainty_ms(now));
+        let open = self.machine.lease(now, gid, timestamp)?;
         self.barriers.by_lease += 1;
         Some(open)
     }
@@ -95,7 +95,7 @@ impl Replication {
     pub(in crate::replication) fn log_final_bounds(&mut self) -> Result<()> {
         let promises = encode_support(&self.machine.last_support());
         let support = Record::Node { slot: node_slot::SUPPORT, bytes: &promises };
-        let bound = self.stamps.last_bound().map(encode_bound);
+        let bound = self.node_clock.last_bound().map(encode_bound);
         match &bound {
             Some(bytes) => {
                 self.log.push(&[support, Record::Node { slot: node_slot::HLC_BOUND, bytes }])?

@@ -1,7 +1,7 @@
 //! The hybrid clock as other threads use it.
 //!
-//! They continue physical time from its last published value at the rate of the monotonic clock, so
-//! it also advances while the thread that keeps it is asleep or stuck.
+//! Those threads continue physical time from its last published value at the rate of the monotonic clock, so
+//! it also advances while the thread that owns the clock is asleep or stuck.
 
 use phantom_base::sync::{AtomicU64, Ordering};
 use phantom_base::{Clock, Hlc, Nanos, Timestamp};
@@ -37,7 +37,7 @@ impl SharedClock {
 
     /// Sets the agreed wall time; `None` if it is the cluster's time.
     pub(super) fn publish_wall(&self, wall_ns: Option<Nanos>, now: Nanos) {
-        let offset_ns = wall_ns.map_or(0, |it| it.wrapping_sub(now).max(1));
+        let offset_ns = wall_ns.map_or(0, |wall| wall.wrapping_sub(now).max(1));
         if self.wall_offset_ns.load(Ordering::Relaxed) != offset_ns {
             self.wall_offset_ns.store(offset_ns, Ordering::Release);
         }
@@ -53,7 +53,7 @@ impl SharedClock {
     /// The agreed wall time in Unix milliseconds, given the cluster's time.
     #[inline]
     pub fn wall_ms(&self, cluster_time: Timestamp, clock: &dyn Clock) -> u64 {
-        self.separate_wall_ns(clock).map_or(cluster_time.ms(), |it| it / MS)
+        self.separate_wall_ns(clock).map_or(cluster_time.ms(), |wall_ns| wall_ns / MS)
     }
 
     /// The newest timestamp that the node has issued or seen.
@@ -71,7 +71,7 @@ impl SharedClock {
     /// The current time for local use; it stands still while the clock is not settled.
     #[inline]
     pub fn now(&self, now: Nanos) -> Timestamp {
-        if self.is_settled() { self.hlc.look(self.physical_ms(now)) } else { self.last() }
+        if self.is_settled() { self.hlc.now(self.physical_ms(now)) } else { self.last() }
     }
 
     /// The current time; `None` unless the clock is settled and below its durable bound.
@@ -79,14 +79,14 @@ impl SharedClock {
     pub fn present(&self, now: Nanos) -> Option<Timestamp> {
         let bound = Timestamp(self.bound.load(Ordering::Acquire));
         (bound > Timestamp::MIN)
-            .then(|| self.hlc.look(self.physical_ms(now)))
-            .filter(|it| *it < bound)
+            .then(|| self.hlc.now(self.physical_ms(now)))
+            .filter(|timestamp| *timestamp < bound)
     }
 
     /// A timestamp above all that were issued or merged before; `None` if the bound does not cover it.
     pub fn tick(&self, now: Nanos) -> Option<Timestamp> {
         self.present(now)?;
-        Some(self.hlc.tick(0)).filter(|it| it.0 <= self.bound.load(Ordering::Acquire))
+        Some(self.hlc.tick(0)).filter(|timestamp| timestamp.0 <= self.bound.load(Ordering::Acquire))
     }
 
     fn physical_ms(&self, now: Nanos) -> u64 {

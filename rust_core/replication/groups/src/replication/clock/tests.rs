@@ -5,13 +5,13 @@ use phantom_base::{Random, SeededRandom};
 
 use super::*;
 
-/// Milliseconds of the monotonic clock, and by how many the wall clock is ahead of it.
-struct Set {
+/// A clock that tests set: monotonic milliseconds, and the lead of the wall clock over them.
+struct ManualClock {
     monotonic: AtomicU64,
     wall_ahead: AtomicU64,
 }
 
-impl Set {
+impl ManualClock {
     fn at(monotonic: u64, wall_ahead: u64) -> Self {
         Self { monotonic: AtomicU64::new(monotonic), wall_ahead: AtomicU64::new(wall_ahead) }
     }
@@ -25,7 +25,7 @@ impl Set {
     }
 }
 
-impl Clock for Set {
+impl Clock for ManualClock {
     fn wall_ns(&self) -> Nanos {
         self.monotonic_ns() + self.wall_ahead.load(Ordering::Relaxed) * MS
     }
@@ -54,210 +54,210 @@ fn report(at_ms: u64, we_are_ahead_ms: i64) -> ClockReport {
     }
 }
 
-fn physical_ms(stamps: &mut Stamps, clock: &Set) -> u64 {
-    stamps.report(NodeId(9), clock).physical_ns / MS
+fn physical_ms(node_clock: &mut NodeClock, clock: &ManualClock) -> u64 {
+    node_clock.report(NodeId(9), clock).physical_ns / MS
 }
 
 /// The clock of node 1, where nodes 1 to `voters` vote.
-fn restore(bound: Option<Bound>, voters: u32, clock: &Set) -> Stamps {
-    let mut stamps = Stamps::restore(bound, clock);
-    stamps.peers().set_voters(Voters::of(NodeId(1), (1..=voters).map(NodeId)));
-    stamps
+fn restore(bound: Option<Bound>, voters: u32, clock: &ManualClock) -> NodeClock {
+    let mut node_clock = NodeClock::restore(bound, clock);
+    node_clock.peers().set_voters(Voters::of(NodeId(1), (1..=voters).map(NodeId)));
+    node_clock
 }
 
 /// The settled clock of one of three members, at 100,000 ms.
-fn settled(clock: &Set) -> Stamps {
+fn settled(clock: &ManualClock) -> NodeClock {
     let bound = Bound { at: Timestamp::from_ms(100_000), slack_ms: AHEAD_MS };
-    let mut stamps = restore(Some(bound), 3, clock);
+    let mut node_clock = restore(Some(bound), 3, clock);
     clock.pass(AHEAD_MS + 1);
-    cover(&mut stamps, clock);
-    assert!(stamps.tick(clock).is_some());
-    stamps
+    cover(&mut node_clock, clock);
+    assert!(node_clock.tick(clock).is_some());
+    node_clock
 }
 
 /// Makes the requested bound durable, as the log would.
-fn cover(stamps: &mut Stamps, clock: &Set) {
-    if let Some(bound) = stamps.look(clock, Lsn(0)) {
-        stamps.extended(bound, Lsn(1));
-        stamps.look(clock, Lsn(1));
+fn cover(node_clock: &mut NodeClock, clock: &ManualClock) {
+    if let Some(bound) = node_clock.advance(clock, Lsn(0)) {
+        node_clock.extended(bound, Lsn(1));
+        node_clock.advance(clock, Lsn(1));
     }
 }
 
 #[test]
 fn no_stamp_lies_above_a_durable_bound() {
-    let clock = Set::at(10_000, 0);
-    let mut stamps = restore(None, 1, &clock);
-    let bound = stamps.look(&clock, Lsn(0)).expect("the first bound");
+    let clock = ManualClock::at(10_000, 0);
+    let mut node_clock = restore(None, 1, &clock);
+    let bound = node_clock.advance(&clock, Lsn(0)).expect("the first bound");
     assert_eq!(bound, Bound { at: Timestamp::from_ms(11_000), slack_ms: 1_000 });
-    stamps.extended(bound, Lsn(5));
-    assert_eq!(stamps.tick(&clock), None, "it is logged and not durable");
-    assert_eq!(stamps.look(&clock, Lsn(5)), None);
-    assert!(stamps.tick(&clock).is_some());
+    node_clock.extended(bound, Lsn(5));
+    assert_eq!(node_clock.tick(&clock), None, "it is logged and not durable");
+    assert_eq!(node_clock.advance(&clock, Lsn(5)), None);
+    assert!(node_clock.tick(&clock).is_some());
     clock.pass(501);
-    let next = stamps.look(&clock, Lsn(5)).expect("half of it is used");
-    stamps.extended(next, Lsn(9));
-    assert!(stamps.tick(&clock).is_some(), "nobody waits for the extension");
+    let next = node_clock.advance(&clock, Lsn(5)).expect("half of it is used");
+    node_clock.extended(next, Lsn(9));
+    assert!(node_clock.tick(&clock).is_some(), "nobody waits for the extension");
     clock.pass(699);
-    assert_eq!(stamps.look(&clock, Lsn(5)), None);
-    assert_eq!(stamps.tick(&clock), None, "the disk is slow: silence");
-    stamps.look(&clock, Lsn(9));
-    assert!(stamps.tick(&clock).is_some());
+    assert_eq!(node_clock.advance(&clock, Lsn(5)), None);
+    assert_eq!(node_clock.tick(&clock), None, "the disk is slow: silence");
+    node_clock.advance(&clock, Lsn(9));
+    assert!(node_clock.tick(&clock).is_some());
 }
 
 #[test]
 fn a_restart_waits_until_its_clock_has_passed_the_former_bound_whatever_the_wall_clock_says() {
     for wall_ahead in [0, 8 * HOUR_MS] {
-        let clock = Set::at(5_000, wall_ahead);
+        let clock = ManualClock::at(5_000, wall_ahead);
         let bound = Bound { at: Timestamp::from_ms(10_700), slack_ms: 1_000 };
-        let mut stamps = restore(Some(bound), 3, &clock);
+        let mut node_clock = restore(Some(bound), 3, &clock);
         clock.pass(1_000);
-        assert_eq!(stamps.look(&clock, Lsn(0)), None);
-        assert!(!stamps.is_settled());
+        assert_eq!(node_clock.advance(&clock, Lsn(0)), None);
+        assert!(!node_clock.is_settled());
         clock.pass(1);
-        let bound = stamps.look(&clock, Lsn(0)).expect("a bound of its own");
+        let bound = node_clock.advance(&clock, Lsn(0)).expect("a bound of its own");
         assert_eq!(bound.at, Timestamp::from_ms(11_701), "no farther ahead than ever");
-        assert!(stamps.is_settled());
-        stamps.extended(bound, Lsn(1));
-        assert_eq!(stamps.tick(&clock), None);
-        stamps.look(&clock, Lsn(1));
-        assert!(stamps.tick(&clock).expect("settled and durable") > Timestamp::from_ms(10_700));
+        assert!(node_clock.is_settled());
+        node_clock.extended(bound, Lsn(1));
+        assert_eq!(node_clock.tick(&clock), None);
+        node_clock.advance(&clock, Lsn(1));
+        assert!(node_clock.tick(&clock).expect("settled and durable") > Timestamp::from_ms(10_700));
     }
 }
 
 #[test]
 fn slow_syncs_extend_the_bound_and_a_restart_knows_its_lead() {
-    let clock = Set::at(10_000, 0);
-    let mut stamps = restore(None, 1, &clock);
-    stamps.set_sync(800 * MS);
-    let bound = stamps.look(&clock, Lsn(0)).expect("the first bound");
+    let clock = ManualClock::at(10_000, 0);
+    let mut node_clock = restore(None, 1, &clock);
+    node_clock.set_sync(800 * MS);
+    let bound = node_clock.advance(&clock, Lsn(0)).expect("the first bound");
     assert_eq!(bound, Bound { at: Timestamp::from_ms(14_000), slack_ms: 4_000 });
-    stamps.set_sync(60_000 * MS);
-    assert_eq!(stamps.ahead_ms(), 10_000, "a disk that hangs makes no restart wait for ever");
+    node_clock.set_sync(60_000 * MS);
+    assert_eq!(node_clock.ahead_ms(), 10_000, "a disk that hangs makes no restart wait for ever");
     let mut restarted = restore(Some(bound), 1, &clock);
     assert_eq!(physical_ms(&mut restarted, &clock), 10_000);
 }
 
 #[test]
 fn a_wrong_wall_clock_moves_time_by_a_twentieth_of_how_long_it_is_wrong() {
-    let clock = Set::at(10_000, 0);
-    let mut stamps = restore(None, 1, &clock);
-    cover(&mut stamps, &clock);
+    let clock = ManualClock::at(10_000, 0);
+    let mut node_clock = restore(None, 1, &clock);
+    cover(&mut node_clock, &clock);
     clock.set_wall(8 * HOUR_MS);
     clock.pass(2_000);
-    assert_eq!(physical_ms(&mut stamps, &clock), 12_100);
+    assert_eq!(physical_ms(&mut node_clock, &clock), 12_100);
     clock.set_wall(0);
     clock.pass(1_000);
-    assert_eq!(physical_ms(&mut stamps, &clock), 13_050);
+    assert_eq!(physical_ms(&mut node_clock, &clock), 13_050);
     clock.pass(2_000);
-    assert_eq!(physical_ms(&mut stamps, &clock), 15_000, "and it is back, slowly, as it left");
+    assert_eq!(physical_ms(&mut node_clock, &clock), 15_000, "and it is back, slowly, as it left");
 }
 
 #[test]
 fn a_node_behind_a_majority_goes_forward_at_once_and_not_with_one_alone() {
-    let clock = Set::at(0, 0);
-    let mut stamps = settled(&clock);
-    stamps.hear(NodeId(2), report(100_000, 0), &clock);
-    stamps.hear(NodeId(3), report(900_000, 0), &clock);
-    assert!(physical_ms(&mut stamps, &clock) < 101_000, "one of three is wrong");
-    stamps.hear(NodeId(2), report(800_000, 0), &clock);
-    assert_eq!(physical_ms(&mut stamps, &clock), 800_000);
-    assert!(stamps.merge(Timestamp::from_ms(800_200), &clock).is_ok());
+    let clock = ManualClock::at(0, 0);
+    let mut node_clock = settled(&clock);
+    node_clock.hear(NodeId(2), report(100_000, 0), &clock);
+    node_clock.hear(NodeId(3), report(900_000, 0), &clock);
+    assert!(physical_ms(&mut node_clock, &clock) < 101_000, "one of three is wrong");
+    node_clock.hear(NodeId(2), report(800_000, 0), &clock);
+    assert_eq!(physical_ms(&mut node_clock, &clock), 800_000);
+    assert!(node_clock.merge(Timestamp::from_ms(800_200), &clock).is_ok());
 }
 
 #[test]
 fn a_wrong_wall_clock_never_leads_a_node_out_of_its_cluster() {
-    let clock = Set::at(0, 8 * HOUR_MS);
-    let mut stamps = settled(&clock);
-    let mut others_ms = physical_ms(&mut stamps, &clock);
+    let clock = ManualClock::at(0, 8 * HOUR_MS);
+    let mut node_clock = settled(&clock);
+    let mut others_ms = physical_ms(&mut node_clock, &clock);
     for _ in 0..2_000 {
         clock.pass(100);
         others_ms += 100;
-        let own = physical_ms(&mut stamps, &clock).cast_signed();
+        let own = physical_ms(&mut node_clock, &clock).cast_signed();
         let ahead = own - others_ms.cast_signed();
         assert!((-1..=60).contains(&ahead), "{ahead} ms ahead");
-        (2..=3).for_each(|n| stamps.hear(NodeId(n), report(others_ms, ahead), &clock));
-        cover(&mut stamps, &clock);
-        assert!(stamps.is_settled());
+        (2..=3).for_each(|n| node_clock.hear(NodeId(n), report(others_ms, ahead), &clock));
+        cover(&mut node_clock, &clock);
+        assert!(node_clock.is_settled());
     }
 }
 
 #[test]
 fn a_node_ahead_of_the_majority_is_silent_until_that_has_passed_its_stamps() {
-    let clock = Set::at(0, 0);
-    let mut stamps = settled(&clock);
-    stamps.take_events();
-    let (own, last) = (physical_ms(&mut stamps, &clock), stamps.last());
+    let clock = ManualClock::at(0, 0);
+    let mut node_clock = settled(&clock);
+    node_clock.take_events();
+    let (own, last) = (physical_ms(&mut node_clock, &clock), node_clock.last());
     for n in 2..=3 {
-        stamps.hear(NodeId(n), report(own - 8_000, 8_000), &clock);
+        node_clock.hear(NodeId(n), report(own - 8_000, 8_000), &clock);
     }
-    assert!(!stamps.is_settled());
-    assert_eq!(stamps.take_events(), [ClockEvent::Waits { wait_ns: 8_000 * MS }]);
+    assert!(!node_clock.is_settled());
+    assert_eq!(node_clock.take_events(), [ClockEvent::Waits { wait_ns: 8_000 * MS }]);
     clock.pass(7_900);
-    cover(&mut stamps, &clock);
-    assert_eq!((stamps.is_settled(), stamps.tick(&clock)), (false, None));
+    cover(&mut node_clock, &clock);
+    assert_eq!((node_clock.is_settled(), node_clock.tick(&clock)), (false, None));
     clock.pass(101);
-    cover(&mut stamps, &clock);
-    assert!(stamps.tick(&clock).expect("as long as it was ahead, and no longer") > last);
+    cover(&mut node_clock, &clock);
+    assert!(node_clock.tick(&clock).expect("as long as it was ahead, and no longer") > last);
 }
 
 #[test]
 fn a_new_node_merges_stamps_without_spreading_its_wrong_clock() {
-    let clock = Set::at(10_000, 8 * HOUR_MS);
-    let mut stamps = restore(None, 3, &clock);
-    let stamp = Timestamp::from_ms(20_000);
-    stamps.merge(stamp, &clock).expect("it is behind");
-    stamps.hear(NodeId(2), report(20_000, 0), &clock);
-    cover(&mut stamps, &clock);
-    let first = stamps.tick(&clock).expect("it stamps");
-    assert!(first > stamp && first.ms() <= 20_001, "{first:?}");
+    let clock = ManualClock::at(10_000, 8 * HOUR_MS);
+    let mut node_clock = restore(None, 3, &clock);
+    let timestamp = Timestamp::from_ms(20_000);
+    node_clock.merge(timestamp, &clock).expect("it is behind");
+    node_clock.hear(NodeId(2), report(20_000, 0), &clock);
+    cover(&mut node_clock, &clock);
+    let first = node_clock.tick(&clock).expect("it stamps");
+    assert!(first > timestamp && first.ms() <= 20_001, "{first:?}");
 }
 
 #[test]
 fn reports_from_before_a_clock_step_are_ignored() {
-    let clock = Set::at(10_000, 8 * HOUR_MS);
-    let mut stamps = restore(None, 3, &clock);
-    stamps.hear(NodeId(2), report(20_000, 0), &clock);
-    cover(&mut stamps, &clock);
+    let clock = ManualClock::at(10_000, 8 * HOUR_MS);
+    let mut node_clock = restore(None, 3, &clock);
+    node_clock.hear(NodeId(2), report(20_000, 0), &clock);
+    cover(&mut node_clock, &clock);
     let eight_hours = (8 * HOUR_MS).cast_signed();
     for n in 2..=3 {
-        stamps.hear(NodeId(n), report(20_000, eight_hours), &clock);
+        node_clock.hear(NodeId(n), report(20_000, eight_hours), &clock);
     }
-    assert!(stamps.is_settled() && stamps.tick(&clock).is_some());
+    assert!(node_clock.is_settled() && node_clock.tick(&clock).is_some());
 }
 
 #[test]
 fn a_new_node_with_a_wrong_clock_takes_the_others_time_before_it_stamps() {
-    let clock = Set::at(10_000, 8 * HOUR_MS);
-    let mut stamps = restore(None, 3, &clock);
-    assert_eq!(stamps.look(&clock, Lsn(0)), None, "nothing so far ahead becomes durable");
+    let clock = ManualClock::at(10_000, 8 * HOUR_MS);
+    let mut node_clock = restore(None, 3, &clock);
+    assert_eq!(node_clock.advance(&clock, Lsn(0)), None, "nothing so far ahead becomes durable");
     let new = ClockReport { is_settled: false, ..report(20_000, 0) };
-    stamps.hear(NodeId(2), new, &clock);
-    assert!(stamps.is_settled());
-    let bound = stamps.look(&clock, Lsn(0)).expect("a bound");
+    node_clock.hear(NodeId(2), new, &clock);
+    assert!(node_clock.is_settled());
+    let bound = node_clock.advance(&clock, Lsn(0)).expect("a bound");
     assert_eq!(bound.at, Timestamp::from_ms(20_000 + AHEAD_MS));
 }
 
 /// Starts new nodes whose wall clocks are hours apart, and lets them make contact in some order.
-fn form(walls_h: &[u64], seed: u64) -> Vec<(Set, Stamps)> {
+fn form(walls_h: &[u64], seed: u64) -> Vec<(ManualClock, NodeClock)> {
     let mut random = SeededRandom::new(seed);
     let members = walls_h.len();
     let id = |at: usize| NodeId(at as u32 + 1);
     let begin = |(at, hours): (usize, &u64)| {
-        let clock = Set::at(10_000, hours * HOUR_MS);
-        let mut stamps = Stamps::restore(None, &clock);
-        stamps.peers().set_voters(Voters::of(id(at), (0..members).map(id)));
-        (clock, stamps)
+        let clock = ManualClock::at(10_000, hours * HOUR_MS);
+        let mut node_clock = NodeClock::restore(None, &clock);
+        node_clock.peers().set_voters(Voters::of(id(at), (0..members).map(id)));
+        (clock, node_clock)
     };
     let mut nodes: Vec<_> = walls_h.iter().enumerate().map(begin).collect();
     for _ in 0..members * 200 {
         let from = random.next_u64() as usize % members;
         let to = (from + 1 + random.next_u64() as usize % (members - 1)) % members;
-        let (clock, stamps) = &mut nodes[from];
-        let report = stamps.report(id(to), clock);
-        let (clock, stamps) = &mut nodes[to];
-        stamps.hear(id(from), report, clock);
-        cover(stamps, clock);
-        stamps.tick(clock);
+        let (clock, node_clock) = &mut nodes[from];
+        let report = node_clock.report(id(to), clock);
+        let (clock, node_clock) = &mut nodes[to];
+        node_clock.hear(id(from), report, clock);
+        cover(node_clock, clock);
+        node_clock.tick(clock);
         for (clock, _) in &nodes {
             clock.pass(1);
         }
@@ -277,10 +277,13 @@ fn new_nodes_with_wrong_clocks_agree_in_any_order_of_contact() {
             let (first, last) = (times.iter().min().unwrap(), times.iter().max().unwrap());
             assert!(last - first <= OFFSET_MAX_MS, "{seed}, {walls_h:?}: {times:?}");
             assert!(*last < (middle_h + 1) * HOUR_MS, "{seed}, {walls_h:?}: a wrong one leads");
-            for (clock, stamps) in &mut nodes {
-                assert!(stamps.tick(clock).is_some(), "{seed}, {walls_h:?}: it stamps");
+            for (clock, node_clock) in &mut nodes {
+                assert!(node_clock.tick(clock).is_some(), "{seed}, {walls_h:?}: it stamps");
                 let waits = |event: &ClockEvent| matches!(event, ClockEvent::Waits { .. });
-                assert!(!stamps.take_events().iter().any(waits), "{seed}, {walls_h:?}: it waits");
+                assert!(
+                    !node_clock.take_events().iter().any(waits),
+                    "{seed}, {walls_h:?}: it waits"
+                );
             }
         }
     }
@@ -291,164 +294,165 @@ fn a_node_steps_to_a_surviving_peers_time_and_waits_out_its_promises() {
     for (wall_ahead, wanted) in
         [(0, None), (HOUR_MS, Some(HOUR_MS)), (9 * HOUR_MS, Some(2 * HOUR_MS))]
     {
-        let clock = Set::at(99_000, wall_ahead);
-        let mut stamps = settled(&clock);
-        let own = physical_ms(&mut stamps, &clock);
-        stamps.hear(NodeId(2), report(own, 0), &clock);
-        stamps.hear(NodeId(3), report(own + 2 * HOUR_MS, -2 * HOUR_MS.cast_signed()), &clock);
-        assert_eq!(physical_ms(&mut stamps, &clock), own + wanted.unwrap_or(0));
+        let clock = ManualClock::at(99_000, wall_ahead);
+        let mut node_clock = settled(&clock);
+        let own = physical_ms(&mut node_clock, &clock);
+        node_clock.hear(NodeId(2), report(own, 0), &clock);
+        node_clock.hear(NodeId(3), report(own + 2 * HOUR_MS, -2 * HOUR_MS.cast_signed()), &clock);
+        assert_eq!(physical_ms(&mut node_clock, &clock), own + wanted.unwrap_or(0));
         clock.pass(Network::Lan.support_ns() / MS);
-        cover(&mut stamps, &clock);
-        assert_eq!(stamps.tick(&clock).is_none(), wanted.is_some());
+        cover(&mut node_clock, &clock);
+        assert_eq!(node_clock.tick(&clock).is_none(), wanted.is_some());
         clock.pass(OFFSET_MAX_MS + 1);
-        cover(&mut stamps, &clock);
-        assert!(stamps.tick(&clock).is_some());
+        cover(&mut node_clock, &clock);
+        assert!(node_clock.tick(&clock).is_some());
     }
 }
 
 /// Lets node 2 report for `ms`, with a clock that starts at `peer_ms` and does not follow.
-fn hear_only_one_peer(stamps: &mut Stamps, clock: &Set, peer_ms: &mut u64, ms: u64) {
+fn hear_only_one_peer(node_clock: &mut NodeClock, clock: &ManualClock, peer_ms: &mut u64, ms: u64) {
     for _ in 0..ms / 100 {
         clock.pass(100);
         *peer_ms += 100;
-        let ahead = physical_ms(stamps, clock).cast_signed() - peer_ms.cast_signed();
-        stamps.hear(NodeId(2), report(*peer_ms, ahead), clock);
-        cover(stamps, clock);
+        let ahead = physical_ms(node_clock, clock).cast_signed() - peer_ms.cast_signed();
+        node_clock.hear(NodeId(2), report(*peer_ms, ahead), clock);
+        cover(node_clock, clock);
     }
 }
 
 #[test]
 fn a_wrong_wall_clock_does_not_lead_a_node_away_from_the_only_peer_that_it_hears() {
-    let clock = Set::at(0, 8 * HOUR_MS);
-    let mut stamps = settled(&clock);
-    stamps.take_events();
-    let mut peer_ms = physical_ms(&mut stamps, &clock);
+    let clock = ManualClock::at(0, 8 * HOUR_MS);
+    let mut node_clock = settled(&clock);
+    node_clock.take_events();
+    let mut peer_ms = physical_ms(&mut node_clock, &clock);
 
-    hear_only_one_peer(&mut stamps, &clock, &mut peer_ms, 60_000);
+    hear_only_one_peer(&mut node_clock, &clock, &mut peer_ms, 60_000);
 
-    assert!(physical_ms(&mut stamps, &clock) <= peer_ms + 60);
-    assert_eq!(stamps.take_events(), []);
+    assert!(physical_ms(&mut node_clock, &clock) <= peer_ms + 60);
+    assert_eq!(node_clock.take_events(), []);
 }
 
 #[test]
 fn a_node_waits_for_the_only_peer_that_it_hears_if_that_does_not_follow() {
-    let clock = Set::at(0, 0);
-    let mut stamps = settled(&clock);
-    let mut peer_ms = physical_ms(&mut stamps, &clock) - 8_000;
+    let clock = ManualClock::at(0, 0);
+    let mut node_clock = settled(&clock);
+    let mut peer_ms = physical_ms(&mut node_clock, &clock) - 8_000;
 
-    hear_only_one_peer(&mut stamps, &clock, &mut peer_ms, 3_000);
-    assert!(stamps.is_settled(), "the peer may not have missed the third node yet");
-    hear_only_one_peer(&mut stamps, &clock, &mut peer_ms, 2_000);
-    assert!(!stamps.is_settled());
-    hear_only_one_peer(&mut stamps, &clock, &mut peer_ms, 8_000);
-    assert!(stamps.tick(&clock).expect("the peer has caught up").ms() <= peer_ms + 60);
+    hear_only_one_peer(&mut node_clock, &clock, &mut peer_ms, 3_000);
+    assert!(node_clock.is_settled(), "the peer may not have missed the third node yet");
+    hear_only_one_peer(&mut node_clock, &clock, &mut peer_ms, 2_000);
+    assert!(!node_clock.is_settled());
+    hear_only_one_peer(&mut node_clock, &clock, &mut peer_ms, 8_000);
+    assert!(node_clock.tick(&clock).expect("the peer has caught up").ms() <= peer_ms + 60);
 }
 
 #[test]
 fn another_fast_node_of_five_does_not_end_a_wait() {
-    let clock = Set::at(0, 0);
-    let mut stamps = settled(&clock);
-    stamps.peers().set_voters(Voters::of(NodeId(1), (1..=5).map(NodeId)));
-    let mut slow_ms = physical_ms(&mut stamps, &clock) - 8_000;
+    let clock = ManualClock::at(0, 0);
+    let mut node_clock = settled(&clock);
+    node_clock.peers().set_voters(Voters::of(NodeId(1), (1..=5).map(NodeId)));
+    let mut slow_ms = physical_ms(&mut node_clock, &clock) - 8_000;
 
     for _ in 0..60 {
-        let ahead = physical_ms(&mut stamps, &clock).cast_signed() - slow_ms.cast_signed();
-        stamps.hear(NodeId(3), report(slow_ms + 8_000, ahead - 8_000), &clock);
-        hear_only_one_peer(&mut stamps, &clock, &mut slow_ms, 100);
+        let ahead = physical_ms(&mut node_clock, &clock).cast_signed() - slow_ms.cast_signed();
+        node_clock.hear(NodeId(3), report(slow_ms + 8_000, ahead - 8_000), &clock);
+        hear_only_one_peer(&mut node_clock, &clock, &mut slow_ms, 100);
     }
 
-    assert!(physical_ms(&mut stamps, &clock) <= slow_ms + 60);
+    assert!(physical_ms(&mut node_clock, &clock) <= slow_ms + 60);
 }
 
 #[test]
 fn a_node_that_had_to_wait_does_not_step_to_a_minority_again() {
     // Node 5 is a learner, or one of five voters.
     for voters in [3, 5] {
-        let clock = Set::at(99_000, HOUR_MS);
-        let mut stamps = settled(&clock);
-        stamps.peers().set_voters(Voters::of(NodeId(1), (1..=voters).map(NodeId)));
-        let mut majority_ms = physical_ms(&mut stamps, &clock);
+        let clock = ManualClock::at(99_000, HOUR_MS);
+        let mut node_clock = settled(&clock);
+        node_clock.peers().set_voters(Voters::of(NodeId(1), (1..=voters).map(NodeId)));
+        let mut majority_ms = physical_ms(&mut node_clock, &clock);
 
         for _ in 0..100 {
-            stamps.hear(NodeId(5), report(majority_ms + 1_500, 0), &clock);
-            let ahead = physical_ms(&mut stamps, &clock).cast_signed() - majority_ms.cast_signed();
-            (3..=4).for_each(|n| stamps.hear(NodeId(n), report(majority_ms, ahead), &clock));
-            hear_only_one_peer(&mut stamps, &clock, &mut majority_ms, 100);
+            node_clock.hear(NodeId(5), report(majority_ms + 1_500, 0), &clock);
+            let ahead =
+                physical_ms(&mut node_clock, &clock).cast_signed() - majority_ms.cast_signed();
+            (3..=4).for_each(|n| node_clock.hear(NodeId(n), report(majority_ms, ahead), &clock));
+            hear_only_one_peer(&mut node_clock, &clock, &mut majority_ms, 100);
         }
 
-        assert!(stamps.tick(&clock).expect("its wait is over").ms() <= majority_ms + 60);
+        assert!(node_clock.tick(&clock).expect("its wait is over").ms() <= majority_ms + 60);
     }
 }
 
 #[test]
 fn a_waiting_node_steps_again_if_that_makes_a_majority() {
-    let clock = Set::at(99_000, HOUR_MS);
-    let mut stamps = settled(&clock);
-    let mut slow_ms = physical_ms(&mut stamps, &clock);
-    stamps.hear(NodeId(3), report(slow_ms, 0), &clock);
-    stamps.hear(NodeId(4), report(slow_ms + HOUR_MS, 0), &clock);
-    hear_only_one_peer(&mut stamps, &clock, &mut slow_ms, 10_000);
-    assert!(physical_ms(&mut stamps, &clock) <= slow_ms + 60, "it waits for the majority");
+    let clock = ManualClock::at(99_000, HOUR_MS);
+    let mut node_clock = settled(&clock);
+    let mut slow_ms = physical_ms(&mut node_clock, &clock);
+    node_clock.hear(NodeId(3), report(slow_ms, 0), &clock);
+    node_clock.hear(NodeId(4), report(slow_ms + HOUR_MS, 0), &clock);
+    hear_only_one_peer(&mut node_clock, &clock, &mut slow_ms, 10_000);
+    assert!(physical_ms(&mut node_clock, &clock) <= slow_ms + 60, "it waits for the majority");
 
     // Node 3 has failed, and node 2 has now stepped to the survivor's time too.
-    stamps.hear(NodeId(2), report(slow_ms + HOUR_MS, -HOUR_MS.cast_signed()), &clock);
+    node_clock.hear(NodeId(2), report(slow_ms + HOUR_MS, -HOUR_MS.cast_signed()), &clock);
     clock.pass(2_000);
-    cover(&mut stamps, &clock);
+    cover(&mut node_clock, &clock);
 
-    assert!(stamps.tick(&clock).expect("it serves").ms() > slow_ms + HOUR_MS);
+    assert!(node_clock.tick(&clock).expect("it serves").ms() > slow_ms + HOUR_MS);
 }
 
 /// The clock of a new node 9, where nodes 1 to 3 vote.
-fn new_learner(clock: &Set) -> Stamps {
-    let mut stamps = Stamps::restore(None, clock);
-    stamps.peers().set_voters(Voters::of(NodeId(9), (1..=3).map(NodeId)));
-    stamps
+fn new_learner(clock: &ManualClock) -> NodeClock {
+    let mut node_clock = NodeClock::restore(None, clock);
+    node_clock.peers().set_voters(Voters::of(NodeId(9), (1..=3).map(NodeId)));
+    node_clock
 }
 
 #[test]
 fn a_new_learner_takes_no_time_that_the_voters_may_still_set_back() {
-    let clock = Set::at(0, 0);
-    let mut stamps = new_learner(&clock);
+    let clock = ManualClock::at(0, 0);
+    let mut node_clock = new_learner(&clock);
 
     for n in 1..=2 {
-        stamps.hear(NodeId(n), ClockReport { is_settled: false, ..report(HOUR_MS, 0) }, &clock);
+        node_clock.hear(NodeId(n), ClockReport { is_settled: false, ..report(HOUR_MS, 0) }, &clock);
     }
-    assert!(!stamps.is_settled());
-    (1..=2).for_each(|n| stamps.hear(NodeId(n), report(20_000, 0), &clock));
+    assert!(!node_clock.is_settled());
+    (1..=2).for_each(|n| node_clock.hear(NodeId(n), report(20_000, 0), &clock));
 
-    assert!(stamps.is_settled());
-    assert_eq!(physical_ms(&mut stamps, &clock), 20_000);
+    assert!(node_clock.is_settled());
+    assert_eq!(physical_ms(&mut node_clock, &clock), 20_000);
 }
 
 #[test]
 fn a_new_learner_that_is_ahead_waits_because_no_voter_follows_it() {
-    let clock = Set::at(0, 0);
-    let mut stamps = new_learner(&clock);
+    let clock = ManualClock::at(0, 0);
+    let mut node_clock = new_learner(&clock);
     for n in 1..=2 {
-        stamps.hear(NodeId(n), ClockReport { ahead_ns: i64::MIN, ..report(20_000, 0) }, &clock);
+        node_clock.hear(NodeId(n), ClockReport { ahead_ns: i64::MIN, ..report(20_000, 0) }, &clock);
     }
     clock.pass(60_000);
-    cover(&mut stamps, &clock);
+    cover(&mut node_clock, &clock);
 
     // All voters were down for that minute.
-    (1..=3).for_each(|n| stamps.hear(NodeId(n), report(20_000, 60_000), &clock));
+    (1..=3).for_each(|n| node_clock.hear(NodeId(n), report(20_000, 60_000), &clock));
 
-    assert!(!stamps.is_settled());
-    assert_eq!(physical_ms(&mut stamps, &clock), 20_000);
+    assert!(!node_clock.is_settled());
+    assert_eq!(physical_ms(&mut node_clock, &clock), 20_000);
 }
 
 /// The agreed wall time of a node less its physical time, after two peers have reported these leads of
 /// their wall clocks. `None` is a silent peer.
 fn agreed_lead_ms(own_lead_ms: u64, peers: [Option<i64>; 2]) -> i64 {
-    let clock = Set::at(99_000, own_lead_ms);
-    let mut stamps = settled(&clock);
-    let own = physical_ms(&mut stamps, &clock);
-    for (peer, lead_ms) in (2..).zip(peers).filter_map(|(peer, it)| Some((peer, it?))) {
+    let clock = ManualClock::at(99_000, own_lead_ms);
+    let mut node_clock = settled(&clock);
+    let own = physical_ms(&mut node_clock, &clock);
+    for (peer, lead_ms) in (2..).zip(peers).filter_map(|(peer, lead)| Some((peer, lead?))) {
         let wall_lead_ns = Some(lead_ms * MS.cast_signed());
-        stamps.hear(NodeId(peer), ClockReport { wall_lead_ns, ..report(own, 0) }, &clock);
+        node_clock.hear(NodeId(peer), ClockReport { wall_lead_ns, ..report(own, 0) }, &clock);
     }
-    let now = stamps.now(&clock);
-    stamps.wall_ms(now, &clock).cast_signed() - now.ms().cast_signed()
+    let now = node_clock.now(&clock);
+    node_clock.wall_ms(now, &clock).cast_signed() - now.ms().cast_signed()
 }
 
 #[test]

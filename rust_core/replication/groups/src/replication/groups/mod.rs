@@ -26,7 +26,7 @@ pub type Answer<T> = Result<std::result::Result<T, Refused>>;
 
 /// Whether members with full disks are skipped in this group. Not in the system group, which is
 /// small and which every gateway needs.
-fn spares_full(gid: GroupId) -> bool {
+fn skips_full_members(gid: GroupId) -> bool {
     gid != GroupId::SYSTEM
 }
 
@@ -45,7 +45,7 @@ impl Replication {
 
         // A replica is created only once.
         let was_dropped = self.dropped.get(&gid).is_some_and(|last| *last >= me.replica);
-        let is_known = self.replica(gid).is_some_and(|own| own >= me.replica);
+        let is_known = self.replica(gid).is_some_and(|local_replica| local_replica >= me.replica);
         if is_known || (was_dropped && !mutant!("replica_made_twice")) {
             return Ok(Ok(false));
         }
@@ -57,7 +57,7 @@ impl Replication {
         if self.has_group(gid) || self.snapshots.is_clearing(gid) {
             return Ok(Err(Refused::Purging(gid)));
         }
-        // Older releases can still open a directory whose groups are all as they would found them.
+        // Older releases can still open a directory whose groups all have the founders as their members.
         if members == self.formation.founders() {
             mark_sharded(&self.log, &self.formation)?;
         } else {
@@ -74,7 +74,7 @@ impl Replication {
             members,
             hard,
             applied: LogIndex(0),
-            spares_full: spares_full(gid),
+            skips_full_members: skips_full_members(gid),
             is_installing: false,
         };
         let view = LogView::new(&self.log);
@@ -103,9 +103,9 @@ impl Replication {
         if let Err(malformed) = members.check() {
             return Ok(Err(Refused::BadMembers(malformed)));
         }
-        let Some(own) = self.replica(gid) else { return Ok(Ok(false)) };
+        let Some(local_replica) = self.replica(gid) else { return Ok(Ok(false)) };
         let is_unlisted = mutant!("dropped_for_an_older_list") && members.on(self.node()).is_none();
-        if !members.has_removed(own) && !is_unlisted {
+        if !members.has_removed(local_replica) && !is_unlisted {
             return Ok(Ok(false));
         }
         let now = self.clock.monotonic_ns();
@@ -117,7 +117,7 @@ impl Replication {
         // The group's last records, still in the machine, must precede the end of its stream.
         self.take_ready(now)?;
         mark_membership(&self.log, &self.formation)?;
-        self.dropped.insert(gid, own);
+        self.dropped.insert(gid, local_replica);
         let bytes = stored::encode_dropped(&self.dropped);
         self.log.push(&[Record::Node { slot: node_slot::DROPPED, bytes: &bytes }])?;
         self.clear(gid, None);
@@ -209,7 +209,7 @@ impl Replication {
         self.is_readable(gid) && !self.quarantined.contains(&gid)
     }
 
-    /// The oldest timestamp at which the replica may be read; `MAX` unless it is readable.
+    /// The replica's floor: the oldest timestamp at which it may be read; `MAX` unless it is readable.
     pub fn floor(&self, gid: GroupId) -> Timestamp {
         self.floors.get(&gid).copied().unwrap_or(Timestamp::MAX)
     }
@@ -226,6 +226,10 @@ impl Replication {
 
     /// The nodes that vote in the list in force; none without a local replica.
     pub fn voters(&self, gid: GroupId) -> Vec<NodeId> {
-        self.members(gid).into_iter().flat_map(|it| &it.voters).map(|voter| voter.node).collect()
+        self.members(gid)
+            .into_iter()
+            .flat_map(|members| &members.voters)
+            .map(|voter| voter.node)
+            .collect()
     }
 }

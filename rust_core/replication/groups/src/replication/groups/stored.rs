@@ -16,7 +16,7 @@ use phantom_lsm::{Engine, KeySpan, Keyspace};
 use phantom_mvcc::key::set_of_group;
 use phantom_raft::{HardState, Machine, Members, Restored};
 
-use super::spares_full;
+use super::skips_full_members;
 use crate::replication::error::{Error, Result};
 use crate::replication::formation::{decode_hard_state, group_slot, node_slot};
 use crate::replication::log_view::LogView;
@@ -82,10 +82,10 @@ pub fn read_dropped(log: &Log) -> Result<Dropped> {
 
 /// The replicas that a start has found.
 #[derive(Default)]
-pub struct Found {
+pub struct StoredReplicas {
     /// The applied marks of the readable replicas.
     pub marks: Map<GroupId, Mark>,
-    /// Their floors.
+    /// Their floors: the oldest timestamps at which they may be read.
     pub floors: Map<GroupId, Timestamp>,
     pub dropped: Dropped,
     /// The groups whose dropped replicas are not purged yet.
@@ -95,31 +95,37 @@ pub struct Found {
 }
 
 /// Adds every replica in the log to the machine.
-pub fn restore(machine: &mut Machine, engine: &Engine, node: NodeId, now: Nanos) -> Result<Found> {
+pub fn restore(
+    machine: &mut Machine,
+    engine: &Engine,
+    node: NodeId,
+    now: Nanos,
+) -> Result<StoredReplicas> {
     let log = engine.log();
-    let mut found = Found { dropped: read_dropped(log)?, ..Found::default() };
+    let mut replicas = StoredReplicas { dropped: read_dropped(log)?, ..StoredReplicas::default() };
     let view = LogView::new(log);
     for stream in log.streams() {
         let mut restored = read_slots(log, stream, node)?;
         let gid = restored.gid;
-        if found.dropped.get(&gid).is_some_and(|last| *last >= restored.me.replica) {
-            found.unpurged.push(gid);
+        if replicas.dropped.get(&gid).is_some_and(|last| *last >= restored.me.replica) {
+            replicas.unpurged.push(gid);
             continue;
         }
         if let Some(applied) = read_members(engine, gid)? {
-            restored.members = std::cmp::max_by_key(restored.members, applied, |it| it.index);
+            restored.members =
+                std::cmp::max_by_key(restored.members, applied, |members| members.index);
         }
         if !restored.is_installing {
             let mark = read_mark(engine, gid)?;
             restored.applied = mark.index;
-            found.replayed_bytes += log.entry_bytes(stream, mark.index.next().0);
-            found.marks.insert(gid, mark);
-            found.floors.insert(gid, read_floor(engine, gid)?);
+            replicas.replayed_bytes += log.entry_bytes(stream, mark.index.next().0);
+            replicas.marks.insert(gid, mark);
+            replicas.floors.insert(gid, read_floor(engine, gid)?);
         }
         machine.add_group(now, restored, &view);
     }
     view.finish()?;
-    Ok(found)
+    Ok(replicas)
 }
 
 /// A replica as its stream describes it, applied up to its last released entry.
@@ -135,9 +141,17 @@ pub fn read_slots(log: &Log, stream: Stream, node: NodeId) -> Result<Restored> {
         Some(bytes) => decode_hard_state(&bytes).map_err(|_| damaged("invalid state"))?,
         None => HardState { term: members.first_term(), ..HardState::default() },
     };
-    let is_installing = log.state(stream, group_slot::INSTALLING).is_some_and(|it| *it == [1]);
+    let is_installing = log.state(stream, group_slot::INSTALLING).is_some_and(|flag| *flag == [1]);
     let applied = LogIndex(log.bounds(stream).first - 1);
-    Ok(Restored { gid, me, members, hard, applied, spares_full: spares_full(gid), is_installing })
+    Ok(Restored {
+        gid,
+        me,
+        members,
+        hard,
+        applied,
+        skips_full_members: skips_full_members(gid),
+        is_installing,
+    })
 }
 
 pub fn read_mark(engine: &Engine, gid: GroupId) -> Result<Mark> {

@@ -55,8 +55,8 @@ impl Replication {
     /// The features that all members have announced, to this node or in the list of nodes.
     #[inline]
     pub fn common_features(&self) -> u64 {
-        let others = self.peers.nodes.iter().filter(|it| it.node != self.formation.node);
-        others.fold(FEATURES, |all, it| all & (it.features | self.announced(it.node)))
+        let others = self.peers.nodes.iter().filter(|peer| peer.node != self.formation.node);
+        others.fold(FEATURES, |all, peer| all & (peer.features | self.announced(peer.node)))
     }
 
     /// The features that a peer announced when it was last linked; 0 if it never was.
@@ -65,11 +65,11 @@ impl Replication {
     }
 }
 
-/// Refuses a statement that `needs` features beyond those `named` by all members.
+/// Refuses a statement that `needs` features beyond those `announced` by all members.
 #[inline]
-pub fn require_features(needs: u64, named: u64) -> std::result::Result<(), Refused> {
-    let missing = needs & !named;
-    if missing == 0 { Ok(()) } else { Err(Refused::NotNamed { missing }) }
+pub fn require_features(needs: u64, announced: u64) -> std::result::Result<(), Refused> {
+    let missing = needs & !announced;
+    if missing == 0 { Ok(()) } else { Err(Refused::FeaturesNotAnnounced { missing }) }
 }
 
 #[cfg(test)]

@@ -60,12 +60,16 @@ impl Peers {
             return Self::decode(&bytes).map_err(|_| Error::Damaged("the list of nodes".into()));
         }
         let members = formation.members.iter();
-        let nodes = members.map(|it| Peer { node: it.node, name: it.name.clone(), features: 0 });
+        let nodes = members.map(|member| Peer {
+            node: member.node,
+            name: member.name.clone(),
+            features: 0,
+        });
         Ok(Self { nodes: nodes.collect(), ..Self::default() })
     }
 
     fn has(&self, node: NodeId) -> bool {
-        self.nodes.iter().any(|it| it.node == node)
+        self.nodes.iter().any(|peer| peer.node == node)
     }
 }
 
@@ -77,12 +81,12 @@ impl Replication {
 
     /// The nodes that have not been removed, including this one.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<'_> {
-        self.peers.nodes.iter().map(|it| it.node)
+        self.peers.nodes.iter().map(|peer| peer.node)
     }
 
     /// A node's name; `?` for one that was removed.
     pub fn name_of(&self, node: NodeId) -> &str {
-        self.peers.nodes.iter().find(|it| it.node == node).map_or("?", |it| &it.name)
+        self.peers.nodes.iter().find(|peer| peer.node == node).map_or("?", |peer| &peer.name)
     }
 
     /// Adopts a list unless it is no newer than the current one; it becomes durable with the next
@@ -101,7 +105,7 @@ impl Replication {
             self.disconnected(peer);
             self.links.remove(&peer);
             self.features.remove(&peer);
-            self.stamps.peers().forget(peer);
+            self.node_clock.peers().forget(peer);
         }
         self.peers = peers;
         self.add_links();
@@ -112,7 +116,7 @@ impl Replication {
     /// Makes a link, not yet connected, for each listed node that has none.
     pub(in crate::replication) fn add_links(&mut self) {
         let (cluster, from) = (self.formation.frame_cluster(), self.formation.node);
-        for to in self.peers.nodes.iter().map(|it| it.node).filter(|it| *it != from) {
+        for to in self.peers.nodes.iter().map(|peer| peer.node).filter(|node| *node != from) {
             let route = Route { cluster, from, to, incarnation: self.incarnation };
             self.links.entry(to).or_insert_with(|| {
                 Link::new(route, self.queue_bytes_max, self.small_part_bytes_max)
@@ -120,23 +124,25 @@ impl Replication {
         }
     }
 
-    /// Has the clock take its majorities over the voters of the system group.
+    /// Tells the clock which nodes form its majorities: the voters of the system group.
     ///
-    /// A voter that the list of nodes lacks was removed if this node's own log names it, and does not
-    /// count. If a newer log names it, it has joined, and counts as silent. That log's voters are of
-    /// no use until this node can link to most of them.
+    /// A voter may be missing from the list of nodes. If this node's own log names that voter, it was
+    /// removed, and does not count. If a peer's newer log names it, it has just joined, and counts as silent.
+    /// The voters of a newer log are used only once this node can link to most of them.
     pub(in crate::replication) fn follow_voters(&mut self) {
-        let own = self.own_voters();
-        let known = |nodes: &[NodeId]| -> Vec<NodeId> {
-            nodes.iter().copied().filter(|it| self.peers.has(*it)).collect()
+        let local_voters = self.own_voters();
+        let listed_nodes = |nodes: &[NodeId]| -> Vec<NodeId> {
+            nodes.iter().copied().filter(|node| self.peers.has(*node)).collect()
         };
         let now = self.clock.monotonic_ns();
-        let reported = self.stamps.reported_voters().newer_than(own.as_ref(), now);
+        let reported = self.node_clock.reported_voters().newer_than(local_voters.as_ref(), now);
         let voters = match reported {
-            Some(list) if 2 * known(&list.nodes).len() > list.nodes.len() => list.nodes.clone(),
-            _ => own.map_or_default(|list| known(&list.nodes)),
+            Some(list) if 2 * listed_nodes(&list.nodes).len() > list.nodes.len() => {
+                list.nodes.clone()
+            }
+            _ => local_voters.map_or_default(|list| listed_nodes(&list.nodes)),
         };
-        self.stamps.peers().set_voters(Voters::of(self.formation.node, voters.into_iter()));
+        self.node_clock.peers().set_voters(Voters::of(self.formation.node, voters.into_iter()));
     }
 
     /// The voters in this node's replica of the system group, if it has one.

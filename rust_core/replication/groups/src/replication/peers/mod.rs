@@ -62,8 +62,8 @@ impl Replication {
         self.link(peer)?.connect(incarnation);
         self.note_features(peer, features);
         self.machine.connected(peer);
-        self.stamps.peers().connected(peer, incarnation);
-        // At once, and before anything with a stamp.
+        self.node_clock.peers().connected(peer, incarnation);
+        // Send a clock report at once, before any frame with a timestamp.
         self.reports_due.insert(peer, 0);
         Ok(())
     }
@@ -74,7 +74,7 @@ impl Replication {
         if let Some(link) = self.links.get_mut(&peer) {
             link.disconnect();
             self.machine.connected(peer);
-            self.stamps.peers().disconnected(peer);
+            self.node_clock.peers().disconnected(peer);
             self.reports_due.remove(&peer);
             self.pressures.set(peer, phantom_lsm::WritePressure::Free);
             self.pending.received.retain(|received| received.from != peer);
@@ -107,12 +107,12 @@ impl Replication {
         // Handle reports first: one may explain why the frame's timestamp is so far ahead.
         self.take_clock_reports(peer, stream, frame)?;
         // Merge the sender's clock before acting on any message, so that no path can skip it.
-        self.stamps.merge(frame.hlc, &*self.clock)?;
+        self.node_clock.merge(frame.hlc, &*self.clock)?;
         self.update_raft_time();
         let now = self.clock.monotonic_ns();
         for inbound in self.link(peer)?.open_frame(stream, frame)? {
             match inbound {
-                Inbound::Parcel(parcel) if self.stamps.is_settled() => {
+                Inbound::Parcel(parcel) if self.node_clock.is_settled() => {
                     check_entries(&parcel)?;
                     self.machine.step(now, peer, parcel)?;
                 }
@@ -134,20 +134,20 @@ impl Replication {
     ) -> Result<(), BadFrame> {
         let lists = self.link(peer)?.contents(stream, frame, Section::Voters);
         for list in lists.map(VoterList::decode).collect::<Result<Vec<_>, _>>()? {
-            self.stamps.reported_voters().hear(list, self.clock.monotonic_ns());
+            self.node_clock.reported_voters().hear(list, self.clock.monotonic_ns());
         }
 
         let clocks = self.link(peer)?.contents(stream, frame, Section::Clock);
         let decode = |bytes| Ok((ClockReport::decode(bytes)?, Pressures::decode(bytes)));
         for (report, pressure) in clocks.map(decode).collect::<Result<Vec<_>, BadFrame>>()? {
-            if !self.stamps.peers().has_reported(peer) {
+            if !self.node_clock.peers().has_reported(peer) {
                 // The peer holds back its messages until it knows that this report has arrived.
                 self.reports_due.insert(peer, 0);
             }
             self.pressures.set(peer, pressure);
             self.follow_voters();
-            self.stamps.hear(peer, report, &*self.clock);
-            self.machine.set_network(self.stamps.network());
+            self.node_clock.hear(peer, report, &*self.clock);
+            self.machine.set_network(self.node_clock.network());
         }
         Ok(())
     }
@@ -163,19 +163,19 @@ impl Replication {
     /// timestamp are sent. Until the peer knows the clock offset and is settled, only liveness
     /// messages are sent, because it would close the link or drop the rest.
     pub fn take_out(&mut self, peer: NodeId, stream: u8, limit: usize) -> Option<Vec<u8>> {
-        let stamp = self.stamps.present(&*self.clock);
-        let is_acquainted = self.stamps.peers().is_acquainted(peer);
-        let shown = stamp.filter(|_| is_acquainted).unwrap_or_default();
+        let timestamp = self.node_clock.present(&*self.clock);
+        let is_acquainted = self.node_clock.peers().is_acquainted(peer);
+        let heartbeat_timestamp = timestamp.filter(|_| is_acquainted).unwrap_or_default();
         let reports = if stream == STREAM_CONTROL { self.due_reports(peer) } else { Vec::new() };
         let link = self.links.get_mut(&peer)?;
         let mut out = Vec::new();
         if stream == STREAM_CONTROL {
-            link.take_beats(&mut out, &reports, shown);
+            link.take_heartbeats(&mut out, &reports, heartbeat_timestamp);
         }
-        match stamp {
+        match timestamp {
             _ if !is_acquainted => {}
-            Some(stamp) => link.take_out(&mut out, stream, limit, stamp),
-            None => link.take_beside(&mut out, stream, limit),
+            Some(timestamp) => link.take_out(&mut out, stream, limit, timestamp),
+            None => link.take_clockless_messages(&mut out, stream, limit),
         }
         self.traffic.sends += u64::from(!out.is_empty());
         (!out.is_empty()).then_some(out)
@@ -188,7 +188,7 @@ impl Replication {
             return Vec::new();
         };
         *due = now + self.report_every;
-        let report = self.stamps.report(peer, &*self.clock);
+        let report = self.node_clock.report(peer, &*self.clock);
         let mut clock = report.encode();
         self.pressures.append_to(&mut clock);
         // Older nodes judge expiry by the cluster's time, so all do until the last one is upgraded.
@@ -209,8 +209,8 @@ impl Replication {
         section: Section,
         bytes: Vec<u8>,
     ) -> Result<(), QueueFull> {
-        let own = [Section::Requests, Section::Replies, Section::Control];
-        assert!(own.contains(&section), "{section:?} is reserved for Raft messages");
+        let allowed = [Section::Requests, Section::Replies, Section::Control];
+        assert!(allowed.contains(&section), "{section:?} is reserved for Raft messages");
         self.links.get_mut(&peer).ok_or(QueueFull)?.send(stream, section, bytes)
     }
 

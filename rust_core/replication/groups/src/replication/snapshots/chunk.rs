@@ -82,9 +82,11 @@ impl Header {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = self.gid.0.to_le_bytes().to_vec();
         bytes.extend_from_slice(&self.receiver.0.to_le_bytes());
-        bytes.extend([self.term.0, self.last_term.0].iter().flat_map(|it| it.to_le_bytes()));
+        bytes.extend([self.term.0, self.last_term.0].iter().flat_map(|term| term.to_le_bytes()));
         bytes.extend(self.mark.encode());
-        bytes.extend([self.floor.0, self.total_bytes].iter().flat_map(|it| it.to_le_bytes()));
+        bytes.extend(
+            [self.floor.0, self.total_bytes].iter().flat_map(|number| number.to_le_bytes()),
+        );
         bytes.extend(self.members.encode());
         bytes
     }

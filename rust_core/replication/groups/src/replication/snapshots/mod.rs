@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, ReplicaId, Term, mark};
 use phantom_log::{Record, Stream};
-use phantom_mvcc::Reading;
+use phantom_mvcc::ReadGuard;
 use phantom_raft::{Machine, Member, Position, Token};
 
 use super::Replication;
@@ -95,6 +95,7 @@ struct Outgoing {
     gid: GroupId,
     receiver: Member,
     progress: Progress,
+    /// When the snapshot was last read or used for catching up; 0 once its receiver has caught up.
     used_at: Nanos,
     /// Whether the last chunk has been read.
     is_sent: bool,
@@ -115,20 +116,20 @@ impl Snapshots {
     }
 
     pub fn is_clearing(&self, gid: GroupId) -> bool {
-        self.incoming.get(&gid).is_some_and(|it| matches!(it.stage, Stage::Clearing(_)))
+        self.incoming.get(&gid).is_some_and(|incoming| matches!(incoming.stage, Stage::Clearing(_)))
     }
 
     /// Whether the engine may hold rows of a snapshot that is arriving.
     pub fn is_receiving(&self, gid: GroupId) -> bool {
-        let stage = self.incoming.get(&gid).map(|it| &it.stage);
+        let stage = self.incoming.get(&gid).map(|incoming| &incoming.stage);
         matches!(stage, Some(Stage::Receiving { .. } | Stage::Closed))
     }
 
     /// The progress of the group's installation here, and of the snapshots sent to other nodes.
     pub fn progress(&self, gid: GroupId) -> (Progress, Vec<(NodeId, Progress)>) {
-        let installed = self.incoming.get(&gid).map_or_default(|it| it.progress);
-        let sent = self.outgoing.values().filter(|it| it.gid == gid);
-        (installed, sent.map(|it| (it.receiver.node, it.progress)).collect())
+        let installed = self.incoming.get(&gid).map_or_default(|incoming| incoming.progress);
+        let sent = self.outgoing.values().filter(|outgoing| outgoing.gid == gid);
+        (installed, sent.map(|outgoing| (outgoing.receiver.node, outgoing.progress)).collect())
     }
 
     /// Closes the outgoing snapshots that `is_over` selects.
@@ -199,7 +200,7 @@ impl Replication {
     pub(super) fn clear(&mut self, gid: GroupId, token: Option<Token>) {
         self.set_readable(gid, None);
         let snapshots = &mut self.snapshots;
-        snapshots.close(|_, it| it.gid == gid);
+        snapshots.close(|_, outgoing| outgoing.gid == gid);
         snapshots.count += 1;
         let (attempt, stage) = (u64::from(snapshots.count), Stage::Clearing(token));
         let fresh = Incoming { attempt, stage, progress: Progress::default(), writing: Vec::new() };
@@ -221,7 +222,7 @@ impl Replication {
     pub fn open_snapshot(
         &mut self,
         gid: GroupId,
-        (request, history): (SnapshotRequest, Option<Reading>),
+        (request, history): (SnapshotRequest, Option<ReadGuard>),
         token: Token,
     ) -> std::result::Result<(), Refused> {
         self.refuse_while_starting()?;
@@ -243,13 +244,16 @@ impl Replication {
         });
 
         // A new snapshot replaces an earlier one of this group for the same node.
-        let (receiver, life) = (Member::of(request.replica), (self.node().0, self.incarnation));
+        let receiver = Member::of(request.replica);
         let snapshots = &mut self.snapshots;
-        snapshots.close(|_, it| it.gid == gid && it.receiver.node == receiver.node);
+        snapshots
+            .close(|_, outgoing| outgoing.gid == gid && outgoing.receiver.node == receiver.node);
 
         // The incarnation keeps names distinct across restarts.
         snapshots.count += 1;
-        let unique = [life.0, life.1, snapshots.count].map(u32::to_le_bytes).concat();
+        let unique = [self.formation.node.0, self.incarnation, snapshots.count]
+            .map(u32::to_le_bytes)
+            .concat();
         let name = xxhash_rust::xxh3::xxh3_64(&unique);
         let outgoing =
             Outgoing { gid, receiver, progress: Progress::default(), used_at: now, is_sent: false };
@@ -286,8 +290,10 @@ impl Replication {
         // The first chunk is the header. The others must follow in order, and go to the worker.
         match &mut incoming.stage {
             Stage::Empty(covers) if chunk.number == 0 && !chunk.is_last => {
-                let is_meant = |it: &Header| {
-                    it.gid == gid && Some(it.receiver) == replica && it.mark.index >= *covers
+                let is_meant = |header: &Header| {
+                    header.gid == gid
+                        && Some(header.receiver) == replica
+                        && header.mark.index >= *covers
                 };
                 let header = Header::decode(chunk.payload).filter(is_meant).ok_or(unexpected)?;
                 if !fits(header.total_bytes) {
@@ -325,10 +331,10 @@ impl Replication {
             Report::Written { gid, attempt, token, outcome } => {
                 // Ignore the report of an abandoned attempt.
                 let incoming = self.snapshots.incoming.get_mut(&gid);
-                let Some(incoming) = incoming.filter(|it| it.attempt == attempt) else {
+                let Some(incoming) = incoming.filter(|incoming| incoming.attempt == attempt) else {
                     return Ok(());
                 };
-                incoming.writing.retain(|it| *it != token);
+                incoming.writing.retain(|pending| *pending != token);
                 let reply = match outcome {
                     Ok(None) => Ok(false),
                     Ok(Some(header)) => self.finish_install(now, &header).map(|()| true),
@@ -340,16 +346,20 @@ impl Replication {
                 (token, reply.map(SnapshotReply::Written))
             }
             Report::Opened { name, token, outcome } => {
-                if let (Some(it), Ok(bytes)) = (self.snapshots.outgoing.get_mut(&name), &outcome) {
-                    it.progress.total_bytes = *bytes;
+                if let (Some(outgoing), Ok(bytes)) =
+                    (self.snapshots.outgoing.get_mut(&name), &outcome)
+                {
+                    outgoing.progress.total_bytes = *bytes;
                 }
                 (token, outcome.map(|_| SnapshotReply::Opened(name)))
             }
             Report::Read { name, token, outcome } => {
-                if let (Some(it), Ok(read)) = (self.snapshots.outgoing.get_mut(&name), &outcome) {
-                    it.progress.add(read.0.len());
-                    it.is_sent = read.1;
-                    it.used_at = now;
+                if let (Some(outgoing), Ok((bytes, is_last))) =
+                    (self.snapshots.outgoing.get_mut(&name), &outcome)
+                {
+                    outgoing.progress.add(bytes.len());
+                    outgoing.is_sent = *is_last;
+                    outgoing.used_at = now;
                 }
                 (token, outcome.map(|(bytes, is_last)| SnapshotReply::Chunk(bytes, is_last)))
             }
@@ -360,15 +370,19 @@ impl Replication {
     }
 
     fn on_cleared(&mut self, gid: GroupId, attempt: u64) -> Result<()> {
-        let incoming = self.snapshots.incoming.get_mut(&gid).filter(|it| it.attempt == attempt);
+        let incoming =
+            self.snapshots.incoming.get_mut(&gid).filter(|incoming| incoming.attempt == attempt);
         let Some(incoming) = incoming else { return Ok(()) };
-        if let (Stage::Clearing(Some(token)), Some(it)) =
+        if let (Stage::Clearing(Some(token)), Some(status)) =
             (&incoming.stage, self.machine.status(gid))
         {
-            let request =
-                SnapshotRequest { replica: it.replica, term: it.term, committed: it.committed };
+            let request = SnapshotRequest {
+                replica: status.replica,
+                term: status.term,
+                committed: status.committed,
+            };
             self.pending.snapshots.push((*token, Ok(SnapshotReply::Prepared(request))));
-            incoming.stage = Stage::Empty(it.commit);
+            incoming.stage = Stage::Empty(status.commit);
         } else {
             mark!("dropped_replica_purged");
             self.snapshots.incoming.remove(&gid);
@@ -393,15 +407,17 @@ impl Replication {
     /// the snapshots of which neither is true.
     pub(super) fn has_running_snapshot(&mut self, now: Nanos) -> bool {
         // A replica under repair has kept its log, so it seems to have caught up from the start.
-        for it in self.snapshots.outgoing.values_mut().filter(|it| it.is_sent) {
-            let mut members = self.machine.status(it.gid).into_iter().flat_map(|it| it.members);
-            match members.find(|member| member.replica == it.receiver.replica) {
-                Some(member) if member.is_caught_up => it.used_at = 0,
-                Some(member) if member.replicating && member.is_heard => it.used_at = now,
+        for outgoing in self.snapshots.outgoing.values_mut().filter(|outgoing| outgoing.is_sent) {
+            let mut members =
+                self.machine.status(outgoing.gid).into_iter().flat_map(|status| status.members);
+            match members.find(|member| member.replica == outgoing.receiver.replica) {
+                Some(member) if member.is_caught_up => outgoing.used_at = 0,
+                Some(member) if member.replicating && member.is_heard => outgoing.used_at = now,
                 _ => {}
             }
         }
-        self.snapshots.close(|_, it| it.used_at == 0 || now > it.used_at + IDLE_NS);
+        self.snapshots
+            .close(|_, outgoing| outgoing.used_at == 0 || now > outgoing.used_at + IDLE_NS);
         !self.snapshots.outgoing.is_empty()
     }
 }

@@ -25,8 +25,9 @@ pub struct Source {
 }
 
 impl Source {
-    /// Opens the group's state in `at`. `header` has only the index of its mark, and as its floor the
-    /// sender's clock. `history` is the timestamp from which no version has been collected, if that is known.
+    /// Opens the group's state in `at`. In the given `header`, the mark has only its index, and the floor is
+    /// the sender's clock. `history` is the timestamp from which no version has been collected, if that is
+    /// known.
     pub fn open(
         engine: &Engine,
         at: &Snapshot,

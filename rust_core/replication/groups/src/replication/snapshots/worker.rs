@@ -11,7 +11,7 @@ use phantom_base::sync::Mutex;
 use phantom_base::{GroupId, Map, mark, mutant};
 use phantom_log::{Record, Stream};
 use phantom_lsm::{Batch, Engine, Keyspace, Ops, Purge, Snapshot, Span, whole_ops_bytes};
-use phantom_mvcc::Reading;
+use phantom_mvcc::ReadGuard;
 use phantom_raft::Token;
 use phantom_runtime::{Mailbox, Service, WorkerWaker};
 
@@ -35,10 +35,10 @@ pub enum Task {
     /// Writes a chunk's payload. The last one comes with the header.
     Write { gid: GroupId, attempt: u64, token: Token, payload: Vec<u8>, last: Option<Box<Header>> },
     /// Opens a snapshot to send. `history` keeps old versions until then.
-    Open { name: u64, token: Token, at: Snapshot, header: Box<Header>, history: Option<Reading> },
-    /// Reads its next chunk.
+    Open { name: u64, token: Token, at: Snapshot, header: Box<Header>, history: Option<ReadGuard> },
+    /// Reads the next chunk of an open snapshot.
     Read { name: u64, token: Token },
-    /// Closes it.
+    /// Closes an open snapshot.
     Close { name: u64 },
 }
 
@@ -56,13 +56,13 @@ pub enum Report {
         token: Token,
         outcome: Result<Option<Box<Header>>>,
     },
-    /// With the estimated size.
+    /// A snapshot was opened. The outcome is its estimated size in bytes.
     Opened {
         name: u64,
         token: Token,
         outcome: Result<u64>,
     },
-    /// With the chunk, and whether it is the last.
+    /// A chunk was read. The outcome is the chunk, and whether it is the last.
     Read {
         name: u64,
         token: Token,
@@ -77,7 +77,7 @@ enum Wait {
 }
 
 #[derive(Default)]
-struct State {
+struct WorkerState {
     sources: Map<u64, Source>,
     /// Operations that have arrived and are not written yet.
     unwritten: Map<GroupId, Vec<u8>>,
@@ -93,7 +93,7 @@ pub struct Worker {
     chunk_bytes: usize,
     waker: WorkerWaker,
     tasks: Mutex<VecDeque<Task>>,
-    state: Mutex<State>,
+    state: Mutex<WorkerState>,
 }
 
 fn is_stall(error: &Error) -> bool {
@@ -128,7 +128,7 @@ impl Worker {
     }
 
     /// Runs a task, and returns it if the engine is stalled.
-    fn run(&self, state: &mut State, task: Task) -> Result<Option<Task>> {
+    fn run(&self, state: &mut WorkerState, task: Task) -> Result<Option<Task>> {
         match task {
             Task::Clear { gid, attempt, is_dropped } => {
                 match self.clear(state, gid, attempt, is_dropped) {
@@ -155,7 +155,7 @@ impl Worker {
                 }
             }
             Task::Open { name, token, at, header, history } => {
-                let from = history.as_ref().map(Reading::at);
+                let from = history.as_ref().map(ReadGuard::at);
                 let source =
                     Source::open(&self.engine, &at, name, (*header, from), self.chunk_bytes);
                 let keep = |source| state.sources.entry(name).or_insert(source).total_bytes;
@@ -174,7 +174,13 @@ impl Worker {
         Ok(None)
     }
 
-    fn clear(&self, state: &mut State, gid: GroupId, attempt: u64, is_dropped: bool) -> Result<()> {
+    fn clear(
+        &self,
+        state: &mut WorkerState,
+        gid: GroupId,
+        attempt: u64,
+        is_dropped: bool,
+    ) -> Result<()> {
         let (engine, log, spans) = (&self.engine, self.engine.log(), spans(gid));
         state.unwritten.remove(&gid);
         state.waits.remove(&gid);
@@ -223,7 +229,8 @@ impl Worker {
         position == 0 && spans(gid).iter().all(is_empty)
     }
 
-    /// Writes the whole operations at the front of `unwritten`, and after the last the header's mark.
+    /// Writes the complete operations at the front of `unwritten`. After the last chunk, also writes the
+    /// header's mark, member list and floor.
     fn write(&self, gid: GroupId, unwritten: &mut Vec<u8>, last: Option<&Header>) -> Result<()> {
         if last.is_none() && unwritten.len() < self.batch_bytes() {
             return Ok(());
@@ -252,9 +259,10 @@ impl Worker {
 
     fn write_ops(&self, gid: GroupId, ops: &[u8], written: &mut usize) -> Result<()> {
         let (spans, needs) = (spans(gid), self.engine.log().end());
-        let is_own = |op: phantom_lsm::Op<'_>| {
-            let has = |(start, end): &(Vec<u8>, Vec<u8>)| **start <= *op.key && *op.key < **end;
-            spans.iter().any(|(keyspace, span)| *keyspace == op.keyspace && has(span))
+        let is_in_group = |op: phantom_lsm::Op<'_>| {
+            let contains_key =
+                |(start, end): &(Vec<u8>, Vec<u8>)| **start <= *op.key && *op.key < **end;
+            spans.iter().any(|(keyspace, span)| *keyspace == op.keyspace && contains_key(span))
         };
         loop {
             let rest = ops.get(*written..).unwrap_or_default();
@@ -262,7 +270,7 @@ impl Worker {
             if batch.is_empty() {
                 return Ok(());
             }
-            if !Ops::new(batch).all(|op| op.is_ok_and(is_own)) {
+            if !Ops::new(batch).all(|op| op.is_ok_and(is_in_group)) {
                 return Err(Error::BadSnapshot("writes outside its group"));
             }
             self.engine.ingest(Keyspace::DATA, &[batch], &[], needs)?;
@@ -273,8 +281,8 @@ impl Worker {
         }
     }
 
-    /// Ends one wait that is over; returns whether there was one.
-    fn end_a_wait(&self, state: &mut State) -> Result<bool> {
+    /// Completes one purge or flush that has finished; returns whether there was one.
+    fn complete_one_wait(&self, state: &mut WorkerState) -> Result<bool> {
         let is_over = |(gid, wait): (&GroupId, &mut Wait)| {
             let is_over = match wait {
                 Wait::Purge { purge, .. } => purge.advance(),
@@ -309,8 +317,8 @@ impl Worker {
         Ok(true)
     }
 
-    fn work(&self, state: &mut State) -> Result<bool> {
-        let has_ended = self.end_a_wait(state)?;
+    fn work(&self, state: &mut WorkerState) -> Result<bool> {
+        let has_ended = self.complete_one_wait(state)?;
         let Some(task) = self.tasks.lock().pop_front() else { return Ok(has_ended) };
         let Some(stalled) = self.run(state, task)? else { return Ok(true) };
         self.tasks.lock().push_front(stalled);

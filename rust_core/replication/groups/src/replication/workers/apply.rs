@@ -38,7 +38,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// How much the node applies itself in one go, in bytes of entries: a tenth of a millisecond of work.
 const AT_ONCE_BYTES: usize = 32 << 10;
 
-/// The most small ranges that pass before the first group in line has its turn.
+/// The most small ranges that may overtake the first group in line before that group has its turn.
 const PASSES_MAX: usize = 64;
 
 /// The interval between checks while the engine holds large entries back.
@@ -167,7 +167,7 @@ pub fn read_mark(
             let (Ok(index), Ok(hash)) = (index, hash) else {
                 return Err(Error::Damaged(format!("invalid applied mark of {gid}")));
             };
-            // The first release wrote neither.
+            // The first release wrote neither `newest` nor `bytes`.
             let newest = r.u64().map_or(Timestamp::MIN, Timestamp);
             Mark { index: LogIndex(index), hash, newest, bytes: r.u64().unwrap_or(0) }
         }
@@ -193,18 +193,18 @@ enum Command {
     Add(GroupId, Mark),
 }
 
-struct State {
+struct ApplyState {
     queues: Map<GroupId, Queue>,
     values: Map<GroupId, Values>,
     /// Groups with pending ranges, served round-robin so that none starves.
     turns: VecDeque<GroupId>,
-    /// The small ranges that have passed since the last regular turn.
+    /// How many small ranges have overtaken the line since the last regular turn.
     passes: usize,
     observer: Box<dyn Observer>,
     failed: bool,
 }
 
-impl State {
+impl ApplyState {
     fn run_commands(&mut self, commands: &Mutex<VecDeque<Command>>) {
         for command in std::mem::take(&mut *commands.lock()) {
             match command {
@@ -291,8 +291,8 @@ pub struct Applier {
     engine: Arc<Engine>,
     mailbox: Mailbox<Report>,
     worker_waker: WorkerWaker,
-    /// Held while a chunk is applied: one apply worker a node.
-    state: Mutex<State>,
+    /// Locked while a chunk is applied. A node has only one apply worker.
+    state: Mutex<ApplyState>,
     /// Pending commands, kept apart from `state` so that senders never wait for a chunk.
     commands: Mutex<VecDeque<Command>>,
     /// Whether the last step has found only ranges that must wait for compactions.
@@ -313,8 +313,14 @@ impl Applier {
             .collect::<Result<_>>()?;
         let queue = |(gid, mark)| (gid, Queue { mark, ranges: VecDeque::new() });
         let queues = marks.into_iter().map(queue).collect();
-        let state =
-            State { queues, values, turns: VecDeque::new(), passes: 0, observer, failed: false };
+        let state = ApplyState {
+            queues,
+            values,
+            turns: VecDeque::new(),
+            passes: 0,
+            observer,
+            failed: false,
+        };
         let (state, commands) = (Mutex::new(state), Mutex::default());
         Ok(Self {
             engine,
@@ -343,7 +349,7 @@ impl Applier {
         state.run_commands(&self.commands);
         state.queues.remove(&gid);
         state.values.remove(&gid);
-        state.turns.retain(|it| *it != gid);
+        state.turns.retain(|queued| *queued != gid);
         state.observer.forget(gid);
     }
 
@@ -368,7 +374,11 @@ impl Applier {
         let log = self.engine.log();
         let entries = log.recent(Stream(gid.0), first.0, last.0, AT_ONCE_BYTES);
         let Some(entries) = entries.filter(|_| !state.failed) else { return Ok(None) };
-        if entries.list.iter().any(|it| is_bulk(&self.engine, it) || involves_pieces(&it.1)) {
+        if entries
+            .list
+            .iter()
+            .any(|entry| is_bulk(&self.engine, entry) || involves_pieces(&entry.1))
+        {
             return Ok(None);
         }
         let no_run = OnceCell::new();
@@ -386,8 +396,9 @@ impl Applier {
         self.worker_waker.close();
     }
 
-    /// The next range. Small ones go first, so that a commit waits for one bulk entry, and not for one of each group.
-    fn begin_turn(&self, state: &mut State) -> Option<Committed> {
+    /// Chooses the next range. Small ranges go first, so that a commit waits for one bulk entry at most,
+    /// rather than for one from each group.
+    fn begin_turn(&self, state: &mut ApplyState) -> Option<Committed> {
         let small = (state.passes < PASSES_MAX).then(|| self.first_small(state)).flatten();
         let (at, range) = small.or_else(|| self.first_allowed(state))?;
         state.passes = if small.is_some() && at > 0 { state.passes + 1 } else { 0 };
@@ -397,18 +408,18 @@ impl Applier {
     }
 
     /// The first range that the node could have applied itself, with its place in line.
-    fn first_small(&self, state: &State) -> Option<(usize, Committed)> {
+    fn first_small(&self, state: &ApplyState) -> Option<(usize, Committed)> {
         let bytes_max = AT_ONCE_BYTES.min(self.engine.large_write_bytes() as usize);
         state.waiting().find(|(_, range)| self.fits(*range, bytes_max))
     }
 
     /// The first range that the engine does not hold back, with its place in line. A wait inside the engine would
     /// delay all groups.
-    fn first_allowed(&self, state: &State) -> Option<(usize, Committed)> {
+    fn first_allowed(&self, state: &ApplyState) -> Option<(usize, Committed)> {
         let only_small = self.engine.holds_back_large_entries();
         let small_bytes = self.engine.large_write_bytes() as usize;
-        let may_pass = |it: &Committed| {
-            !only_small || it.gid == GroupId::SYSTEM || self.fits(*it, small_bytes)
+        let may_pass = |candidate: &Committed| {
+            !only_small || candidate.gid == GroupId::SYSTEM || self.fits(*candidate, small_bytes)
         };
         state.waiting().find_map(|(at, range)| {
             let first_entry = Committed { last: range.first, ..range };
@@ -420,7 +431,7 @@ impl Applier {
         self.engine.log().fits(Stream(range.gid.0), range.first.0, range.last.0, bytes_max)
     }
 
-    fn apply_chunk(&self, state: &mut State, range: Committed) -> Result<LogIndex> {
+    fn apply_chunk(&self, state: &mut ApplyState, range: Committed) -> Result<LogIndex> {
         let Committed { gid, first, last } = range;
         // All of the range is durable, so no flush edit need wait for more of the log than this.
         let needs = self.engine.log().durable();

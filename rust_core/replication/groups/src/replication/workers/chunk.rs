@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use phantom_base::{GroupId, Lsn, Term};
 use phantom_lsm::{Batch, Engine, Keyspace, Ops, SharedValue};
-use phantom_mvcc::intents::{seen_from, writes_intents};
+use phantom_mvcc::intents::{visible_from, writes_intents};
 use phantom_raft::Members;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::super::error::{Error, Result};
 use super::super::groups::stored::members_key;
 use super::apply::{Applied, Mark, mark_key};
-use super::values::{Change, Values};
+use super::values::{Values, ValuesChange};
 use crate::entry::{
     BatchBody, Decoded, MalformedEntry, RunBody, decode_entry, has_references, involves_pieces,
 };
@@ -25,8 +25,10 @@ pub type Logged = (u64, Arc<[u8]>);
 pub fn is_bulk(engine: &Engine, (_, data): &Logged) -> bool {
     match decode_entry(data) {
         Ok(Decoded::Run(_)) => true,
-        Ok(Decoded::Batch(it)) => {
-            it.ops.len() >= engine.ingest_bytes() && writes_intents(it.ops) && !has_references(data)
+        Ok(Decoded::Batch(batch)) => {
+            batch.ops.len() >= engine.ingest_bytes()
+                && writes_intents(batch.ops)
+                && !has_references(data)
         }
         _ => false,
     }
@@ -52,10 +54,10 @@ pub struct Chunk<'a> {
     /// The group's mark after these entries.
     pub mark: Mark,
     pub batches: Vec<Applied<'a>>,
-    pub pieces: Change<'a>,
+    pub pieces: ValuesChange<'a>,
     entries: &'a [Logged],
     /// The writes of the group's mark, member list and pieces.
-    own: Batch,
+    metadata: Batch,
     /// The values that the batches refer to.
     shared: Vec<SharedValue<'a>>,
 }
@@ -74,9 +76,9 @@ impl<'a> Chunk<'a> {
             gid,
             mark: before,
             batches: Vec::new(),
-            pieces: Change::default(),
+            pieces: ValuesChange::default(),
             entries,
-            own: Batch::new(),
+            metadata: Batch::new(),
             shared: Vec::new(),
         };
         for (term, data) in entries {
@@ -93,8 +95,8 @@ impl<'a> Chunk<'a> {
         }
 
         // The pieces and the mark are stored atomically with the rows.
-        values.write(gid, &chunk.pieces, &mut chunk.own);
-        chunk.own.put(Keyspace::APPLIED, &mark_key(gid), &chunk.mark.encode());
+        values.write(gid, &chunk.pieces, &mut chunk.metadata);
+        chunk.metadata.put(Keyspace::APPLIED, &mark_key(gid), &chunk.mark.encode());
         Ok(chunk)
     }
 
@@ -132,7 +134,7 @@ impl<'a> Chunk<'a> {
             }
             Decoded::Members(members) => {
                 let members = Members { index, ..members };
-                self.own.put(Keyspace::APPLIED, &members_key(gid), &members.encode());
+                self.metadata.put(Keyspace::APPLIED, &members_key(gid), &members.encode());
                 return Ok(());
             }
             Decoded::Piece(piece) => {
@@ -144,7 +146,7 @@ impl<'a> Chunk<'a> {
                 return Ok(());
             }
         };
-        let seen_from = seen_from(batch.ops);
+        let seen_from = visible_from(batch.ops);
         self.mark.newest = self.mark.newest.max(seen_from.unwrap_or_default());
         self.batches.push(Applied { gid, index, term, batch, seen_from });
         Ok(())
@@ -152,13 +154,17 @@ impl<'a> Chunk<'a> {
 
     /// The entries' packed operations, followed by the write of the mark.
     pub fn ops(&self) -> Vec<&[u8]> {
-        self.batches.iter().map(|it| it.batch.ops).chain([self.own.bytes()]).collect()
+        self.batches
+            .iter()
+            .map(|applied| applied.batch.ops)
+            .chain([self.metadata.bytes()])
+            .collect()
     }
 
     /// Writes the chunk to the engine, blocking if necessary.
     pub fn write(&self, engine: &Engine, needs: Lsn) -> Result<()> {
         let positions = [(self.gid.0, self.mark.index.0)];
-        if self.entries.first().is_some_and(|it| is_bulk(engine, it)) {
+        if self.entries.first().is_some_and(|entry| is_bulk(engine, entry)) {
             engine.ingest(Keyspace::DATA, &self.ops(), &positions, needs)?;
         } else {
             engine.apply_shared(&self.ops(), &self.shared, &positions, needs)?;

@@ -19,7 +19,7 @@ struct Value {
 
 /// The effect of some entries on the values of their group.
 #[derive(Default)]
-pub struct Change<'a> {
+pub struct ValuesChange<'a> {
     pub added: Option<(Term, Piece<'a>)>,
     ended: Vec<(Term, ValueId)>,
 }
@@ -43,7 +43,7 @@ impl Values {
             records.next()?.filter(|_| !mutant!("stored_pieces_not_loaded"))
         {
             mark!("a_stored_piece_is_loaded");
-            let record = Piece::of_record(key, bytes).ok().filter(|(_, piece)| piece.is_valid());
+            let record = Piece::from_record(key, bytes).ok().filter(|(_, piece)| piece.is_valid());
             let what = "the record of a piece is malformed";
             let (term, piece) =
                 record.ok_or_else(|| phantom_lsm::Error::InvalidArgument { what: what.into() })?;
@@ -53,19 +53,28 @@ impl Values {
     }
 
     /// Returns a value for the entry that refers to it; `None` if a piece is missing.
-    pub fn take(&self, term: Term, id: ValueId, change: &mut Change<'_>) -> Option<Arc<[u8]>> {
+    pub fn take(
+        &self,
+        term: Term,
+        id: ValueId,
+        change: &mut ValuesChange<'_>,
+    ) -> Option<Arc<[u8]>> {
         mark!("an_entry_refers_to_pieces");
         change.ended.push((term, id));
         self.0.get(&(term, id))?.whole.clone()
     }
 
     /// Ends the values that no entry can refer to any more.
-    pub fn end_unless(&self, change: &mut Change<'_>, is_needed: impl Fn(Term, ValueId) -> bool) {
+    pub fn end_unless(
+        &self,
+        change: &mut ValuesChange<'_>,
+        is_needed: impl Fn(Term, ValueId) -> bool,
+    ) {
         change.ended.extend(self.0.keys().filter(|(term, id)| !is_needed(*term, *id)));
     }
 
     /// Adds the records of a change to a batch.
-    pub fn write(&self, gid: GroupId, change: &Change<'_>, ops: &mut Batch) {
+    pub fn write(&self, gid: GroupId, change: &ValuesChange<'_>, ops: &mut Batch) {
         let ended = change.ended.iter().filter_map(|name| self.0.get(name));
         for key in ended.flat_map(|value| &value.keys) {
             ops.delete(Keyspace::PIECES, key);
@@ -78,8 +87,8 @@ impl Values {
         }
     }
 
-    /// Follows a change whose records are in the engine.
-    pub fn apply(&mut self, gid: GroupId, change: &Change<'_>) {
+    /// Updates the values in memory, once the records of a change are in the engine.
+    pub fn apply(&mut self, gid: GroupId, change: &ValuesChange<'_>) {
         for name in &change.ended {
             self.0.remove(name);
         }
@@ -98,7 +107,8 @@ impl Values {
 
         // After a gap, the value never becomes whole.
         let missing_bytes = (piece.value_bytes - piece.offset) as usize;
-        let Some(mut buffer) = value.buffer.take().filter(|it| it.room_bytes() == missing_bytes)
+        let Some(mut buffer) =
+            value.buffer.take().filter(|buffer| buffer.room_bytes() == missing_bytes)
         else {
             return;
         };

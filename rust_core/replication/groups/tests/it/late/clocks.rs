@@ -217,7 +217,7 @@ fn a_node_that_does_not_know_a_new_voter_takes_the_time_of_the_others() {
     // As if `unknown` had joined, and taken the vote of `demoted`, while `away` was cut off.
     let mut peers = on(&mut world, away).peers().clone();
     peers.version += 1;
-    peers.nodes.retain(|it| it.node != unknown_id);
+    peers.nodes.retain(|peer| peer.node != unknown_id);
     on(&mut world, away).set_peers(peers).unwrap();
     let replication = on(&mut world, stays);
     let list = replication.members(GroupId::SYSTEM).unwrap().index;

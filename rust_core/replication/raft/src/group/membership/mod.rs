@@ -26,12 +26,12 @@ const SEARCH_BYTES: usize = 1 << 20;
 
 /// A replica's member lists: one that is known to be committed, then the newer ones in its log.
 #[derive(Debug)]
-pub struct Lists {
+pub struct MemberLists {
     base: Members,
     newer: Vec<Members>,
 }
 
-impl Lists {
+impl MemberLists {
     /// Finds the lists after `base` among the entries above `applied`.
     pub fn restore(gid: GroupId, base: Members, applied: LogIndex, entries: &dyn Entries) -> Self {
         let mut from = applied.max(base.index).next();
@@ -108,7 +108,7 @@ impl Group {
     }
 
     /// Refuses a campaign of a replica that must not lead.
-    pub(super) fn check_may_stand(&self, cx: &Context<'_>) -> Result<(), Refused> {
+    pub(super) fn check_may_campaign(&self, cx: &Context<'_>) -> Result<(), Refused> {
         if !self.members().has_vote(self.me.replica) && !mutant!("learner_campaigns") {
             Err(Refused::NoVoter)
         } else if self.is_too_far_behind() || self.log.last() < self.members().index {
@@ -126,7 +126,7 @@ impl Group {
             Err(self.not_leader())
         } else if self.is_leaving() {
             Err(ChangeRefused::Leaving.into())
-        } else if !self.has_committed_own() && !mutant!("change_before_an_own_commit") {
+        } else if !self.has_committed_in_term() && !mutant!("change_before_an_own_commit") {
             Err(ChangeRefused::NewLeader.into())
         } else if self.members().index > self.commit && !mutant!("two_changes_at_once") {
             Err(ChangeRefused::Pending { index: self.members().index }.into())
@@ -157,8 +157,8 @@ impl Group {
         let next = current.after(step, node, self.log.last().next())?;
 
         // A lagging voter could stall commits.
-        let lags = |it: &Progress| {
-            it.member.node == node && !it.is_caught_up(self.commit, cx.now, cx.limits)
+        let lags = |follower: &Progress| {
+            follower.member.node == node && !follower.is_caught_up(self.commit, cx.now, cx.limits)
         };
         if step == Step::Promote
             && self.followers().iter().any(lags)
@@ -169,10 +169,10 @@ impl Group {
 
         // The new list must have a live majority, or the change could never commit.
         let rejected = next.on(node).filter(|_| step == Step::Reject);
-        let counts = |it: &&Progress| {
-            next.has_vote(it.member.replica)
-                && Some(it.member) != rejected
-                && it.is_active(cx.now, cx.limits)
+        let counts = |follower: &&Progress| {
+            next.has_vote(follower.member.replica)
+                && Some(follower.member) != rejected
+                && follower.is_active(cx.now, cx.limits)
         };
         let active = 1 + self.followers().iter().filter(counts).count();
         if active < majority(next.voters.len()) && !mutant!("change_without_a_live_majority") {
@@ -193,7 +193,7 @@ impl Group {
     /// Resets the state that applied only to the members of the previous list.
     fn on_new_list(&mut self, cx: &mut Context<'_>) {
         let members = self.members().clone();
-        cx.out.met.extend(members.nodes().filter(|node| *node != self.me.node));
+        cx.out.new_peers.extend(members.nodes().filter(|node| *node != self.me.node));
         if !mutant!("all_have_kept_over_a_change") {
             self.all_have = LogIndex(0);
         }
@@ -204,9 +204,9 @@ impl Group {
         }
         let mut before = std::mem::take(&mut leader.followers);
         for member in members.all().filter(|member| *member != me) {
-            let known = before.iter().position(|it| it.member == member);
+            let position = before.iter().position(|progress| progress.member == member);
             let fresh = || Progress::new(member, LogIndex(0), next, cx.now);
-            let mut follower = known.map_or_else(fresh, |at| before.swap_remove(at));
+            let mut follower = position.map_or_else(fresh, |at| before.swap_remove(at));
             follower.is_voter = members.has_vote(member.replica);
             leader.followers.push(follower);
         }
@@ -224,8 +224,8 @@ impl Group {
 
     /// `index` if it is a valid `all_have` under the list in force, or else 0.
     ///
-    /// A leader announces no index below its list's, and a follower accepts none below its own.
-    /// Both then hold both lists' entries, so the lists are the same.
+    /// A leader announces no index below that of its own member list, and a follower accepts none below that
+    /// of its list. So each of them holds the entries of both lists, and their lists are the same.
     pub(super) fn under_this_list(&self, index: LogIndex) -> LogIndex {
         let is_unchecked =
             mutant!("all_have_of_another_list") || mutant!("all_have_kept_over_a_change");

@@ -14,12 +14,12 @@
 use phantom_base::{LogIndex, ReplicaId, Term, mark, mutant};
 
 use super::super::{Context, Group, Role};
-use crate::progress::State;
+use crate::progress::ProgressState;
 use crate::{Body, Entry, Event, LogRecord, Members, Position, Refused, StepDownCause};
 
 impl Group {
     pub(in crate::group) fn is_too_far_behind(&self) -> bool {
-        self.lacks.is_some() || self.is_rejected || self.is_installing
+        self.missing_entry.is_some() || self.is_rejected || self.is_installing
     }
 
     /// Records a committed rejection of this replica; returns whether to drop the append.
@@ -28,8 +28,9 @@ impl Group {
         entries: &[Entry],
         commit: LogIndex,
     ) -> bool {
-        let rejection = entries.iter().find(|it| Members::rejected_by(it) == Some(self.me.replica));
-        self.is_rejected |= rejection.is_some_and(|it| it.index <= commit);
+        let rejection =
+            entries.iter().find(|entry| Members::rejected_by(entry) == Some(self.me.replica));
+        self.is_rejected |= rejection.is_some_and(|entry| entry.index <= commit);
         self.is_rejected || rejection.is_some()
     }
 
@@ -51,7 +52,7 @@ impl Group {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(follower) = leader.follower(to) else { return };
         let is_due = cx.now.saturating_sub(follower.told_at) >= cx.limits.election_min_ns;
-        if follower.state == State::TooFarBehind && is_due {
+        if follower.state == ProgressState::TooFarBehind && is_due {
             follower.told_at = cx.now;
             self.send(to, self.term, Body::TooFarBehind { released }, cx);
         }
@@ -68,10 +69,10 @@ impl Group {
         }
         if self.holds(released) && !mutant!("late_too_far_behind_believed") {
             mark!("too_far_behind_was_outdated");
-            self.lacks = None;
+            self.missing_entry = None;
             return self.accept(leader, released.index.max(self.commit), cx);
         }
-        if self.lacks.replace(released).is_none() {
+        if self.missing_entry.replace(released).is_none() {
             let (gid, node, first) = (self.gid, self.me.node, released.index.next());
             cx.out.events.push(Event::MemberTooFarBehind { gid, node, first });
         }
@@ -84,8 +85,8 @@ impl Group {
 
     /// Begins an installation, after which the caller may discard the replica's applied state.
     pub fn begin_install(&mut self, cx: &mut Context<'_>) -> Result<(), Refused> {
-        // A claim without a term cannot be checked.
-        let lacks_entries = self.lacks.is_some_and(|entry| entry.term != Term(0));
+        // A leader's report of its last released entry cannot be checked if it has no term.
+        let lacks_entries = self.missing_entry.is_some_and(|entry| entry.term != Term(0));
         if self.is_installing || !(lacks_entries || self.is_rejected) {
             return Err(Refused::NeedsNoSnapshot);
         }
@@ -108,12 +109,12 @@ impl Group {
         if !matches!(self.role, Role::Follower) {
             self.become_follower(self.term, None, StepDownCause::Asked, cx);
         }
-        (self.lacks, self.is_installing, self.handed) = (None, true, self.applied);
+        (self.missing_entry, self.is_installing, self.delivered) = (None, true, self.applied);
         self.is_rejected = false;
         self.give_up_proposals(cx);
         self.stop_barriers(cx);
         cx.out.record(LogRecord::Installing { gid: self.gid });
-        self.needs = cx.out.batch;
+        self.newest_batch = cx.out.batch;
     }
 
     /// Prepares to send a snapshot to a replica in `term` that has committed up to `committed`.
@@ -132,7 +133,10 @@ impl Group {
         }
         // The term must be durable first. Otherwise a crash could leave the entry applied under a
         // term whose leader lacks it.
-        if committed.index > self.commit && self.holds(committed) && self.needs <= cx.out.durable {
+        if committed.index > self.commit
+            && self.holds(committed)
+            && self.newest_batch <= cx.out.durable
+        {
             mark!("commit_learned_from_a_snapshots_receiver");
             self.commit_up_to(committed.index, cx);
         }
@@ -174,14 +178,15 @@ impl Group {
             let committed = self.committed_members().clone();
             self.lists.rebase(&committed);
             self.lists.newer.clear();
-            self.cut_in = cx.out.batch;
+            self.truncation_batch = cx.out.batch;
         }
         self.log.install(at, keeps_tail);
         cx.out.record(LogRecord::Installed { gid: self.gid, at, truncates });
 
         // Adopt the snapshot's position and member list.
         self.is_installing = false;
-        (self.commit, self.handed, self.applied) = (self.commit.max(at.index), at.index, at.index);
+        (self.commit, self.delivered, self.applied) =
+            (self.commit.max(at.index), at.index, at.index);
         self.save(self.commit, cx);
         if self.lists.rebase(members) {
             cx.out.events.push(Event::MembersChanged { gid: self.gid, members: members.clone() });

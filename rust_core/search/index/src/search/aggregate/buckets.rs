@@ -14,7 +14,7 @@ use crate::derived::Segment;
 use crate::search::bad_request;
 use crate::search::mapping::Scalar;
 use crate::search::request::{Agg, AggKind, TermOrder};
-use crate::search::text::{Column, Compiler, Kind, Plan, RowSet, TextBody, Values, float_of};
+use crate::search::text::{Column, ColumnKind, Compiler, Plan, RowSet, TextBody, Values, float_of};
 
 const UNKNOWN: u32 = u32::MAX;
 /// The memory of a bucket, without the states of its aggregations.
@@ -28,7 +28,8 @@ const SPREAD: u64 = 0x9E37_79B9_7F4A_7C15;
 #[derive(Default)]
 struct Keywords {
     all: Vec<Box<[u8]>>,
-    /// By half of a keyword's hash; the other half is the step to the next place after a collision.
+    /// Keyword numbers by the low half of the keyword's hash. After a collision, the high half is the step to
+    /// the next slot.
     numbers: NumberIndex<u32>,
     /// The numbers of the current segment's ordinals.
     by_ordinal: Vec<u32>,
@@ -87,7 +88,7 @@ impl Keys {
                 };
                 Self::Ranges(source, agg.ranges.iter().map(ends).collect())
             }
-            _ if source.kind == Kind::Keyword => Self::Keywords(source, Keywords::default()),
+            _ if source.kind == ColumnKind::Keyword => Self::Keywords(source, Keywords::default()),
             _ => Self::Numbers(source),
         })
     }
@@ -110,8 +111,11 @@ impl Keys {
                 })
             }
             Self::Dates(source, intervals) => map_values(source, block, keys, |kind, value| {
-                let ms =
-                    if kind == Kind::Int { Kind::int(value) } else { float_of(kind, value) as i64 };
+                let ms = if kind == ColumnKind::Int {
+                    ColumnKind::int(value)
+                } else {
+                    float_of(kind, value) as i64
+                };
                 Scalar::Int(intervals.start(ms)).bits().unwrap_or_default()
             }),
             Self::Keywords(source, keywords) => {
@@ -168,11 +172,11 @@ impl Keys {
                 source.read(block)?;
                 let kind = source.kind;
                 let values: Vec<_> =
-                    source.read.values.iter().map(|it| float_of(kind, *it)).collect();
+                    source.read.values.iter().map(|bits| float_of(kind, *bits)).collect();
                 let within = |&(from, to): &(f64, f64)| {
                     values
                         .iter()
-                        .filter(|it| u8::from(from <= **it) & u8::from(**it < to) == 1)
+                        .filter(|value| u8::from(from <= **value) & u8::from(**value < to) == 1)
                         .count()
                 };
                 Some(ranges.iter().map(within).collect())
@@ -212,8 +216,8 @@ impl Keys {
             Self::Keywords(_, keywords) => {
                 String::from_utf8_lossy(&keywords.all[key as usize]).into()
             }
-            Self::Histogram(..) => Kind::Float.json(key),
-            Self::Dates(..) => Kind::Int.json(key),
+            Self::Histogram(..) => ColumnKind::Float.json(key),
+            Self::Dates(..) => ColumnKind::Int.json(key),
             Self::Ranges(..) | Self::Filters(..) => key.into(),
         }
     }
@@ -224,7 +228,7 @@ fn map_values(
     source: &mut Source,
     block: Block<'_>,
     keys: &mut Values,
-    mut key_of: impl FnMut(Kind, u64) -> u64,
+    mut key_of: impl FnMut(ColumnKind, u64) -> u64,
 ) -> Result<()> {
     source.read(block)?;
     std::mem::swap(keys, &mut source.read);
@@ -254,7 +258,7 @@ pub struct Buckets {
     recent: Box<[(u64, u32, u32); 1 << RECENT_BITS]>,
     /// How many documents all blocks so far have had.
     offset: u64,
-    found: Values,
+    block_keys: Values,
     /// The block for the children.
     docs: Vec<u32>,
     chosen: Vec<u32>,
@@ -272,7 +276,7 @@ impl Buckets {
             dense: Vec::new(),
             recent: Box::new([(0, UNKNOWN, UNKNOWN); 1 << RECENT_BITS]),
             offset: 0,
-            found: Values::default(),
+            block_keys: Values::default(),
             docs: Vec::new(),
             chosen: Vec::new(),
         })
@@ -290,13 +294,13 @@ impl Buckets {
         if !self.keys.is_single_valued(block)? {
             return Ok(false);
         }
-        let mut found = std::mem::take(&mut self.found);
-        self.keys.find(block, &mut found, used)?;
-        for key in &found.values {
+        let mut block_keys = std::mem::take(&mut self.block_keys);
+        self.keys.find(block, &mut block_keys, used)?;
+        for key in &block_keys.values {
             let number = self.cached_bucket(0, *key, used);
             self.all[number as usize].count += 1;
         }
-        self.found = found;
+        self.block_keys = block_keys;
         Ok(true)
     }
 
@@ -308,8 +312,8 @@ impl Buckets {
         }
         let slot =
             ((key ^ parent as u64).wrapping_mul(SPREAD) >> (u64::BITS - RECENT_BITS)) as usize;
-        let (of, under, _) = self.recent[slot];
-        if of != key || under != parent as u32 {
+        let (cached_key, cached_parent, _) = self.recent[slot];
+        if cached_key != key || cached_parent != parent as u32 {
             self.recent[slot] = (key, parent as u32, self.bucket(parent, key, used));
         }
         self.recent[slot].2
@@ -351,11 +355,11 @@ impl Collector for Buckets {
         if block.is_top && self.children.is_empty() && self.count_alone(block, used)? {
             return used.check();
         }
-        let mut found = std::mem::take(&mut self.found);
-        self.keys.find(block, &mut found, used)?;
+        let mut block_keys = std::mem::take(&mut self.block_keys);
+        self.keys.find(block, &mut block_keys, used)?;
         self.docs.clear();
         self.chosen.clear();
-        for (position, key) in found.positions.iter().zip(&found.values) {
+        for (position, key) in block_keys.positions.iter().zip(&block_keys.values) {
             let parent = block.buckets[*position as usize] as usize;
             let number = self.cached_bucket(parent, *key, used);
             let (bucket, overall) =
@@ -368,7 +372,7 @@ impl Collector for Buckets {
                 }
             }
         }
-        (self.found, self.offset) = (found, self.offset + block.docs.len() as u64);
+        (self.block_keys, self.offset) = (block_keys, self.offset + block.docs.len() as u64);
         used.check()?;
         // Overlapping buckets multiply the documents, so the block is split again.
         for (docs, buckets) in self
@@ -407,7 +411,7 @@ impl Collector for Buckets {
         let mut state =
             json!({"other": counts.clone().sum::<u64>(), "cutoff": counts.max().unwrap_or(0)});
 
-        let shown = numbers.iter().map(|number| {
+        let top_buckets = numbers.iter().map(|number| {
             let children = self.children.iter_mut().map(|child| child.finish(*number)).collect();
             Value::Array(vec![
                 self.keys.json(bucket(number).key),
@@ -415,7 +419,7 @@ impl Collector for Buckets {
                 children,
             ])
         });
-        state["buckets"] = shown.collect();
+        state["buckets"] = top_buckets.collect();
         state
     }
 }

@@ -13,7 +13,8 @@ use crate::search::request::{Agg, CalendarUnit};
 
 const MINUTE_MS: i64 = 60_000;
 const DAY_MS: i64 = 86_400_000;
-/// Offsets and their changes have been multiples of this since the 1970s, so it has one start of a longer interval.
+/// Zone offsets and their changes have been multiples of this since the 1970s. So all instants of one such
+/// *slot* lie in the same longer interval.
 const SLOT_MS: i64 = 15 * MINUTE_MS;
 /// The most slots that are remembered.
 const SLOTS_MAX: usize = 1 << 17;

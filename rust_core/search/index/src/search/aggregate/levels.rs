@@ -63,8 +63,9 @@ impl Collector for Levels {
             self.counts[bucket as usize] += (docs.len() - buckets.len()) as u64;
             buckets.resize(docs.len(), bucket);
             if docs.len() >= BLOCK_DOCS || at + 1 == block.docs.len() {
-                let own = Block { level: self.level, docs: &docs, buckets: &buckets, ..block };
-                self.children.iter_mut().try_for_each(|child| child.collect(own, used))?;
+                let child_block =
+                    Block { level: self.level, docs: &docs, buckets: &buckets, ..block };
+                self.children.iter_mut().try_for_each(|child| child.collect(child_block, used))?;
                 docs.clear();
                 buckets.clear();
             }

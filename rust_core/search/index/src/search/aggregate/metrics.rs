@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Block, Collector, ResourceUsage, Source};
 use crate::search::mapping::Scalar;
-use crate::search::text::{Kind, float_of};
+use crate::search::text::{ColumnKind, float_of};
 
 /// Percentiles are exact up to this many values.
 const EXACT_VALUES_MAX: usize = 16_384;
@@ -25,12 +25,12 @@ const REGISTER_BITS: u32 = 14;
 const ENTRY_BYTES: usize = 32;
 
 /// The state of one bucket.
-pub trait State: Clone + Send {
+pub trait MetricState: Clone + Send {
     /// Whether it takes hashes instead of the values of a column.
     const TAKES_HASHES: bool = false;
 
     /// Takes values, and returns by how many bytes it has grown.
-    fn add(&mut self, kind: Kind, values: &[u64]) -> usize;
+    fn add(&mut self, kind: ColumnKind, values: &[u64]) -> usize;
     fn finish(self) -> Value;
 }
 
@@ -47,15 +47,15 @@ impl<S> Metric<S> {
     }
 }
 
-impl<S: State> Collector for Metric<S> {
+impl<S: MetricState> Collector for Metric<S> {
     fn collect(&mut self, block: Block<'_>, used: &mut ResourceUsage) -> Result<()> {
         let column = self.source.read(block)?;
         let mut read = std::mem::take(&mut self.source.read);
         if S::TAKES_HASHES {
             for value in &mut read.values {
                 *value = match self.source.kind {
-                    Kind::Keyword => xxh3_64(self.source.keyword(column, *value)),
-                    Kind::Int | Kind::Float => xxh3_64(&value.to_le_bytes()),
+                    ColumnKind::Keyword => xxh3_64(self.source.keyword(column, *value)),
+                    ColumnKind::Int | ColumnKind::Float => xxh3_64(&value.to_le_bytes()),
                 };
             }
         }
@@ -91,8 +91,8 @@ impl<S: State> Collector for Metric<S> {
 #[derive(Clone, Default)]
 pub struct Count(usize);
 
-impl State for Count {
-    fn add(&mut self, _: Kind, values: &[u64]) -> usize {
+impl MetricState for Count {
+    fn add(&mut self, _: ColumnKind, values: &[u64]) -> usize {
         self.0 += values.len();
         0
     }
@@ -138,8 +138,8 @@ pub struct Moments<const IS_EXTENDED: bool> {
     squared_differences: Sum,
 }
 
-impl<const IS_EXTENDED: bool> State for Moments<IS_EXTENDED> {
-    fn add(&mut self, kind: Kind, values: &[u64]) -> usize {
+impl<const IS_EXTENDED: bool> MetricState for Moments<IS_EXTENDED> {
+    fn add(&mut self, kind: ColumnKind, values: &[u64]) -> usize {
         if let (0, Some(first)) = (self.count, values.first()) {
             self.origin = float_of(kind, *first);
             (self.min, self.max) = (self.origin, self.origin);
@@ -195,12 +195,13 @@ impl Percentiles {
     }
 }
 
-impl State for Percentiles {
-    fn add(&mut self, kind: Kind, values: &[u64]) -> usize {
-        let size_bytes = |it: &Self| it.values.capacity() * 8 + it.buckets.len() * ENTRY_BYTES;
+impl MetricState for Percentiles {
+    fn add(&mut self, kind: ColumnKind, values: &[u64]) -> usize {
+        let size_bytes =
+            |state: &Self| state.values.capacity() * 8 + state.buckets.len() * ENTRY_BYTES;
         let before = size_bytes(self);
         self.values
-            .extend(values.iter().filter_map(|it| Scalar::Float(float_of(kind, *it)).bits()));
+            .extend(values.iter().filter_map(|value| Scalar::Float(float_of(kind, *value)).bits()));
         if self.values.len() > EXACT_VALUES_MAX {
             self.move_to_buckets();
         }
@@ -208,7 +209,7 @@ impl State for Percentiles {
     }
 
     fn finish(mut self) -> Value {
-        let float = |bits| float_of(Kind::Float, bits);
+        let float = |bits| float_of(ColumnKind::Float, bits);
         if self.extremes.is_none() {
             self.values.sort_unstable();
             return Value::from_iter([(
@@ -250,10 +251,10 @@ impl Distinct {
     }
 }
 
-impl State for Distinct {
+impl MetricState for Distinct {
     const TAKES_HASHES: bool = true;
 
-    fn add(&mut self, _: Kind, hashes: &[u64]) -> usize {
+    fn add(&mut self, _: ColumnKind, hashes: &[u64]) -> usize {
         if !self.registers.is_empty() {
             for hash in hashes {
                 self.count(*hash);
@@ -278,9 +279,9 @@ impl State for Distinct {
             hashes.sort_unstable();
             return json!({"hashes": hashes});
         }
-        let digits = self.registers.iter().flat_map(|it| [it >> 4, it & 15]);
+        let digits = self.registers.iter().flat_map(|register| [register >> 4, register & 15]);
         let hex: String =
-            digits.map(|it| char::from(b"0123456789abcdef"[usize::from(it)])).collect();
+            digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect();
         json!({"registers": hex})
     }
 }

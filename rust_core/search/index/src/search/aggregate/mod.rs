@@ -22,7 +22,7 @@ use self::metrics::{Count, Distinct, Metric, Moments, Percentiles};
 use super::bad_request;
 use super::mapping::{Mapping, Scalar};
 use super::request::{Agg, AggKind};
-use super::text::{Column, Compiler, Kind, TextBody, Values};
+use super::text::{Column, ColumnKind, Compiler, TextBody, Values};
 use crate::derived::Segment;
 
 /// Limits on the buckets and the memory of one request in one shard.
@@ -77,7 +77,7 @@ trait Collector: Send {
 /// The field of an aggregation, and its values for the current block.
 struct Source {
     field: usize,
-    kind: Kind,
+    kind: ColumnKind,
     has_nanos: bool,
     /// The value for documents without one. A missing keyword is the ordinal after the last.
     missing_number: Option<u64>,
@@ -88,8 +88,8 @@ struct Source {
 impl Source {
     fn new(agg: &Agg, mapping: &Mapping) -> Result<Self> {
         let field = mapping.field(agg.field)?;
-        let kind = Kind::of(field)?;
-        if kind == Kind::Keyword
+        let kind = ColumnKind::of(field)?;
+        if kind == ColumnKind::Keyword
             && !matches!(agg.kind, AggKind::Count | AggKind::Distinct | AggKind::Terms)
         {
             return Err(bad_request(format!(
@@ -98,9 +98,9 @@ impl Source {
             )));
         }
         let (missing_number, missing_keyword) =
-            match agg.missing.as_ref().map(|it| field.operand(it)).transpose()? {
+            match agg.missing.as_ref().map(|missing| field.operand(missing)).transpose()? {
                 Some(Scalar::Text(text)) => (None, Some(text.into_owned())),
-                number => (number.and_then(|it| it.bits()), None),
+                number => (number.and_then(|scalar| scalar.bits()), None),
             };
         Ok(Self {
             field: agg.field,
@@ -124,7 +124,7 @@ impl Source {
         self.read.read(column, block.docs, missing);
         if self.has_nanos {
             for value in &mut self.read.values {
-                *value = Kind::in_ms(*value);
+                *value = ColumnKind::in_ms(*value);
             }
         }
         Ok(column)

@@ -56,10 +56,11 @@ impl DatePattern {
             return None;
         }
         let part =
-            |name: &str| captures.get_group_by_name(name).and_then(|it| text.get(it.range()));
-        let number = |name: &str, absent: i8| part(name).map_or(Some(absent), |it| it.parse().ok());
+            |name: &str| captures.get_group_by_name(name).and_then(|span| text.get(span.range()));
+        let number =
+            |name: &str, absent: i8| part(name).map_or(Some(absent), |digits| digits.parse().ok());
         if let Some(unit) =
-            ["epoch_millis", "epoch_second"].into_iter().find(|it| part(it).is_some())
+            ["epoch_millis", "epoch_second"].into_iter().find(|group| part(group).is_some())
         {
             return read_format(unit, text);
         }
@@ -72,7 +73,9 @@ impl DatePattern {
         };
         let cycles = if (0..=9999).contains(&year) { 0 } else { year / 400 };
         let month = match part("month_name") {
-            Some(name) => MONTHS.into_iter().zip(1..=12_i8).find(|it| name.starts_with(it.0))?.1,
+            Some(name) => {
+                MONTHS.into_iter().zip(1..=12_i8).find(|(prefix, _)| name.starts_with(*prefix))?.1
+            }
             None => number("month", 1)?,
         };
         let date = Date::new((year - 400 * cycles) as i16, month, number("day", 1)?).ok()?;
@@ -93,7 +96,7 @@ impl DatePattern {
         let regex = self.regex()?;
         let mut captures = regex.create_captures();
         regex.captures(text, &mut captures);
-        let part = |name| captures.get_group_by_name(name).and_then(|it| text.get(it.range()));
+        let part = |name| captures.get_group_by_name(name).and_then(|span| text.get(span.range()));
         let decimals = |name| Some(part(name)?.split_once('.')?.1);
         let digits = decimals("epoch_millis")
             .or_else(|| part("fraction").or_else(|| decimals("epoch_second"))?.get(3..))?;
@@ -103,7 +106,7 @@ impl DatePattern {
 
 /// Reads `Z`, or a sign and pairs of digits for hours, minutes and seconds.
 fn read_offset(text: &str) -> Option<Offset> {
-    let digits = text.bytes().filter(u8::is_ascii_digit).map(|it| i32::from(it - b'0'));
+    let digits = text.bytes().filter(u8::is_ascii_digit).map(|byte| i32::from(byte - b'0'));
     let seconds: i32 =
         digits.zip([36_000_i32, 3_600, 600, 60, 10, 1]).map(|(digit, unit)| digit * unit).sum();
     Offset::from_seconds(if text.starts_with('-') { -seconds } else { seconds }).ok()
@@ -123,7 +126,7 @@ fn fraction_ms(digits: &str) -> Option<i64> {
 }
 
 fn is_digits(text: &str) -> bool {
-    text.bytes().all(|it| it.is_ascii_digit())
+    text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 fn instant_ms(local: DateTime, offset: Offset) -> i64 {
@@ -155,8 +158,8 @@ fn read_directives(format: &str, text: &str) -> Option<(Date, Option<Time>, Opti
     let parsed = strtime::parse(format, text).ok()?;
     let (mut year, has_century) = (parsed.year()?, format.contains("%Y"));
 
-    // A short year is ambiguous, and so is any short part among digits without separators.
-    // A directive is as long as its two digits, but for a full year's.
+    // A short year is ambiguous, and so is any short part among digits without separators. Each directive has
+    // two characters and stands for two digits, except that `%Y` stands for four.
     let is_short = is_digits(text) && text.len() < format.len() + 2 * usize::from(has_century);
     if is_short || has_century && year < 1000 && !text.contains(&format!("{year:04}")) {
         return None;

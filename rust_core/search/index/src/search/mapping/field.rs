@@ -97,11 +97,13 @@ impl Field {
 
     /// The analyzer of a text field, if it can give several terms for one word.
     pub fn expanding_analyzer(&self) -> Option<&Analyzer> {
-        self.analyzer.as_deref().filter(|it| self.ty == FieldType::Text && it.can_expand())
+        self.analyzer
+            .as_deref()
+            .filter(|analyzer| self.ty == FieldType::Text && analyzer.can_expand())
     }
 
     /// Whether an array is one value, rather than several.
-    pub(super) fn takes_whole(&self, array: &[Value]) -> bool {
+    pub(super) fn is_one_value(&self, array: &[Value]) -> bool {
         self.ty == FieldType::Vector
             || self.ty == FieldType::GeoPoint && array.first().is_some_and(Value::is_number)
     }
@@ -149,7 +151,7 @@ impl Field {
                     let normalized = normalizer.tokens(&text).ok()?.pop()?.text.into_owned();
                     text = normalized.into();
                 }
-                Scalar::Text(Some(text).filter(|it| it.len() <= KEYWORD_BYTES_MAX)?)
+                Scalar::Text(Some(text).filter(|keyword| keyword.len() <= KEYWORD_BYTES_MAX)?)
             }
             FieldType::GeoPoint if self.ignore_malformed => {
                 Scalar::Int(Point::read_wrapped(value)?.encode())
@@ -159,12 +161,17 @@ impl Field {
             FieldType::Long => {
                 let exact = value.as_i64().or_else(|| value.as_str()?.trim().parse().ok());
                 let allowed = self.min.unwrap_or(i64::MIN)..=self.max.unwrap_or(i64::MAX);
-                Scalar::Int(exact.or_else(|| truncated(real()?)).filter(|it| allowed.contains(it))?)
+                Scalar::Int(
+                    exact
+                        .or_else(|| truncated(real()?))
+                        .filter(|number| allowed.contains(number))?,
+                )
             }
             FieldType::Double => {
                 let real = real()?;
-                let scaled = self.scaling_factor.map(|it| (real * it + 0.5).floor() / it);
-                Scalar::Float(Some(scaled.unwrap_or(real)).filter(|it| it.is_finite())?)
+                let scaled =
+                    self.scaling_factor.map(|factor| (real * factor + 0.5).floor() / factor);
+                Scalar::Float(Some(scaled.unwrap_or(real)).filter(|number| number.is_finite())?)
             }
             FieldType::Float if self.is_half => {
                 let single = real()? as f32;
@@ -172,7 +179,7 @@ impl Field {
                 Scalar::Float((half.abs() <= HALF_MAX).then_some(half.into())?)
             }
             FieldType::Float => {
-                Scalar::Float(Some(f64::from(real()? as f32)).filter(|it| it.is_finite())?)
+                Scalar::Float(Some(f64::from(real()? as f32)).filter(|number| number.is_finite())?)
             }
             FieldType::Boolean => Scalar::Int(match (value.as_bool(), value.as_str()) {
                 (Some(true), _) | (_, Some("true")) => 1,
@@ -186,19 +193,20 @@ impl Field {
 
     /// Reads a date by the first alternative of the field's format that fits. A number counts as its text.
     fn date_ms(&self, text: &str) -> Option<i64> {
-        let exact = self.patterns.iter().find_map(|it| it.read(text));
+        let exact = self.patterns.iter().find_map(|pattern| pattern.read(text));
         if exact.is_some() || self.ignore_malformed && !self.patterns.is_empty() {
             return exact;
         }
         if self.formats.is_empty() {
             return read_format("iso", text).or_else(|| read_format("epoch_millis", text));
         }
-        self.formats.iter().find_map(|it| read_format(it, text))
+        self.formats.iter().find_map(|format| read_format(format, text))
     }
 
-    /// The same in nanoseconds, which reach from 1970 to 2262.
+    /// Like `date_ms`, in nanoseconds, which reach from 1970 to 2262.
     fn date_ns(&self, text: &str) -> Option<i64> {
-        let (pattern, ms) = self.patterns.iter().find_map(|it| Some((it, it.read(text)?)))?;
+        let (pattern, ms) =
+            self.patterns.iter().find_map(|candidate| Some((candidate, candidate.read(text)?)))?;
         let ns = ms.checked_mul(NS_PER_MS)?.checked_add(pattern.finer_ns(text).unwrap_or(0))?;
         (ns >= 0 && !text.starts_with("-0.")).then_some(ns)
     }
@@ -207,7 +215,7 @@ impl Field {
     pub fn operand<'v>(&self, value: &'v Value) -> Result<Scalar<'v>> {
         let scalar = match self.ty {
             FieldType::Text | FieldType::Keyword => {
-                value.as_str().map(|it| Scalar::Text(it.into()))
+                value.as_str().map(|text| Scalar::Text(text.into()))
             }
             FieldType::Double | FieldType::Float => value.as_f64().map(Scalar::Float),
             FieldType::Long | FieldType::Boolean | FieldType::Date => {

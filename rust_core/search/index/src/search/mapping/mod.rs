@@ -27,7 +27,7 @@ const NESTED_MAX: usize = 50;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Stored {
+struct StoredMapping {
     fields: Vec<Value>,
     objects: Vec<String>,
     ignored: Vec<String>,
@@ -35,10 +35,11 @@ struct Stored {
     analyzers: Map<String, Value>,
 }
 
-enum Place {
+/// What a path of a document is mapped to.
+enum PathTarget {
     Fields(Vec<usize>),
     Object,
-    /// With its level.
+    /// A nested object, with its level.
     Nested(usize),
     Ignored,
 }
@@ -46,7 +47,7 @@ enum Place {
 /// The fields of an index. They and the levels are named by their positions, and only ever appended.
 pub struct Mapping {
     pub(super) fields: Vec<Field>,
-    places: Map<String, Place>,
+    places: Map<String, PathTarget>,
     /// For each level, the one that contains it.
     pub(super) parents: Vec<usize>,
     analyzers: Map<String, Arc<Analyzer>>,
@@ -63,9 +64,9 @@ pub struct Finding {
 
 /// The level of the innermost nested object above a path.
 fn level_of(path: &str, nested: &[String]) -> usize {
-    let is_above = |it: &str| path.strip_prefix(it).is_some_and(|rest| rest.starts_with('.'));
-    let above = nested.iter().zip(1..).filter(|(it, _)| is_above(it));
-    above.max_by_key(|(it, _)| it.len()).map_or(0, |(_, level)| level)
+    let is_above = |outer: &str| path.strip_prefix(outer).is_some_and(|rest| rest.starts_with('.'));
+    let above = nested.iter().zip(1..).filter(|(outer, _)| is_above(outer));
+    above.max_by_key(|(outer, _)| outer.len()).map_or(0, |(_, level)| level)
 }
 
 impl Mapping {
@@ -75,7 +76,7 @@ impl Mapping {
     /// `22023` if the text is not a valid mapping.
     pub fn parse(text: &str) -> Result<Self> {
         let invalid = |error| bad_request(format!("invalid search mapping: {error}"));
-        let Stored { fields, objects, ignored, nested, analyzers } =
+        let StoredMapping { fields, objects, ignored, nested, analyzers } =
             serde_json::from_str(text).map_err(invalid)?;
         if fields.len() > FIELDS_MAX || nested.len() > NESTED_MAX {
             return Err(bad_request(format!(
@@ -84,29 +85,37 @@ impl Mapping {
         }
 
         // Register the paths of objects, and compile the named analyzers.
-        let mut places: Map<_, _> = objects.into_iter().map(|it| (it, Place::Object)).collect();
-        places.extend(nested.iter().cloned().zip((1..).map(Place::Nested)));
-        places.extend(ignored.into_iter().map(|path| (path, Place::Ignored)));
-        let compiled = analyzers.iter().map(|(name, it)| Ok((name.clone(), Analyzer::new(it)?)));
+        let mut places: Map<_, _> =
+            objects.into_iter().map(|object| (object, PathTarget::Object)).collect();
+        places.extend(nested.iter().cloned().zip((1..).map(PathTarget::Nested)));
+        places.extend(ignored.into_iter().map(|path| (path, PathTarget::Ignored)));
+        let compiled = analyzers
+            .iter()
+            .map(|(name, definition)| Ok((name.clone(), Analyzer::new(definition)?)));
         let mut mapping = Self {
             fields: Vec::new(),
             places,
-            parents: [0].into_iter().chain(nested.iter().map(|it| level_of(it, &nested))).collect(),
+            parents: [0]
+                .into_iter()
+                .chain(nested.iter().map(|object| level_of(object, &nested)))
+                .collect(),
             analyzers: compiled.collect::<Result<_>>()?,
         };
 
         // Resolve each field's analyzer and nesting level. Several fields can share a path.
         for (at, given) in fields.iter().enumerate() {
             let mut field = Field::deserialize(given).map_err(invalid)?;
-            let own = given.get("analyzer").or(given.get("normalizer"));
+            let analyzer_name = given.get("analyzer").or(given.get("normalizer"));
             let standard = Value::from("standard");
-            let own = own.or((field.ty == FieldType::Text).then_some(&standard));
-            field.analyzer = own.map(|it| mapping.analyzer(it)).transpose()?;
+            let analyzer_name =
+                analyzer_name.or((field.ty == FieldType::Text).then_some(&standard));
+            field.analyzer =
+                analyzer_name.map(|name_or_spec| mapping.analyzer(name_or_spec)).transpose()?;
             field.level = level_of(&field.path, &nested);
-            let spec = own.and_then(Value::as_str).and_then(|name| analyzers.get(name));
+            let spec = analyzer_name.and_then(Value::as_str).and_then(|name| analyzers.get(name));
             field.definition = serde_json::json!([given, spec, field.level]).to_string();
             let place = mapping.places.entry(field.path.clone());
-            if let Place::Fields(fields) = place.or_insert(Place::Fields(Vec::new())) {
+            if let PathTarget::Fields(fields) = place.or_insert(PathTarget::Fields(Vec::new())) {
                 fields.push(at);
             }
             mapping.fields.push(field);
@@ -120,8 +129,8 @@ impl Mapping {
 
     /// The analyzer with a name, or with a definition.
     pub(super) fn analyzer(&self, given: &Value) -> Result<Arc<Analyzer>> {
-        let own = given.as_str().and_then(|name| self.analyzers.get(name));
-        own.map_or_else(|| Analyzer::new(given), |it| Ok(Arc::clone(it)))
+        let named = given.as_str().and_then(|name| self.analyzers.get(name));
+        named.map_or_else(|| Analyzer::new(given), |analyzer| Ok(Arc::clone(analyzer)))
     }
 
     /// The levels from `inner` up to `outer`, without the latter.
@@ -161,8 +170,8 @@ mod tests {
         );
         let mut values = Vec::new();
         let finding = mapping.unwrap().read(source.as_bytes(), &mut |event| {
-            if let Event::Value(at, it) = event {
-                values.push(format!("{at} {it:?}"));
+            if let Event::Value(at, scalar) = event {
+                values.push(format!("{at} {scalar:?}"));
             }
         });
         (values, finding)

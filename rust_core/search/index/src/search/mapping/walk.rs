@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 
 use serde_json::Value;
 
-use super::{FIELDS_MAX, FieldType, Finding, Mapping, Place, Scalar};
+use super::{FIELDS_MAX, FieldType, Finding, Mapping, PathTarget, Scalar};
 use crate::search::text::VectorField;
 
 /// The limit on the nested objects of a document.
@@ -114,8 +114,8 @@ impl<'a> Walk<'a> {
         // A dotted name may lead through a nested object.
         let dots = name.match_indices('.').filter(|_| mapping.parents.len() > 1);
         let mut places = dots.map(|(at, _)| (at, mapping.places.get(&self.path[..start + at])));
-        match places.find(|(_, place)| matches!(place, Some(Place::Nested(_)))) {
-            Some((at, Some(Place::Nested(level)))) => {
+        match places.find(|(_, place)| matches!(place, Some(PathTarget::Nested(_)))) {
+            Some((at, Some(PathTarget::Nested(level)))) => {
                 self.path.truncate(start + at);
                 self.nested(*level, |walk| walk.member(&name[at + 1..], value));
             }
@@ -135,10 +135,10 @@ impl<'a> Walk<'a> {
         (self.emit)(Event::Close(level));
     }
 
-    fn value(&mut self, place: Option<&Place>, value: &'a Value) {
+    fn value(&mut self, place: Option<&PathTarget>, value: &'a Value) {
         match (place, value) {
-            (Some(Place::Ignored), _)
-            | (None | Some(Place::Object | Place::Nested(_)), Value::Null) => {}
+            (Some(PathTarget::Ignored), _)
+            | (None | Some(PathTarget::Object | PathTarget::Nested(_)), Value::Null) => {}
             (_, Value::Array(values)) if !self.is_one_value(place, values) => {
                 for (at, value) in values.iter().enumerate() {
                     self.steps.push(Step::Element(at));
@@ -146,11 +146,11 @@ impl<'a> Walk<'a> {
                     self.steps.pop();
                 }
             }
-            (Some(Place::Fields(fields)), _) => fields.iter().for_each(|at| self.field(*at, value)),
-            (None | Some(Place::Object), Value::Object(members)) if !self.is_copying => {
+            (Some(PathTarget::Fields(fields)), _) => fields.iter().for_each(|at| self.field(*at, value)),
+            (None | Some(PathTarget::Object), Value::Object(members)) if !self.is_copying => {
                 self.members(members);
             }
-            (Some(Place::Nested(level)), Value::Object(members)) if !self.is_copying => {
+            (Some(PathTarget::Nested(level)), Value::Object(members)) if !self.is_copying => {
                 self.nested(*level, |walk| walk.members(members));
             }
             (Some(_), _) | (None, Value::Object(_)) => self.refuse(format!(
@@ -165,8 +165,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn is_one_value(&self, place: Option<&Place>, array: &[Value]) -> bool {
-        matches!(place, Some(Place::Fields(fields)) if self.mapping.fields[fields[0]].takes_whole(array))
+    fn is_one_value(&self, place: Option<&PathTarget>, array: &[Value]) -> bool {
+        matches!(place, Some(PathTarget::Fields(fields)) if self.mapping.fields[fields[0]].is_one_value(array))
     }
 
     /// The current value, which is a number, as the document spells it.
@@ -196,8 +196,9 @@ impl<'a> Walk<'a> {
         // Convert the value to the field's type.
         let reads_text = field.is_textual() || field.ty == FieldType::Date;
         let written = (reads_text && given.is_f64()).then(|| self.as_written()).flatten();
-        let value = written.as_ref().or(Some(given)).filter(|it| !it.is_null());
-        let Some(value) = value.or(field.null_value.as_ref()).filter(|it| !field.is_ignored(it))
+        let value = written.as_ref().or(Some(given)).filter(|value| !value.is_null());
+        let Some(value) =
+            value.or(field.null_value.as_ref()).filter(|value| !field.is_ignored(value))
         else {
             return;
         };

@@ -18,13 +18,13 @@ const RANGES_KEPT: usize = 4;
 
 /// The type that a column's values encode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ColumnKind {
     Int,
     Float,
     Keyword,
 }
 
-impl Kind {
+impl ColumnKind {
     /// The kind of a field's column.
     ///
     /// # Errors
@@ -67,8 +67,8 @@ impl Kind {
     clippy::cast_precision_loss,
     reason = "aggregations compute with doubles, as in OpenSearch"
 )]
-pub fn float_of(kind: Kind, value: u64) -> f64 {
-    if kind == Kind::Int { u64_to_i64(value) as f64 } else { u64_to_f64(value) }
+pub fn float_of(kind: ColumnKind, value: u64) -> f64 {
+    if kind == ColumnKind::Int { u64_to_i64(value) as f64 } else { u64_to_f64(value) }
 }
 
 impl Scalar<'_> {
@@ -103,13 +103,15 @@ impl Values {
     /// Reads the values of documents. Documents without a value get `missing`.
     pub fn read(&mut self, column: Option<&Column>, docs: &[u32], missing: Option<u64>) {
         self.clear();
-        if let Some(full) = column.filter(|it| it.values.get_cardinality() == Cardinality::Full) {
+        if let Some(full) =
+            column.filter(|column| column.values.get_cardinality() == Cardinality::Full)
+        {
             self.positions.extend(0..docs.len() as u32);
             self.values.resize(docs.len(), 0);
             return full.values.values.get_vals(docs, &mut self.values);
         }
         for (position, doc) in docs.iter().enumerate() {
-            self.values.extend(column.iter().flat_map(|column| column.of(*doc)));
+            self.values.extend(column.iter().flat_map(|column| column.doc_values(*doc)));
             if self.values.len() == self.positions.len() {
                 self.values.extend(missing);
             }
@@ -156,7 +158,7 @@ impl Column {
 
     /// The values of a document.
     #[inline]
-    pub fn of(&self, doc: u32) -> impl Iterator<Item = u64> {
+    pub fn doc_values(&self, doc: u32) -> impl Iterator<Item = u64> {
         self.values.values_for_doc(doc)
     }
 
@@ -178,9 +180,14 @@ impl Column {
         docs
     }
 
-    /// The same as a set.
+    /// Like `docs_in`, as a set. The latest results are cached.
     pub(super) fn set_in(&self, range: std::ops::RangeInclusive<u64>, row_count: usize) -> RowSet {
-        let kept = self.ranges.lock().iter().find(|it| it.0 == range).map(|it| it.1.clone());
+        let kept = self
+            .ranges
+            .lock()
+            .iter()
+            .find(|(cached, _)| *cached == range)
+            .map(|(_, set)| set.clone());
         kept.unwrap_or_else(|| {
             let set = self.scan(range.clone(), row_count);
             let mut ranges = self.ranges.lock();
@@ -215,9 +222,10 @@ impl Column {
     fn keywords(&self) -> &Keywords {
         self.keywords.get_or_init(|| {
             let mut keywords = Keywords::default();
-            let stream = self.dictionary.as_ref().map(|it| it.dictionary().stream());
-            let mut stream = stream.map(|it| it.expect("a dictionary in memory can be read"));
-            while let Some((keyword, ())) = stream.as_mut().and_then(|it| it.next()) {
+            let stream = self.dictionary.as_ref().map(|column| column.dictionary().stream());
+            let mut stream =
+                stream.map(|opened| opened.expect("a dictionary in memory can be read"));
+            while let Some((keyword, ())) = stream.as_mut().and_then(|stream| stream.next()) {
                 keywords.bytes.extend_from_slice(keyword);
                 keywords.ends.push(keywords.bytes.len());
             }
@@ -227,7 +235,7 @@ impl Column {
 
     /// The number of distinct keywords.
     pub fn keyword_count(&self) -> usize {
-        self.dictionary.as_ref().map_or(0, |it| it.num_terms())
+        self.dictionary.as_ref().map_or(0, |column| column.num_terms())
     }
 
     /// The keyword of an ordinal.

@@ -16,7 +16,7 @@ pub(super) fn of_fields(
     seeds: &[Option<u64>],
 ) -> Result<Vec<u64>> {
     let is_known = |at: &usize| body.level(0).is_some_and(|root| root.has_field(*at));
-    let of_field = |at: usize| {
+    let result_field_collation = |at: usize| {
         let field = &mapping.fields[at];
         if let Some(vectors) = body.vectors.get(&at) {
             return Ok(vectors.digest(seeds));
@@ -28,7 +28,7 @@ pub(super) fn of_fields(
         let terms = if has_terms { of_terms(level, at, seed_of)? } else { 0 };
         Ok(terms.wrapping_add(of_column(level, at, seed_of)?))
     };
-    (0..mapping.fields.len()).take_while(is_known).map(of_field).collect()
+    (0..mapping.fields.len()).take_while(is_known).map(result_field_collation).collect()
 }
 
 fn of_terms(level: &Level, at: usize, seed_of: impl Fn(u32) -> Option<u64>) -> Result<u64> {
@@ -57,7 +57,7 @@ fn of_column(level: &Level, at: usize, seed_of: impl Fn(u32) -> Option<u64>) -> 
     let mut sum = 0_u64;
     for doc in 0..level.doc_count() as u32 {
         let Some(seed) = seed_of(doc) else { continue };
-        for value in column.of(doc) {
+        for value in column.doc_values(doc) {
             let number = value.to_le_bytes();
             let bytes = if column.keyword_count() > 0 { column.keyword(value) } else { &number };
             sum = sum.wrapping_add(xxh3_64_with_seed(bytes, !seed));

@@ -134,7 +134,7 @@ impl TerminatingWrite for Writer {
 
 impl Directory for InMemory {
     fn get_file_handle(&self, path: &Path) -> Result<Arc<dyn FileHandle>, OpenReadError> {
-        let reads = match path.extension().and_then(|it| it.to_str()) {
+        let reads = match path.extension().and_then(|extension| extension.to_str()) {
             Some("idx" | "pos") => Reads::Brief,
             Some("fieldnorm") => Reads::Repeated(Mutex::default()),
             _ => Reads::Kept,
@@ -207,7 +207,7 @@ mod tests {
 
         // Pack the files into one, as a stored segment has them.
         let files = written.take();
-        let packed = Bytes::new(files.values().flat_map(|it| it.to_vec()).collect::<Vec<_>>());
+        let packed = Bytes::new(files.values().flat_map(|file| file.to_vec()).collect::<Vec<_>>());
         let lengths = files.into_iter().map(|(name, bytes)| (name, bytes.len())).collect();
         let checksums = Checksums::of_file(PathBuf::new(), packed.clone(), Arc::default());
         let blocks = Checksums::take_hashed();

@@ -4,7 +4,7 @@ use phantom_base::Result;
 use serde::Deserialize;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{Column, Kind, Level, RowSet, TextBody, float_of};
+use super::{Column, ColumnKind, Level, RowSet, TextBody, float_of};
 use crate::derived::Segment;
 use crate::search::bad_request;
 use crate::search::geo::Point;
@@ -75,7 +75,7 @@ enum Modifier {
 }
 
 impl Modifier {
-    fn of(self, value: f64) -> f64 {
+    fn apply(self, value: f64) -> f64 {
         match self {
             Self::None => value,
             Self::Log => value.log10(),
@@ -107,10 +107,15 @@ enum Origin {
 }
 
 impl Function {
-    fn of(&self, doc: u32, column: Option<&Column>, segment: &Segment<TextBody>) -> Result<f64> {
-        let kind = if self.has_floats { Kind::Float } else { Kind::Int };
-        let values = column.into_iter().flat_map(|column| column.of(doc));
-        let values = values.map(|it| if self.has_nanos { Kind::in_ms(it) } else { it });
+    fn evaluate(
+        &self,
+        doc: u32,
+        column: Option<&Column>,
+        segment: &Segment<TextBody>,
+    ) -> Result<f64> {
+        let kind = if self.has_floats { ColumnKind::Float } else { ColumnKind::Int };
+        let values = column.into_iter().flat_map(|column| column.doc_values(doc));
+        let values = values.map(|bits| if self.has_nanos { ColumnKind::in_ms(bits) } else { bits });
         Ok(match self.formula {
             Formula::One => 1.0,
             Formula::Random { seed } => {
@@ -123,9 +128,10 @@ impl Function {
                         xxh3_64_with_seed(column.keyword(bits), seed)
                     }
                     (_, found) => {
-                        xxh3_64_with_seed(&found.map_or(0, |it| it.1).to_le_bytes(), seed)
+                        xxh3_64_with_seed(&found.map_or(0, |(_, bits)| bits).to_le_bytes(), seed)
                     }
                 };
+                // The top 24 bits of the hash, as a fraction below 1.
                 f64::from((hash >> 40) as u32) / f64::from(1 << 24)
             }
             Formula::Factor { factor, modifier, missing } => {
@@ -133,15 +139,17 @@ impl Function {
                     bad_request("a document has no value for [field_value_factor]; set [missing]")
                 };
                 let value = values.min().map(|bits| float_of(kind, bits)).or(missing);
-                modifier.of(factor * value.ok_or_else(absent)?)
+                modifier.apply(factor * value.ok_or_else(absent)?)
             }
             Formula::Decay { curve, origin, offset, scale, decay, mode } => {
                 let distance = |bits| match origin {
                     Origin::Number(origin) => (float_of(kind, bits) - origin).abs(),
-                    Origin::Point(origin) => origin.distance_m(Point::decode(Kind::int(bits))),
+                    Origin::Point(origin) => {
+                        origin.distance_m(Point::decode(ColumnKind::int(bits)))
+                    }
                 };
                 let beyond = values.map(|bits| ((distance(bits) - offset).max(0.0), 1.0));
-                let scaled = mode.of(beyond).unwrap_or(0.0) / scale;
+                let scaled = mode.apply(beyond).unwrap_or(0.0) / scale;
                 match curve {
                     Curve::Gauss => decay.powf(scaled * scaled),
                     Curve::Exp => decay.powf(scaled),
@@ -153,13 +161,14 @@ impl Function {
 }
 
 impl Functions {
-    /// The same, with the types of their fields.
+    /// A copy of the functions that knows the types of their fields.
     pub(super) fn bound(&self, mapping: &Mapping) -> Result<Self> {
         let mut bound = self.clone();
         for function in &mut bound.all {
             let field = function.field.map(|at| mapping.field(at)).transpose()?;
-            function.has_nanos = field.is_some_and(|it| it.has_nanos);
-            function.has_floats = field.is_some_and(|it| matches!(Kind::of(it), Ok(Kind::Float)));
+            function.has_nanos = field.is_some_and(|field| field.has_nanos);
+            function.has_floats =
+                field.is_some_and(|field| matches!(ColumnKind::of(field), Ok(ColumnKind::Float)));
         }
         Ok(bound)
     }
@@ -172,25 +181,26 @@ impl Functions {
         segment: &Segment<TextBody>,
         level: &Level,
     ) -> Result<Vec<(u32, f32)>> {
-        let columns = self.all.iter().map(|it| it.field.map_or(Ok(None), |at| level.column(at)));
+        let columns =
+            self.all.iter().map(|function| function.field.map_or(Ok(None), |at| level.column(at)));
         let columns = columns.collect::<Result<Vec<_>>>()?;
 
         let (mut scored, mut values) = (Vec::new(), Vec::new());
         for (doc, score) in matches {
             values.clear();
             for ((function, column), filter) in self.all.iter().zip(&columns).zip(filters) {
-                if filter.as_ref().is_none_or(|it| it.contains(doc)) {
+                if filter.as_ref().is_none_or(|set| set.contains(doc)) {
                     values.push((
-                        function.of(doc, *column, segment)? * function.weight,
+                        function.evaluate(doc, *column, segment)? * function.weight,
                         function.weight,
                     ));
                 }
             }
 
             // Combine the functions' values with each other, then with the query's score.
-            let factor = self.score_mode.of(values.iter().copied()).unwrap_or(1.0);
+            let factor = self.score_mode.apply(values.iter().copied()).unwrap_or(1.0);
             let both = [(factor.min(self.max_boost), 1.0), (f64::from(score), 1.0)];
-            let score = self.boost_mode.of(both.into_iter()).unwrap_or(0.0) as f32;
+            let score = self.boost_mode.apply(both.into_iter()).unwrap_or(0.0) as f32;
             if factor.is_nan() || factor < 0.0 || !score.is_finite() {
                 return Err(bad_request(format!(
                     "[function_score] gives the invalid score [{factor}]"

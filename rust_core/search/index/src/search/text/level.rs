@@ -1,4 +1,5 @@
-//! The documents of one level in one segment: a tantivy index of one segment.
+//! The documents of one nesting level in one segment: a tantivy index of one segment. Level 0 has the rows,
+//! and each other level has the objects of one `nested` field.
 //!
 //! It is built in memory without tantivy's `IndexWriter`, which has threads and files of its own.
 
@@ -102,7 +103,7 @@ impl Level {
         field_count: usize,
         checksums: &Arc<Checksums>,
     ) -> Result<Self> {
-        let bytes = take(rest, layout.files.iter().map(|it| it.1).sum())?;
+        let bytes = take(rest, layout.files.iter().map(|(_, length)| *length).sum())?;
         let files = InMemory::split(&bytes, layout.files, checksums)
             .expect("the slice has the requested length");
         let reader = Index::open(files)
@@ -132,7 +133,8 @@ impl Level {
         at < self.columns.len()
     }
 
-    /// The column of a field; `None` if no document here has a value. That of a text has its `Event::Length`s.
+    /// The column of a field; `None` if no document here has a value. The column of a text field holds its
+    /// `Event::Length`s.
     pub fn column(&self, at: usize) -> Result<Option<&Column>> {
         let Some(column) = self.columns.get(at) else { return Ok(None) };
         let opened = column.get_or_init(|| Column::open(self.reader(), &field_name(at)));
@@ -145,7 +147,7 @@ impl Level {
             let lengths = self.reader().get_fieldnorms_reader(field_of(at)).map_err(failed)?;
             Ok((0..lengths.num_docs()).filter(|doc| lengths.fieldnorm_id(*doc) > 0).count() as u64)
         };
-        self.counts_with_terms.get(at).map_or(Ok(0), |it| it.get_or_init(count).clone())
+        self.counts_with_terms.get(at).map_or(Ok(0), |cached| cached.get_or_init(count).clone())
     }
 
     /// The document in the level above that has a nested object.
@@ -153,7 +155,8 @@ impl Level {
         u32::from_le_bytes(self.parents.as_chunks().0[doc as usize])
     }
 
-    /// The first object of a document of the level above, or else of a later one.
+    /// The first object of the document `parent` in the level above. If it has none, the first object of a
+    /// later document.
     pub fn first_child(&self, parent: u32) -> u32 {
         let is_before =
             |doc| self.parent(doc as u32).cmp(&parent).then(std::cmp::Ordering::Greater);

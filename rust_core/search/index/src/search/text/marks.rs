@@ -46,7 +46,7 @@ impl Highlighter {
         let (field, leaf) = match query {
             Query::Term { field, value } => (field, Leaf::Terms([value.clone()].into())),
             Query::Terms { field, values } => {
-                let texts = values.iter().filter_map(|it| it.as_str().map(str::to_owned));
+                let texts = values.iter().filter_map(|value| value.as_str().map(str::to_owned));
                 (field, Leaf::Terms(texts.collect()))
             }
             Query::Prefix { field, value } => (field, Leaf::Prefix(value.clone())),
@@ -65,7 +65,9 @@ impl Highlighter {
                 let mut wanted = clauses.must.iter().chain(&clauses.filter).chain(&clauses.should);
                 return wanted.try_for_each(|query| self.add(query));
             }
-            Query::Best { queries, .. } => return queries.iter().try_for_each(|it| self.add(it)),
+            Query::Best { queries, .. } => {
+                return queries.iter().try_for_each(|query| self.add(query));
+            }
             Query::Constant { query }
             | Query::Boost { query, .. }
             | Query::Nested { query, .. }
@@ -82,8 +84,9 @@ impl Highlighter {
         for (at, slot) in slots.into_iter().enumerate() {
             for words in slot.wordings {
                 let fuzziness = text.fuzziness.as_ref().filter(|_| words.len() == 1);
-                let similar =
-                    fuzziness.map(|it| Similar::new(&words[0].terms[0], it)).transpose()?;
+                let similar = fuzziness
+                    .map(|options| Similar::new(&words[0].terms[0], options))
+                    .transpose()?;
                 let is_prefix = ends_in_prefix && at + 1 == count;
                 let leaf = match similar.flatten().filter(|_| !is_prefix) {
                     Some(similar) => Leaf::Similar(similar),
@@ -103,23 +106,28 @@ impl Highlighter {
         text: &str,
         takes_any_field: bool,
     ) -> Result<Vec<(u32, u32, String)>> {
-        let own = self.leaves.iter().filter(|it| takes_any_field || it.0 == at);
-        let leaves: Vec<&Leaf> = own.map(|it| &it.1).collect();
+        let own = self.leaves.iter().filter(|(field, _)| takes_any_field || *field == at);
+        let leaves: Vec<&Leaf> = own.map(|(_, leaf)| leaf).collect();
         if leaves.is_empty() {
             return Ok(Vec::new());
         }
 
         // Analyze the text as the field does.
-        let own = self.mapping.field(at)?.analyzer.clone();
+        let analyzer = self.mapping.field(at)?.analyzer.clone();
         let tokens =
-            own.map_or_else(|| self.mapping.analyzer(&"keyword".into()), Ok)?.tokens(text)?;
+            analyzer.map_or_else(|| self.mapping.analyzer(&"keyword".into()), Ok)?.tokens(text)?;
         // The tokens of each term, by their indexes.
         let mut terms = Map::<&Cow<'_, str>, Vec<usize>>::new();
         for (index, token) in tokens.iter().enumerate() {
             terms.entry(&token.text).or_default().push(index);
         }
         let select = |is_match: &dyn Fn(&str) -> bool| -> Vec<usize> {
-            terms.iter().filter(|it| is_match(it.0)).flat_map(|it| it.1).copied().collect()
+            terms
+                .iter()
+                .filter(|(term, _)| is_match(term))
+                .flat_map(|(_, indexes)| indexes)
+                .copied()
+                .collect()
         };
 
         // Mark the tokens that any leaf of the query matches.
@@ -137,8 +145,10 @@ impl Highlighter {
                             term == own || is_prefix && term.starts_with(own)
                         };
                         let found = select(&|term| word.terms.iter().any(|own| fits(term, own)));
-                        let mut found: Vec<_> =
-                            found.iter().map(|it| (tokens[*it].position, *it)).collect();
+                        let mut found: Vec<_> = found
+                            .iter()
+                            .map(|token_index| (tokens[*token_index].position, *token_index))
+                            .collect();
                         found.sort_unstable();
                         found
                     });
@@ -148,7 +158,8 @@ impl Highlighter {
         }
 
         let marked = marked.into_iter().map(|index| &tokens[index]);
-        let mut marks: Vec<_> = marked.map(|it| (it.start, it.end, it.text.to_string())).collect();
+        let mut marks: Vec<_> =
+            marked.map(|token| (token.start, token.end, token.text.to_string())).collect();
         marks.sort_unstable();
         Ok(marks)
     }
@@ -157,11 +168,12 @@ impl Highlighter {
 /// Marks the tokens of a phrase's occurrences. `words` has the position and the index of each word's tokens.
 fn mark_phrase(phrase: &Phrase, words: &[Vec<(u32, usize)>], marked: &mut Set<usize>) {
     let lists: Vec<Vec<u32>> =
-        words.iter().map(|own| own.iter().map(|it| it.0).collect()).collect();
+        words.iter().map(|tokens| tokens.iter().map(|(position, _)| *position).collect()).collect();
     phrase.find(&lists, &mut |_, positions| {
-        for (own, position) in words.iter().zip(positions) {
-            let from = &own[own.partition_point(|it| it.0 < *position)..];
-            marked.extend(from.iter().take_while(|it| it.0 == *position).map(|it| it.1));
+        for (tokens, position) in words.iter().zip(positions) {
+            let from = &tokens[tokens.partition_point(|(at, _)| at < position)..];
+            marked
+                .extend(from.iter().take_while(|(at, _)| at == position).map(|(_, index)| *index));
         }
     });
 }

@@ -42,7 +42,7 @@ use tantivy::schema::{
 use tantivy::tokenizer::{RawTokenizer, TokenizerManager};
 
 pub use self::analysis::{Analyzer, Token};
-pub use self::columns::{Column, Kind, Values, float_of};
+pub use self::columns::{Column, ColumnKind, Values, float_of};
 pub use self::functions::Functions;
 pub use self::level::Level;
 use self::level::{Layout, LevelBuilder, take};
@@ -53,7 +53,7 @@ pub use self::query::{Compiler, key_of};
 pub use self::sets::RowSet;
 use super::bad_request;
 use super::mapping::{Event, FieldType, Mapping, Scalar};
-use crate::derived::{Bytes, Checksums, Format, Part};
+use crate::derived::{Bytes, Checksums, Format, LiveSegment};
 use crate::vectors::{self, VectorBody, Vectors};
 
 /// Counts the changes to what a segment holds for a document. Segments of another version are built again from
@@ -99,7 +99,7 @@ pub struct Documents {
 }
 
 /// The columns of a document's row.
-pub struct Stored {
+pub struct StoredDocument {
     pub id: Datum,
     pub source: Datum,
     pub version: Option<i64>,
@@ -172,22 +172,24 @@ impl Documents {
         self.hashes.starts_with(&earlier.hashes)
     }
 
-    pub(super) fn decode(&self, row: &[u8]) -> Result<Stored> {
+    pub(super) fn decode(&self, row: &[u8]) -> Result<StoredDocument> {
         let row = self.layout.open(row)?;
         let column = |at| row.column(at).map(|value| value.unwrap_or(Datum::Null));
         let (version, seq_no) = (column(2)?.as_i64(), column(3)?.as_i64());
-        Ok(Stored { id: column(0)?, source: column(1)?, version, seq_no })
+        Ok(StoredDocument { id: column(0)?, source: column(1)?, version, seq_no })
     }
 
     /// Adds the open document of a level.
     fn close(&self, builder: &mut Builder, level: usize, document: TantivyDocument) -> Result<()> {
-        let parent = builder.levels[self.mapping.parents[level]].as_ref().map_or(0, |it| it.count);
+        let parent = builder.levels[self.mapping.parents[level]]
+            .as_ref()
+            .map_or(0, |parent_level| parent_level.count);
         let budget_bytes = if level == 0 { builder.budget_bytes } else { BUDGET_BYTES_MIN };
-        let own = match &mut builder.levels[level] {
-            Some(own) => own,
+        let level_builder = match &mut builder.levels[level] {
+            Some(level_builder) => level_builder,
             none => none.insert(LevelBuilder::new(&self.schema, &self.tokenizers, budget_bytes)?),
         };
-        own.add(document, (level > 0).then_some(parent))
+        level_builder.add(document, (level > 0).then_some(parent))
     }
 }
 
@@ -236,14 +238,18 @@ impl TextBody {
 
     /// The document that contains a nested object, over some `Mapping::levels_between`.
     pub(super) fn ancestor(&self, levels: &[usize], doc: u32) -> u32 {
-        levels.iter().filter_map(|it| self.level(*it)).fold(doc, |doc, level| level.parent(doc))
+        levels
+            .iter()
+            .filter_map(|number| self.level(*number))
+            .fold(doc, |doc, level| level.parent(doc))
     }
 
     /// The objects that a document contains, over some `Mapping::levels_between`.
     pub(super) fn descendants(&self, levels: &[usize], doc: u32) -> std::ops::Range<u32> {
         levels.iter().rev().fold(doc..doc + 1, |docs, level| {
-            self.level(*level)
-                .map_or(0..0, |it| it.first_child(docs.start)..it.first_child(docs.end))
+            self.level(*level).map_or(0..0, |objects| {
+                objects.first_child(docs.start)..objects.first_child(docs.end)
+            })
         })
     }
 }
@@ -301,28 +307,33 @@ impl Format for Documents {
         builder.bad_documents += u64::from(finding.error.is_some());
 
         // Each vector field gets a slot for the document, even without a value.
-        for ((at, format), own) in self.vectors.iter().zip(&mut builder.vectors) {
-            format.push(own, vectors.get(at).map(Vec::as_slice))?;
+        for ((at, format), vector_builder) in self.vectors.iter().zip(&mut builder.vectors) {
+            format.push(vector_builder, vectors.get(at).map(Vec::as_slice))?;
         }
         closed
     }
 
     fn work(&self, builder: &mut Builder) -> Result<bool> {
-        for (format, own) in self.vectors.values().zip(&mut builder.vectors) {
-            if !format.work(own)? {
+        for (format, vector_builder) in self.vectors.values().zip(&mut builder.vectors) {
+            if !format.work(vector_builder)? {
                 return Ok(false);
             }
         }
         Ok(true)
     }
 
-    fn overdue(&self, parts: &[Part<TextBody>]) -> Option<Vec<Part<TextBody>>> {
-        self.vectors.keys().find_map(|at| vectors::due::<Self>(parts, |it| it.vectors.get(at)))
+    fn overdue(&self, parts: &[LiveSegment<TextBody>]) -> Option<Vec<LiveSegment<TextBody>>> {
+        self.vectors
+            .keys()
+            .find_map(|at| vectors::parts_due_for_graph::<Self>(parts, |body| body.vectors.get(at)))
     }
 
     fn finish(&self, builder: Builder) -> Result<Vec<u8>> {
         let mut rest = Vec::new();
-        let levels = builder.levels.into_iter().map(|it| it.map(|it| it.finish(&mut rest)));
+        let levels = builder
+            .levels
+            .into_iter()
+            .map(|level| level.map(|level_builder| level_builder.finish(&mut rest)));
         let mut head = Head {
             field_count: self.mapping.fields.len(),
             hash: self.hashes[self.mapping.fields.len()],
@@ -330,8 +341,8 @@ impl Format for Documents {
             levels: levels.map(Option::transpose).collect::<Result<_>>()?,
             vectors: Vec::new(),
         };
-        for ((at, format), own) in self.vectors.iter().zip(builder.vectors) {
-            let bytes = format.finish(own)?;
+        for ((at, format), vector_builder) in self.vectors.iter().zip(builder.vectors) {
+            let bytes = format.finish(vector_builder)?;
             head.vectors.push((*at, bytes.len()));
             rest.extend(bytes);
         }
@@ -350,9 +361,9 @@ impl Format for Documents {
         if self.hashes.get(field_count) != Some(&hash) {
             return Err(failed("it was built for another mapping"));
         }
-        let levels = levels
-            .into_iter()
-            .map(|it| it.map(|it| Level::open(&mut rest, it, field_count, checksums)));
+        let levels = levels.into_iter().map(|level| {
+            level.map(|layout| Level::open(&mut rest, layout, field_count, checksums))
+        });
         let levels = levels.map(Option::transpose).collect::<Result<_>>()?;
         let vectors = vectors.into_iter().map(|(at, length)| {
             let format = self.vectors.get(&at).ok_or_else(|| failed("it has unknown vectors"))?;

@@ -65,8 +65,9 @@ impl VectorField {
 
     /// Converts the value of a document.
     pub fn read(self, array: &[Value]) -> Option<Vec<f32>> {
-        let vector: Option<Vec<_>> = array.iter().map(|it| Some(it.as_f64()? as f32)).collect();
-        vector.filter(|it| self.accepts(it))
+        let vector: Option<Vec<_>> =
+            array.iter().map(|element| Some(element.as_f64()? as f32)).collect();
+        vector.filter(|elements| self.accepts(elements))
     }
 
     /// The end of the message for a vector that it does not accept.
@@ -93,18 +94,24 @@ impl VectorField {
 pub(super) fn find(compiler: &Compiler<'_>, wanted: &Nearest) -> Result<Map<usize, Scored>> {
     let field = compiler.mapping.field(wanted.field)?;
     let refused = |why: &str| bad_request(format!("cannot search the field [{}]{why}", field.path));
-    let own = field.vector.ok_or_else(|| refused(": it has no vectors"))?;
-    let query = Query::new(&own.options()?, &wanted.vector).filter(|_| own.accepts(&wanted.vector));
-    let query = query.ok_or_else(|| refused(&own.expected()))?;
-    let filter = wanted.filter.as_ref().map(|it| compiler.plan(it, false)).transpose()?;
+    let vector_field = field.vector.ok_or_else(|| refused(": it has no vectors"))?;
+    let query = Query::new(&vector_field.options()?, &wanted.vector)
+        .filter(|_| vector_field.accepts(&wanted.vector));
+    let query = query.ok_or_else(|| refused(&vector_field.expected()))?;
+    let filter = wanted
+        .filter
+        .as_ref()
+        .map(|filter_query| compiler.plan(filter_query, false))
+        .transpose()?;
     let candidates = wanted.candidates.max(wanted.count).clamp(1, CANDIDATES_MAX);
+    // Each candidate is its measure, its key, the identity of its segment, and its row.
     let mut best: Vec<(f32, &[u8], usize, usize)> = Vec::new();
     for part in compiler.parts {
         let segment = &*part.segment;
         let Some(body) = segment.body().vectors.get(&wanted.field) else { continue };
-        let passes = filter.as_ref().map(|it| it.set(segment)).transpose()?;
+        let passes = filter.as_ref().map(|plan| plan.set(segment)).transpose()?;
         let is_wanted =
-            |row| part.is_live(row) && passes.as_ref().is_none_or(|it| it.contains(row as u32));
+            |row| part.is_live(row) && passes.as_ref().is_none_or(|set| set.contains(row as u32));
         let count = passes.as_ref().map_or(usize::MAX, RowSet::len).min(part.live_count());
         let found = query.nearest_wanted(body, candidates, (count, segment.row_count()), is_wanted);
         best.extend(
@@ -118,10 +125,10 @@ pub(super) fn find(compiler: &Compiler<'_>, wanted: &Nearest) -> Result<Map<usiz
             best.truncate(wanted.count);
         }
     }
-    best.sort_unstable_by_key(|it| it.3);
+    best.sort_unstable_by_key(|(.., row)| *row);
     let mut found = Map::<usize, Vec<_>>::new();
     for (measure, _, segment, row) in best {
-        let score = own.score(measure);
+        let score = vector_field.score(measure);
         if wanted.min_score.is_none_or(|least| score >= least) {
             found.entry(segment).or_default().push((row as u32, score));
         }

@@ -52,12 +52,12 @@ impl Phrase {
 
     /// Reports each occurrence: its distance from an exact one, and the position of each word. `lists` has the
     /// ascending positions of each word's terms in a document.
-    pub fn find(&self, lists: &[Vec<u32>], found: &mut dyn FnMut(u32, &[u32])) {
+    pub fn find(&self, lists: &[Vec<u32>], on_match: &mut dyn FnMut(u32, &[u32])) {
         if lists.iter().any(Vec::is_empty) {
             return;
         }
         if self.slop > 0 && lists.len() > 1 {
-            return Window { phrase: self, lists, next: vec![0; lists.len()] }.slide(found);
+            return Window { phrase: self, lists, next: vec![0; lists.len()] }.slide(on_match);
         }
         let (first, mut positions) = (self.words[0].position, Vec::with_capacity(lists.len()));
         for start in &lists[0] {
@@ -66,7 +66,7 @@ impl Phrase {
             positions
                 .extend(wanted.map_while(|(at, list)| list.binary_search(&at).and(Ok(at)).ok()));
             if positions.len() == lists.len() {
-                found(0, &positions);
+                on_match(0, &positions);
             }
         }
     }
@@ -83,7 +83,8 @@ impl Phrase {
             IndexRecordOption::WithFreqsAndPositions
         };
         for word in &self.words {
-            let all = word.terms.iter().map(|it| index.read_postings(&term_of(field, it), option));
+            let all =
+                word.terms.iter().map(|text| index.read_postings(&term_of(field, text), option));
             let all = all.filter_map(std::result::Result::transpose);
             words.push(all.collect::<std::io::Result<Vec<_>>>().map_err(failed)?);
         }
@@ -97,7 +98,7 @@ impl Phrase {
             let mut frequency = 0.0;
             for (terms, list) in words.iter_mut().zip(&mut lists) {
                 list.clear();
-                for term in terms.iter_mut().filter(|it| it.doc() == doc) {
+                for term in terms.iter_mut().filter(|postings| postings.doc() == doc) {
                     if is_word {
                         frequency += term.term_freq() as f32;
                     } else {
@@ -108,9 +109,9 @@ impl Phrase {
             }
             self.find(&lists, &mut |distance, _| frequency += 1.0 / (1.0 + distance as f32));
             // Unlike tantivy's norms, the column counts the terms of one position as one.
-            let counted = lengths.map(|it| it.of(doc).sum::<u64>() as u32);
+            let counted = lengths.map(|column| column.doc_values(doc).sum::<u64>() as u32);
             let id = counted.map(FieldNormReader::fieldnorm_to_id);
-            let id = id.or(norms.as_ref().map(|it| it.fieldnorm_id(doc)));
+            let id = id.or(norms.as_ref().map(|reader| reader.fieldnorm_id(doc)));
             let length = id.map_or(1, FieldNormReader::id_to_fieldnorm) as f32;
             let norm = K1 * (1.0 - B + B * length / rarity.average_length.max(f32::MIN_POSITIVE));
             if frequency > 0.0 {
@@ -127,9 +128,10 @@ fn next_common(words: &mut [Vec<SegmentPostings>], mut doc: u32) -> Option<u32> 
     loop {
         let start = doc;
         for terms in words.iter_mut() {
-            let seek =
-                |it: &mut SegmentPostings| if it.doc() < doc { it.seek(doc) } else { it.doc() };
-            doc = terms.iter_mut().map(seek).min().filter(|it| *it != TERMINATED)?;
+            let seek = |postings: &mut SegmentPostings| {
+                if postings.doc() < doc { postings.seek(doc) } else { postings.doc() }
+            };
+            doc = terms.iter_mut().map(seek).min().filter(|next| *next != TERMINATED)?;
         }
         if doc == start {
             return Some(doc);
@@ -166,7 +168,7 @@ impl Window<'_> {
     fn separate(&mut self, mut word: usize) -> Option<()> {
         let repeats = &self.phrase.repeats;
         while let Some(other) =
-            repeats[word].iter().find(|it| self.position(**it) == self.position(word))
+            repeats[word].iter().find(|repeat| self.position(**repeat) == self.position(word))
         {
             word = word.max(*other);
             self.step(word)?;
@@ -175,20 +177,24 @@ impl Window<'_> {
     }
 
     /// Moves the word that lags most until it has passed the next one, and reports the narrowest window meanwhile.
-    fn slide(mut self, found: &mut dyn FnMut(u32, &[u32])) {
+    fn slide(mut self, on_match: &mut dyn FnMut(u32, &[u32])) {
         let count = self.lists.len();
         let mut is_open = (0..count).all(|word| self.separate(word).is_some());
         let mut positions = Vec::with_capacity(count);
         while is_open {
             let Some((_, word)) = self.starts().min() else { return };
-            let second = self.starts().filter(|it| it.1 != word).min().map_or(0, |it| it.0);
+            let second = self
+                .starts()
+                .filter(|(_, other)| *other != word)
+                .min()
+                .map_or(0, |(start, _)| start);
             let mut least = i64::MAX;
             while is_open {
-                let start = self.starts().nth(word).map_or(0, |it| it.0);
+                let start = self.starts().nth(word).map_or(0, |(start, _)| start);
                 if start > second {
                     break;
                 }
-                let spread = self.starts().max().map_or(0, |it| it.0) - start;
+                let spread = self.starts().max().map_or(0, |(latest, _)| latest) - start;
                 if spread < least {
                     least = spread;
                     positions.clear();
@@ -196,8 +202,10 @@ impl Window<'_> {
                 }
                 is_open = self.step(word).and_then(|()| self.separate(word)).is_some();
             }
-            if let Some(distance) = u32::try_from(least).ok().filter(|it| *it <= self.phrase.slop) {
-                found(distance, &positions);
+            if let Some(distance) =
+                u32::try_from(least).ok().filter(|distance| *distance <= self.phrase.slop)
+            {
+                on_match(distance, &positions);
             }
         }
     }

@@ -16,8 +16,8 @@ use tantivy::{BitSet, COLLECT_BLOCK_BUFFER_LEN, DocSet, TERMINATED};
 use super::functions::Functions;
 use super::phrases::{Phrase, Rarity};
 use super::sets::{Fixed, Scored};
-use super::{Kind, Level, RowSet, TextBody, failed};
-use crate::derived::{Part, Segment};
+use super::{ColumnKind, Level, RowSet, TextBody, failed};
+use crate::derived::{LiveSegment, Segment};
 use crate::search::geo::{Area, Point};
 use crate::search::request::Combine;
 
@@ -54,19 +54,25 @@ pub(super) struct Rescoring {
     pub functions: Functions,
     pub filters: Vec<Option<Plan>>,
     /// The generation, and the levels from that of the query up to its rows.
-    pub parts: Vec<Part<TextBody>>,
+    pub parts: Vec<LiveSegment<TextBody>>,
     pub levels: Vec<usize>,
 }
 
 impl Rescoring {
     fn matches(&self, segment: &Segment<TextBody>, level: &Level) -> Result<Scored> {
-        let sets = self.filters.iter().map(|it| it.as_ref().map(|it| it.set(segment)).transpose());
+        let sets = self
+            .filters
+            .iter()
+            .map(|filter| filter.as_ref().map(|plan| plan.set(segment)).transpose());
         let (sets, mut matches) =
             (sets.collect::<Result<Vec<_>>>()?, self.plan.list(segment, true)?);
         // The values of a deleted document must not fail the search.
-        if let Some(part) = self.parts.iter().find(|it| identity(&it.segment) == identity(segment))
+        if let Some(part) =
+            self.parts.iter().find(|part| identity(&part.segment) == identity(segment))
         {
-            matches.retain(|it| part.is_live(segment.body().ancestor(&self.levels, it.0) as usize));
+            matches.retain(|(doc, _)| {
+                part.is_live(segment.body().ancestor(&self.levels, *doc) as usize)
+            });
         }
         self.functions.apply(matches, &sets, segment, level).map(Scored::new)
     }
@@ -84,11 +90,12 @@ impl Node {
 
     /// Any of some nodes, with the sum of their scores.
     pub fn either(nodes: impl Iterator<Item = Result<Self>>) -> Result<Self> {
-        let mut clauses = nodes.map(|it| Ok((Occur::Should, it?))).collect::<Result<Vec<_>>>()?;
+        let mut clauses =
+            nodes.map(|node| Ok((Occur::Should, node?))).collect::<Result<Vec<_>>>()?;
         if clauses.len() > 1 {
             return Ok(Self::Bool(clauses, 1));
         }
-        Ok(clauses.pop().map_or_else(Self::nothing, |it| it.1))
+        Ok(clauses.pop().map_or_else(Self::nothing, |(_, node)| node))
     }
 
     fn bind(&self, segment: &Segment<TextBody>, level: &Level) -> Result<Boxed> {
@@ -108,7 +115,7 @@ impl Node {
             Self::Postings(_, query) => query.box_clone(),
             Self::Phrase(field, phrase, rarity) => Box::new(phrase.search(level, *field, *rarity)?),
             Self::Keys(keys) => {
-                set(&mut keys.iter().filter_map(|it| Some(segment.find(it).ok()? as u32)))
+                set(&mut keys.iter().filter_map(|key| Some(segment.find(key).ok()? as u32)))
             }
             Self::Found(found) => {
                 Box::new(found.get(&identity(segment)).cloned().unwrap_or_default())
@@ -118,14 +125,16 @@ impl Node {
                 (Some(column), [range]) => set(&mut column.docs_in(range.clone()).into_iter()),
                 (Some(column), _) => {
                     let is_listed =
-                        |value| ranges.binary_search_by_key(&value, |it| *it.start()).is_ok();
-                    set(&mut all.filter(|doc| column.of(*doc).any(is_listed)))
+                        |value| ranges.binary_search_by_key(&value, |range| *range.start()).is_ok();
+                    set(&mut all.filter(|doc| column.doc_values(*doc).any(is_listed)))
                 }
             },
             Self::Within(field, area) => {
                 let column = level.column(*field)?;
-                let is_within = |bits| area.contains(Point::decode(Kind::int(bits)));
-                set(&mut all.filter(|doc| column.is_some_and(|it| it.of(*doc).any(is_within))))
+                let is_within = |bits| area.contains(Point::decode(ColumnKind::int(bits)));
+                set(&mut all.filter(|doc| {
+                    column.is_some_and(|column| column.doc_values(*doc).any(is_within))
+                }))
             }
             Self::Bool(clauses, minimum) => {
                 let bound = clauses.iter().map(|(occur, node)| Ok((*occur, bind(node)?)));
@@ -145,9 +154,9 @@ impl Node {
                 for (doc, _) in &mut objects {
                     *doc = segment.body().ancestor(levels, *doc);
                 }
-                let joined = objects.chunk_by(|left, right| left.0 == right.0).map(|own| {
-                    let scores = own.iter().map(|it| (f64::from(it.1), 1.0));
-                    (own[0].0, mode.and_then(|it| it.of(scores)).unwrap_or(0.0) as f32)
+                let joined = objects.chunk_by(|left, right| left.0 == right.0).map(|siblings| {
+                    let scores = siblings.iter().map(|(_, score)| (f64::from(*score), 1.0));
+                    (siblings[0].0, mode.and_then(|mode| mode.apply(scores)).unwrap_or(0.0) as f32)
                 });
                 Box::new(Scored::new(joined.collect()))
             }
@@ -160,7 +169,7 @@ impl Node {
         match self {
             Self::Column(field, ranges) => Ok(level
                 .column(*field)?
-                .is_none_or(|column| ranges.iter().all(|it| column.misses(it)))),
+                .is_none_or(|column| ranges.iter().all(|range| column.misses(range)))),
             Self::Constant(node, _) | Self::Boost(node, _) => node.misses(level),
             Self::Bool(clauses, _) => {
                 for (occur, node) in clauses {

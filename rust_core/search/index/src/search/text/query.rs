@@ -16,7 +16,7 @@ use super::sets::Scored;
 use super::terms::regex_of;
 use super::words::{Words, slots_of, wordings_of};
 use super::{Functions, PRESENT, TextBody, field_of, malformed_term, nearest};
-use crate::derived::Part;
+use crate::derived::LiveSegment;
 use crate::search::bad_request;
 use crate::search::mapping::{FieldType, Mapping, Scalar};
 use crate::search::request::{Bool, Match, Query, Range};
@@ -48,12 +48,12 @@ pub(super) fn prefixed(field: usize, prefix: &str) -> Node {
 #[derive(Clone, Copy)]
 pub struct Compiler<'a> {
     pub mapping: &'a Mapping,
-    pub parts: &'a [Part<TextBody>],
+    pub parts: &'a [LiveSegment<TextBody>],
     pub level: usize,
 }
 
 impl<'a> Compiler<'a> {
-    /// Compiles a query. Without `scores`, its matches must not be asked for theirs.
+    /// Compiles a query. If `scores` is false, the plan's matches must not be asked for their scores.
     pub fn plan(&self, query: &Query, scores: bool) -> Result<Plan> {
         Ok(Plan { node: self.compile(query, scores)?, level: self.level })
     }
@@ -82,8 +82,8 @@ impl<'a> Compiler<'a> {
             }
             Query::Prefix { field, value } => prefixed(self.words(*field, false)?.at, value),
             Query::Pattern { field, pattern } => {
-                let own = field_of(self.words(*field, false)?.at);
-                constant(RegexQuery::from_regex(regex_of(pattern)?, own), Some(*field))
+                let tantivy_field = field_of(self.words(*field, false)?.at);
+                constant(RegexQuery::from_regex(regex_of(pattern)?, tantivy_field), Some(*field))
             }
             Query::Term { field, value } => self.words(*field, scores)?.term(value)?,
             Query::Terms { field, values } => self.terms(*field, values)?,
@@ -127,7 +127,12 @@ impl<'a> Compiler<'a> {
             )));
         }
         let levels = self.parts.iter().filter_map(|part| part.segment.body().level(self.level));
-        Ok(Words { at, field, levels: levels.filter(|it| it.has_field(at)).collect(), has_scores })
+        Ok(Words {
+            at,
+            field,
+            levels: levels.filter(|level| level.has_field(at)).collect(),
+            has_scores,
+        })
     }
 
     /// With `expansions`, the last word is a prefix of at most that many terms.
@@ -144,10 +149,11 @@ impl<'a> Compiler<'a> {
         let mut hits: Vec<_> = hits.iter().map(|(id, score)| (key_of(id), *score)).collect();
         hits.sort_by(|left, right| left.0.cmp(&right.0));
         hits.dedup_by(|left, right| left.0 == right.0);
-        let found = self.parts.iter().map(|Part { segment, .. }| {
-            let own =
-                hits.iter().filter_map(|(key, it)| Some((segment.find(key).ok()? as u32, *it)));
-            (identity(segment), Scored::new(own.collect()))
+        let found = self.parts.iter().map(|LiveSegment { segment, .. }| {
+            let matches = hits
+                .iter()
+                .filter_map(|(key, score)| Some((segment.find(key).ok()? as u32, *score)));
+            (identity(segment), Scored::new(matches.collect()))
         });
         Node::Found(found.collect())
     }
@@ -162,8 +168,9 @@ impl<'a> Compiler<'a> {
         if !scores && functions.min_score.is_none() {
             return self.compile(query, false);
         }
-        let filters =
-            filters.iter().map(|it| it.as_ref().map(|it| self.plan(it, false)).transpose());
+        let filters = filters.iter().map(|filter| {
+            filter.as_ref().map(|filter_query| self.plan(filter_query, false)).transpose()
+        });
         Ok(Node::Functions(Box::new(Rescoring {
             plan: self.plan(query, true)?,
             functions: functions.bound(self.mapping)?,
@@ -185,7 +192,7 @@ impl<'a> Compiler<'a> {
             return Ok(constant(TermSetQuery::new(terms), Some(at)));
         }
         numbers.sort_unstable();
-        Ok(Node::Column(at, numbers.into_iter().map(|it| it..=it).collect()))
+        Ok(Node::Column(at, numbers.into_iter().map(|number| number..=number).collect()))
     }
 
     fn range(&self, range: &Range) -> Result<Node> {

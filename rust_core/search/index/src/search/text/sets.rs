@@ -127,7 +127,7 @@ impl DocSet for Cursor {
     }
 
     fn doc(&self) -> u32 {
-        self.matches.get(self.next).map_or(TERMINATED, |it| it.0)
+        self.matches.get(self.next).map_or(TERMINATED, |(doc, _)| *doc)
     }
 
     fn size_hint(&self) -> u32 {
@@ -137,6 +137,6 @@ impl DocSet for Cursor {
 
 impl Scorer for Cursor {
     fn score(&mut self) -> f32 {
-        self.matches.get(self.next).map_or(0.0, |it| it.1 * self.boost)
+        self.matches.get(self.next).map_or(0.0, |(_, score)| score * self.boost)
     }
 }

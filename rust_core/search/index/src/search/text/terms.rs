@@ -10,7 +10,7 @@ use super::{Level, failed, field_of};
 use crate::search::bad_request;
 use crate::search::request::Fuzziness;
 
-/// The limit on the characters of a word with edits.
+/// The longest fuzzy term, in characters.
 const FUZZY_CHARS_MAX: usize = 255;
 
 /// Compiles a pattern that must match a whole term.
@@ -23,7 +23,7 @@ pub(super) fn accepts(automaton: &impl Automaton, term: &str) -> bool {
     automaton.is_match(&end)
 }
 
-/// The first `count` terms that begin with a prefix.
+/// The first `count` terms that begin with a prefix. `levels` has the field's nesting level in each segment.
 pub(super) fn completions(
     levels: &[&Level],
     field: usize,
@@ -54,7 +54,7 @@ pub(super) struct Similar {
 }
 
 impl Automaton for Similar {
-    /// The bytes of the prefix that have matched, and the state behind it.
+    /// How many bytes of the prefix have matched, and the state of the DFA for the rest of the word.
     type State = (usize, u32);
 
     fn start(&self) -> Self::State {
@@ -83,6 +83,7 @@ impl Similar {
         static BUILDERS: [OnceLock<LevenshteinAutomatonBuilder>; 4] =
             [const { OnceLock::new() }; 4];
         let length = word.chars().count();
+        // Like `fuzziness: AUTO`, each length threshold that the word reaches allows one more edit.
         let edits = options.lengths.iter().filter(|least| length >= **least).count();
         if edits == 0 {
             return Ok(None);

@@ -41,8 +41,9 @@ pub(super) fn slots_of(text: &Match, mapping: &Mapping) -> Result<Vec<Slot>> {
     let mut slots = Map::<(u32, u16), Map<u16, Vec<Word>>>::new();
     for token in tokens {
         let (position, term) = (token.position, token.text.into_owned());
-        let (key, number) =
-            token.branch.map_or(((position, 1), 0), |it| ((it.first, it.width), it.number));
+        let (key, number) = token
+            .branch
+            .map_or(((position, 1), 0), |branch| ((branch.first, branch.width), branch.number));
         let words = slots.entry(key).or_default().entry(number).or_default();
         match words.last_mut().filter(|word| word.position == position) {
             Some(word) if word.terms.contains(&term) => {}
@@ -59,7 +60,7 @@ pub(super) fn slots_of(text: &Match, mapping: &Mapping) -> Result<Vec<Slot>> {
 
 /// The wordings of a whole text: one for each choice among those of its slots.
 pub(super) fn wordings_of(slots: &[Slot]) -> Result<Vec<Vec<Word>>> {
-    // Each has the number of positions by which it is longer than the text.
+    // Each wording so far, with the number of positions by which it is longer than the text.
     let mut all: Vec<(Vec<Word>, i32)> = vec![(Vec::new(), 0)];
     for slot in slots {
         if all.len() * slot.wordings.len() > WORDINGS_MAX {
@@ -68,20 +69,22 @@ pub(super) fn wordings_of(slots: &[Slot]) -> Result<Vec<Vec<Word>>> {
             )));
         }
         let mut longer = Vec::new();
-        for ((before, shift), own) in
-            all.iter().flat_map(|it| slot.wordings.iter().map(move |own| (it, own)))
+        for ((before, shift), wording) in all
+            .iter()
+            .flat_map(|partial| slot.wordings.iter().map(move |wording| (partial, wording)))
         {
-            let moved = own.iter().map(|word| Word {
+            let moved = wording.iter().map(|word| Word {
                 position: word.position.saturating_add_signed(*shift),
                 terms: word.terms.clone(),
             });
-            let end = own.last().map_or(slot.end, |word| word.position + 1);
+            let end = wording.last().map_or(slot.end, |word| word.position + 1);
             let shift = shift + end.cast_signed() - slot.end.cast_signed();
             longer.push((before.iter().cloned().chain(moved).collect(), shift));
         }
         all = longer;
     }
-    let mut all: Vec<_> = all.into_iter().map(|it| it.0).filter(|it| !it.is_empty()).collect();
+    let mut all: Vec<_> =
+        all.into_iter().map(|(words, _)| words).filter(|words| !words.is_empty()).collect();
     for words in &mut all {
         words.sort_by_key(|word| word.position);
     }
@@ -91,7 +94,7 @@ pub(super) fn wordings_of(slots: &[Slot]) -> Result<Vec<Vec<Word>>> {
 /// Resolves a `minimum_should_match` for this many terms.
 fn minimum_of(text: &str, count: usize) -> Result<usize> {
     let (is_negative, rest) =
-        text.trim().strip_prefix('-').map_or((false, text.trim()), |it| (true, it));
+        text.trim().strip_prefix('-').map_or((false, text.trim()), |magnitude| (true, magnitude));
     let amount = match rest.strip_suffix('%') {
         Some(percent) => percent.parse::<u16>().map(|percent| count * usize::from(percent) / 100),
         None => rest.parse(),
@@ -119,7 +122,7 @@ impl Words<'_> {
             let is_prefix = ends_in_prefix && at + 1 == slots.len();
             let wording = |words: &Vec<Word>| match (&words[..], &text.fuzziness) {
                 ([word], _) if is_prefix => {
-                    Node::either(word.terms.iter().map(|it| Ok(prefixed(self.at, it))))
+                    Node::either(word.terms.iter().map(|term| Ok(prefixed(self.at, term))))
                 }
                 ([word], Some(options)) if word.terms.len() == 1 => {
                     match Similar::new(&word.terms[0], options)? {
@@ -128,7 +131,7 @@ impl Words<'_> {
                     }
                 }
                 ([_, _, ..], _) if text.splits_synonyms => {
-                    let each = |it: &Word| Ok((Occur::Must, self.phrase(vec![it.clone()], 0)?));
+                    let each = |word: &Word| Ok((Occur::Must, self.phrase(vec![word.clone()], 0)?));
                     Ok(Node::Bool(words.iter().map(each).collect::<Result<_>>()?, 0))
                 }
                 _ => self.phrase(words.clone(), 0),
@@ -187,9 +190,9 @@ impl Words<'_> {
                 Box::new(PhraseQuery::new_with_offset(terms.collect()))
             }
             _ => {
-                let rarity = statistics.map(|it| match &words[..] {
-                    [_] => it.of_commonest(),
-                    _ => it.of_all(all.map(|term| term_of(self.at, term))),
+                let rarity = statistics.map(|statistics| match &words[..] {
+                    [_] => statistics.of_commonest(),
+                    _ => statistics.of_all(all.map(|term| term_of(self.at, term))),
                 });
                 let phrase = Box::new(Phrase::new(words, slop));
                 return Ok(Node::Phrase(self.at, phrase, rarity.unwrap_or_default()));
@@ -201,7 +204,7 @@ impl Words<'_> {
     /// All similar terms are as rare as the commonest, so that a misspelling does not score best.
     fn similar(&self, similar: &Similar) -> Result<Node> {
         let terms = similar.best(&self.levels, self.at)?;
-        let rarity = self.statistics(terms.iter().map(|it| &it.0))?.of_commonest();
+        let rarity = self.statistics(terms.iter().map(|(term, _)| term))?.of_commonest();
         Node::either(terms.into_iter().map(|(term, share)| {
             let phrase = Phrase::new(vec![Word { position: 0, terms: vec![term] }], 0);
             let idf = rarity.idf * share.max(0.0);

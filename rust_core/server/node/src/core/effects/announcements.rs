@@ -14,7 +14,7 @@ use phantom_runtime::{Mailbox, Pool, Runtime};
 
 use crate::core::NodeCore;
 
-/// The time between two looks for something to announce.
+/// The time between two checks for something to announce.
 const LOOK_EVERY_NS: Nanos = 1_000_000_000;
 /// A peer's old read holds garbage collection back for this long after it was last announced.
 const READ_HELD_NS: Nanos = 60_000_000_000;
@@ -130,8 +130,11 @@ impl NodeCore {
     fn announce_routes(&mut self) {
         let (replication, leader) = (&self.replication, self.replication.node());
         let led = replication.groups().filter(|group| replication.leader(*group) == leader);
-        let route =
-            |it| Route { leader, term: replication.term(it), voters: replication.voters(it) };
+        let route = |led_group| Route {
+            leader,
+            term: replication.term(led_group),
+            voters: replication.voters(led_group),
+        };
         let led: Map<GroupId, Route> = led.map(|group| (group, route(group))).collect();
         if led != self.announcements.led {
             self.replication.announce(leader, led.clone());
@@ -152,8 +155,8 @@ impl NodeCore {
     fn announce_frontiers(&mut self) {
         let mut frontiers = Vec::new();
         for group in self.announcements.led.keys().copied() {
-            let both = self.leaders.get(group).zip(self.replication.leased_stamp(group));
-            if let Some(at) = both.and_then(|((leader, _), stamp)| leader.frontier(stamp)) {
+            let both = self.leaders.get(group).zip(self.replication.leased_timestamp(group));
+            if let Some(at) = both.and_then(|((leader, _), timestamp)| leader.frontier(timestamp)) {
                 let index = self.replication.applied_index(group);
                 self.replication.note_frontier(group, index, at);
                 frontiers.push((group, index, at));
@@ -181,7 +184,7 @@ impl NodeCore {
         let node_count = self.replication.nodes().count();
         let partial = led
             .iter()
-            .filter(|(it, route)| **it > GroupId::ROWS && route.voters.len() < node_count);
+            .filter(|(group, route)| **group > GroupId::ROWS && route.voters.len() < node_count);
         let changed = partial.map(|(group, _)| *group).filter(|group| {
             let applied = self.replication.applied_index(*group);
             measured.insert(*group, applied) != Some(applied)

@@ -87,7 +87,7 @@ impl<'a> RowWriter<'a> {
         let row = self.layout.open(row_of(stored).ok_or_else(damaged)?)?;
         let values = row.values(self.layout.defaults())?;
         let (mut out, mut text) = (String::from("["), String::new());
-        for (value, _) in values.iter().zip(self.columns).filter(|(_, it)| !it.is_dropped) {
+        for (value, _) in values.iter().zip(self.columns).filter(|(_, column)| !column.is_dropped) {
             if out.len() > 1 {
                 out.push(',');
             }

@@ -131,8 +131,8 @@ impl NodeCore {
                 };
                 change_text::json(&Table::decode(&descriptor)?, names, &ops)
             });
-            let outcome =
-                json.map_or_else(|it| encode_failed(&it), |it| encode_bytes(it.as_bytes()));
+            let outcome = json
+                .map_or_else(|error| encode_failed(&error), |text| encode_bytes(text.as_bytes()));
             results.post((token, outcome));
         };
         self.runtime.submit(Pool::Sql, Box::new(render));
@@ -153,7 +153,7 @@ impl NodeCore {
             let outcome = contain("executor", || {
                 entry_hashes::of_page(Table::decode(&descriptor)?, indexes, catalog, &memory, &ops)
             });
-            results.post((token, outcome.unwrap_or_else(|it| encode_failed(&it))));
+            results.post((token, outcome.unwrap_or_else(|error| encode_failed(&error))));
         };
         self.runtime.submit(Pool::Sql, Box::new(hash));
     }
@@ -173,7 +173,7 @@ fn published_names(
         let object = Object::decode(encoded)?;
         catalog = Arc::new(catalog.with(catalog.version() + 1, vec![(object.oid(), Some(object))]));
     }
-    Ok(catalog_view(catalog).along(Some(Arc::from([]))))
+    Ok(catalog_view(catalog).with_search_path(Some(Arc::from([]))))
 }
 
 fn row_at(relation: u64, number: u32, to: Timestamp) -> (GroupId, ShardWork) {

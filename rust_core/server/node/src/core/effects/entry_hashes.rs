@@ -32,7 +32,8 @@ pub fn of_page(
     memory: &QueryMemory,
     ops: &[u8],
 ) -> Result<Vec<u8>> {
-    let has_formulas = table.indexes.iter().any(|it| indexes.contains(&it.oid) && !it.is_plain());
+    let has_formulas =
+        table.indexes.iter().any(|index| indexes.contains(&index.oid) && !index.is_plain());
     let formulas = if has_formulas { index_formulas(&catalog, &table)? } else { Vec::new() };
     let rows_storage_id = table.storage_id;
     let target = Arc::new(table);

@@ -26,7 +26,7 @@ use phantom_raft::{BarrierOutcome, Done, Event};
 
 pub use self::announcements::Announcements;
 pub use self::notifications::Relay;
-use super::{NodeCore, Purpose};
+use super::{BarrierPurpose, NodeCore};
 use crate::front::{Inbound, Step};
 
 impl NodeCore {
@@ -56,7 +56,7 @@ impl NodeCore {
                     // A lease answers at once.
                     Ok(Some(outcome)) => {
                         self.barrier_ended(group, request, outcome);
-                        if let BarrierOutcome::Open { stamp, term, .. } = outcome {
+                        if let BarrierOutcome::Open { timestamp: stamp, term, .. } = outcome {
                             self.renew_gate(group, stamp, term);
                         }
                     }
@@ -78,7 +78,7 @@ impl NodeCore {
             }
             // After a refusal, the leader asks again.
             phantom_leader::Effect::Resolve(group) => {
-                _ = self.leaders.propose(replication, group, None)
+                _ = self.leaders.propose(replication, group, None);
             }
             phantom_leader::Effect::Hurry(group) => replication.hurry(group),
             phantom_leader::Effect::Work(group, request, task) => {
@@ -90,7 +90,7 @@ impl NodeCore {
                 }
             }
             phantom_leader::Effect::Catalog(group, request) => {
-                self.ask_catalog_barrier(now, Purpose::Request(group, request));
+                self.ask_catalog_barrier(now, BarrierPurpose::Request(group, request));
             }
             phantom_leader::Effect::References(group, request, range) => {
                 self.references.join(group, request, range);
@@ -107,7 +107,7 @@ impl NodeCore {
         if gateway == self.replication.node() {
             self.reply(now, gateway, flow, reply);
         } else {
-            self.parts.push_reply(gateway, flow, self.envelope_stamp(), &reply);
+            self.parts.push_reply(gateway, flow, self.envelope_timestamp(), &reply);
         }
     }
 
@@ -148,7 +148,9 @@ impl NodeCore {
         outcome: BarrierOutcome,
     ) {
         let input = match outcome {
-            BarrierOutcome::Open { stamp, term, .. } => Input::Open(request, stamp, term),
+            BarrierOutcome::Open { timestamp: stamp, term, .. } => {
+                Input::Open(request, stamp, term)
+            }
             BarrierOutcome::Refused(refused) => {
                 let refusal = refusal(&mut self.replication, group, Refused::Raft(refused));
                 Input::Refused(request, refusal)
@@ -164,8 +166,8 @@ impl NodeCore {
     }
 
     /// Passes the workers' results to the leaders; returns whether there were any.
-    pub(super) fn take_worked(&mut self) -> bool {
-        self.leaders.look_for_stamps(&mut self.replication);
+    pub(super) fn take_worker_results(&mut self) -> bool {
+        self.leaders.resume_timestamp_waits(&mut self.replication);
         self.pending.rows.extend(self.rendered.take());
         let posted = self.leaders.worked.take();
         let moved = !posted.is_empty();
@@ -197,7 +199,7 @@ impl NodeCore {
         if section == Section::Control {
             let is_taken = self.take_cancel(&bytes)
                 || super::terminations::take(self, &bytes)
-                || super::censuses::take(self, from, &bytes)
+                || super::session_polls::take(self, from, &bytes)
                 || self.take_notifications(from, &bytes);
             if !is_taken {
                 self.pending.control.push((from, bytes));
@@ -219,8 +221,8 @@ impl NodeCore {
         };
 
         // Advance the clock and dispatch the message. An invalid one closes the link.
-        let (stamp, whole) = envelope::open(&whole);
-        if stamp.is_some_and(|stamp| !self.replication.observe(stamp)) {
+        let (timestamp, whole) = envelope::open(&whole);
+        if timestamp.is_some_and(|timestamp| !self.replication.observe(timestamp)) {
             phantom_base::mark!("an_envelope_was_too_far_ahead");
             self.disconnected(from);
         } else if let Some(round) = envelope::decode_round(whole) {

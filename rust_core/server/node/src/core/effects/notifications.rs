@@ -3,8 +3,8 @@
 //! Notifications travel as control messages, like the cache's pub/sub, but never reach the control
 //! plane.
 //!
-//! Messages for a peer without a link wait for a while. `number` counts those for one peer, which
-//! so detects a loss and warns its listeners. An empty message on a new link reveals it at once.
+//! Messages for a peer without a link wait for a while. `number` counts the messages for one peer, so the
+//! peer can detect a loss and warn its listeners. An empty message on a new link reveals a loss at once.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -71,7 +71,7 @@ impl NodeCore {
     /// Queues a session's notifications for all peers.
     pub(in crate::core) fn queue_notifications(&mut self, now: Nanos, notified: &Notified) {
         let Self { replication, relay, .. } = self;
-        for peer in replication.nodes().filter(|it| *it != replication.node()) {
+        for peer in replication.nodes().filter(|node| *node != replication.node()) {
             let (outbox, from) =
                 (relay.outboxes.entry(peer).or_default(), (&*notified.database, notified.pid));
             for part in notified.notifications.chunks(PER_MESSAGE) {
@@ -83,10 +83,10 @@ impl NodeCore {
     /// Sends the queued notifications.
     pub(in crate::core) fn send_notifications(&mut self, now: Nanos) {
         let Self { replication, relay, .. } = self;
-        let stamp = (replication.incarnation(), now);
+        let incarnation_and_time = (replication.incarnation(), now);
         for (peer, outbox) in &mut relay.outboxes {
             if std::mem::take(&mut outbox.has_new_link) {
-                outbox.push(stamp, ("", 0), &[]);
+                outbox.push(incarnation_and_time, ("", 0), &[]);
             }
             while let Some((expires, message)) = outbox.waiting.front() {
                 let is_dropped = *expires < now || outbox.waiting_bytes > WAITING_BYTES_MAX;
@@ -108,7 +108,9 @@ impl NodeCore {
     pub(super) fn take_notifications(&mut self, from: NodeId, message: &[u8]) -> bool {
         let Some((incarnation, number, notified)) = decode(message) else { return false };
         let last = self.relay.received.insert(from, (incarnation, number));
-        let last_number = last.filter(|(of, _)| *of == incarnation).map_or(0, |(_, last)| last);
+        let last_number = last
+            .filter(|(last_incarnation, _)| *last_incarnation == incarnation)
+            .map_or(0, |(_, last)| last);
         if number.checked_sub(1) != Some(last_number) {
             self.front.sessions.miss_notifications();
         }

@@ -16,12 +16,12 @@ use crate::front::{FrontState, Inbound};
 const GATEWAY_SILENCE_NS: Nanos = 5_000_000_000;
 
 impl NodeCore {
-    /// The stamp for the envelope of a request or reply; `None` in a cluster without shards.
-    pub(in crate::core) fn envelope_stamp(&self) -> Option<Timestamp> {
+    /// The timestamp for the envelope of a request or reply; `None` in a cluster without shards.
+    pub(in crate::core) fn envelope_timestamp(&self) -> Option<Timestamp> {
         let replication = &self.replication;
         // A clock that has not settled may be too far ahead for a peer to accept.
-        let stamp = if replication.is_settled() { replication.hlc() } else { Timestamp::MIN };
-        replication.has_shards().then_some(stamp)
+        let timestamp = if replication.is_settled() { replication.hlc() } else { Timestamp::MIN };
+        replication.has_shards().then_some(timestamp)
     }
 
     /// Resumes the jobs and commits that waited for workers, replicas or a deadline.
@@ -66,8 +66,8 @@ impl NodeCore {
         if section == Section::Replies {
             self.send_to_front(self.clock.monotonic_ns(), round, Inbound::ClockAnswer(peer, round));
         } else if self.replication.is_settled() {
-            let stamp = Some(self.replication.clock_now());
-            self.parts.push(peer, Section::Replies, stamp, envelope::encode_round(round));
+            let timestamp = Some(self.replication.clock_now());
+            self.parts.push(peer, Section::Replies, timestamp, envelope::encode_round(round));
         }
     }
 

@@ -67,7 +67,7 @@ impl Digest {
                 && (self.read_bytes >= self.bytes_max || self.relations.len() >= RELATIONS_MAX);
             let next = rows.next()?;
             let Some(entry) = next.filter(|_| !is_full) else {
-                let rest = next.map(|it| ByteVec::from(it.key.to_vec()));
+                let rest = next.map(|unread| ByteVec::from(unread.key.to_vec()));
                 return Ok(Some(encode_ok((rest, self.read_bytes, &self.relations))));
             };
             self.read_bytes += (entry.key.len() + entry.row.len()) as u64;
@@ -76,8 +76,8 @@ impl Digest {
             let relation = RelationId::parse(entry.key).map(|(relation, _)| relation);
             if let Some(relation) = relation.filter(|_| !RelationId::is_outcome(entry.key)) {
                 let (count, hash) = self.relations.entry(relation.number).or_default();
-                let of_key = xxh3_64_with_seed(entry.key, *hash ^ entry.version.0);
-                *hash = xxh3_64_with_seed(entry.row, of_key);
+                let key_hash = xxh3_64_with_seed(entry.key, *hash ^ entry.version.0);
+                *hash = xxh3_64_with_seed(entry.row, key_hash);
                 *count += 1;
             }
         }

@@ -47,7 +47,7 @@ impl File {
             first_group: first.0,
             last_group: last.0,
             is_set_aside: table.is_set_aside(),
-            purged_groups: purged_groups(table).map(|it| [it.start.0, it.end.0]).collect(),
+            purged_groups: purged_groups(table).map(|range| [range.start.0, range.end.0]).collect(),
             ..file
         }
     }
@@ -80,8 +80,8 @@ pub(super) fn verify(core: &NodeCore, kind: &str, number: u64) -> Read<Steps> {
         "index" => {
             let file = core.index_files.get(&number).and_then(Weak::upgrade);
             return Ok(Box::new(move || {
-                let damage = file.as_ref().and_then(|it| it.verify_all());
-                Ok(Some(encode_ok(damage.map(|it| &it.message))))
+                let damage = file.as_ref().and_then(|checksums| checksums.verify_all());
+                Ok(Some(encode_ok(damage.map(|error| &error.message))))
             }));
         }
         _ => return Err(Malformed::message(format!("unknown kind of file {kind}"))),

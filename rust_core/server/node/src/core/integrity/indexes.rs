@@ -14,7 +14,8 @@ use phantom_mvcc::key::RelationId;
 use super::NodeCore;
 
 pub(super) fn list(core: &NodeCore) -> Vec<u8> {
-    let all = core.indexes.relations().map(|it| ((it, 0), "")).chain(core.vectors.names());
+    let all =
+        core.indexes.relations().map(|relation| ((relation, 0), "")).chain(core.vectors.names());
     let rows = all.map(|((relation, id), name)| (u64::from_be_bytes(relation.prefix()), id, name));
     encode_ok(rows.collect::<Vec<_>>())
 }
@@ -31,7 +32,8 @@ pub(super) fn audit(
         0 => core.indexes.poll_audit(relation, is_new),
         _ => core.vectors.poll_audit((relation, storage_id), is_new),
     };
-    let counts = |it: Findings| [it.rows, it.unmatched_rows, it.wrong_segments];
+    let counts =
+        |findings: Findings| [findings.rows, findings.unmatched_rows, findings.wrong_segments];
     let findings = state.map_or_else(|| Ok(Some(Findings::default())), Option::transpose);
     findings.map(|findings| encode_ok(findings.map(counts)))
 }

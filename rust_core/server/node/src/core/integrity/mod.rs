@@ -20,7 +20,7 @@ use serde::Deserialize;
 
 pub use self::files::IndexFiles;
 use super::groups::refusal;
-use super::{NodeCore, answer};
+use super::{NodeCore, to_client_error};
 
 /// See the methods of `Integrity` in `phantomdb/core/integrity.py`. A relation is `set << 32 | number`.
 #[derive(Deserialize)]
@@ -75,7 +75,11 @@ fn start(core: &mut NodeCore, command: Command<'_>) -> Read<Result<Outcome>> {
     let done = |()| Outcome::Done(encode_ok(true));
     Ok(match command {
         Command::Incidents => {
-            let incidents = engine.incidents().take().into_iter().map(|it| (it.job, it.message));
+            let incidents = engine
+                .incidents()
+                .take()
+                .into_iter()
+                .map(|incident| (incident.job, incident.message));
             Ok(Outcome::Done(encode_ok(incidents.collect::<Vec<_>>())))
         }
         Command::Damaged => Ok(Outcome::Done(damaged(engine))),
@@ -106,8 +110,8 @@ fn start(core: &mut NodeCore, command: Command<'_>) -> Read<Result<Outcome>> {
             core.leaders.close_read_gates();
             core.threads.outdate_view();
             match Repair(&mut core.replication).empty(group) {
-                Ok(emptied) => emptied.map(done).map_err(|it| refusal(&it)),
-                Err(error) => Err(answer(&error)),
+                Ok(emptied) => emptied.map(done).map_err(|refused| refusal(&refused)),
+                Err(error) => Err(to_client_error(&error)),
             }
         }
         Command::Save { record } => {
@@ -115,7 +119,7 @@ fn start(core: &mut NodeCore, command: Command<'_>) -> Read<Result<Outcome>> {
             let fs = Arc::clone(&core.disk.unwatched);
             let dir = core.disk.dir.clone();
             let failed =
-                |it| Error::new(sqlstate::IO_ERROR, format!("cannot write {RECORD}: {it}"));
+                |error| Error::new(sqlstate::IO_ERROR, format!("cannot write {RECORD}: {error}"));
             Ok(Outcome::Work(Box::new(move || {
                 replace_file(&*fs, &dir, RECORD, &record).map_err(failed)?;
                 Ok(Some(encode_ok(true)))
@@ -125,16 +129,17 @@ fn start(core: &mut NodeCore, command: Command<'_>) -> Read<Result<Outcome>> {
             Repair(&mut core.replication).set_aside(table);
             Ok(done(()))
         }
-        Command::Discard { table } => {
-            Repair(&mut core.replication).discard(table).map(done).map_err(|it| refusal(&it))
-        }
+        Command::Discard { table } => Repair(&mut core.replication)
+            .discard(table)
+            .map(done)
+            .map_err(|refused| refusal(&refused)),
     })
 }
 
 fn damaged(engine: &Engine) -> Vec<u8> {
     let number = |relation: &RelationId| u64::from_be_bytes(relation.prefix());
     let tables = engine.integrity().damaged().into_iter().map(|(table, error)| {
-        let relations = relations_in(&table).map(|it| [it.start(), it.end()].map(number));
+        let relations = relations_in(&table).map(|range| [range.start(), range.end()].map(number));
         (files::File::of_table(&table), error.to_string(), is_replaceable(&table), relations)
     });
     encode_ok(tables.collect::<Vec<_>>())

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_settings::Encoding;
-use phantom_statement::copy::{CopyForm, CopyFormat, Forced, Header};
+use phantom_statement::copy::{CopyForm, CopyFormat, ForceOptions, Header};
 
 use crate::pg::codec::MESSAGE_BYTES_MAX;
 use crate::pg::encoding::decode;
@@ -17,12 +17,12 @@ const END_MARKER: &[u8] = b"\\.";
 /// The raw fields of a row; `None` is NULL.
 pub type Fields<'a> = Vec<Option<Cow<'a, [u8]>>>;
 
-fn bad(message: impl Into<String>) -> Error {
+fn format_error(message: impl Into<String>) -> Error {
     Error::new(sqlstate::BAD_COPY_FILE_FORMAT, message)
 }
 
 fn unexpected_end() -> Error {
-    bad("unexpected EOF in COPY data")
+    format_error("unexpected EOF in COPY data")
 }
 
 /// The state of a reader between two rows.
@@ -148,15 +148,17 @@ impl Reader {
 
         // Split it, and apply FORCE_NOT_NULL and FORCE_NULL.
         let mut fields = self.checked(self.fields(line)?)?;
-        let Forced { not_null, null, .. } = &self.form.forced;
+        let ForceOptions { not_null, null, .. } = &self.form.forced;
         if not_null.is_some() || null.is_some() {
             let marker = self.form.null.as_bytes();
             for (field, name) in fields.iter_mut().zip(&self.columns) {
                 match field {
-                    None if Forced::applies(not_null.as_ref(), name) => {
+                    None if ForceOptions::applies(not_null.as_ref(), name) => {
                         *field = Some(marker.into());
                     }
-                    Some(value) if **value == *marker && Forced::applies(null.as_ref(), name) => {
+                    Some(value)
+                        if **value == *marker && ForceOptions::applies(null.as_ref(), name) =>
+                    {
                         *field = None;
                     }
                     _ => {}
@@ -259,7 +261,7 @@ impl Reader {
     fn check_header(&self, line: &[u8]) -> Result<()> {
         let (names, wanted) = (self.fields(line)?, self.columns.len());
         if names.len() != wanted {
-            return Err(bad(format!(
+            return Err(format_error(format!(
                 "wrong number of fields in header line: got {}, expected {wanted}",
                 names.len()
             )));
@@ -270,7 +272,7 @@ impl Reader {
                 Some(name) => format!("\"{}\"", String::from_utf8_lossy(name)),
                 None => format!("null value (\"{}\")", self.form.null),
             };
-            return Err(bad(format!(
+            return Err(format_error(format!(
                 "column name mismatch in header line field {number}: got {got}, expected \"{column}\""
             )));
         }
@@ -288,10 +290,10 @@ impl Reader {
 
     fn checked<'a>(&self, fields: Fields<'a>) -> Result<Fields<'a>> {
         if let Some(missing) = self.columns.get(fields.len()) {
-            return Err(bad(format!("missing data for column \"{missing}\"")));
+            return Err(format_error(format!("missing data for column \"{missing}\"")));
         }
         if fields.len() > self.columns.len() {
-            return Err(bad("extra data after last expected column"));
+            return Err(format_error("extra data after last expected column"));
         }
         Ok(fields)
     }
@@ -326,7 +328,7 @@ impl Reader {
         }
         self.lines += 1 + std::mem::take(&mut self.quoted_lines);
         if self.is_quoted {
-            return Err(bad("unterminated CSV quoted field"));
+            return Err(format_error("unterminated CSV quoted field"));
         }
         let whole = (self.start, self.buffer.len());
         (self.start, self.at) = (whole.1, whole.1);
@@ -344,10 +346,10 @@ impl Reader {
             let (name, escaped) =
                 if end == b'\r' { ("carriage return", "\\r") } else { ("newline", "\\n") };
             return Err(if self.form.format == CopyFormat::Csv {
-                bad(format!("unquoted {name} found in data"))
+                format_error(format!("unquoted {name} found in data"))
                     .with_hint(format!("Use quoted CSV field to represent {name}."))
             } else {
-                bad(format!("literal {name} found in data"))
+                format_error(format!("literal {name} found in data"))
                     .with_hint(format!("Use \"{escaped}\" to represent {name}."))
             });
         }
@@ -395,13 +397,13 @@ fn plain_len(bytes: &[u8], special: [u8; 2]) -> usize {
         |byte: u8| byte == b'\n' || byte == b'\r' || byte == special[0] || byte == special[1];
     // Without an early exit, the compiler compares a whole block at once.
     let is_plain =
-        |block: &&[u8; 16]| block.iter().map(|it| u8::from(is_special(*it))).max() == Some(0);
+        |block: &&[u8; 16]| block.iter().map(|byte| u8::from(is_special(*byte))).max() == Some(0);
     let in_blocks = bytes.as_chunks().0.iter().take_while(is_plain).count() * 16;
     in_blocks + bytes[in_blocks..].iter().take_while(|byte| !is_special(**byte)).count()
 }
 
 /// The next part of binary data and its length; `None` if it is still incomplete.
-type Part<'a> = Option<(Option<Fields<'a>>, usize)>;
+type BinaryPart<'a> = Option<(Option<Fields<'a>>, usize)>;
 
 fn number<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..at + N)?.try_into().ok()
@@ -411,7 +413,7 @@ fn number<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
 fn binary_head(bytes: &[u8]) -> Result<Option<usize>> {
     let begins = bytes.len().min(SIGNATURE.len());
     if bytes[..begins] != SIGNATURE[..begins] {
-        return Err(bad("COPY file signature not recognized"));
+        return Err(format_error("COPY file signature not recognized"));
     }
     let Some(length) = number(bytes, SIGNATURE.len() + 4).map(u32::from_be_bytes) else {
         return Ok(None);
@@ -432,7 +434,7 @@ fn binary_row_bytes(bytes: &[u8]) -> usize {
 }
 
 /// A row, or the end mark.
-fn binary_row(bytes: &[u8]) -> Result<Part<'_>> {
+fn binary_row(bytes: &[u8]) -> Result<BinaryPart<'_>> {
     let Some(count) = number(bytes, 0).map(i16::from_be_bytes) else { return Ok(None) };
     if count == -1 {
         return Ok(Some((None, 2)));
@@ -443,7 +445,7 @@ fn binary_row(bytes: &[u8]) -> Result<Part<'_>> {
         let Some(length) = number(bytes, at).map(i32::from_be_bytes) else { return Ok(None) };
         at += 4;
         if length < -1 {
-            return Err(bad("invalid field size"));
+            return Err(format_error("invalid field size"));
         }
         let Ok(length) = usize::try_from(length) else {
             fields.push(None);
@@ -540,7 +542,7 @@ fn csv_fields(line: &[u8], form: &CopyForm) -> Result<Fields<'static>> {
                     value.push(byte);
                 }
             }
-            None if is_quoted => return Err(bad("unterminated CSV quoted field")),
+            None if is_quoted => return Err(format_error("unterminated CSV quoted field")),
             Some(byte) if byte == form.quote => (is_quoted, was_quoted) = (true, true),
             Some(byte) if byte != form.delimiter => value.push(byte),
             _ => {
@@ -570,7 +572,7 @@ mod tests {
             delimiter,
             null: null.into(),
             header: Header::Absent,
-            forced: Forced::default(),
+            forced: ForceOptions::default(),
             quote,
             escape,
             encoding: None,

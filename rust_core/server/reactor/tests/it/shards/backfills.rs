@@ -79,7 +79,7 @@ fn crash_during(before: Option<&str>, text: &str, stride: usize) {
         let may_be_absent = !is_done && before.is_none();
         let is_right = seen[0] == all || may_be_absent && seen[0].is_empty();
         assert!(
-            is_right && seen.iter().all(|it| *it == seen[0]),
+            is_right && seen.iter().all(|other| *other == seen[0]),
             "node {victim} at {at}: {seen:?}"
         );
     }

@@ -132,7 +132,7 @@ impl Bank {
     }
 
     pub fn until_all_count(&mut self, name: &str, count: u64) {
-        let has_count = |it: &mut Cluster| (0..3).all(|n| it.counter(n, name) == count);
+        let has_count = |cluster: &mut Cluster| (0..3).all(|n| cluster.counter(n, name) == count);
         self.cluster.calm_until(name, |cluster| has_count(cluster).then_some(()));
     }
 

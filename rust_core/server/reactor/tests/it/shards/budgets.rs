@@ -37,8 +37,9 @@ fn counts(bank: &mut Bank) -> [u64; 6] {
     let mut sums = [0; 6];
     for n in 0..3 {
         let events = bank.cluster.hosts[n].events.iter();
-        let events =
-            events.filter(|it| matches!(it, Event::Core(event) if is_report(event))).count();
+        let events = events
+            .filter(|reported| matches!(reported, Event::Core(event) if is_report(event)))
+            .count();
         let replication = bank.cluster.core(n).replication();
         let led = n.checked_sub(1).map(|shard| bank.groups[shard]);
         let entries = led.map_or(0, |group| replication.applied_index(group).0);

@@ -202,7 +202,7 @@ fn a_planned_transfer_lets_open_transactions_end_and_holds_new_ones_back() {
             token
         };
         let has_begun = |bank: &mut Bank, token| {
-            bank.cluster.calm_until("a result", |it| it.up(1).written.remove(&token))
+            bank.cluster.calm_until("a result", |cluster| cluster.up(1).written.remove(&token))
                 == encode_ok(true)
         };
         let (mut open, mut late) = (bank.transfer(), connected(&mut bank.cluster, 2));

@@ -66,14 +66,15 @@ impl Shop {
         if self
             .mover
             .step(cluster, |_| move_call(!self.is_at_home))
-            .is_some_and(|it| it.error.is_none())
+            .is_some_and(|answer| answer.error.is_none())
         {
             mark!("a_schema_moves_under_faults");
             self.is_at_home = !self.is_at_home;
         }
         for customer in &mut self.customers {
-            let sale =
-                |it: &mut Cluster| SALES[it.random.below(SALES.len() as u64) as usize].to_owned();
+            let sale = |cluster: &mut Cluster| {
+                SALES[cluster.random.below(SALES.len() as u64) as usize].to_owned()
+            };
             let Some(answer) = customer.step(cluster, sale) else { continue };
             if let Some((code, message)) = &answer.error {
                 assert_ne!(code, "23505", "a number was drawn twice: {message}");

@@ -152,7 +152,7 @@ fn a_client_is_not_idle_while_its_answer_is_withheld() {
     assert_eq!(bank.run(&mut holder, "ROLLBACK TO s"), None);
 
     // The timeout starts with the answer.
-    bank.cluster.until("the session ends", |it| holder.pump(it) == Progress::Lost);
+    bank.cluster.until("the session ends", |cluster| holder.pump(cluster) == Progress::Lost);
 }
 
 /// A connection to the gateway whose transaction has locked the first account.

@@ -29,8 +29,9 @@ pub struct Splitter {
 
 impl Splitter {
     pub fn step(&mut self, cluster: &mut Cluster) {
-        let text = |it: &mut Cluster| isolate(1 + it.random.below(TENANTS.into()).cast_signed());
-        if self.visitor.step(cluster, text).is_some_and(|it| it.error.is_none()) {
+        let text =
+            |cluster: &mut Cluster| isolate(1 + cluster.random.below(TENANTS.into()).cast_signed());
+        if self.visitor.step(cluster, text).is_some_and(|answer| answer.error.is_none()) {
             mark!("a_shard_is_split_beside_clients");
             self.has_split = true;
         }

@@ -115,7 +115,10 @@ impl Transactions {
                     }
                     "CommitExpired" => drop(self.open.remove(&event.field("number").read::<u64>())),
                     "LongLockWait"
-                        if self.collection.as_ref().is_none_or(|it| it.expires <= now) =>
+                        if self
+                            .collection
+                            .as_ref()
+                            .is_none_or(|collection| collection.expires <= now) =>
                     {
                         self.collect(now, None);
                     }
@@ -123,7 +126,10 @@ impl Transactions {
                 }
             }
             Event::Ended(token, outcome) => {
-                let Some(done) = self.collection.take_if(|it| it.token == *token) else { return };
+                let Some(done) = self.collection.take_if(|collection| collection.token == *token)
+                else {
+                    return;
+                };
                 match (done.earlier, read_waits(outcome)) {
                     (None, waits) => self.collect(now, Some(waits)),
                     (Some(earlier), waits) => self.break_cycles(&earlier, waits),
@@ -164,12 +170,16 @@ impl Transactions {
     /// Fails the youngest transaction of each cycle that is in both collections.
     fn break_cycles(&mut self, earlier: &[Wait], mut waits: Vec<Wait>) {
         for wait in &mut waits {
-            let before = earlier.iter().find(|it| it.name == wait.name);
-            wait.blockers.retain(|pid| before.is_some_and(|it| it.blockers.contains(pid)));
+            let before = earlier.iter().find(|earlier_wait| earlier_wait.name == wait.name);
+            wait.blockers.retain(|pid| {
+                before.is_some_and(|earlier_wait| earlier_wait.blockers.contains(pid))
+            });
         }
         loop {
             let inside = waits.iter().filter(|wait| is_in_cycle(wait, &waits));
-            let Some(victim) = inside.max_by_key(|it| (!it.wants_table, it.name.1)) else { return };
+            let Some(victim) = inside.max_by_key(|wait| (!wait.wants_table, wait.name.1)) else {
+                return;
+            };
             let ((group, txn, request), pid) = (victim.name, victim.pid);
             let token = self.token();
             self.commands.push(Command::BreakDeadlock(token, GroupId(group), txn, request));
@@ -187,7 +197,9 @@ fn is_in_cycle(wait: &Wait, waits: &[Wait]) -> bool {
     let (mut seen, mut next) = (Set::new(), wait.blockers.clone());
     while let Some(pid) = next.pop() {
         if seen.insert(pid) {
-            next.extend(waits.iter().filter(|it| it.pid == pid).flat_map(|it| &it.blockers));
+            next.extend(
+                waits.iter().filter(|wait| wait.pid == pid).flat_map(|wait| &wait.blockers),
+            );
         }
     }
     seen.contains(&wait.pid)

@@ -65,7 +65,8 @@ fn any_node_cancels_a_statement_without_the_control_plane() {
         (0..3).for_each(|n| drop(cluster.take_events(n)));
         let mut listener = client.cancel_through(&cluster, through);
         is_closed(&mut cluster, &mut listener);
-        let answer = cluster.calm_until("it is cancelled", |it| answered(it, &mut client));
+        let answer =
+            cluster.calm_until("it is cancelled", |cluster| answered(cluster, &mut client));
         assert_eq!(answer.error.expect("an error").0, "57014", "through {through}");
         for n in 0..3 {
             let told = cluster.take_events(n);

@@ -28,7 +28,8 @@ impl Run {
         (cluster.shards, cluster.has_detours) = (3, true);
         (0..nodes).for_each(|n| cluster.start(n));
         prepare(&mut cluster);
-        let mut table = control::table(40, "probes", &["id", "v"].map(|it| (it, TypeId::INT8, -1)));
+        let mut table =
+            control::table(40, "probes", &["id", "v"].map(|name| (name, TypeId::INT8, -1)));
         table.distribution = distribution(3);
         cluster.create(0, &table);
         let fill = format!("INSERT INTO probes SELECT generate_series(0, {}), 0", nodes * ROWS);

@@ -74,14 +74,16 @@ fn ask_all(fs: SimFs) -> Result<Vec<Answer>, Error> {
                 answers.push(answer);
                 match asked.next() {
                     Some(question) => client.query(&question),
-                    None if answers.iter().any(|it| it.error.is_some()) => return Ok(answers),
+                    None if answers.iter().any(|answer| answer.error.is_some()) => {
+                        return Ok(answers);
+                    }
                     None => {
                         // Only a scrub reads the blocks of relations that no question needs.
                         let integrity = cluster.core(0).replication().engine().integrity();
                         for table in integrity.tables() {
                             integrity
                                 .verify_table(table.file)
-                                .map_err(|it| Error::new(it.sqlstate(), it.to_string()))?;
+                                .map_err(|error| Error::new(error.sqlstate(), error.to_string()))?;
                         }
                         return Ok(answers);
                     }

@@ -140,14 +140,17 @@ impl Run {
     /// Runs until a shard is split, if any is to be. Faults fail most attempts, so a lull follows them.
     fn until_split(&mut self) {
         for _ in 0..SPLIT_TICKS_MAX {
-            if self.splitter.as_ref().is_none_or(|it| it.has_split) {
+            if self.splitter.as_ref().is_none_or(|splitter| splitter.has_split) {
                 return;
             }
             self.tick();
         }
         trouble::end(&mut self.cluster);
         for step in 0..LULL_STEPS_MAX {
-            let Some(splitter) = self.splitter.as_mut().filter(|it| !it.has_split) else { return };
+            let Some(splitter) = self.splitter.as_mut().filter(|splitter| !splitter.has_split)
+            else {
+                return;
+            };
             splitter.step(&mut self.cluster);
             self.workload.step(&mut self.cluster, &mut self.judges, step % 100 == 0);
             self.cluster.steps(1);

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use phantom_base::{
-    Error, ErrorFields, GroupId, LogIndex, NodeId, Place, ReplicaId, Term, Timestamp, sqlstate,
+    Error, ErrorFields, GroupId, LogIndex, NodeId, ReplicaId, SourceLocation, Term, Timestamp,
+    sqlstate,
 };
 use phantom_functions::catalog::default_format;
 use phantom_groups::frame::{Decoder, FrameBuilder, Route, Section};
@@ -70,7 +71,7 @@ fn barriers() -> Vec<Parcel> {
         group(Body::Round { context: 12 }),
         group(Body::RoundAnswer { context: 12 }),
         group(Body::Ask { request: 13 }),
-        group(Body::Answer { request: 13, index: LogIndex(11), stamp: STAMP }),
+        group(Body::Answer { request: 13, index: LogIndex(11), timestamp: STAMP }),
     ]
 }
 
@@ -92,7 +93,7 @@ fn query(is_point: bool, tree: Option<&[u8]>) -> ToLeader {
         database: Arc::from("postgres"),
         server_version: phantom_settings::version_text(),
         meter: phantom_memory::Meter::default(),
-        draws: phantom_types::VolatileState::default(),
+        volatile_state: phantom_types::VolatileState::default(),
     };
     let parameters = wire::encode_values(&[Datum::Int4(5), Datum::Null, Datum::text("five")]);
     let call = Call::Remote { hash: 0xABCD << 64, tree: tree.map(Arc::from), parameters };
@@ -126,7 +127,7 @@ fn replies() -> Vec<(FlowId, Reply)> {
         .with_hint("a hint")
         .with_table("public", "t");
     // The first release does not encode where an error was raised.
-    let fields = ErrorFields { place: Place::default(), ..error.fields().clone() };
+    let fields = ErrorFields { place: SourceLocation::default(), ..error.fields().clone() };
     let error = Error::from_fields(fields);
     [
         Reply::Rows(Rows::Remote { count: 1, bytes: b"\x03\0\0\0row".to_vec() }),

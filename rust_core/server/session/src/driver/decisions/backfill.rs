@@ -17,19 +17,22 @@ use crate::driver::state::Session;
 const LARGE_FRACTION: usize = 8;
 
 /// The circumstances of a schema change that decide how it fills storage.
-pub(super) struct Filling {
+pub(super) struct FillPolicy {
     sizes: Catalog,
     large_bytes: u64,
     /// Whether the transaction has written nothing. An online change reads only committed rows.
     is_first_write: bool,
 }
 
-impl Filling {
+impl FillPolicy {
     pub fn of(sizes: &Catalog, services: &TxnServices<'_>, session: &Session) -> Self {
         Self {
             sizes: sizes.clone(),
             large_bytes: (services.spans.intents_from_bytes() / LARGE_FRACTION) as u64,
-            is_first_write: session.transaction.as_ref().is_none_or(|it| !it.has_written()),
+            is_first_write: session
+                .transaction
+                .as_ref()
+                .is_none_or(|transaction| !transaction.has_written()),
         }
     }
 
@@ -68,7 +71,7 @@ impl Filling {
                 is_online || self.is_large([source])
             } else {
                 // Otherwise steps copy the rows, from a hidden table with the old storage.
-                is_move && tables().all(|it| it.storage_id != source.storage_id)
+                is_move && tables().all(|table| table.storage_id != source.storage_id)
             };
             let is_new = |index: &&Index| {
                 let is_old = |old: &Index| {
@@ -78,7 +81,8 @@ impl Filling {
                     && index.method.has_entries()
                     && (is_online || !index.is_global(target))
             };
-            let indexes: Vec<u32> = target.indexes.iter().filter(is_new).map(|it| it.oid).collect();
+            let indexes: Vec<u32> =
+                target.indexes.iter().filter(is_new).map(|index| index.oid).collect();
             let formulas = change.index_formulas(target, &indexes);
             let (source, target) = (Arc::clone(source), Arc::new(target.clone()));
             let fill = Fill { source, target, indexes, formulas };

@@ -26,8 +26,11 @@ pub(super) fn new_indexes(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Ve
             .table_by_oid(table.oid)
             .filter(|old| old.shares_storage_with(table))
             .map_or(&[][..], |old| &old.indexes);
-        let ids =
-            table.indexes.iter().filter(|it| it.method.hnsw().is_some()).map(|it| it.storage_id);
+        let ids = table
+            .indexes
+            .iter()
+            .filter(|index| index.method.hnsw().is_some())
+            .map(|index| index.storage_id);
         new.extend(ids.filter(|id| old.iter().all(|old| old.storage_id != *id)));
     }
     new

@@ -41,7 +41,7 @@ impl Session {
         let running = self.running.as_ref().expect("a statement is running");
         // The statement that has called a routine may restart.
         if call.function.consumes_rows()
-            && running.statement.as_ref().is_some_and(|it| it.nested.is_some())
+            && running.statement.as_ref().is_some_and(|statement| statement.nested.is_some())
         {
             return Err(Error::unsupported(format!("{name} in a routine or beside a call of one")));
         }
@@ -91,7 +91,7 @@ impl Sessions {
     ) {
         let session = &mut self.live[id];
         let Some(running) = session.running.as_mut() else { return };
-        let call = running.statement.as_ref().and_then(|it| it.cluster_call.clone());
+        let call = running.statement.as_ref().and_then(|statement| statement.cluster_call.clone());
         let (Some(call), Some(planned)) = (call, running.query().cloned()) else { return };
         session.pg.notices(notices);
         if call.function.is_statement() {

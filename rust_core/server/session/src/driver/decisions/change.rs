@@ -29,9 +29,9 @@ pub struct Change {
 enum ChangeStage {
     /// Locks are requested on the schemas and types whose dependents it changes, or on the tables that it copies.
     LockingSchemas,
-    /// It holds those locks, and waits for the catalog that their previous holders have left.
+    /// The change holds those locks, and waits for the catalog that their previous holders have left.
     AwaitingCatalog,
-    /// The control plane decides it for this catalog and database.
+    /// The control plane decides the change for this catalog and database.
     Deciding { catalog: Arc<CatalogSnapshot>, database: u32 },
     /// A job locks its tables, after filling their new storage if they are large.
     LockingTables { descriptors: Vec<RowPut>, then: Enforcement },
@@ -39,11 +39,11 @@ enum ChangeStage {
     WritingDescriptors { then: Enforcement },
     /// The descriptors are written, so the statement can no longer start again.
     Enforcing { rest: Enforcement },
-    /// It waits for the catalog that the previous holders of its colocation's lock have left.
+    /// The change waits for the catalog that the previous holders of its colocation's lock have left.
     Rechecking(ColocationGuard),
     /// The transaction's COMMIT is at the leaders.
     Committing,
-    /// It has committed, and the client has no reply yet.
+    /// The change has committed, and the client has no reply yet.
     Committed,
     /// The statement has its outcome.
     Ended,
@@ -56,7 +56,7 @@ pub(super) struct Enforcement {
     pub shard_puts: Map<u32, Vec<RowPut>>,
     /// New indexes and foreign keys to enforce on existing rows, as OIDs by table OID.
     pub rules: Vec<(u32, Vec<u32>)>,
-    /// The check that follows all that.
+    /// The check of the colocation, which comes last.
     pub guard: Option<ColocationGuard>,
 }
 
@@ -112,7 +112,7 @@ impl Change {
         ChangeStep::WriteDescriptors(descriptors)
     }
 
-    /// Proceeds to that write, unless a job must lock the tables first.
+    /// Proceeds to the write of the descriptors, unless a job must lock the tables first.
     pub(super) fn write_unless(
         &mut self,
         needs_locks: bool,
@@ -190,7 +190,7 @@ impl Change {
         matches!(self.stage, ChangeStage::Enforcing { .. })
     }
 
-    /// Whether its commit was sent. `is_part` says whether it runs in a transaction.
+    /// Whether the change's commit was sent. `is_part` says whether the change runs in a transaction.
     pub fn may_have_committed(&self, is_part: bool) -> bool {
         match self.stage {
             ChangeStage::Committing | ChangeStage::Committed => true,

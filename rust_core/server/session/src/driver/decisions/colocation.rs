@@ -1,10 +1,12 @@
 //! Orders a split with other splits, and with the tables that join its colocation meanwhile.
 //!
-//! Two locks serve that, on names that no object can have. The first belongs to a database, the second to a colocation in it:
+//! Two locks do so, on names that no object can have. One belongs to a database, the other to a colocation in
+//! it:
 //!
-//! - A split holds the first throughout. Two splits of one shard would otherwise fill the same keys.
-//! - Joining tables share the second until they commit, and a split takes it with its tables. Under it, each side looks
-//!   for the other in the newest catalog.
+//! - A split holds the database's lock throughout. Two splits of one shard would otherwise fill the same
+//!   keys.
+//! - Joining tables share the colocation's lock until they commit, and a split takes it with its tables.
+//!   Under that lock, each side looks for the other in the newest catalog.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, mutant, sqlstate};
@@ -23,7 +25,7 @@ pub(super) fn splits_name(catalog: &CatalogSnapshot) -> Vec<u8> {
 }
 
 fn members_name(catalog: &CatalogSnapshot, member: &Table) -> Vec<u8> {
-    let first_set = member.shard_map().map_or(0, |it| it.initial_sets().start);
+    let first_set = member.shard_map().map_or(0, |map| map.initial_sets().start);
     name_key("pg_colocations", &format!("{} {first_set}", catalog.database().oid))
 }
 
@@ -85,10 +87,10 @@ impl ColocationGuard {
     /// `40001` if only some tables of the colocation are split.
     pub fn check(&self, catalog: &CatalogSnapshot) -> Result<()> {
         let other = match self {
-            Self::Joins(members) => members.iter().find(|then| {
-                catalog
-                    .table_by_oid(then.oid)
-                    .is_some_and(|now| now.is_split() && now.shard_map() != then.shard_map())
+            Self::Joins(members) => members.iter().find(|member| {
+                catalog.table_by_oid(member.oid).is_some_and(|current| {
+                    current.is_split() && current.shard_map() != member.shard_map()
+                })
             }),
             Self::Splits(former) => catalog.splitting_with(former).next(),
         };

@@ -91,7 +91,7 @@ fn check_detachable(
 fn check_reindexable(pg: &PgSession, change: &SchemaChange) -> Result<()> {
     let Some(reindex) = change.reindex() else { return Ok(()) };
     let is_owed = |oid| owes_unique_check(pg, oid) && reindex.indexes.contains(&oid);
-    match reindex.tables.iter().find(|table| table.indexes.iter().any(|it| is_owed(it.oid))) {
+    match reindex.tables.iter().find(|table| table.indexes.iter().any(|index| is_owed(index.oid))) {
         Some(table) => Err(pending_events(change.tag(), table).with_hint("Commit first.")),
         None => Ok(()),
     }
@@ -104,7 +104,7 @@ fn check_rewritable(
     catalog: &CatalogSnapshot,
     objects: &OwnObjects,
 ) -> Result<()> {
-    for table in objects.iter().filter_map(|(_, it)| it.as_ref()?.table()) {
+    for table in objects.iter().filter_map(|(_, object)| object.as_ref()?.table()) {
         let Some(old) = catalog.table_by_oid(table.oid) else { continue };
         let moved =
             keys_to(catalog, table).filter(|key| key.is_not_valid && key.is_moved_by(old, table));
@@ -113,7 +113,10 @@ fn check_rewritable(
         let guarded =
             old.foreign_keys.iter().filter(|key| key.is_not_valid || key.branch.is_some());
         let retimed = guarded.filter(|key| {
-            table.foreign_keys.iter().any(|it| it.oid == key.oid && it.deferral != key.deferral)
+            table
+                .foreign_keys
+                .iter()
+                .any(|new_key| new_key.oid == key.oid && new_key.deferral != key.deferral)
         });
         if moved.chain(retimed).any(|key| has_deferred_check(pg, key)) {
             return Err(pending_events(change.tag(), table));

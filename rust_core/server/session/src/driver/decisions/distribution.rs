@@ -5,7 +5,7 @@ use phantom_catalog::CatalogSnapshot;
 use phantom_mvcc::key::RelationId;
 use phantom_statement::schema::{CallContext, SchemaChange};
 
-use super::backfill::Filling;
+use super::backfill::FillPolicy;
 use super::colocation::splits_name;
 use crate::driver::TxnServices;
 use crate::driver::catalogs::SessionCatalogs;
@@ -29,7 +29,7 @@ impl Session {
             check_first_write(self, change, catalog)?;
         }
         let cluster = catalogs.of_cluster(self);
-        let filling = Filling::of(&catalogs.applied, services, self);
+        let filling = FillPolicy::of(&catalogs.applied, services, self);
         let running = self.running.as_ref().expect("a statement is running");
         let resolved = call.resolve(CallContext {
             parameters: &running.parameters,
@@ -45,7 +45,8 @@ impl Session {
     }
 }
 
-/// Refuses a split after other writes. It would not copy them, and feeds skip its commit.
+/// Refuses a split after other writes of its transaction. The split would not copy them, and change feeds
+/// skip its commit.
 fn check_first_write(
     session: &Session,
     change: &SchemaChange,
@@ -53,7 +54,11 @@ fn check_first_write(
 ) -> Result<()> {
     let lock = RelationId::NAMES.key(&splits_name(catalog));
     let is_harmless = |key: &[u8]| key == lock || RelationId::is_outcome(key);
-    if session.transaction.as_ref().is_none_or(|it| it.has_written_only(is_harmless)) {
+    if session
+        .transaction
+        .as_ref()
+        .is_none_or(|transaction| transaction.has_written_only(is_harmless))
+    {
         return Ok(());
     }
     if session.running.as_ref().is_some_and(|running| running.rebound > 0) {

@@ -16,12 +16,14 @@ use crate::driver::state::Session;
 /// Adds the request for a home to the message of the running change, if the session's settings call for one.
 pub fn request(message: Vec<u8>, session: &Session, catalogs: &SessionCatalogs) -> Vec<u8> {
     let settings = session.pg.settings();
-    let statement = session.running.as_ref().and_then(|it| it.statement.as_ref());
-    let choice = match statement.map(|it| &it.body) {
+    let statement = session.running.as_ref().and_then(|running| running.statement.as_ref());
+    let choice = match statement.map(|statement| &statement.body) {
         Some(Body::Schema(SchemaChange::Namespace(NamespaceChange::Create { name, .. }))) => {
             Some(settings.has_schema_homes() && name != "public")
         }
-        Some(Body::Schema(SchemaChange::Delegated(it))) if it.tag == "CREATE DATABASE" => {
+        Some(Body::Schema(SchemaChange::Delegated(delegated)))
+            if delegated.tag == "CREATE DATABASE" =>
+        {
             settings.database_homes()
         }
         _ => Some(false),
@@ -35,12 +37,14 @@ pub fn request(message: Vec<u8>, session: &Session, catalogs: &SessionCatalogs) 
     }
 }
 
-/// The put that orders a change of a database's home with the creation of relations in it. Its row names the home, and is
-/// absent while that is the first one. A move writes the row, and creators hold it.
+/// The put that orders a change of a database's home with the creation of relations in the database. Its row
+/// names the home, and is absent while the database is in its first home. A move writes the row, and creators
+/// of relations take a shared lock on it.
 pub(super) fn database_lock(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Option<RowPut> {
     let name = |oid: u32| name_key("pg_homes", &oid.to_string());
-    let row = |it: &Database| {
-        (it.home != it.first_home).then(|| it.home.unwrap_or(0).to_be_bytes().to_vec())
+    let row = |database: &Database| {
+        (database.home != database.first_home)
+            .then(|| database.home.unwrap_or(0).to_be_bytes().to_vec())
     };
     for (oid, object) in objects {
         let new = if let Some(Object::Database(new)) = object { row(new) } else { None };
@@ -51,9 +55,9 @@ pub(super) fn database_lock(catalog: &CatalogSnapshot, objects: &OwnObjects) -> 
 
     let database = catalog.database();
     let may_move = database.oid != FIRST_DATABASE;
-    let mut tables = objects.iter().filter_map(|(_, it)| it.as_ref()?.table());
-    let creates =
-        tables.any(|it| catalog.table_by_oid(it.oid).is_none() && !is_temporary(&it.schema));
+    let mut tables = objects.iter().filter_map(|(_, object)| object.as_ref()?.table());
+    let creates = tables
+        .any(|table| catalog.table_by_oid(table.oid).is_none() && !is_temporary(&table.schema));
     (may_move && creates && !mutant!("move_misses_new_tables")).then(|| {
         put(
             RelationId::NAMES,

@@ -245,8 +245,9 @@ pub fn encode_query(planned: &Planned, catalog_version: u64, facts: Option<&[u8]
     };
 
     // A view over system relations alone is evaluated where those are, so it is not listed.
-    let reads_systems = planned.tables.iter().any(|table| table.colocation == NO_COLOCATION);
-    let tables = planned.tables.iter().filter(|table| !reads_systems || !table.is_view());
+    let reads_system_relations =
+        planned.tables.iter().any(|table| table.colocation == NO_COLOCATION);
+    let tables = planned.tables.iter().filter(|table| !reads_system_relations || !table.is_view());
     let tables = tables
         .map(|table| (table.oid, table.version, table.colocation, table.storage_id))
         .collect();

@@ -12,16 +12,18 @@ pub(super) fn check_types(
 ) -> Result<()> {
     // The hidden table of a rewrite has a new OID, but names rows that exist.
     let old_tables = objects.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid));
-    let stored: Set<u32> = old_tables.map(|it| it.storage_id).collect();
+    let stored: Set<u32> = old_tables.map(|table| table.storage_id).collect();
 
-    for object in objects.iter().filter_map(|(_, it)| it.as_ref()) {
+    for object in objects.iter().filter_map(|(_, new)| new.as_ref()) {
         let now = declared_types(object);
         if now.is_empty() {
             continue;
         }
         let before = match catalog.object_by_oid(object.oid()) {
             Some(old) => declared_types(&old),
-            None if object.table().is_some_and(|it| stored.contains(&it.storage_id)) => continue,
+            None if object.table().is_some_and(|table| stored.contains(&table.storage_id)) => {
+                continue;
+            }
             None => Set::new(),
         };
         now.difference(&before).try_for_each(|(_, oid)| catalog.check_type_usage(role, *oid))?;
@@ -29,24 +31,25 @@ pub(super) fn check_types(
     Ok(())
 }
 
-/// The users' types in an object's columns or signature, each after its position.
+/// The user-defined types in an object's columns or signature, as pairs of a position and a type's OID.
 fn declared_types(object: &Object) -> Set<(usize, u32)> {
-    let of_column =
-        |it: &Column| it.declared_type().user_type().map(|ty| ty.0).filter(|_| !it.is_dropped);
+    let of_column = |column: &Column| {
+        column.declared_type().user_type().map(|ty| ty.0).filter(|_| !column.is_dropped)
+    };
     let of_declared = |declared| match declared {
-        Declared::Scalar(ty) => ty.user_type().map(|it| it.0),
-        Declared::Domain(oid) => phantom_types::TypeId(oid).user_type().map(|it| it.0),
+        Declared::Scalar(ty) => ty.user_type().map(|id| id.0),
+        Declared::Domain(oid) => phantom_types::TypeId(oid).user_type().map(|id| id.0),
         _ => None,
     };
     let types: Vec<Option<u32>> = match object {
-        Object::Table(it) => {
-            [it.of_type()].into_iter().chain(it.columns.iter().map(of_column)).collect()
+        Object::Table(table) => {
+            [table.of_type()].into_iter().chain(table.columns.iter().map(of_column)).collect()
         }
-        Object::UserType(it) => it.columns.iter().map(of_column).collect(),
+        Object::UserType(user_type) => user_type.columns.iter().map(of_column).collect(),
         Object::Routine(routine) => routine
             .parameters
             .iter()
-            .map(|it| it.declared)
+            .map(|parameter| parameter.declared)
             .chain([routine.result])
             .map(of_declared)
             .collect(),

@@ -14,7 +14,7 @@ use phantom_types::EncodedRows;
 use super::RequestBody;
 use super::calls::TextRows;
 use crate::driver::catalogs::SessionCatalogs;
-use crate::driver::slow::{Wait, cut};
+use crate::driver::slow::{Wait, loggable_prefix};
 use crate::driver::state::{PendingStatement, Procedure, Running, Session};
 use crate::driver::{SessionId, Sessions, TxnServices};
 use crate::pg::{Outcome, ReplicationMode};
@@ -23,7 +23,8 @@ use crate::pg::{Outcome, ReplicationMode};
 pub struct SlotPositions {
     /// The end of the journal, which is the position of the log while there are slots.
     pub end: Option<i64>,
-    /// Its distance from this node's Raft position. Those of the other nodes are shown on the same scale.
+    /// The distance of `end` from this node's Raft position. The positions of the other nodes are shifted by
+    /// it, to show them on the same scale.
     shift: i64,
     /// The rows of `SLOT_VIEWS`, each after the name of its view.
     rows: TextRows,
@@ -35,13 +36,17 @@ pub fn relay(sessions: &mut Sessions, id: SessionId, messages: Vec<(u8, Vec<u8>)
     let mut changes_slot = false;
     if let [(b'Q', text)] = messages.as_slice() {
         let text = String::from_utf8_lossy(text);
-        changes_slot = ["CREATE_", "DROP_"].iter().any(|it| text.trim_start().starts_with(it));
-        session.text = cut(&text).into();
+        changes_slot =
+            ["CREATE_", "DROP_"].iter().any(|prefix| text.trim_start().starts_with(prefix));
+        session.text = loggable_prefix(&text).into();
     }
     let pg = &session.pg;
     let settings = pg.settings();
     let may_import = settings.isolation() == Isolation::RepeatableRead
-        && session.transaction.as_ref().is_none_or(|it| it.state().read_ts.is_none());
+        && session
+            .transaction
+            .as_ref()
+            .is_none_or(|transaction| transaction.state().read_ts.is_none());
     let request = RequestBody::Replication {
         pid: pg.identity().pid,
         role: settings.login_role(),
@@ -82,12 +87,13 @@ pub fn on_relayed(
 pub fn lacks_positions(begun: &PendingStatement) -> bool {
     let Some(planned) = begun.statement.query() else { return false };
     // A plan that chooses partitions lists them all, and a live view cannot be joined with them.
-    let reads_slots =
-        planned.choice.is_none() && planned.tables.iter().any(|it| SLOT_VIEWS.contains(&it.oid));
+    let reads_slots = planned.choice.is_none()
+        && planned.tables.iter().any(|table| SLOT_VIEWS.contains(&table.oid));
     (planned.asks.position || reads_slots) && !begun.has_positions && begun.resumes.is_none()
 }
 
-/// Requests them, and says whether the journal must first cover all acknowledged commits.
+/// Requests the slots' positions, and tells the control plane whether the journal must first cover all
+/// acknowledged commits.
 pub fn await_positions(
     sessions: &mut Sessions,
     services: &TxnServices<'_>,
@@ -100,14 +106,14 @@ pub fn await_positions(
     let database = sessions.live[id].pg.settings().other_database();
     let has_publications =
         !sessions.catalog.of_database(database).database().publications.is_empty();
-    let needs_end = begun.statement.query().is_some_and(|it| it.asks.position);
+    let needs_end = begun.statement.query().is_some_and(|planned| planned.asks.position);
     let running = Running::new(None, Arc::from([]), begun.is_part);
     let procedure = Procedure::SlotPositions(Box::new(begun));
     sessions.run_next(services, id, Running { procedure, ..running });
     sessions.ask(id, "positions", RequestBody::Positions { needs_end, has_publications }.encode());
 }
 
-/// Starts the statement that has waited for them.
+/// Starts the statement that has waited for the slots' positions.
 pub fn on_positions(
     sessions: &mut Sessions,
     services: &mut TxnServices<'_>,
@@ -116,7 +122,7 @@ pub fn on_positions(
     rows: TextRows,
 ) {
     let session = &mut sessions.live[id];
-    let procedure = session.running.as_mut().map(|it| it.procedure.take());
+    let procedure = session.running.as_mut().map(|running| running.procedure.take());
     let Some(Procedure::SlotPositions(begun)) = procedure else { return };
     let shift = end.map_or(0, |end| end - services.leaders.position().0.cast_signed());
     session.slot_positions = Some(Box::new(SlotPositions { end, shift, rows }));
@@ -137,19 +143,19 @@ pub fn view_rows(
 
     let positions = session.slot_positions.as_deref();
     let mut others = others.to_vec();
-    for position in others.iter_mut().filter_map(|it| it.position.as_mut()) {
-        *position = (*position + positions.map_or(0, |it| it.shift)).max(0);
+    for position in others.iter_mut().filter_map(|replica| replica.position.as_mut()) {
+        *position = (*position + positions.map_or(0, |positions| positions.shift)).max(0);
     }
     let physical = match view {
         system::REPLICATION => system::replication(&others, sees_details)?,
         system::SLOTS => system::slots(&others)?,
         _ => EncodedRows::default(),
     };
-    let mut rows = positions.map_or_default(|it| it.rows.clone());
+    let mut rows = positions.map_or_default(|positions| positions.rows.clone());
     if view == system::REPLICATION && !sees_details {
         rows.iter_mut()
             .flat_map(|row| row.iter_mut().skip(NAMING_FIELDS))
-            .for_each(|it| *it = None);
+            .for_each(|field| *field = None);
     }
     let logical = rows_of_view(view, &rows, &session.pg.eval())?;
     Ok(physical.iter().chain(logical.iter()).cloned().collect())
@@ -162,7 +168,8 @@ pub fn check_identities(
     statement: &Prepared,
 ) -> Result<()> {
     let Some(planned) = statement.query() else { return Ok(()) };
-    if planned.tables.iter().all(|it| it.has_replica_identity()) || statement.step_kind().is_some()
+    if planned.tables.iter().all(|table| table.has_replica_identity())
+        || statement.step_kind().is_some()
     {
         return Ok(());
     }

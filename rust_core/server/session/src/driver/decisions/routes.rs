@@ -54,7 +54,7 @@ impl Dependencies {
 
     /// Whether a catalog of all databases still has the descriptors.
     fn are_in(&self, catalog: &CatalogSnapshot) -> bool {
-        self.0.iter().all(|(table, _)| table.upgrade().is_some_and(|it| catalog.holds(&it)))
+        self.0.iter().all(|(table, _)| table.upgrade().is_some_and(|table| catalog.holds(&table)))
     }
 
     fn size_bytes(&self) -> usize {
@@ -107,8 +107,10 @@ impl Routes {
         now: Nanos,
         rows: impl FnOnce() -> Vec<u64>,
     ) -> Option<Arc<Plan>> {
-        let cached =
-            self.plans.get(&query.hash).filter(|it| it.dependencies.are_current(query, catalog))?;
+        let cached = self
+            .plans
+            .get(&query.hash)
+            .filter(|cached| cached.dependencies.are_current(query, catalog))?;
         if now >= cached.checked_at.get() + SIZES_VALID_NS {
             let is_similar = |(a, b): (u64, &u64)| a.max(*b) <= 2 * a.min(*b).max(ROWS_NEGLIGIBLE);
             if !rows().into_iter().zip(&cached.rows).all(is_similar) {
@@ -137,7 +139,7 @@ impl Routes {
     /// Drops the decisions about altered tables from time to time. `applied` is the catalog of all databases.
     pub fn sweep_if_due(&mut self, applied: &CatalogSnapshot) {
         self.groups.sweep_if_due(|(_, dependencies)| dependencies.are_in(applied));
-        self.plans.sweep_if_due(|it| it.dependencies.are_in(applied));
+        self.plans.sweep_if_due(|cached| cached.dependencies.are_in(applied));
     }
 
     /// Counts a request for a distributed plan.

@@ -24,7 +24,7 @@ pub fn puts(
 ) -> Result<Vec<RowPut>> {
     set_owners(catalog, &mut objects, role);
     set_databases(catalog, &mut objects);
-    let mut puts = held(catalog, &objects)?;
+    let mut puts = dependency_locks(catalog, &objects)?;
     puts.extend(object_puts((catalog, database), objects)?);
     Ok(puts)
 }
@@ -34,7 +34,7 @@ pub(super) fn object_puts(
     (catalog, database): (&CatalogSnapshot, u32),
     objects: OwnObjects,
 ) -> Result<Vec<RowPut>> {
-    let mut puts = held_roles(catalog, &objects)?;
+    let mut puts = role_locks(catalog, &objects)?;
     for (oid, object) in objects {
         let old = catalog.object_by_oid(oid);
         let version = old.as_ref().map_or(0, Object::version);
@@ -50,13 +50,14 @@ pub(super) fn object_puts(
         let expected = Expected::Row(old.as_ref().map(schema_value));
         let schema = object.as_ref().map(schema_value);
         puts.push(put(RelationId::schema(set), number_key(oid), schema, expected));
-        let [before, after] = [&old, &object].map(|it| it.clone().map(|it| it.put_into(database)));
+        let [before, after] =
+            [&old, &object].map(|version| version.clone().map(|object| object.put_into(database)));
         let descriptor = after.as_ref().map(Object::encode);
         puts.push(put(RelationId::TABLES, number_key(oid), descriptor, Expected::Anything));
         let sequence = old
             .as_ref()
             .and_then(Object::table)
-            .filter(|it| it.sequence.is_some() && it.home().is_none());
+            .filter(|table| table.sequence.is_some() && table.home().is_none());
         if let (None, Some(sequence)) = (&object, sequence) {
             let key = number_key(sequence.storage_id);
             puts.push(put(RelationId::sequences(set), key, None, Expected::Anything));
@@ -82,19 +83,19 @@ pub(super) fn object_puts(
     Ok(puts)
 }
 
-/// The schema keys that changed tables get or lose in shards, and the positions of dropped sequences, by set. The key
-/// beside a descriptor guards them all, so nothing is compared.
+/// The schema keys that changed tables get or lose in shards, and the positions of dropped sequences, by set.
+/// The writes are unconditional, because the schema key beside the descriptor guards them all.
 pub fn shard_puts(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Map<u32, Vec<RowPut>> {
     let shards = |table: Option<&Table>| {
-        table.filter(|it| it.is_distributed()).map_or_else(|| (0..0).into(), Table::sets)
+        table.filter(|table| table.is_distributed()).map_or_else(|| (0..0).into(), Table::sets)
     };
     let mut puts: Map<u32, Vec<RowPut>> = Map::new();
     for (oid, object) in objects {
         let old = shards(catalog.table_by_oid(*oid).map(|table| &**table));
         let new = shards(object.as_ref().and_then(Object::table));
         let dropped =
-            catalog.table_by_oid(*oid).filter(|it| it.sequence.is_some() && object.is_none());
-        if let Some((sequence, set)) = dropped.and_then(|it| Some((it, it.home()?))) {
+            catalog.table_by_oid(*oid).filter(|table| table.sequence.is_some() && object.is_none());
+        if let Some((sequence, set)) = dropped.and_then(|table| Some((table, table.home()?))) {
             let key = number_key(sequence.storage_id);
             puts.entry(set).or_default().push(put(
                 RelationId::sequences(set),
@@ -133,25 +134,28 @@ pub(super) fn table_locking(
 
     // The locks on rows of a reference table have proxies in its children's shards, which new shards would lack.
     let new = objects.iter().filter_map(|(_, object)| object.as_ref()?.table());
-    let moved = new.filter(|it| it.is_distributed()).filter(|new| {
+    let moved = new.filter(|table| table.is_distributed()).filter(|new| {
         catalog.table_by_oid(new.oid).is_some_and(|old| old.shard_map() != new.shard_map())
     });
     let parents = moved
         .flat_map(|table| &table.foreign_keys)
         .filter_map(|key| catalog.table_by_oid(key.parent));
-    let mut parents = parents.filter(|it| it.has_proxies()).peekable();
+    let mut parents = parents.filter(|parent| parent.has_proxies()).peekable();
     let has_parents = parents.peek().is_some();
-    let all: Map<u32, _> = stored.chain(parents).map(|it| (it.oid, it)).collect();
+    let all: Map<u32, _> = stored.chain(parents).map(|table| (table.oid, table)).collect();
 
-    let is_needed = has_parents || all.values().any(|it| it.is_distributed());
+    let is_needed = has_parents || all.values().any(|table| table.is_distributed());
     is_needed.then(|| {
         TableLocking::new(all.into_values(), Mode::Update)
-            .with_catalog_key(guard.and_then(|it| it.exclusive_key(catalog)))
+            .with_catalog_key(guard.and_then(|guard| guard.exclusive_key(catalog)))
     })
 }
 
 /// The writes that reset the statistics of truncated tables.
-pub fn emptied<'o>(catalog: &CatalogSnapshot, oids: impl Iterator<Item = &'o u32>) -> Vec<RowPut> {
+pub fn statistics_resets<'o>(
+    catalog: &CatalogSnapshot,
+    oids: impl Iterator<Item = &'o u32>,
+) -> Vec<RowPut> {
     let emptied = oids.filter_map(|oid| {
         let statistics = catalog.statistics_by_oid(*oid)?.emptied().encode();
         let key = number_key(*oid);
@@ -175,9 +179,9 @@ fn set_owners(catalog: &CatalogSnapshot, objects: &mut OwnObjects, role: u32) {
             continue;
         };
         let sequence = object.table().and_then(|table| table.sequence);
-        let table = sequence.and_then(|it| catalog.table_by_oid(it.owner?.0));
+        let table = sequence.and_then(|sequence| catalog.table_by_oid(sequence.owner?.0));
         let owner = table.map_or(role, |table| table.access.owner);
-        let schema = object.schema().and_then(|it| catalog.schema_oid(it));
+        let schema = object.schema().and_then(|name| catalog.schema_oid(name));
         let access = |kind, owner| catalog.database().access_of_new(kind, owner, schema);
         match object {
             // Default privileges must not open the storage of large objects.
@@ -187,14 +191,16 @@ fn set_owners(catalog: &CatalogSnapshot, objects: &mut OwnObjects, role: u32) {
             Object::Table(table) => {
                 table.access = access(if sequence.is_some() { "S" } else { "r" }, owner);
             }
-            Object::Namespace(it) if SCHEMAS.iter().all(|(_, known)| *known != it.name) => {
-                let own = it.access.get_or_insert_with(|| Access::of(owner));
-                if own.grants.is_none() && !it.name.starts_with("pg_") {
-                    *own = access("n", own.owner);
+            Object::Namespace(namespace)
+                if SCHEMAS.iter().all(|(_, built_in)| *built_in != namespace.name) =>
+            {
+                let current_access = namespace.access.get_or_insert_with(|| Access::of(owner));
+                if current_access.grants.is_none() && !namespace.name.starts_with("pg_") {
+                    *current_access = access("n", current_access.owner);
                 }
             }
-            Object::UserType(it) => it.access = access("T", owner),
-            Object::Routine(it) => it.access = access("f", owner),
+            Object::UserType(user_type) => user_type.access = access("T", owner),
+            Object::Routine(routine) => routine.access = access("f", owner),
             Object::Namespace(_) | Object::Role(_) | Object::Database(_) => {}
         }
     }
@@ -207,7 +213,7 @@ fn set_databases(catalog: &CatalogSnapshot, objects: &mut OwnObjects) {
             && is_temporary(&schema.name)
         {
             let old = catalog.namespace_by_oid(*oid);
-            schema.database = old.map_or(Some(catalog.database().oid), |it| it.database);
+            schema.database = old.map_or(Some(catalog.database().oid), |old| old.database);
         }
     }
 }
@@ -222,7 +228,7 @@ pub fn put(
     RowPut { relation, key, value, expected }
 }
 
-/// The writes that lock an object against those who would start to depend on it.
+/// The writes that lock an object against transactions that would start to depend on it.
 pub fn locking_puts(object: &Object) -> Vec<RowPut> {
     let mut puts = vec![schema_put(object)];
     if let Object::Role(role) = object {
@@ -250,48 +256,48 @@ fn shared_lock(object: &Object) -> RowPut {
 ///
 /// # Errors
 /// `3F000` or `42704` if one was dropped after the statement was bound.
-fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> {
+fn dependency_locks(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> {
     let changed = || objects.iter().filter_map(|(_, object)| object.as_ref());
 
     // Each object's schema must exist, or be created by this change.
     let makes = |name: &str| {
-        changed().any(|it| matches!(it, Object::Namespace(it) if it.name == name && !it.is_dropped))
+        changed().any(|object| matches!(object, Object::Namespace(schema) if schema.name == name && !schema.is_dropped))
     };
     let mut schemas = changed().filter_map(Object::schema);
-    if let Some(schema) = schemas.find(|it| !catalog.has_schema(it) && !makes(it)) {
+    if let Some(schema) = schemas.find(|schema| !catalog.has_schema(schema) && !makes(schema)) {
         let message = format!("schema \"{schema}\" does not exist");
         return Err(Error::new(sqlstate::INVALID_SCHEMA_NAME, message));
     }
 
     // Collect only the schemas and dependencies that are new to an object.
-    let of_schema = |name: &str| catalog.namespace(name).map(|it| it.oid);
-    let mut held: Set<u32> = Set::new();
+    let of_schema = |name: &str| catalog.namespace(name).map(|namespace| namespace.oid);
+    let mut locked: Set<u32> = Set::new();
     for object in changed() {
         let old = catalog.object_by_oid(object.oid());
         if old.as_ref().and_then(Object::schema) != object.schema() {
-            held.extend(object.schema().and_then(of_schema));
+            locked.extend(object.schema().and_then(of_schema));
         }
-        let statistics = object.table().into_iter().flat_map(|it| &it.statistics);
-        held.extend(statistics.filter_map(|it| of_schema(&it.schema)));
+        let statistics = object.table().into_iter().flat_map(|table| &table.statistics);
+        locked.extend(statistics.filter_map(|statistics| of_schema(&statistics.schema)));
         let before = old.as_ref().map_or_default(dependencies);
         for new in dependencies(object).difference(&before) {
-            let Some(found) = catalog.object_by_oid(*new) else {
+            let Some(dependency) = catalog.object_by_oid(*new) else {
                 let message = "a type or function that the statement names does not exist any more";
                 return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
             };
-            held.insert(*new);
-            held.extend(found.schema().and_then(of_schema));
+            locked.insert(*new);
+            locked.extend(dependency.schema().and_then(of_schema));
         }
     }
 
     // A row that the change writes needs no separate lock.
-    let is_written = |oid: &u32| objects.iter().any(|(written, _)| written == oid);
-    let held = held
+    let is_plain_values = |oid: &u32| objects.iter().any(|(written, _)| written == oid);
+    let locked = locked
         .into_iter()
-        .filter(|oid| !is_written(oid))
+        .filter(|oid| !is_plain_values(oid))
         .filter_map(|oid| catalog.object_by_oid(oid))
         .map(|object| shared_lock(&object));
-    Ok(held.collect())
+    Ok(locked.collect())
 }
 
 /// Locks for the roles that objects start to name. They are on the roles' names, so that ALTER ROLE and changes of
@@ -299,14 +305,14 @@ fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> 
 ///
 /// # Errors
 /// `42704` if one has been dropped.
-fn held_roles(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> {
-    let mut held: Set<u32> = Set::new();
+fn role_locks(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> {
+    let mut named_roles: Set<u32> = Set::new();
     for object in objects.iter().filter_map(|(_, object)| object.as_ref()) {
         let before = catalog.object_by_oid(object.oid()).as_ref().map_or_default(Object::roles);
-        held.extend(object.roles().difference(&before));
+        named_roles.extend(object.roles().difference(&before));
     }
 
-    let created = held.into_iter().filter(|oid| *oid >= FIRST_USER_OID);
+    let created = named_roles.into_iter().filter(|oid| *oid >= FIRST_USER_OID);
     created.map(|oid| role_lock(catalog, oid)).collect()
 }
 
@@ -328,7 +334,7 @@ fn dependencies(object: &Object) -> Set<u32> {
     match object {
         Object::Table(table) => table.user_types().into_iter().chain(table.routines()).collect(),
         Object::Routine(routine) => routine.dependencies(),
-        Object::UserType(of) => of.dependencies(),
+        Object::UserType(user_type) => user_type.dependencies(),
         _ => Set::new(),
     }
 }

@@ -33,11 +33,11 @@ use super::super::slow::Wait;
 use super::super::state::{PendingStatement, Procedure, Session, Stage};
 use super::super::{SessionId, Sessions, TxnServices};
 use super::Decision;
-use super::backfill::{Filling, changed_tables};
+use super::backfill::{FillPolicy, changed_tables};
 use super::change::{Change, ChangeStep, Enforcement};
 use super::colocation::{ColocationGuard, first_lock};
 use super::cursors::check_unused;
-use super::rows::{emptied, locking_puts, puts, shard_puts, table_locking};
+use super::rows::{locking_puts, puts, shard_puts, statistics_resets, table_locking};
 use super::templates::accept_copy;
 use super::validation::{self, Validation};
 use crate::pg::Outcome;
@@ -63,10 +63,10 @@ impl Sessions {
         let Body::Schema(change) = &statement.body else { return };
         let role = role_of(&catalog, session.pg.settings().role());
 
-        // First lock the schemas, types and roles whose dependents concern it. Rewriting a key with its own value
-        // waits for all its holders, and then locks it exclusively.
+        // First lock the schemas, types and roles whose dependents the change affects. Rewriting a key with
+        // its own value waits for all its holders, and then locks it exclusively.
         let puts: Vec<RowPut> = change
-            .taken(&catalog)
+            .objects_to_lock(&catalog)
             .iter()
             .flat_map(locking_puts)
             .chain(first_lock(change, &catalog))
@@ -101,16 +101,17 @@ impl Sessions {
             self.prepare_again(services, id);
             return;
         }
-        let of_partitions = statement.partition_steps.as_deref().unwrap_or_default();
-        if !session.pg.replace_steps([change.steps(), of_partitions].concat())
-            && !of_partitions.is_empty()
+        let partition_steps_bound = statement.partition_steps.as_deref().unwrap_or_default();
+        if !session.pg.replace_steps([change.steps(), partition_steps_bound].concat())
+            && !partition_steps_bound.is_empty()
         {
             return self.fail_running(services, id, partitions_changed());
         }
 
         // Check privileges, and send the request.
-        let may = change.check_rights(&catalog, role);
-        let encoded = may.and_then(|()| encode_request(change, statement.step_kind(), &catalog));
+        let permitted = change.check_rights(&catalog, role);
+        let encoded =
+            permitted.and_then(|()| encode_request(change, statement.step_kind(), &catalog));
         let body = match encoded {
             Ok(body) => body,
             Err(error) => return self.fail_running(services, id, error),
@@ -209,7 +210,7 @@ impl Sessions {
         let Some(session) = self.live.get_mut(id) else { return false };
         let Some(end) = session.committed_change().map(Change::end) else { return false };
         session.asked = None;
-        self.keeps_tables(id);
+        self.check_tables_exist(id);
         self.end_running(services, id, end);
         true
     }
@@ -225,7 +226,7 @@ impl Session {
         decision: Decision,
     ) -> Result<Option<ChangeStep>> {
         let Decision { objects, notices, steps, .. } = decision;
-        let filling = Filling::of(applied, services, self);
+        let filling = FillPolicy::of(applied, services, self);
         let Some(running) = self.running.as_mut() else { return Ok(None) };
         let body = running.statement.as_ref().map(|statement| &statement.body);
         let empties = matches!(body, Some(Body::Schema(SchemaChange::Truncate(_))));
@@ -238,8 +239,9 @@ impl Session {
             super::collations::check(&catalog, &objects)?;
             super::key_types::check(&catalog, &objects, &self.pg.settings().format().names)?;
         }
-        let of_statement = running.statement.as_ref().map_or(0, |statement| statement.additions);
-        require(of_statement | needs(&objects), services)?;
+        let statement_features =
+            running.statement.as_ref().map_or(0, |statement| statement.additions);
+        require(statement_features | required_features(&objects), services)?;
         change.add_notices(&notices);
         if !steps.is_empty()
             && !self.pg.replace_steps(with_bound_steps(running.statement.as_deref(), steps))
@@ -250,7 +252,8 @@ impl Session {
         // Find the work that precedes and follows the write.
         self.has_changed_prefixes |= needs_barrier(&catalog, &objects);
         let bound = if let Some(Body::Schema(bound)) = body { Some(bound) } else { None };
-        let (fills, is_online) = bound.map_or_default(|it| filling.fills(it, &catalog, &objects));
+        let (fills, is_online) =
+            bound.map_or_default(|change| filling.fills(change, &catalog, &objects));
         let filled = fills.iter().flat_map(|fill| fill.indexes.iter().copied()).collect();
         let rebuilt = bound.map_or_default(SchemaChange::rebuilt_indexes);
         let rules = new_rules(&catalog, &objects, rebuilt, &filled);
@@ -267,12 +270,13 @@ impl Session {
         // Check the new tables, and build the catalog rows.
         let role = role_of(&catalog, self.pg.settings().role());
         check_tables(&catalog, &objects, role)?;
-        let known = emptied(&catalog, objects.iter().map(|(oid, _)| oid).filter(|_| empties));
+        let statistics_puts =
+            statistics_resets(&catalog, objects.iter().map(|(oid, _)| oid).filter(|_| empties));
         let locking = table_locking(&catalog, &objects, then.guard.as_ref());
         let tables = changed_tables(&catalog, &objects);
         let home_lock = super::homes::database_lock(&catalog, &objects);
         let mut puts = puts((&catalog, database), objects, role)?;
-        puts.extend(then.guard.as_ref().and_then(|it| it.shared_lock(&catalog)));
+        puts.extend(then.guard.as_ref().and_then(|guard| guard.shared_lock(&catalog)));
         puts.extend(home_lock);
         validation.guard(&mut puts);
         validation::check_leader(&puts, services.leaders)?;
@@ -291,8 +295,8 @@ impl Session {
             return Ok(None);
         }
 
-        let step = change.write_unless(locking.is_some(), [puts, known].concat(), then);
-        if has_shards || self.held().is_some_and(|it| it.group != applied.group()) {
+        let step = change.write_unless(locking.is_some(), [puts, statistics_puts].concat(), then);
+        if has_shards || self.held().is_some_and(|locks| locks.group != applied.group()) {
             self.begin_implicit_transaction(services);
         }
         if let Some(locking) = locking {
@@ -385,10 +389,10 @@ fn has_other_partitions(
     let is_in_tree = |(schema, name): &(String, String)| {
         catalog
             .holder(schema, name)
-            .is_some_and(|it| it.is_in_partition_tree() || it.has_inheritance())
+            .is_some_and(|table| table.is_in_partition_tree() || table.has_inheritance())
     };
     match statement.partition_steps {
-        Some(_) => statement.view_dependencies.iter().any(|it| !catalog.holds(it)),
+        Some(_) => statement.view_dependencies.iter().any(|table| !catalog.holds(table)),
         None => {
             !matches!(change, SchemaChange::Distribution(_) | SchemaChange::Truncate(_))
                 && change.names().iter().any(is_in_tree)
@@ -397,35 +401,38 @@ fn has_other_partitions(
 }
 
 /// The feature word that all members need before they can read these objects.
-fn needs(objects: &OwnObjects) -> u64 {
+fn required_features(objects: &OwnObjects) -> u64 {
     let needs = |object: &Object| match object {
         Object::Table(table) => table.additions(),
-        Object::UserType(of) => {
-            of.columns.iter().fold(0, |bits, column| bits | column.ty.additions())
+        Object::UserType(user_type) => {
+            user_type.columns.iter().fold(0, |bits, column| bits | column.ty.required_features())
         }
         Object::Routine(routine) => routine.additions(),
         _ => 0,
     };
-    objects.iter().filter_map(|(_, object)| object.as_ref()).fold(0, |all, it| all | needs(it))
+    objects
+        .iter()
+        .filter_map(|(_, object)| object.as_ref())
+        .fold(0, |all, object| all | needs(object))
 }
 
 /// Whether all nodes must apply a change before it returns, because no leader would notice a plan that lacks it.
 fn needs_barrier(catalog: &CatalogSnapshot, objects: &OwnObjects) -> bool {
     objects.iter().any(|(oid, object)| {
         let (old, new) = (catalog.table_by_oid(*oid), object.as_ref().and_then(Object::table));
-        let has_any = |it: &Table| {
-            !it.prefixes.is_empty()
-                || !it.triggers.is_empty()
-                || it.security.is_used()
-                || it.is_in_partition_tree()
-                || it.is_materialized()
+        let has_any = |table: &Table| {
+            !table.prefixes.is_empty()
+                || !table.triggers.is_empty()
+                || table.security.is_used()
+                || table.is_in_partition_tree()
+                || table.is_materialized()
         };
-        old.is_some_and(|it| has_any(it))
+        old.is_some_and(|table| has_any(table))
             || new.is_some_and(has_any)
             || catalog.routine(*oid).is_some()
             || catalog.role_by_oid(*oid).is_some()
                 && catalog.find(Term::RowSecurity).next().is_some()
-            || matches!(object, Some(Object::Database(it)) if it.has_defaults() || it.has_options() || it.has_collations() || !it.publications.is_empty())
+            || matches!(object, Some(Object::Database(database)) if database.has_defaults() || database.has_options() || database.has_collations() || !database.publications.is_empty())
             || matches!(object, Some(Object::Routine(_)))
     })
 }
@@ -438,7 +445,7 @@ fn new_rules(
     rebuilt: &[u32],
     filled: &Set<u32>,
 ) -> Vec<(u32, Vec<u32>)> {
-    let of_table = |(oid, object): &(u32, Option<Object>)| {
+    let rules_of_table = |(oid, object): &(u32, Option<Object>)| {
         let (old, new) = (catalog.table_by_oid(*oid)?, object.as_ref()?.table()?);
         let is_new = |index: &&Index| {
             rebuilt.contains(&index.oid) || old.indexes.iter().all(|old| old.oid != index.oid)
@@ -446,23 +453,23 @@ fn new_rules(
         let indexes = new
             .indexes
             .iter()
-            .filter(|it| it.method.has_entries() && !filled.contains(&it.oid))
+            .filter(|index| index.method.has_entries() && !filled.contains(&index.oid))
             .filter(is_new)
             .map(|index| index.oid);
-        let held = |key: &ForeignKey| {
+        let was_valid = |key: &ForeignKey| {
             old.foreign_keys.iter().any(|old| old.oid == key.oid && !old.is_not_valid)
         };
-        let is_new = |key: &&ForeignKey| !key.is_not_valid && !held(key);
+        let is_new = |key: &&ForeignKey| !key.is_not_valid && !was_valid(key);
         let keys = new.declared_keys().filter(is_new).map(|key| key.oid);
 
         let kept: Set<u32> =
-            new.foreign_keys.iter().map(|it| it.branch.unwrap_or(it.oid)).collect();
-        let lost = old.foreign_keys.iter().filter(|it| {
-            kept.contains(&it.oid) && it.branch.is_some_and(|own| !kept.contains(&own))
+            new.foreign_keys.iter().map(|key| key.branch.unwrap_or(key.oid)).collect();
+        let lost = old.foreign_keys.iter().filter(|key| {
+            kept.contains(&key.oid) && key.branch.is_some_and(|branch| !kept.contains(&branch))
         });
-        let detached: Set<u32> = lost.flat_map(|it| [it.oid, it.parent]).collect();
+        let detached: Set<u32> = lost.flat_map(|key| [key.oid, key.parent]).collect();
         let rules: Vec<u32> = indexes.chain(keys).chain(detached).collect();
         (!rules.is_empty()).then_some((*oid, rules))
     };
-    objects.iter().filter_map(of_table).collect()
+    objects.iter().filter_map(rules_of_table).collect()
 }

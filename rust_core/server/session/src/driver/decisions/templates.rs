@@ -49,8 +49,10 @@ struct Contents {
 impl TemplateCopy {
     fn contents(&self, catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Contents> {
         let unknown = || Error::internal("the copy of a template names an unknown relation");
-        let copies: Map<u32, &Table> =
-            objects.iter().filter_map(|(oid, it)| Some((*oid, it.as_ref()?.table()?))).collect();
+        let copies: Map<u32, &Table> = objects
+            .iter()
+            .filter_map(|(oid, object)| Some((*oid, object.as_ref()?.table()?)))
+            .collect();
         let mut contents =
             Contents { shard_puts: shard_puts(catalog, objects), ..Contents::default() };
 
@@ -118,7 +120,8 @@ pub(super) fn accept_copy(
 
     // The job's own lock finds a table that has changed since the decision.
     if step.is_none() {
-        let tables = originals.iter().map(|it| BoundTable { oid: it.oid, version: it.version });
+        let tables =
+            originals.iter().map(|table| BoundTable { oid: table.oid, version: table.version });
         let switch =
             Switch::new(tables.collect(), TableLocking::of(originals.iter(), Mode::Update), true);
         let job = Backfill::new(contents.fills, switch, catalog, session.pg.eval());

@@ -64,7 +64,7 @@ impl<'a> Validation<'a> {
     pub fn puts(&self, change: &SchemaChange, objects: &OwnObjects) -> Option<Vec<RowPut>> {
         let SchemaChange::AlterTable(alter) = change else { return None };
         if objects.is_empty()
-            || !alter.actions.iter().all(|it| matches!(it, Action::ValidateConstraint(_)))
+            || !alter.actions.iter().all(|action| matches!(action, Action::ValidateConstraint(_)))
         {
             return None;
         }
@@ -102,11 +102,13 @@ impl<'a> Validation<'a> {
     pub fn guard(&self, puts: &mut [RowPut]) {
         for put in puts.iter_mut().filter(|put| is_of_descriptor(put) && put.value.is_some()) {
             let old = key_number(&put.key).and_then(|oid| self.catalog.table_by_oid(oid));
-            let is_unproven = |table: &Table| {
-                table.checks.iter().any(|it| it.is_not_valid)
-                    || table.foreign_keys.iter().any(|it| it.is_not_valid)
+            let has_not_valid_constraint = |table: &Table| {
+                table.checks.iter().any(|check| check.is_not_valid)
+                    || table.foreign_keys.iter().any(|key| key.is_not_valid)
             };
-            if let Some(old) = old.filter(|it| is_unproven(it) && !is_temporary(&it.schema)) {
+            if let Some(old) =
+                old.filter(|table| has_not_valid_constraint(table) && !is_temporary(&table.schema))
+            {
                 put.expected = Expected::Row(Some(self.encode(old)));
             }
         }

@@ -10,17 +10,17 @@ use phantom_catalog::system::{LOCKS, numbers};
 use phantom_catalog::{CatalogSnapshot, Table};
 use phantom_functions::catalog::built_in_view;
 use phantom_leader::catalog::{name_key, number_key};
-use phantom_leader::work::Shown;
+use phantom_leader::work::ListedLock;
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
-use phantom_pg_catalog::{self as system, LockedBy, ShownLock};
+use phantom_pg_catalog::{self as system, LockedObject, ShownLock};
 use phantom_statement::internal_requests::AdvisoryKey;
 use phantom_statement::{Fact, Planned};
 use phantom_types::{EvalContext, SignalTargets, VolatileState};
 
 use crate::driver::cancel::cancel_for_user;
-use crate::driver::census::{Census, CensusScope, CountedSession, READ_ALL_STATS};
 use crate::driver::decisions::replication::view_rows;
+use crate::driver::session_poll::{CountedSession, PollScope, READ_ALL_STATS, SessionPoll};
 use crate::driver::state::Session;
 use crate::driver::{SessionId, Sessions, TxnServices, deferred_termination, progress};
 use crate::health::time_of;
@@ -41,17 +41,15 @@ const ROW_MODES: [&str; 4] =
 
 impl Session {
     /// The value of `phantom.activity_scope`.
-    pub(in crate::driver) fn activity_scope(&self) -> CensusScope {
-        if self.pg.settings().lists_only_own_node() {
-            CensusScope::Node
-        } else {
-            CensusScope::Cluster
-        }
+    pub(in crate::driver) fn activity_scope(&self) -> PollScope {
+        if self.pg.settings().lists_only_own_node() { PollScope::Node } else { PollScope::Cluster }
     }
 
     /// Whether its transaction has written, or a statement has asked for its number.
     pub(in crate::driver) fn has_transaction_number(&self) -> bool {
-        self.transaction.as_ref().is_some_and(|it| it.is_numbered || it.has_written())
+        self.transaction
+            .as_ref()
+            .is_some_and(|transaction| transaction.is_numbered || transaction.has_written())
     }
 
     /// A unique number for the statement's transaction, or for the statement itself in autocommit.
@@ -79,7 +77,7 @@ impl Session {
 
 impl Sessions {
     /// The evaluation context of a query that runs on this node, with the rows of the live system views it
-    /// reads. `census` has the sessions if the query has a `census_scope`.
+    /// reads. The poll has the sessions if the query has a `poll_scope`.
     ///
     /// # Errors
     /// `54000` for data that does not fit in a row.
@@ -87,58 +85,63 @@ impl Sessions {
         &mut self,
         id: SessionId,
         planned: &Planned,
-        census: &Census,
+        poll: &SessionPoll,
     ) -> Result<EvalContext> {
-        let targets = planned.signals_sessions.then(|| signal_targets(self, id, census));
+        let targets = planned.signals_sessions.then(|| signal_targets(self, id, poll));
         let session = &mut self.live[id];
         let catalog = self.catalogs.of(session);
-        let asks = || session.pg.settings().role_oid();
-        let is_open = |other: &CountedSession| other.is_open_to(asks(), &catalog);
+        let reader_role = || session.pg.settings().role_oid();
+        let is_open = |other: &CountedSession| other.is_open_to(reader_role(), &catalog);
 
         // Supply the rows of the system views that show this node's live state.
         let mut eval = session.pg.eval();
         let format = Arc::make_mut(&mut eval.format);
-        let mut names =
-            std::mem::replace(&mut format.names, built_in_view()).measured(Arc::clone(&self.sizes));
+        let mut names = std::mem::replace(&mut format.names, built_in_view())
+            .with_sizes(Arc::clone(&self.sizes));
         let internal_requests =
             session.running.as_ref().and_then(|running| running.procedure.internal_requests());
         let locks = internal_requests
-            .and_then(|internal_requests| internal_requests.shown.as_deref())
+            .and_then(|internal_requests| internal_requests.lock_listing.as_deref())
             .unwrap_or_default();
         if planned.tables.iter().any(|table| table.oid == LOCKS) {
             let shown = shown_locks(&self.catalog.snapshot(), locks);
             names = names.with_rows(LOCKS, system::locks(&shown)?);
         }
         if planned.tables.iter().any(|table| table.oid == system::ACTIVITY) {
-            let shown = census.sessions.iter().map(|it| it.activity(is_open(it)));
+            let shown = poll.sessions.iter().map(|other| other.activity(is_open(other)));
             // The reader itself is running.
-            let own = session.pg.identity().pid;
-            let shown = shown
-                .map(|it| system::Activity { waits: it.waits.filter(|_| it.pid != own), ..it });
+            let reader_pid = session.pg.identity().pid;
+            let shown = shown.map(|row| system::Activity {
+                waits: row.waits.filter(|_| row.pid != reader_pid),
+                ..row
+            });
             names = names.with_rows(system::ACTIVITY, system::activity(&catalog, shown)?);
         }
         let others = if self.is_standby { &[] } else { self.profile.others.as_slice() };
         for table in &planned.tables {
             let rows = match table.oid {
-                view if system::SLOT_VIEWS.contains(&view) => {
-                    view_rows(session, view, others, catalog.acts_for(asks(), READ_ALL_STATS))?
-                }
-                system::DATABASES => system::databases(&catalog, &census.usage(), self.started)?,
+                view if system::SLOT_VIEWS.contains(&view) => view_rows(
+                    session,
+                    view,
+                    others,
+                    catalog.acts_for(reader_role(), READ_ALL_STATS),
+                )?,
+                system::DATABASES => system::databases(&catalog, &poll.usage(), self.started)?,
                 system::GSSAPI => system::gssapi(
-                    census.sessions.iter().filter(|it| is_open(it)).map(|it| it.pid),
+                    poll.sessions.iter().filter(|other| is_open(other)).map(|other| other.pid),
                 )?,
                 system::SSL => {
-                    let open = census.sessions.iter().filter(|it| is_open(it));
+                    let open = poll.sessions.iter().filter(|other| is_open(other));
                     system::ssl(open.filter_map(CountedSession::encryption))?
                 }
-                system::NOTIFICATION_QUEUES => census.notification_queues()?,
+                system::NOTIFICATION_QUEUES => poll.notification_queues()?,
                 system::CURSORS => crate::pg::cursor_rows(&session.pg)?,
                 system::PREPARED_STATEMENTS => crate::pg::statement_rows(&session.pg)?,
                 system::ARCHIVER | system::BACKGROUND_WRITER => {
                     system::idle_process(table.oid, self.started)?
                 }
                 view if system::progress::VIEWS.contains(&view) => {
-                    let all = progress::operations(&census.sessions, asks(), &catalog);
+                    let all = progress::operations(&poll.sessions, reader_role(), &catalog);
                     system::progress::rows(view, &catalog, &all)?
                 }
                 _ => continue,
@@ -147,12 +150,15 @@ impl Sessions {
         }
         format.names = names;
 
-        let reach = targets.map(|it| Arc::new(SignalTargets { blocking: blocking(locks), ..it }));
+        let reach =
+            targets.map(|targets| Arc::new(SignalTargets { blocking: blocking(locks), ..targets }));
         if let Some(running) = &mut session.running {
             running.signal_targets.clone_from(&reach);
         }
-        let draws = VolatileState::of(&mut self.random).at(self.clock_ms);
-        eval.draws = draws.with_clock(self.clock.clone()).reaching(reach);
+        let volatile_state =
+            VolatileState::seeded_from(&mut self.random).with_cluster_time(self.clock_ms);
+        eval.volatile_state =
+            volatile_state.with_clock(self.clock.clone()).with_signal_targets(reach);
         Ok(eval)
     }
 
@@ -165,10 +171,12 @@ impl Sessions {
     ) -> String {
         let session = &self.live[id];
         let client = || session.from.parse::<std::net::SocketAddr>().ok();
-        let address = |of: Option<std::net::SocketAddr>| {
-            of.map_or_default(|it| it.ip().to_canonical().to_string())
+        let address = |endpoint: Option<std::net::SocketAddr>| {
+            endpoint.map_or_default(|socket| socket.ip().to_canonical().to_string())
         };
-        let port = |of: Option<std::net::SocketAddr>| of.map_or_default(|it| it.port().to_string());
+        let port = |endpoint: Option<std::net::SocketAddr>| {
+            endpoint.map_or_default(|socket| socket.port().to_string())
+        };
         let number: i64 = match fact {
             Fact::Encoding => return session.pg.settings().client_encoding().name().to_owned(),
             Fact::Query => return session.pg.command.as_deref().unwrap_or_default().to_owned(),
@@ -176,16 +184,18 @@ impl Sessions {
             Fact::ClientPort => return port(client()),
             Fact::ServerAddress => return address(session.transport.local_address),
             Fact::ServerPort => return port(session.transport.local_address),
-            Fact::Pid => self.live.get(id).map_or(0, |it| it.pg.identity().pid.into()),
-            Fact::TriggerDepth => {
-                self.live.get(id).map_or(0, |it| it.pg.trigger_depth().cast_signed() as i64)
-            }
+            Fact::Pid => self.live.get(id).map_or(0, |session| session.pg.identity().pid.into()),
+            Fact::TriggerDepth => self
+                .live
+                .get(id)
+                .map_or(0, |session| session.pg.trigger_depth().cast_signed() as i64),
             Fact::Start => self.started.unwrap_or(services.wall_us),
-            Fact::Token => self.live.get(id).map_or(0, |it| it.seen().0.cast_signed()),
+            Fact::Token => self.live.get(id).map_or(0, |session| session.seen().0.cast_signed()),
             Fact::IsStandby => session.pg.settings().presents_standby(self.is_standby).into(),
             Fact::Position => {
-                let of_slots = self.live.get(id).and_then(|it| it.slot_positions.as_ref()?.end);
-                of_slots.unwrap_or_else(|| services.leaders.position().0.cast_signed())
+                let journal_end =
+                    self.live.get(id).and_then(|session| session.slot_positions.as_ref()?.end);
+                journal_end.unwrap_or_else(|| services.leaders.position().0.cast_signed())
             }
             Fact::LastCommit => time_of(services.leaders.position().1).unwrap_or(0),
             Fact::Transaction | Fact::AssignedTransaction => {
@@ -213,21 +223,21 @@ impl Sessions {
 
 /// The sessions that a session may signal, without their lock waits.
 ///
-/// Unless the census is complete, any pid of another node counts as a session. Only a superuser may signal
-/// one that the census lacks.
+/// Unless the poll is complete, any pid of another node counts as a session. Only a superuser may signal a
+/// session that the poll lacks.
 pub(in crate::driver) fn signal_targets(
     sessions: &mut Sessions,
     id: SessionId,
-    census: &Census,
+    poll: &SessionPoll,
 ) -> SignalTargets {
     let session = &mut sessions.live[id];
     let catalog = sessions.catalogs.of(session);
     let role = session.pg.settings().role_oid();
     let mut roles: Map<u32, Option<u32>> =
-        sessions.directory.listed.lock().iter().map(|(pid, it)| (*pid, it.role)).collect();
-    roles.extend(census.sessions.iter().map(|it| (it.pid, Some(it.role))));
+        sessions.directory.by_pid.lock().iter().map(|(pid, entry)| (*pid, entry.role)).collect();
+    roles.extend(poll.sessions.iter().map(|other| (other.pid, Some(other.role))));
     let mut targets = SignalTargets {
-        own: if census.is_complete() { 0..u32::MAX } else { sessions.signals.own_pids() },
+        local_pids: if poll.is_complete() { 0..u32::MAX } else { sessions.signals.own_pids() },
         live: roles.keys().copied().collect(),
         ..SignalTargets::default()
     };
@@ -250,26 +260,28 @@ pub(in crate::driver) fn signal_targets(
 /// For each waiting pid, the pids that block it: those that hold the lock, or are queued ahead for it, in a
 /// conflicting mode.
 fn blocking(locks: &[(Vec<u8>, u64)]) -> Map<u32, Vec<u32>> {
-    let mut found: Map<u32, Vec<u32>> = Map::new();
+    let mut blockers: Map<u32, Vec<u32>> = Map::new();
     for (at, (key, number)) in locks.iter().enumerate() {
-        let waiting = Shown::from(*number);
+        let waiting = ListedLock::from(*number);
         if waiting.is_held {
             continue;
         }
         let before = locks.iter().take(at).rev().take_while(|(other, _)| other == key);
-        let before = before.map(|(_, number)| Shown::from(*number));
-        let pids = found.entry(waiting.pid).or_default();
-        for other in before.filter(|it| it.pid != waiting.pid && it.mode.conflicts(waiting.mode)) {
+        let before = before.map(|(_, number)| ListedLock::from(*number));
+        let pids = blockers.entry(waiting.pid).or_default();
+        for other in
+            before.filter(|lock| lock.pid != waiting.pid && lock.mode.conflicts(waiting.mode))
+        {
             if !pids.contains(&other.pid) {
                 pids.push(other.pid);
             }
         }
     }
-    found
+    blockers
 }
 
 /// The sessions that a query needs for its views and its signals, if any.
-pub(in crate::driver) fn census_scope(session: &Session, planned: &Planned) -> Option<CensusScope> {
+pub(in crate::driver) fn poll_scope(session: &Session, planned: &Planned) -> Option<PollScope> {
     let reads = |views: &[u32]| planned.tables.iter().any(|table| views.contains(&table.oid));
     if planned.signals_sessions
         || reads(&[system::ACTIVITY, system::GSSAPI, system::SSL])
@@ -277,7 +289,7 @@ pub(in crate::driver) fn census_scope(session: &Session, planned: &Planned) -> O
     {
         return Some(session.activity_scope());
     }
-    reads(&[system::DATABASES, system::NOTIFICATION_QUEUES]).then_some(CensusScope::Node)
+    reads(&[system::DATABASES, system::NOTIFICATION_QUEUES]).then_some(PollScope::Node)
 }
 
 /// The rows of `pg_locks` for a leader's locks. Two kinds of lock protect an index, and are listed for it: a shared
@@ -290,32 +302,33 @@ fn shown_locks(catalog: &CatalogSnapshot, locks: &[(Vec<u8>, u64)]) -> Vec<Shown
     let exclusive: Set<_> = locks
         .iter()
         .filter_map(|(key, number)| {
-            let Shown { pid, mode, is_held } = Shown::from(*number);
+            let ListedLock { pid, mode, is_held } = ListedLock::from(*number);
             Some((key.strip_suffix(&[0]).filter(|_| is_held && mode == Mode::Update)?, pid))
         })
         .collect();
     for lock in locks {
         let Some(mut row) = shown_lock(catalog, lock) else { continue };
-        if let LockedBy::Relation(oid) = row.on
+        if let LockedObject::Relation(oid) = row.on
             && let Some(table) = catalog.table_by_oid(oid)
         {
             // A schema change locks a table both in its home and beside its descriptor.
             if !listed.insert((oid, lock.1)) {
                 continue;
             }
-            let Shown { pid, mode, .. } = Shown::from(lock.1);
+            let ListedLock { pid, mode, .. } = ListedLock::from(lock.1);
             if mode == Mode::NoKeyUpdate && exclusive.contains(&(&lock.0[..], pid)) {
                 row.mode = "ExclusiveLock";
             }
             let is_shared = row.is_held && mode <= Mode::Share;
-            // A primary key has no name to lock, so its table's stands in.
+            // A primary key has no name to lock, so its table's name stands in.
             let primary =
                 (!table.primary_key.is_empty()).then(|| (numbers::index_of(oid), &table.name));
-            for (index, name) in
-                primary.into_iter().chain(table.indexes.iter().map(|it| (it.oid, &it.name)))
+            for (index, name) in primary
+                .into_iter()
+                .chain(table.indexes.iter().map(|index| (index.oid, &index.name)))
             {
                 shown.extend(
-                    is_shared.then_some(ShownLock { on: LockedBy::Relation(index), ..row }),
+                    is_shared.then_some(ShownLock { on: LockedObject::Relation(index), ..row }),
                 );
                 indexes_by_name.insert(
                     RelationId::NAMES.key(&name_key(&table.schema, name)),
@@ -328,14 +341,14 @@ fn shown_locks(catalog: &CatalogSnapshot, locks: &[(Vec<u8>, u64)]) -> Vec<Shown
 
     shown.extend(locks.iter().filter_map(|(key, number)| {
         let (index, database) = *indexes_by_name.get(key)?;
-        shown_on(LockedBy::Relation(index), database, RELATION_MODES, *number)
+        shown_on(LockedObject::Relation(index), database, RELATION_MODES, *number)
     }));
     shown
 }
 
 /// Converts a lock to its `pg_locks` form. Returns `None` for a name, and if its object no longer exists.
 fn shown_lock(catalog: &CatalogSnapshot, (key, number): &(Vec<u8>, u64)) -> Option<ShownLock> {
-    let (relation, columns) = RelationId::parse(key).filter(|(of, _)| *of != RelationId::NAMES)?;
+    let (relation, columns) = RelationId::parse(key).filter(|(id, _)| *id != RelationId::NAMES)?;
     let (on, database, modes) = if relation == RelationId::advisory(relation.set) {
         let (class, rest) = columns.split_first_chunk()?;
         let (object, rest) = rest.split_first_chunk()?;
@@ -343,33 +356,33 @@ fn shown_lock(catalog: &CatalogSnapshot, (key, number): &(Vec<u8>, u64)) -> Opti
         let (class, object) = (u32::from_be_bytes(*class), u32::from_be_bytes(*object));
         let kind = u16::from_be_bytes(*kind);
         let database = database.try_into().ok().map(u32::from_be_bytes);
-        (LockedBy::Advisory(AdvisoryKey { class, object, kind }), database, ADVISORY_MODES)
+        (LockedObject::Advisory(AdvisoryKey { class, object, kind }), database, ADVISORY_MODES)
     } else if relation == RelationId::schema(relation.set) {
         let table = catalog.tables().find(|table| number_key(table.oid) == columns)?;
         // The locks in the shards of a table are not listed.
         if relation.set != table.colocation && table.home().is_none() {
             return None;
         }
-        (LockedBy::Relation(table.oid), Some(catalog.database_of(table)), RELATION_MODES)
+        (LockedObject::Relation(table.oid), Some(catalog.database_of(table)), RELATION_MODES)
     } else {
-        let is_its = |table: &&Arc<Table>| {
+        let stores_relation = |table: &&Arc<Table>| {
             (table.home().unwrap_or(table.colocation), table.storage_id)
                 == (relation.set, relation.number)
         };
-        let table = catalog.tables().find(is_its)?;
-        (LockedBy::Row(table.oid), Some(catalog.database_of(table)), ROW_MODES)
+        let table = catalog.tables().find(stores_relation)?;
+        (LockedObject::Row(table.oid), Some(catalog.database_of(table)), ROW_MODES)
     };
     shown_on(on, database, modes, *number)
 }
 
 /// The row for a holder or a waiter, which `number` encodes.
 fn shown_on(
-    on: LockedBy,
+    on: LockedObject,
     database: Option<u32>,
     modes: [&'static str; 4],
     number: u64,
 ) -> Option<ShownLock> {
-    let Shown { pid, mode, is_held } = Shown::from(number);
+    let ListedLock { pid, mode, is_held } = ListedLock::from(number);
     let mode = modes.get(mode as usize).copied()?;
     Some(ShownLock { on, database, pid: Some(pid).filter(|pid| *pid > 0), mode, is_held })
 }

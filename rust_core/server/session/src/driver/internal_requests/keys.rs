@@ -29,10 +29,14 @@ fn columns_of(key: &str) -> Vec<u8> {
 
 impl Session {
     /// Whether a statement must wait until its transaction has taken the session's idempotency key.
-    pub(in crate::driver) fn lacks_key(&self, catalog: &Catalog, begun: &PendingStatement) -> bool {
+    pub(in crate::driver) fn lacks_key(
+        &self,
+        catalog: &Catalog,
+        pending: &PendingStatement,
+    ) -> bool {
         let settings = self.pg.settings();
         let Some(key) = settings.idempotency_key() else { return false };
-        let looks_at_rows = match &begun.statement.body {
+        let looks_at_rows = match &pending.statement.body {
             Body::Query(planned) if planned.query.is_write() => true,
             Body::Query(planned) => {
                 let has_rows = planned.tables.iter().any(|table| table.colocation != NO_COLOCATION);
@@ -46,7 +50,7 @@ impl Session {
             let key = RelationId::outcomes(set_of_group(group)).key(&columns_of(key));
             self.transaction.as_ref().is_some_and(|transaction| transaction.has_written_at(&key))
         };
-        looks_at_rows && begun.is_part && !settings.is_read_only() && !has_key()
+        looks_at_rows && pending.is_part && !settings.is_read_only() && !has_key()
     }
 }
 
@@ -56,10 +60,10 @@ impl Sessions {
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        begun: PendingStatement,
+        pending: PendingStatement,
     ) {
         let session = &mut self.live[id];
-        session.timing.begin(services.now, &begun.statement.text);
+        session.timing.begin(services.now, &pending.statement.text);
         let key = session.pg.settings().idempotency_key().expect("the key is set");
         let group = self.catalog.lock_group(session.pg.settings().other_database());
         let RelationId { set, number } = RelationId::outcomes(set_of_group(group));
@@ -70,7 +74,7 @@ impl Sessions {
             expected: Expected::Unused,
         };
         let running = Running::new(None, Arc::from([]), true);
-        let procedure = Procedure::IdempotencyKey(Box::new(begun));
+        let procedure = Procedure::IdempotencyKey(Box::new(pending));
         self.run_next(services, id, Running { procedure, ..running });
         self.send_work(services, id, group, Work::WriteRows(vec![put]));
     }
@@ -80,17 +84,17 @@ impl Sessions {
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        kept: UncommittedResult,
+        result: UncommittedResult,
     ) {
         let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Local;
-        let Procedure::IdempotencyKey(begun) = running.procedure.take() else {
+        let Procedure::IdempotencyKey(pending) = running.procedure.take() else {
             unreachable!("a key check is pending")
         };
-        match session.keep_writes(kept) {
+        match session.keep_writes(result) {
             Outcome::Failed(error) => self.fail_running(services, id, error),
-            _ => self.begin(services, id, *begun),
+            _ => self.begin(services, id, *pending),
         }
     }
 }

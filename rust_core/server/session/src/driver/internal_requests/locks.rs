@@ -7,11 +7,11 @@
 use phantom_base::{Error, GroupId, Map};
 use phantom_catalog::FIRST_DATABASE;
 use phantom_distsql::{Caller, Request};
-use phantom_gateway::{Input, Part, Start};
+use phantom_gateway::{Input, Start, TransactionPart};
 use phantom_groups::entry::TxnId;
 use phantom_leader::catalog::Catalog;
 use phantom_leader::work::{
-    Advisory, AdvisoryAsk, Finish, Grant, Held, Level, UncommittedResult, Work,
+    Advisory, AdvisoryAsk, Finish, Grant, Level, SessionLocks, UncommittedResult, Work,
 };
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::{RelationId, set_of_group};
@@ -31,7 +31,7 @@ pub struct Locks {
     /// The leader's grant, once any lock is held.
     grant: Option<Grant>,
     /// The hold counts of each lock.
-    taken: Map<AdvisoryKey, LockCounts>,
+    counts: Map<AdvisoryKey, LockCounts>,
 }
 
 /// How often a lock was taken.
@@ -67,14 +67,14 @@ enum Unlock {
 
 impl Locks {
     fn unlock(&mut self, key: AdvisoryKey, is_shared: bool) -> Unlock {
-        let Some(taken) = self.taken.get_mut(&key) else { return Unlock::Missing };
+        let Some(taken) = self.counts.get_mut(&key) else { return Unlock::Missing };
         let before = taken.mode();
         let count = taken.count(is_shared);
         let Some(left) = count.checked_sub(1) else { return Unlock::Missing };
         *count = left;
         let mode = taken.mode();
         if mode.is_none() {
-            self.taken.remove(&key);
+            self.counts.remove(&key);
         }
         if mode == before { Unlock::Unchanged } else { Unlock::Lowered(mode) }
     }
@@ -82,8 +82,9 @@ impl Locks {
 
 /// Releases a session-level lock once, unless an undone attempt of the statement has done that.
 fn unlock(session: &mut Session, key: AdvisoryKey, is_shared: bool) -> Unlock {
-    let mut repeated = session.transaction.as_mut().map(|it| &mut it.repeated_locks);
-    let effect = if repeated.as_mut().is_some_and(|it| it.take_release((key, is_shared))) {
+    let mut repeated =
+        session.transaction.as_mut().map(|transaction| &mut transaction.repeated_locks);
+    let effect = if repeated.as_mut().is_some_and(|locks| locks.take_release((key, is_shared))) {
         Unlock::Unchanged
     } else {
         session.locks.as_mut().map_or(Unlock::Missing, |locks| locks.unlock(key, is_shared))
@@ -107,9 +108,9 @@ fn mode_of(is_shared: bool) -> Mode {
 
 /// The advisory locks of a transaction, in the order in which it took them.
 #[derive(Default)]
-pub struct OwnLocks(Vec<(AdvisoryKey, Mode)>);
+pub struct TransactionLocks(Vec<(AdvisoryKey, Mode)>);
 
-impl OwnLocks {
+impl TransactionLocks {
     /// The number of locks, which a savepoint records.
     pub fn len(&self) -> usize {
         self.0.len()
@@ -127,7 +128,11 @@ impl OwnLocks {
 
     /// Drops the locks taken since a savepoint. Returns their keys for the leader, each with the mode still
     /// held.
-    pub fn go_back(&mut self, group: GroupId, savepoint: usize) -> Vec<(Vec<u8>, Option<Mode>)> {
+    pub fn roll_back_to(
+        &mut self,
+        group: GroupId,
+        savepoint: usize,
+    ) -> Vec<(Vec<u8>, Option<Mode>)> {
         let gone = self.0.split_off(savepoint.min(self.0.len()));
         gone.into_iter().map(|(key, _)| (short_key(group, key), self.mode(key))).collect()
     }
@@ -135,12 +140,12 @@ impl OwnLocks {
 
 impl Session {
     /// Identifies the session-level advisory locks at their leader, if there are any.
-    pub fn held(&self) -> Option<Held> {
+    pub fn held(&self) -> Option<SessionLocks> {
         let Locks { group, txn, grant, .. } = self.locks.as_deref()?;
-        grant.map(|grant| Held { group: *group, txn: *txn, grant })
+        grant.map(|grant| SessionLocks { group: *group, txn: *txn, grant })
     }
 
-    /// The end of the keys of its advisory locks.
+    /// The suffix of the keys of the session's advisory locks: the OID of its database.
     pub(in crate::driver) fn key_suffix(&self) -> [u8; 4] {
         self.pg.settings().other_database().unwrap_or(FIRST_DATABASE).to_be_bytes()
     }
@@ -179,12 +184,12 @@ impl Session {
             InternalRequest::UnlockAll => {
                 let locks = self.locks.as_mut();
                 let Some(locks) = locks else { return Some(internal_request.value(true)) };
-                let all = std::mem::take(&mut locks.taken).into_keys();
+                let all = std::mem::take(&mut locks.counts).into_keys();
                 AdvisoryAsk::Leave(all.map(|key| (short_key(group, key), None)).collect())
             }
         };
         let is_transactions =
-            matches!(internal_request, InternalRequest::Lock { is_transactions: true, .. });
+            matches!(internal_request, InternalRequest::Lock { is_transaction_level: true, .. });
         self.send_advisory(services, catalog, ask, is_transactions);
         None
     }
@@ -228,18 +233,18 @@ impl Session {
         running.stage = Stage::InternalRequest;
         running.group = group;
         self.timing.wait(services.now, Some(Wait::Leader));
-        let work = Work::Advisory(Advisory { beside: other, ask });
+        let work = Work::Advisory(Advisory { sibling_txn: other, ask });
         let start = Start { catalog_version, part: Some(part), ..self.request(group, work) };
         services.send(Input::Start(start));
     }
 
     /// The state of the transaction that owns the session-level locks, which is created if necessary.
-    fn part_of_locks(&mut self, services: &mut TxnServices<'_>, group: GroupId) -> Part {
+    fn part_of_locks(&mut self, services: &mut TxnServices<'_>, group: GroupId) -> TransactionPart {
         let locks = self.locks.get_or_insert_with(|| {
             let txn = services.gateway.next_txn(services.leaders);
-            Box::new(Locks { group, txn, grant: None, taken: Map::new() })
+            Box::new(Locks { group, txn, grant: None, counts: Map::new() })
         });
-        Part {
+        TransactionPart {
             txn: locks.txn,
             level: Level::ReadCommitted,
             read_ts: None,
@@ -260,10 +265,10 @@ impl Session {
         &mut self,
         services: &mut TxnServices<'_>,
         internal_request: Option<&InternalRequest>,
-        kept: UncommittedResult,
+        result: UncommittedResult,
     ) -> Result<(), Error> {
-        let is_done = kept.count > 0;
-        if let Some(&InternalRequest::Lock { key, is_shared, is_transactions: true, .. }) =
+        let is_done = result.count > 0;
+        if let Some(&InternalRequest::Lock { key, is_shared, is_transaction_level: true, .. }) =
             internal_request
         {
             let group = self.running.as_ref().expect("a statement is running").group;
@@ -271,29 +276,29 @@ impl Session {
             if is_done {
                 transaction.locks.add(key, mode_of(is_shared));
             }
-            return transaction.keep(group, &[], kept).map(|_| ());
+            return transaction.keep(group, &[], result).map(|_| ());
         }
         let locks = self.locks.as_mut().expect("the session has lock state");
-        locks.grant = kept.grant;
+        locks.grant = result.grant;
         if let Some(&InternalRequest::Lock { key, is_shared, .. }) = internal_request
             && is_done
         {
             let is_repeated = self
                 .transaction
                 .as_mut()
-                .is_some_and(|it| it.repeated_locks.lock((key, is_shared)));
-            let count = locks.taken.entry(key).or_default().count(is_shared);
+                .is_some_and(|transaction| transaction.repeated_locks.lock((key, is_shared)));
+            let count = locks.counts.entry(key).or_default().count(is_shared);
             *count += u32::from(!is_repeated || *count == 0);
         }
-        if let Some(locks) = self.locks.take_if(|locks| locks.taken.is_empty()) {
+        if let Some(locks) = self.locks.take_if(|locks| locks.counts.is_empty()) {
             services.send(Input::EndUnlocked(locks.txn));
         }
         Ok(())
     }
 
     /// Ends the transaction that owns the session-level locks, if it holds none.
-    pub(in crate::driver) fn forget_no_locks(&mut self, services: &mut TxnServices<'_>) {
-        if self.locks.as_ref().is_some_and(|locks| locks.taken.is_empty()) {
+    pub(in crate::driver) fn end_lock_owner_if_unused(&mut self, services: &mut TxnServices<'_>) {
+        if self.locks.as_ref().is_some_and(|locks| locks.counts.is_empty()) {
             self.leave_locks(services);
         }
     }
@@ -313,6 +318,6 @@ impl Session {
         if let Some(txn) = locks.map(|locks| locks.txn) {
             services.send(Input::End(txn));
         }
-        self.forget_no_locks(services);
+        self.end_lock_owner_if_unused(services);
     }
 }

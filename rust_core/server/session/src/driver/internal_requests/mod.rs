@@ -40,9 +40,9 @@ pub struct InternalRequests {
     /// The results of the requests completed so far.
     pub values: Vec<Datum>,
     /// Whether a leader's reply has confirmed the session's locks.
-    is_sure: bool,
+    are_locks_confirmed: bool,
     /// The listing of locks, if the statement needs one.
-    pub shown: Option<Vec<(Vec<u8>, u64)>>,
+    pub lock_listing: Option<Vec<(Vec<u8>, u64)>>,
 }
 
 impl Running {
@@ -75,7 +75,7 @@ impl Running {
     pub(super) fn may_change_session_locks(&self) -> bool {
         matches!(self.stage, Stage::InternalRequest)
             && self.internal_request().is_some_and(|request| {
-                !matches!(request, InternalRequest::Lock { is_transactions: true, .. })
+                !matches!(request, InternalRequest::Lock { is_transaction_level: true, .. })
             })
     }
 }
@@ -117,8 +117,8 @@ impl Sessions {
                 running.procedure = Procedure::InternalRequests(Box::new(InternalRequests {
                     all,
                     values,
-                    is_sure: false,
-                    shown: None,
+                    are_locks_confirmed: false,
+                    lock_listing: None,
                 }));
                 self.go_on_internal_requests(services, id);
             }
@@ -141,9 +141,9 @@ impl Sessions {
             let Some(next) = internal_requests.all.get(internal_requests.values.len()).cloned()
             else {
                 let statement = running.statement.as_ref().expect("a statement is bound");
-                if has_locks && !internal_requests.is_sure {
+                if has_locks && !internal_requests.are_locks_confirmed {
                     session.ask_for_locks(services, &self.catalog);
-                } else if internal_requests.shown.is_none() && statement.asks_for_locks() {
+                } else if internal_requests.lock_listing.is_none() && statement.asks_for_locks() {
                     session.request_lock_listing(services);
                 } else {
                     self.run_after_internal_requests(services, id);
@@ -195,7 +195,7 @@ impl Sessions {
         running.stage = Stage::Local;
         let internal_requests =
             running.procedure.internal_requests_mut().expect("requests are pending");
-        internal_requests.shown = Some(locks);
+        internal_requests.lock_listing = Some(locks);
         self.go_on_internal_requests(services, id);
     }
 
@@ -213,7 +213,8 @@ impl Sessions {
         {
             self.wakes.remove(&(at, id));
             // A cancelled session may be running its next statement by now.
-            let is_asleep = |it: &&Running| matches!(it.stage, Stage::Sleeping(end) if end == at);
+            let is_asleep =
+                |running: &&Running| matches!(running.stage, Stage::Sleeping(end) if end == at);
             let Some(running) = self.live.running(id).filter(is_asleep) else { continue };
             let result = match running.internal_request() {
                 Some(&InternalRequest::Terminate { pid, timeout_ms }) => {
@@ -230,15 +231,15 @@ impl Sessions {
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        kept: UncommittedResult,
+        result: UncommittedResult,
     ) {
-        let is_done = kept.count > 0;
+        let is_done = result.count > 0;
         let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Local;
         let internal_requests =
             running.procedure.internal_requests_mut().expect("requests are pending");
-        internal_requests.is_sure = true;
+        internal_requests.are_locks_confirmed = true;
         let internal_request =
             internal_requests.all.get(internal_requests.values.len()).cloned().flatten();
         if let Some(internal_request) = &internal_request {
@@ -253,7 +254,7 @@ impl Sessions {
                 self.deadlines.remove(&(deadline, id));
             }
         }
-        match session.note_locks(services, internal_request.as_ref(), kept) {
+        match session.note_locks(services, internal_request.as_ref(), result) {
             Ok(()) => self.go_on_internal_requests(services, id),
             Err(error) => self.fail_running(services, id, error),
         }
@@ -300,7 +301,7 @@ pub(super) fn on_row_written(
     let session = &mut sessions.live[id];
     let running = session.running.as_mut().expect("a statement is running");
     running.stage = Stage::Local;
-    let value = running.internal_request().map(|it| it.value(true));
+    let value = running.internal_request().map(|request| request.value(true));
     running.procedure.internal_requests_mut().expect("requests are pending").values.extend(value);
     let (group, cancelled) = (running.group, running.cancelled.take());
     let failure = kept.and_then(|kept| session.transaction(services).keep(group, &[], kept).err());

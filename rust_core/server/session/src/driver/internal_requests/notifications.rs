@@ -32,7 +32,7 @@ impl Listeners {
 }
 
 impl Sessions {
-    /// Publishes the notifications of a session, which has kept those for itself.
+    /// Publishes a session's notifications to all other sessions. The sender has already kept its own copy.
     pub(in crate::driver) fn publish(&mut self, from: SessionId, notified: Arc<Notified>) {
         self.deliver(&notified, Some(from));
         self.listeners.outgoing.push(notified);

@@ -68,7 +68,7 @@ impl Sessions {
         id: SessionId,
         lock: &LockTables,
     ) {
-        let (first, second) = key_modes(lock.mode);
+        let (schema_key_mode, second_key_mode) = key_modes(lock.mode);
         let mut pending = PendingLocks::new();
         for table in lock.tables.iter().filter(|table| table.colocation != NO_COLOCATION) {
             let take = |set, suffix: &[u8], mode| {
@@ -77,19 +77,25 @@ impl Sessions {
                 (Arc::clone(table), PendingLock::Key(set, ask))
             };
             // Writers of a distributed table lock it only in the shards that they write.
-            let needs_shards = table.is_distributed() && first.conflicts(WRITER);
+            let needs_shards = table.is_distributed() && schema_key_mode.conflicts(WRITER);
             if needs_shards && lock.waits {
-                pending.push((Arc::clone(table), PendingLock::Everywhere(first)));
+                pending.push((Arc::clone(table), PendingLock::Everywhere(schema_key_mode)));
             } else {
-                pending.push(take(table.colocation, &[], first));
-                pending
-                    .extend(table.sets().filter(|_| needs_shards).map(|it| take(it, &[], first)));
+                pending.push(take(table.colocation, &[], schema_key_mode));
+                pending.extend(
+                    table
+                        .sets()
+                        .filter(|_| needs_shards)
+                        .map(|set| take(set, &[], schema_key_mode)),
+                );
             }
-            pending.extend(second.map(|mode| take(table.colocation, &[0], mode)));
-            for set in sets_with_readers(table).into_iter().filter(|_| first == Mode::Update) {
+            pending.extend(second_key_mode.map(|mode| take(table.colocation, &[0], mode)));
+            for set in
+                sets_with_readers(table).into_iter().filter(|_| schema_key_mode == Mode::Update)
+            {
                 let ask = AdvisoryAsk::Take {
                     key: readers_key(set, table.oid),
-                    mode: first,
+                    mode: schema_key_mode,
                     waits: lock.waits,
                 };
                 pending.push((Arc::clone(table), PendingLock::Key(set, ask)));
@@ -100,7 +106,7 @@ impl Sessions {
             self.live[id]
                 .transaction(services)
                 .exclusive
-                .extend(lock.tables.iter().map(|it| it.oid));
+                .extend(lock.tables.iter().map(|table| table.oid));
         }
         self.request_table_lock(services, id, pending);
     }
@@ -120,7 +126,7 @@ impl Sessions {
             Procedure::LockTables(pending);
         match lock {
             PendingLock::Key(set, ask) => {
-                let work = Work::Advisory(Advisory { beside: None, ask });
+                let work = Work::Advisory(Advisory { sibling_txn: None, ask });
                 self.send_work(services, id, group_of_set(set), work);
             }
             PendingLock::Everywhere(mode) => {
@@ -159,7 +165,8 @@ impl Sessions {
         let session = &mut self.live[id];
         let catalog = self.catalogs.of(session);
         let Some(running) = &session.running else { return };
-        let statement = running.statement.clone().filter(|it| matches!(it.body, Body::Lock(_)));
+        let statement =
+            running.statement.clone().filter(|statement| matches!(statement.body, Body::Lock(_)));
         let Some(statement) = statement else { return };
         if is_current(&statement, &catalog) {
             return self.end_running(services, id, Outcome::Done { rows: 0, notices: Vec::new() });

@@ -43,10 +43,10 @@ impl Sessions {
         let command = minicbor::decode(command).map_err(|error| Error::internal(error.to_string()));
         let result = command.and_then(|command| match command {
             Command::Open(handle, role, database, timeout_ms) => {
-                let id = self.open_own(role, Some(timeout_ms.min(i32::MAX as u64)));
+                let id = self.open_internal(role, Some(timeout_ms.min(i32::MAX as u64)));
                 self.own.by_handle.insert(handle, id);
                 if !database.is_empty() {
-                    self.enter_own(id, database)?;
+                    self.set_internal_database(id, database)?;
                 }
                 Ok(Some(encode_ok(true)))
             }
@@ -63,7 +63,7 @@ impl Sessions {
             }
             Command::Close(handle) => {
                 if let Some(id) = self.own.by_handle.remove(&handle) {
-                    self.close_own(services, id);
+                    self.close_internal(services, id);
                 }
                 Ok(None)
             }
@@ -96,15 +96,15 @@ impl<'b: 'a, 'a, C> Decode<'b, C> for Parameter<'a> {
 }
 
 /// Encodes only whether a call has succeeded.
-pub fn encode_outcome(called: &CallOutcome) -> Vec<u8> {
-    called.results.as_ref().map_or_else(encode_failed, |_| encode_ok(true))
+pub fn encode_outcome(outcome: &CallOutcome) -> Vec<u8> {
+    outcome.results.as_ref().map_or_else(encode_failed, |_| encode_ok(true))
 }
 
 /// Encodes the result of a call.
-pub fn encode(called: &CallOutcome) -> Vec<u8> {
-    match &called.results {
-        Ok(results) => encode_ok((called.is_in_block, (true, results))),
-        Err(error) => encode_ok((called.is_in_block, (false, (error.sqlstate, &error.message)))),
+pub fn encode(outcome: &CallOutcome) -> Vec<u8> {
+    match &outcome.results {
+        Ok(results) => encode_ok((outcome.is_in_block, (true, results))),
+        Err(error) => encode_ok((outcome.is_in_block, (false, (error.sqlstate, &error.message)))),
     }
 }
 

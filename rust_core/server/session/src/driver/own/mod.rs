@@ -1,4 +1,4 @@
-//! Internal sessions: those of the control plane and of the Redis protocol's shortcut.
+//! Internal sessions: those of the control plane and of the Redis protocol's fast path.
 //!
 //! Such a session has no connection and no login, and does not count as a client session. It runs
 //! one call at a time (`crate::caller`), with the privileges of its role. Closing it rolls
@@ -45,13 +45,13 @@ struct InternalClient {
 
 /// All internal sessions.
 #[derive(Default)]
-pub(super) struct OwnSessions {
+pub(super) struct InternalSessions {
     open: NumberIndex<Box<InternalClient>>,
     /// The control plane's sessions, by the numbers that it has chosen.
     by_handle: Map<u64, SessionId>,
 }
 
-impl OwnSessions {
+impl InternalSessions {
     pub fn len(&self) -> usize {
         self.open.len()
     }
@@ -59,10 +59,10 @@ impl OwnSessions {
 
 /// The output of internal sessions.
 #[derive(Debug, Default)]
-pub struct OwnOutput {
+pub struct InternalOutput {
     /// Events that need a decision.
     pub asked: Vec<(SessionId, SessionEvent)>,
-    /// The outcomes of `run_own`: the token and CBOR.
+    /// The outcomes of `run_internal`: the token and CBOR.
     pub ended: Vec<(u64, Vec<u8>)>,
     /// The results of the control plane's calls: the token and CBOR.
     pub results: Vec<(u64, Vec<u8>)>,
@@ -74,7 +74,7 @@ pub struct OwnOutput {
 
 impl Sessions {
     /// Opens an internal session in the first database. An empty `role` is the bootstrap superuser.
-    pub fn open_own(&mut self, role: &str, timeout_ms: Option<u64>) -> SessionId {
+    pub fn open_internal(&mut self, role: &str, timeout_ms: Option<u64>) -> SessionId {
         let id = self.add(Protocol::Pg, "", 0);
         let catalog = self.snapshot();
         let first = catalog.role_by_oid(POSTGRES).filter(|_| role.is_empty());
@@ -94,20 +94,20 @@ impl Sessions {
     }
 
     /// Moves a new internal session to another database.
-    fn enter_own(&mut self, id: SessionId, database: &str) -> Result<()> {
-        let Some(oid) = self.snapshot().database_named(database).map(|it| it.oid) else {
+    fn set_internal_database(&mut self, id: SessionId, database: &str) -> Result<()> {
+        let Some(oid) = self.snapshot().database_named(database).map(|entry| entry.oid) else {
             let message = format!("database \"{database}\" does not exist");
             return Err(Error::new(sqlstate::INVALID_CATALOG_NAME, message));
         };
         let catalog = self.catalog.in_database(Some(oid).filter(|oid| *oid != FIRST_DATABASE));
         let session = &mut self.live[id];
-        session.pg.see(view_of(Arc::new(catalog)));
+        session.pg.set_catalog_view(view_of(Arc::new(catalog)));
         session.pg.serve_in(database, oid);
         Ok(())
     }
 
     /// Closes an internal session. A call in progress gets no result.
-    pub fn close_own(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+    pub fn close_internal(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         if self.own.open.remove(&id).is_some() {
             self.remove(services, id);
         }
@@ -129,7 +129,7 @@ impl Sessions {
         let own = own.ok_or_else(has_ended)?;
         write(&mut own.caller);
         own.recipient = Some(recipient);
-        self.feed_own(services, id);
+        self.feed_internal(services, id);
         Ok(())
     }
 
@@ -139,14 +139,15 @@ impl Sessions {
     }
 
     /// Starts a statement as the bootstrap superuser, in a session that ends with it.
-    pub fn run_own(&mut self, services: &mut TxnServices<'_>, token: u64, text: &str) {
-        let id = self.open_own("", None);
-        let started = self.call(services, id, Recipient::Statement(token), |it| it.query(text));
+    pub fn run_internal(&mut self, services: &mut TxnServices<'_>, token: u64, text: &str) {
+        let id = self.open_internal("", None);
+        let started =
+            self.call(services, id, Recipient::Statement(token), |caller| caller.query(text));
         started.expect("the session is new");
     }
 
     /// Gives a session as much of its call as it accepts; returns whether that was anything.
-    fn feed_own(&mut self, services: &mut TxnServices<'_>, id: SessionId) -> bool {
+    fn feed_internal(&mut self, services: &mut TxnServices<'_>, id: SessionId) -> bool {
         let (Some(own), Some(session)) = (self.own.open.get_mut(&id), self.live.get_mut(id)) else {
             return false;
         };
@@ -161,8 +162,8 @@ impl Sessions {
     }
 
     /// Collects the events and results of the internal sessions that have advanced.
-    pub fn take_own_output(&mut self, services: &mut TxnServices<'_>) -> OwnOutput {
-        let mut output = OwnOutput::default();
+    pub fn take_internal_output(&mut self, services: &mut TxnServices<'_>) -> InternalOutput {
+        let mut output = InternalOutput::default();
         while self.own.len() > 0 {
             let is_own = |id: &SessionId| self.own.open.contains_key(id);
             let ids: Vec<SessionId> = self.notify.iter().copied().filter(is_own).collect();
@@ -170,14 +171,19 @@ impl Sessions {
                 break;
             }
             for id in ids {
-                self.serve_own(services, id, &mut output);
+                self.serve_internal(services, id, &mut output);
                 self.notify.remove(&id);
             }
         }
         output
     }
 
-    fn serve_own(&mut self, services: &mut TxnServices<'_>, id: SessionId, output: &mut OwnOutput) {
+    fn serve_internal(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        output: &mut InternalOutput,
+    ) {
         // Exchange bytes with the session until no input is left.
         let mut called = None;
         loop {
@@ -189,7 +195,7 @@ impl Sessions {
                     output.has_moved = true;
                 }
             }
-            if !self.feed_own(services, id) {
+            if !self.feed_internal(services, id) {
                 break;
             }
             output.has_moved = true;
@@ -205,7 +211,7 @@ impl Sessions {
         match own.recipient.take() {
             Some(Recipient::Statement(token)) => {
                 output.ended.push((token, control::encode_outcome(&called)));
-                self.close_own(services, id);
+                self.close_internal(services, id);
                 output.has_moved = true;
             }
             Some(Recipient::Control(token)) => {

@@ -21,15 +21,15 @@ use super::super::{Protocol, SessionId, Sessions, TxnServices};
 use crate::pg::{Login, Outcome};
 
 /// The number of wrong passwords before throttling starts, and how long they are remembered.
-const FREE: u32 = 5;
+const UNTHROTTLED_FAILURES: u32 = 5;
 const REMEMBERED_NS: Nanos = 10_000_000_000;
 /// The interval between throttled attempts.
-const APART_NS: Nanos = 1_000_000_000;
+const THROTTLE_INTERVAL_NS: Nanos = 1_000_000_000;
 /// The limit on remembered pairs of host and role.
-const PLACES_MAX: usize = 4_096;
+const TRACKED_PAIRS_MAX: usize = 4_096;
 
 /// The initial settings of sessions on the read-only listener.
-const OF_READERS: [(&str, &str); 2] =
+const READER_SETTINGS: [(&str, &str); 2] =
     [("default_transaction_read_only", "on"), ("phantom.follower_reads", "bounded")];
 
 /// The state for logins that is not in the catalog.
@@ -91,11 +91,11 @@ impl Logins {
         now: Nanos,
     ) {
         let mut all = self.wrong.lock();
-        if all.len() >= PLACES_MAX {
+        if all.len() >= TRACKED_PAIRS_MAX {
             all.retain(|_, wrong| now < wrong.last + REMEMBERED_NS);
         }
-        let key = (place_of(from), role);
-        if all.len() >= PLACES_MAX && !all.contains_key(&key) {
+        let key = (host_of(from), role);
+        if all.len() >= TRACKED_PAIRS_MAX && !all.contains_key(&key) {
             // The table is full, as under an attack: evict one entry.
             all.pop_first();
         }
@@ -107,13 +107,13 @@ impl Logins {
     }
 
     /// Schedules a password attempt, and returns the time at which it may proceed.
-    fn may_ask_at(&mut self, place: String, role: String, now: Nanos) -> Nanos {
+    fn may_ask_at(&mut self, host: String, role: String, now: Nanos) -> Nanos {
         let mut all = self.wrong.lock();
-        let Some(wrong) = all.get_mut(&(place, role)) else { return now };
-        if wrong.count < FREE || now >= wrong.last + REMEMBERED_NS {
+        let Some(wrong) = all.get_mut(&(host, role)) else { return now };
+        if wrong.count < UNTHROTTLED_FAILURES || now >= wrong.last + REMEMBERED_NS {
             return now;
         }
-        wrong.next = (wrong.next.max(now) + APART_NS).min(now + REMEMBERED_NS);
+        wrong.next = (wrong.next.max(now) + THROTTLE_INTERVAL_NS).min(now + REMEMBERED_NS);
         wrong.next
     }
 
@@ -149,10 +149,10 @@ impl Sessions {
             }
             _ => false,
         };
-        let place = place_of(&session.from);
+        let host = host_of(&session.from);
         let mut until = None;
         if by_password {
-            let at = self.logins.may_ask_at(place, role.clone(), services.now);
+            let at = self.logins.may_ask_at(host, role.clone(), services.now);
             until = Some(at).filter(|at| *at > services.now);
         }
         session.pending_login = Some(PendingLogin { role, database, until });
@@ -169,7 +169,8 @@ impl Sessions {
     pub(in crate::driver) fn resume_login(&mut self, id: SessionId, deadline: Nanos) -> bool {
         let pending_login =
             self.live.get_mut(id).and_then(|session| session.pending_login.as_mut());
-        let Some(pending_login) = pending_login.filter(|it| it.until == Some(deadline)) else {
+        let Some(pending_login) = pending_login.filter(|login| login.until == Some(deadline))
+        else {
             return false;
         };
         pending_login.until = None;
@@ -185,23 +186,27 @@ impl Sessions {
         };
         let from = session.from.clone();
         let catalog = self.catalog.snapshot();
-        let database = catalog.database_named(&database).map(|it| it.oid);
+        let database = catalog.database_named(&database).map(|database| database.oid);
         let other = database.filter(|oid| *oid != FIRST_DATABASE);
-        session.pg.see(view_of(Arc::new(self.catalog.in_database(other))));
+        session.pg.set_catalog_view(view_of(Arc::new(self.catalog.in_database(other))));
         let role = catalog.role(&name);
         // More specific settings come later and override the others.
         let mut settings = self.profile.settings.clone();
         if session.protocol == Protocol::PgRead {
-            settings.extend(OF_READERS.map(|(name, value)| (name.to_owned(), value.to_owned())));
+            settings
+                .extend(READER_SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())));
         }
         let entered = catalog.database_by_oid(database.unwrap_or(FIRST_DATABASE));
-        if let Some(locale) = entered.and_then(|it| it.collation.locale()) {
+        if let Some(locale) = entered.and_then(|database| database.collation.locale()) {
             settings.extend([
                 ("lc_collate".into(), locale.collate.into()),
                 ("lc_ctype".into(), locale.ctype.into()),
             ]);
         }
-        settings.extend(initial_settings(entered.map(|it| &**it), role.map(|it| &**it)));
+        settings.extend(initial_settings(
+            entered.map(|database| &**database),
+            role.map(|role| &**role),
+        ));
         let refusal = match role {
             None => {
                 let message = format!("role \"{name}\" does not exist");
@@ -213,7 +218,7 @@ impl Sessions {
             }),
         };
         let login = Login {
-            role: role.map_or(0, |it| it.oid),
+            role: role.map_or(0, |role| role.oid),
             verifier: self.logins.verifier(services.wall_us, &name, role),
             nonce: self.logins.source.draw(),
             refusal,
@@ -221,10 +226,11 @@ impl Sessions {
             database,
             is_read_only: session.protocol == Protocol::PgRead,
             connection_limit: role
-                .filter(|it| !it.has(Attribute::Superuser))
-                .and_then(|it| usize::try_from(it.connection_limit).ok()),
-            may_replicate: role
-                .is_some_and(|it| it.has(Attribute::Replication) || catalog.is_superuser(it.oid)),
+                .filter(|role| !role.has(Attribute::Superuser))
+                .and_then(|role| usize::try_from(role.connection_limit).ok()),
+            may_replicate: role.is_some_and(|role| {
+                role.has(Attribute::Replication) || catalog.is_superuser(role.oid)
+            }),
         };
         self.resume(id, Outcome::Login(Box::new(login)));
     }
@@ -236,15 +242,16 @@ impl Sessions {
     /// The OID is 0 unless the role exists and may log in from the address `from`.
     pub fn role(&self, services: &TxnServices<'_>, name: &str, from: &str) -> Vec<u8> {
         let catalog = self.snapshot();
-        let role =
-            catalog.role(name).filter(|it| it.has(Attribute::Login) && may_come_from(it, from));
+        let role = catalog
+            .role(name)
+            .filter(|role| role.has(Attribute::Login) && may_come_from(role, from));
         let oid = role.map_or(0, |role| role.oid);
         let inherited = catalog.memberships(oid, Role::inherits).into_iter();
         let names: Vec<&str> =
-            inherited.filter_map(|it| Some(catalog.role_by_oid(it)?.name.as_str())).collect();
+            inherited.filter_map(|oid| Some(catalog.role_by_oid(oid)?.name.as_str())).collect();
         let verifier = self.logins.verifier(services.wall_us, name, role).to_string();
         let bypasses =
-            catalog.is_superuser(oid) || role.is_some_and(|it| it.has(Attribute::BypassRls));
+            catalog.is_superuser(oid) || role.is_some_and(|role| role.has(Attribute::BypassRls));
         let is_restricted = !bypasses && catalog.find(Term::RowSecurity).next().is_some();
         answers::encode_ok((oid, verifier, catalog.is_superuser(oid), names, is_restricted))
     }
@@ -258,7 +265,7 @@ fn refusal_of(
     from: &str,
 ) -> Option<Error> {
     if !may_come_from(role, from) {
-        let message = format!("role \"{}\" may not log in from {}", role.name, place_of(from));
+        let message = format!("role \"{}\" may not log in from {}", role.name, host_of(from));
         return Some(Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message));
     }
     if !database.allows_connections {
@@ -267,8 +274,8 @@ fn refusal_of(
         return Some(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
     let access = database.granted_access();
-    let held = catalog.rights_of(role.oid, &access, Right::OF_DATABASES);
-    if held & Right::Connect as u16 != 0 {
+    let rights = catalog.rights_of(role.oid, &access, Right::OF_DATABASES);
+    if rights & Right::Connect as u16 != 0 {
         return None;
     }
     let message = format!("permission denied for database \"{}\"", database.name);
@@ -279,25 +286,29 @@ fn refusal_of(
 /// Whether a role may log in from an address (`phantom.login_from`). Unix sockets are always allowed, so that
 /// the setting cannot lock everybody out.
 fn may_come_from(role: &Role, from: &str) -> bool {
-    let said = role.settings.iter().find(|(name, _)| name == LOGIN_FROM);
-    let networks = said.and_then(|(_, value)| Networks::read(value));
-    let address = from.parse().ok().map(|it: SocketAddr| it.ip());
+    let setting = role.settings.iter().find(|(name, _)| name == LOGIN_FROM);
+    let networks = setting.and_then(|(_, value)| Networks::read(value));
+    let address = from.parse().ok().map(|socket: SocketAddr| socket.ip());
     networks.zip(address).is_none_or(|(networks, address)| networks.contain(address))
 }
 
 /// The host of a client's address. The port is dropped because it differs for each connection.
-fn place_of(from: &str) -> String {
+fn host_of(from: &str) -> String {
     from.rsplit_once(':').map_or(from, |(host, _)| host).to_owned()
 }
 
 /// The settings of a database, of a role, and of that role in that database, in this order.
 fn initial_settings(database: Option<&Database>, role: Option<&Role>) -> Vec<(String, String)> {
     let Some(role) = role else { return Vec::new() };
-    let of = |role: u32| {
-        let all = database.into_iter().flat_map(|it| &it.settings).filter(move |it| it.0 == role);
+    let settings_for = |role: u32| {
+        let all = database
+            .into_iter()
+            .flat_map(|database| &database.settings)
+            .filter(move |setting| setting.0 == role);
         all.map(|(_, name, value)| (name.clone(), value.clone()))
     };
-    of(0).chain(role.settings.clone()).chain(of(role.oid)).collect()
+    // Role 0 stands for the settings that the database has for all roles.
+    settings_for(0).chain(role.settings.clone()).chain(settings_for(role.oid)).collect()
 }
 
 /// The error for a role that lacks LOGIN.
@@ -319,7 +330,7 @@ mod tests {
         let mut logins = Logins::new(Vec::new(), [0; 32]);
         let key = |place: &str| (place.to_owned(), "ada".to_owned());
         let mut now = S;
-        for _ in 0..FREE {
+        for _ in 0..UNTHROTTLED_FAILURES {
             assert_eq!(logins.may_ask_at(key("here").0, key("here").1, now), now);
             logins.record_wrong_password("here", key("here").1, now);
             now += S;
@@ -337,9 +348,9 @@ mod tests {
     #[test]
     fn no_flood_of_names_is_remembered() {
         let mut logins = Logins::new(Vec::new(), [0; 32]);
-        for number in 0..2 * PLACES_MAX {
+        for number in 0..2 * TRACKED_PAIRS_MAX {
             logins.record_wrong_password("here", number.to_string(), 0);
         }
-        assert_eq!(logins.wrong.lock().len(), PLACES_MAX);
+        assert_eq!(logins.wrong.lock().len(), TRACKED_PAIRS_MAX);
     }
 }

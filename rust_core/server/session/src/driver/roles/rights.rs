@@ -35,18 +35,22 @@ impl Session {
             // The table behind a view is named only for this check.
             error = error.with_table("", "");
         }
+        // The detail of a foreign key violation ends with one of these phrases. The second one shows a row of
+        // the parent.
         let tail = [" is not present in table ", " is still referenced from table "]
-            .map(|it| error.detail.rfind(it));
+            .map(|phrase| error.detail.rfind(phrase));
         if tail[1].is_some() {
-            let key = table
-                .and_then(|it| it.foreign_keys.iter().find(|key| key.name == error.constraint));
-            table = key.and_then(|it| catalog.table_by_oid(it.parent)).or(table);
+            let key = table.and_then(|table| {
+                table.foreign_keys.iter().find(|key| key.name == error.constraint)
+            });
+            table = key.and_then(|key| catalog.table_by_oid(key.parent)).or(table);
         }
         let role = role_of(&catalog, self.pg.settings().role());
-        let tables = || table.into_iter().flat_map(|it| catalog.ancestors(it).chain([it]));
+        let tables = || table.into_iter().flat_map(|table| catalog.ancestors(table).chain([table]));
         let may_read = table.is_none()
-            || tables().any(|it| catalog.rights_of(role, &it.access, Right::Select as u16) != 0);
-        if may_read && !tables().any(|it| catalog.is_restricted(it, role)) {
+            || tables()
+                .any(|table| catalog.rights_of(role, &table.access, Right::Select as u16) != 0);
+        if may_read && !tables().any(|table| catalog.is_restricted(table, role)) {
             return error;
         }
         let tail =
@@ -68,20 +72,23 @@ impl Session {
             return Ok(());
         }
         let catalog = catalogs.of(self);
-        let who = self.pg.settings().names_rest_on();
+        let identity = self.pg.settings().names_rest_on();
         if let Some((version, superuser_cache)) = &self.superuser_cache
             && *version == catalog.version()
-            && Arc::ptr_eq(superuser_cache, who)
+            && Arc::ptr_eq(superuser_cache, identity)
             && needs.iter().all(|need| need.by.is_none())
         {
             return Ok(());
         }
         let role = role_of(&catalog, self.pg.settings().role());
         if catalog.is_superuser(role) {
-            self.superuser_cache = Some((catalog.version(), Arc::clone(who)));
+            self.superuser_cache = Some((catalog.version(), Arc::clone(identity)));
         }
         let path = Arc::clone(self.pg.settings().path());
-        needs::check(needs, &catalog_view(catalog).along(Some(path)).asked_by(Some(role)))
+        needs::check(
+            needs,
+            &catalog_view(catalog).with_search_path(Some(path)).with_role(Some(role)),
+        )
     }
 }
 

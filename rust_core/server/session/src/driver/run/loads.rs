@@ -9,10 +9,10 @@ use phantom_executor::{Chunk, ForeignKeyChecks};
 use phantom_gateway::Loaded;
 use phantom_ir::bound::{Command, Expr, ExprKind};
 use phantom_leader::work::Level;
-use phantom_statement::{Planned, Prepared, is_asked};
+use phantom_statement::{Planned, Prepared, is_session_call};
 use phantom_types::Datum;
 
-use super::pins::draws_exactly;
+use super::pins::calls_nextval_exactly_once;
 use crate::driver::state::{PendingStatement, Running, Stage};
 use crate::driver::transaction::level_of;
 use crate::driver::{SessionId, Sessions, TxnServices, plans};
@@ -23,11 +23,11 @@ fn is_loadable(planned: &Planned) -> bool {
     let Command::Insert(insert) = &planned.query.command else { return false };
     // The session answers such calls once for the statement.
     let mut asks_of_row = |expr: &Expr| {
-        is_asked(expr) && expr.any(&mut |operand| matches!(operand.kind, ExprKind::Param(_)))
+        is_session_call(expr) && expr.any(&mut |operand| matches!(operand.kind, ExprKind::Param(_)))
     };
     insert.rows.len() == 1
         && !insert.rows.iter().flatten().any(|value| value.any(&mut asks_of_row))
-        && draws_exactly(planned)
+        && calls_nextval_exactly_once(planned)
         && planned.query.watched.is_empty()
         && !ForeignKeyChecks::of_statement(&planned.query, &planned.tables).duplicates
         && !planned.has_internal_requests
@@ -54,13 +54,13 @@ impl Sessions {
             session.timing.track(statement);
         }
         let mut parameters: Arc<[Datum]> = vec![Datum::Null; statement.parameters.len()].into();
-        let runs = self.statement_to_load(services, id, (statement, &mut parameters));
-        let running = Running::new(runs.clone().ok(), Arc::clone(&parameters), true);
+        let to_run = self.statement_to_load(services, id, (statement, &mut parameters));
+        let running = Running::new(to_run.clone().ok(), Arc::clone(&parameters), true);
         self.run_next(services, id, running);
         let session = &mut self.live[id];
-        let planned = match runs {
+        let planned = match to_run {
             Ok(_) if session.wants_snapshot(services) => Err(LoadEnd::Postponed),
-            runs => runs.and_then(|runs| runs.query().cloned().ok_or(LoadEnd::Unsupported)),
+            to_run => to_run.and_then(|to_run| to_run.query().cloned().ok_or(LoadEnd::Unsupported)),
         };
         let planned = match planned {
             Ok(planned) => planned,
@@ -95,10 +95,10 @@ impl Sessions {
         // The rows may belong to any partition.
         let whole;
         let mut statement = statement;
-        if let Some(choice) = statement.query().and_then(|it| it.choice.as_ref()) {
+        if let Some(choice) = statement.query().and_then(|planned| planned.choice.as_ref()) {
             let catalog = self.catalogs.of(&mut self.live[id]);
             whole = choice
-                .request_whole(|it| plans::is_current(it, &catalog))
+                .request_whole(|plan| plans::is_current(plan, &catalog))
                 .ok_or(LoadEnd::Postponed)?;
             statement = &whole;
         }
@@ -110,7 +110,8 @@ impl Sessions {
         let is_supported = |planned: &Arc<Planned>| {
             planned.additions & !features == 0
                 && is_loadable(planned)
-                && !(has_snapshot && planned.tables.iter().any(|it| !it.foreign_keys.is_empty()))
+                && !(has_snapshot
+                    && planned.tables.iter().any(|table| !table.foreign_keys.is_empty()))
                 && !planned.query.has_event_checks()
         };
         if statement.plan_error.is_some() || !statement.query().is_some_and(is_supported) {
@@ -118,20 +119,20 @@ impl Sessions {
         }
 
         // These obstacles may pass, so they only postpone the load.
-        let begun = PendingStatement::new(Arc::clone(statement), Arc::clone(parameters), true);
+        let pending = PendingStatement::new(Arc::clone(statement), Arc::clone(parameters), true);
         let session = &mut self.live[id];
         if !plans::is_current(statement, &self.catalogs.of(session))
             || session.check_needs(&mut self.catalogs, &statement.needs).is_err()
-            || session.lacks_key(&self.catalog, &begun)
-            || super::order::lacks_round(session, services, &begun)
+            || session.lacks_key(&self.catalog, &pending)
+            || super::order::lacks_round(session, services, &pending)
         {
             return Err(LoadEnd::Postponed);
         }
 
-        let runs = self.with_settings(services, id, (statement, parameters), true);
-        let runs = runs.map_err(|_| LoadEnd::Postponed)?;
+        let to_run = self.with_settings(services, id, (statement, parameters), true);
+        let to_run = to_run.map_err(|_| LoadEnd::Postponed)?;
         let constraints = self.live[id].pg.settings().constraints();
-        Ok(runs.switched(constraints).map_or(runs, Arc::new))
+        Ok(to_run.switched(constraints).map_or(to_run, Arc::new))
     }
 
     /// Adds the writes of a step to the transaction, and keeps the round that it has parsed.

@@ -26,7 +26,7 @@ mod start;
 mod tableless;
 mod views;
 
-pub(super) use draws::SharedDraws;
+pub(super) use draws::SharedSequenceValues;
 use own_rows::OwnRows;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId};
@@ -45,10 +45,10 @@ use phantom_types::{Datum, EvalContext};
 pub(super) use tableless::{LocalQuery, LocalRun};
 
 use self::start::begin_chosen;
-use super::census::Census;
 use super::decisions::change::Change;
 use super::decisions::routes::Route;
 use super::decisions::{Answer, decode_answer, encode_query, replication};
+use super::session_poll::SessionPoll;
 use super::slow::Wait;
 use super::state::{AfterFlush, PendingStatement, Running, Stage};
 use super::transaction::import_snapshot;
@@ -64,34 +64,34 @@ impl Sessions {
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        begun: PendingStatement,
+        pending: PendingStatement,
     ) {
-        let Some(begun) = views::enter(self, services, id, begun) else { return };
+        let Some(pending) = views::enter(self, services, id, pending) else { return };
         let session = &mut self.live[id];
 
-        if order::lacks_round(session, services, &begun) {
-            return order::await_round(self, services, id, begun);
+        if order::lacks_round(session, services, &pending) {
+            return order::await_round(self, services, id, pending);
         }
-        if replication::lacks_positions(&begun) {
-            return replication::await_positions(self, services, id, begun);
+        if replication::lacks_positions(&pending) {
+            return replication::await_positions(self, services, id, pending);
         }
-        if session.lacks_key(&self.catalog, &begun) {
-            return self.take_key(services, id, begun);
+        if session.lacks_key(&self.catalog, &pending) {
+            return self.take_key(services, id, pending);
         }
         if let Some(group) =
-            super::transaction::close_altered_tables(session, &self.catalogs, &begun)
-                .or_else(|| session.transaction.as_mut()?.next_flush(&begun))
+            super::transaction::close_altered_tables(session, &self.catalogs, &pending)
+                .or_else(|| session.transaction.as_mut()?.next_flush(&pending))
         {
-            return self.flush(services, id, group, AfterFlush::Statement(Box::new(begun)));
+            return self.flush(services, id, group, AfterFlush::Statement(Box::new(pending)));
         }
 
-        session.timing.begin(services.now, &begun.statement.text);
-        if let Some((number, results)) = begun.resumes {
+        session.timing.begin(services.now, &pending.statement.text);
+        if let Some((number, results)) = pending.resumes {
             return pauses::resume(self, services, id, number, results);
         }
 
-        if let Some(begun) = partitions::choose(self, services, id, begun) {
-            begin_chosen(self, services, id, begun);
+        if let Some(pending) = partitions::choose(self, services, id, pending) {
+            begin_chosen(self, services, id, pending);
         }
     }
 
@@ -109,17 +109,19 @@ impl Sessions {
         let eval = self.live[id].pg.eval();
         let mut transaction = None;
         let mut grant = |request: SessionRequest<'_>| match request {
-            SessionRequest::Know(Fact::AssignedTransaction)
+            SessionRequest::ReadFact(Fact::AssignedTransaction)
                 if transaction.is_none()
                     && !statement.is_write()
                     && !self.live[id].has_transaction_number() =>
             {
                 Ok(String::new())
             }
-            SessionRequest::Know(Fact::Transaction | Fact::AssignedTransaction) => Ok(transaction
-                .get_or_insert_with(|| self.live[id].transaction_number(services, is_part))
-                .to_string()),
-            SessionRequest::Know(fact) => Ok(self.fact(services, id, fact)),
+            SessionRequest::ReadFact(Fact::Transaction | Fact::AssignedTransaction) => {
+                Ok(transaction
+                    .get_or_insert_with(|| self.live[id].transaction_number(services, is_part))
+                    .to_string())
+            }
+            SessionRequest::ReadFact(fact) => Ok(self.fact(services, id, fact)),
             SessionRequest::ExportSnapshot => {
                 self.live[id].export_snapshot(services, &self.directory.exports)
             }
@@ -142,8 +144,9 @@ impl Sessions {
             session.running.as_ref().is_none_or(|running| !running.stage.has_request()),
             "the previous statement still has a request in flight"
         );
-        let kept = session.running.as_ref().and_then(|running| running.deadline);
-        let deadline = kept.or_else(|| (timeout > 0).then(|| services.now + timeout * 1_000_000));
+        let earlier_deadline = session.running.as_ref().and_then(|running| running.deadline);
+        let deadline =
+            earlier_deadline.or_else(|| (timeout > 0).then(|| services.now + timeout * 1_000_000));
         self.next_statement += 1;
         session.running = Some(Running { number: self.next_statement, deadline, ..running });
         if let Some(deadline) = deadline {
@@ -191,7 +194,7 @@ impl Sessions {
             _ if planned.asks.catalog && reads_nothing => {
                 self.follow(services, id, Route { group: None });
             }
-            // Signals wait for a census.
+            // Signals wait for a session poll.
             Some(_) if reads_nothing && planned.signals_sessions => self.run_here(services, id),
             Some(point) if reads_nothing => {
                 self.run_inline(services, id, (planned, point), parameters, &OwnRows::default());
@@ -243,7 +246,7 @@ impl Sessions {
         parameters: &[Datum],
         rows: &OwnRows,
     ) {
-        let eval = match self.eval_here(id, planned, &Census::default()) {
+        let eval = match self.eval_here(id, planned, &SessionPoll::default()) {
             Ok(eval) => EvalContext { meter: Meter::brief(), ..eval },
             Err(error) => return self.fail_running(services, id, error),
         };
@@ -251,7 +254,7 @@ impl Sessions {
         if eval.meter.ran_out() && !rows.found.is_empty() {
             return self.start_at_table(services, id, planned, true);
         }
-        let side_effects = eval.draws.side_effects();
+        let side_effects = eval.volatile_state.side_effects();
         let session = &mut self.live[id];
         if !eval.meter.ran_out()
             && let Err(error) = self.signals.send(session, &side_effects.signals)
@@ -304,8 +307,8 @@ impl Sessions {
         let session = &mut self.live[id];
         let Some(running) = &session.running else { return };
         let reads_catalog = running.query().is_some_and(|planned| {
-            let has_it = |table: &Arc<Table>| table.colocation == NO_COLOCATION;
-            planned.asks.catalog || planned.tables.iter().any(has_it)
+            let is_system_relation = |table: &Arc<Table>| table.colocation == NO_COLOCATION;
+            planned.asks.catalog || planned.tables.iter().any(is_system_relation)
         });
         if reads_catalog {
             let awaited = plans::Awaited::Query(running.number, route);
@@ -339,7 +342,7 @@ impl Sessions {
         // Only leaders know the positions of sequences.
         let running = self.live.running(id);
         let has_sequences =
-            running.and_then(Running::query).is_some_and(|it| !it.sequences.is_empty());
+            running.and_then(Running::query).is_some_and(|planned| !planned.sequences.is_empty());
         match route.group.or(has_sequences.then(|| self.catalog.group())) {
             Some(group) => self.start_flow(services, id, group, false),
             None => self.run_here(services, id),
@@ -454,7 +457,11 @@ impl Sessions {
                 if let Some(change) = session.committed_change() {
                     change.add_notices(&notices);
                     self.report_commit(services, id);
-                } else if session.running.as_ref().is_some_and(|it| it.procedure.is_two_phase()) {
+                } else if session
+                    .running
+                    .as_ref()
+                    .is_some_and(|running| running.procedure.is_two_phase())
+                {
                     super::transaction::two_phase::on_answer(self, services, id, &rows);
                 } else {
                     self.on_call_answered(services, id, &rows, &notices);
@@ -543,9 +550,9 @@ impl Sessions {
         statement: Arc<Prepared>,
     ) {
         let session = &mut self.live[id];
-        let Some(again) = session.rebinding.take() else { return };
-        if !statement.has_result_of(&again.statement)
-            && !session.pg.describe_again(&again.statement, &statement)
+        let Some(pending) = session.rebinding.take() else { return };
+        if !statement.has_result_of(&pending.statement)
+            && !session.pg.describe_again(&pending.statement, &statement)
         {
             self.fail_running(services, id, plans::other_result());
             return;
@@ -554,9 +561,9 @@ impl Sessions {
             self.fail_running(services, id, error);
             return;
         }
-        if again.is_part {
+        if pending.is_part {
             note_retry(&mut session.pg, &statement);
         }
-        self.begin(services, id, PendingStatement { statement, ..again });
+        self.begin(services, id, PendingStatement { statement, ..pending });
     }
 }

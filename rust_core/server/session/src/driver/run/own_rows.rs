@@ -1,12 +1,12 @@
 //! Reads by key of rows that the session's transaction has written. They need no request.
 //!
-//! A leader lays the transaction's buffered writes over its stored rows, so it would answer the
-//! same. The commit checks that the rows and their table were not changed by others.
+//! A leader lays the transaction's buffered writes over its stored rows, so it would return the same rows.
+//! The commit checks that the rows and their table were not changed by others.
 
 use phantom_base::panics::contain;
 use phantom_executor::StoredRow;
 use phantom_executor::point::TouchedKeys;
-use phantom_leader::whole_key_of;
+use phantom_leader::storage_key_of;
 use phantom_leader::work::Level;
 use phantom_memory::Meter;
 use phantom_mvcc::OWN;
@@ -29,7 +29,7 @@ pub struct OwnRows {
 impl OwnRows {
     /// The rows of a plain read by key, if the session's transaction has buffered all of them.
     pub fn of(session: &Session, planned: &Planned, parameters: &[Datum]) -> Option<Self> {
-        let point = planned.point.as_ref().filter(|it| !it.watches_locks)?;
+        let point = planned.point.as_ref().filter(|point| !point.watches_locks)?;
         let transaction = session.transaction.as_deref().filter(|_| !planned.takes_locks())?;
         let state = transaction.state();
         // The leader keeps snapshots and read sets, and knows whether advisory locks are lost.
@@ -48,7 +48,7 @@ impl OwnRows {
         let (mut found, mut bytes) = (Vec::new(), 0);
         for (table, key, _) in point.places(&touched) {
             let written = state.groups.get(&group_of_set(table.set_of(key)))?;
-            let row = written.overlay.get(&whole_key_of(table, key))?.row.as_deref();
+            let row = written.overlay.get(&storage_key_of(table, key))?.row.as_deref();
             bytes += row.map_or(0, <[u8]>::len);
             if bytes > BYTES_MAX {
                 return None;

@@ -10,25 +10,25 @@ pub(super) fn choose(
     sessions: &mut Sessions,
     services: &TxnServices<'_>,
     id: SessionId,
-    begun: PendingStatement,
+    pending: PendingStatement,
 ) -> Option<PendingStatement> {
-    let Some(choice) = begun.statement.query().and_then(|it| it.choice.as_ref()) else {
-        return Some(begun);
+    let Some(choice) = pending.statement.query().and_then(|planned| planned.choice.as_ref()) else {
+        return Some(pending);
     };
     let session = &mut sessions.live[id];
     let catalog = sessions.catalogs.of(session);
-    if begun.chosen.is_some() || !is_current(&begun.statement, &catalog) {
-        return Some(begun);
+    if pending.chosen.is_some() || !is_current(&pending.statement, &catalog) {
+        return Some(pending);
     }
 
-    let mut selection = choice.select(&begun.parameters, &session.pg.eval());
-    if let Some(plan) = choice.plan_for(&mut selection).filter(|it| is_current(it, &catalog)) {
-        return Some(PendingStatement { chosen: Some(plan), ..begun });
+    let mut selection = choice.select(&pending.parameters, &session.pg.eval());
+    if let Some(plan) = choice.plan_for(&mut selection).filter(|plan| is_current(plan, &catalog)) {
+        return Some(PendingStatement { chosen: Some(plan), ..pending });
     }
 
     let running =
-        Running::new(Some(begun.statement.clone()), begun.parameters.clone(), begun.is_part);
-    session.rebinding = Some(begun);
+        Running::new(Some(pending.statement.clone()), pending.parameters.clone(), pending.is_part);
+    session.rebinding = Some(pending);
     session.timing.wait(services.now, Some(Wait::Text));
     sessions.run_next(services, id, running);
     // A newer catalog cannot help, so there is no further try.

@@ -68,9 +68,10 @@ pub(in crate::driver) fn suspend(
 /// Sets the running query aside, and asks its session for calls.
 pub(super) fn park(session: &mut Session, request: CallRequest, local: Option<Box<LocalQuery>>) {
     let mut running = session.running.take().expect("a statement is running");
-    running.has_effects = running.query().is_some_and(|it| it.query.pauses_for_effects());
+    running.has_effects = running.query().is_some_and(|planned| planned.query.pauses_for_effects());
     let number = running.number;
-    let locks_from = session.transaction.as_ref().map_or(0, |it| it.views.locks_from);
+    let locks_from =
+        session.transaction.as_ref().map_or(0, |transaction| transaction.views.locks_from);
     session.paused.parked.insert(number, Box::new(Parked { running, local, locks_from }));
     session.pg.resume(Outcome::Paused(PausedQuery { number, request }));
 }
@@ -122,7 +123,7 @@ pub(super) fn resume(
     let planned = running.query().filter(|_| running.has_effects);
     let view = planned
         .zip(session.transaction.as_mut())
-        .and_then(|(planned, it)| it.views.resume(planned, locks_from));
+        .and_then(|(planned, transaction)| transaction.views.resume(planned, locks_from));
     let transaction = view.map(|view| (session.caller(services), view));
     let resumption = Resumption {
         results,

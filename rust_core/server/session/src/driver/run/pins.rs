@@ -20,8 +20,8 @@ use phantom_types::{Datum, EvalContext};
 /// An INSERT of more rows fences all its shards at once.
 const FEW_ROWS: usize = 2;
 
-/// The one set that holds all keys of a statement by key, if there is one. The leader evaluates the
-/// keys again, so they must not depend on anything that is drawn.
+/// The one set that holds all keys of a statement by key, if there is one. The leader evaluates the keys
+/// again, so they must not call a volatile function.
 pub fn set_of_keys(planned: &Planned, parameters: &[Datum], eval: &EvalContext) -> Option<u32> {
     planned.point.as_ref()?;
     if let [table] = planned.tables.as_slice()
@@ -91,7 +91,8 @@ pub fn set_of_pins(
 ) -> Option<u32> {
     if matches!(planned.query.command, Command::Settle(_)) {
         // Only a home has all the writes from which the deferred checks are derived.
-        return home_of(planned).filter(|_| planned.tables.iter().all(|it| it.is_distributed()));
+        return home_of(planned)
+            .filter(|_| planned.tables.iter().all(|table| table.is_distributed()));
     }
     let has_values = planned.sequences.is_empty()
         || !query.values.is_empty()
@@ -103,7 +104,7 @@ pub fn set_of_pins(
         return Some(set);
     }
     let eval = EvalContext { meter: Meter::brief(), ..query.eval.clone() };
-    eval.draws.add(query.values.clone());
+    eval.volatile_state.add(query.values.clone());
     let scope = Scope::new(parameters, &eval);
     let set = match plan {
         Some(plan) => plan.only_set(planned, &scope)?,
@@ -116,9 +117,10 @@ pub fn set_of_pins(
 
 /// The home of all distributed tables of a statement, if they share one.
 pub fn home_of(planned: &Planned) -> Option<u32> {
-    let mut homes = planned.tables.iter().filter(|it| it.is_distributed()).map(|it| it.home());
+    let mut homes =
+        planned.tables.iter().filter(|table| table.is_distributed()).map(|table| table.home());
     let first = homes.next()??;
-    homes.all(|it| it == Some(first)).then_some(first)
+    homes.all(|home| home == Some(first)).then_some(first)
 }
 
 /// Whether an INSERT by key has parents in local or reference tables, which only the executor can read in a shard.
@@ -129,7 +131,7 @@ pub fn has_parents_outside(planned: &Planned) -> bool {
 
 /// Whether a statement that a user can write scans a distributed table.
 pub fn has_scans_to_pin(planned: &Planned) -> bool {
-    is_ordinary(&planned.query) && planned.scanned_tables().any(|(_, it)| it.is_distributed())
+    is_ordinary(&planned.query) && planned.scanned_tables().any(|(_, table)| table.is_distributed())
 }
 
 /// Whether a write may be given only the shards to which its scans are pinned. Foreign keys and global
@@ -137,7 +139,8 @@ pub fn has_scans_to_pin(planned: &Planned) -> bool {
 pub fn may_narrow(planned: &Planned) -> bool {
     // A statement with effects could not run again once a row has left those shards.
     let keeps_shard = |write: &bound::Query| {
-        let column = planned.tables[usize::from(write.target)].hashing().map(|it| it.column);
+        let column =
+            planned.tables[usize::from(write.target)].hashing().map(|hashing| hashing.column);
         match &write.command {
             Command::Update { assignments } => {
                 assignments.iter().all(|(attnum, _)| Some(*attnum) != column)
@@ -152,7 +155,7 @@ pub fn may_narrow(planned: &Planned) -> bool {
 
 /// Whether the calls of `nextval` in a statement are each evaluated exactly once, as those of serial
 /// columns in `INSERT .. VALUES` are.
-pub fn draws_exactly(planned: &Planned) -> bool {
+pub fn calls_nextval_exactly_once(planned: &Planned) -> bool {
     let query = &planned.query;
     let Command::Insert(insert) = &query.command else { return false };
     let certain = insert.rows.iter().flatten().filter(|value| is_next_value(value)).count();
@@ -167,8 +170,10 @@ pub fn draws_exactly(planned: &Planned) -> bool {
 fn is_next_value(expr: &Expr) -> bool {
     match &expr.kind {
         ExprKind::Call(NEXTVAL, _) => true,
-        ExprKind::Call(_, arguments) => matches!(arguments.as_slice(), [of] if is_next_value(of)),
-        ExprKind::Relabel(of) => is_next_value(of),
+        ExprKind::Call(_, arguments) => {
+            matches!(arguments.as_slice(), [operand] if is_next_value(operand))
+        }
+        ExprKind::Relabel(operand) => is_next_value(operand),
         _ => false,
     }
 }
@@ -216,27 +221,29 @@ fn can_run_in_a_shard(planned: &Planned) -> bool {
 /// Whether the foreign keys that a statement checks have both of their sides in one shard, or proxies there.
 /// Equal values of its deferrable keys must lie in one shard too.
 fn has_colocated_keys(planned: &Planned) -> bool {
-    let concerns = ForeignKeyChecks::of_statement(&planned.query, &planned.tables);
+    let checks = ForeignKeyChecks::of_statement(&planned.query, &planned.tables);
     let stays = |child: &Arc<Table>| {
-        let is_written = planned.written_tables().any(|table| table.oid == child.oid);
+        let is_plain_values = planned.written_tables().any(|table| table.oid == child.oid);
         child.foreign_keys.iter().all(|key| {
             planned.tables.iter().filter(|table| table.oid == key.parent).all(|parent| {
                 let is_checked =
-                    concerns.parents && is_written || concerns.children && parent.is_distributed();
+                    checks.parents && is_plain_values || checks.children && parent.is_distributed();
                 !is_checked || child.is_colocated_by(key, parent) || parent.has_proxies_for(key)
             })
         })
     };
     let has_local_duplicates = |table: &Arc<Table>| {
-        let column = table.hashing().map(|it| it.column);
+        let column = table.hashing().map(|hashing| hashing.column);
         column.is_none_or(|column| {
-            table.checked_keys().all(|key| key.equal_columns().any(|it| it == column))
+            table
+                .checked_keys()
+                .all(|key| key.equal_columns().any(|equal_column| equal_column == column))
         })
     };
-    let checks_duplicates = concerns.duplicates || concerns.children;
-    !concerns.any()
+    let checks_duplicates = checks.duplicates || checks.children;
+    !checks.any()
         || planned
             .tables
             .iter()
-            .all(|it| stays(it) && (!checks_duplicates || has_local_duplicates(it)))
+            .all(|table| stays(table) && (!checks_duplicates || has_local_duplicates(table)))
 }

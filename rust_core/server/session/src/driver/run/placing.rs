@@ -1,8 +1,9 @@
 //! Where a query runs: at the leader of one group, or on this node over several groups.
 //!
-//! A statement whose rows of distributed tables all lie in one shard goes to that shard's leader. Shard
-//! leaders know nothing of uncommitted descriptors, or of the advisory locks, sequences, writes and
-//! serializable reads in other groups, so a statement that needs any of those spans, like all other statements.
+//! A statement whose rows of distributed tables all lie in one shard goes to that shard's leader. All other
+//! statements *span*: they run on this node over several groups. Shard leaders know nothing of uncommitted
+//! descriptors, or of the advisory locks, sequences, writes and serializable reads in other groups, so a
+//! statement that needs any of those spans too.
 
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
@@ -39,7 +40,7 @@ impl Session {
     ) -> Option<GroupId> {
         // The leader that has the session's advisory locks must verify them.
         let has_locks = |group: &GroupId| {
-            self.held().is_none_or(|it| it.group == *group)
+            self.held().is_none_or(|locks| locks.group == *group)
                 || mutant!("locks_in_another_group_unverified")
         };
         self.group_of_rows(services, catalog, group, query).filter(has_locks)
@@ -79,8 +80,8 @@ impl Session {
         let sequence_group = self.sequence_group(catalog, planned);
         if !is_distributed(planned) {
             if !planned.sequences.is_empty() && sequence_group != Some(group) {
-                let needs_catalog =
-                    planned.asks.catalog || transaction.is_some_and(|it| it.changes_catalog);
+                let needs_catalog = planned.asks.catalog
+                    || transaction.is_some_and(|transaction| transaction.changes_catalog);
                 return sequence_group.filter(|_| {
                     planned.tables.is_empty() && !(needs_catalog || running.spans || is_old)
                 });
@@ -93,20 +94,23 @@ impl Session {
         // A shard's leader takes only small statements that need no state from another group.
         let home = only_home(&planned.tables).map(group_of_set);
         let scans_references = || planned.scanned_references().next().is_some();
-        let is_simple = transaction.is_none_or(|it| {
+        let is_simple = transaction.is_none_or(|transaction| {
             // A leader that has all of the transaction's writes can tell when they must become intents.
-            let is_small = it.state().size_bytes() <= services.spans.intents_from_bytes() / 2
-                || it.state().groups.keys().all(|group| Some(*group) == home);
-            let has_written = it.state().groups.get(&GroupId::ROWS).is_some_and(Written::has_rows);
+            let is_small = transaction.state().size_bytes()
+                <= services.spans.intents_from_bytes() / 2
+                || transaction.state().groups.keys().all(|group| Some(*group) == home);
+            let has_written =
+                transaction.state().groups.get(&GroupId::ROWS).is_some_and(Written::has_rows);
             // Only locks protect the parents that a shard has read, and a rollback to a savepoint frees those.
-            let may_unlock = it.state().level == Level::Serializable && it.has_savepoint();
+            let may_unlock =
+                transaction.state().level == Level::Serializable && transaction.has_savepoint();
             let needs_their_leader = (has_written || may_unlock)
                 && planned.read_references().next().is_some()
-                || it.state().level == Level::Serializable && scans_references();
-            !it.changes_catalog
+                || transaction.state().level == Level::Serializable && scans_references();
+            !transaction.changes_catalog
                 && is_small
                 && !needs_their_leader
-                && changed_tables(planned, it.state(), snapshot).is_empty()
+                && changed_tables(planned, transaction.state(), snapshot).is_empty()
         });
         let is_small = query.call.size_bytes() <= PINNED_BYTES_MAX;
         let is_parallel = running.plan.is_some() && home.is_some();
@@ -144,7 +148,7 @@ impl Session {
         let plan = running
             .plan
             .clone()
-            .filter(|it| if it.has_fragments() { may_cut } else { is_prunable });
+            .filter(|plan| if plan.has_fragments() { may_cut } else { is_prunable });
         if planned.takes_locks() {
             self.begin_implicit_transaction(services);
         }
@@ -155,11 +159,17 @@ impl Session {
         let snapshot =
             running.view_snapshot().or_else(|| self.transaction.as_ref()?.snapshot.as_ref());
         let view = running.view.as_ref().and_then(|view| view.writes.clone());
-        let changed = caller.transaction.as_ref().map(|it| changed_tables(&planned, it, snapshot));
+        let changed = caller
+            .transaction
+            .as_ref()
+            .map(|transaction| changed_tables(&planned, transaction, snapshot));
         // Storage that the applied catalog does not name is the transaction's own, and complete.
         let applied = catalog.snapshot();
         let committed = changed.into_iter().flatten().filter_map(|bound| {
-            applied.table_by_oid(bound.oid).filter(|it| it.storage_id == bound.storage_id).cloned()
+            applied
+                .table_by_oid(bound.oid)
+                .filter(|table| table.storage_id == bound.storage_id)
+                .cloned()
         });
         let changed_tables = committed.collect();
 
@@ -167,17 +177,17 @@ impl Session {
         let (eval, values) = (query.eval, query.values);
         // Leaders cannot check the tables that the transaction has changed.
         let first_sets = (is_distributed(&planned)
-            && self.transaction.as_ref().is_none_or(|it| !it.changes_catalog))
+            && self.transaction.as_ref().is_none_or(|transaction| !transaction.changes_catalog))
         .then(|| pins::first_sets(&planned, running.plan.as_deref(), &parameters, &eval))
         .flatten();
         let narrowed = match &plan {
             Some(plan) => Some(plan.bind(&planned, &parameters, &eval)),
             None => pruned_by_keys(&planned, &parameters, &eval),
         };
-        // The storage of a plan hides the rows of other shards. A write must fail if it needs them,
-        // so one with fragments has no pins.
+        // The storage of a plan hides the rows of other shards. A write must fail if it needs those rows, so
+        // a write whose plan has fragments is not pinned to shards.
         let plan = plan.or_else(|| narrowed.is_some().then(|| Arc::new(Plan::spanning(""))));
-        let plan = plan.filter(|it| !planned.takes_locks() || it.has_fragments());
+        let plan = plan.filter(|plan| !planned.takes_locks() || plan.has_fragments());
         let (planned, pushdown) = (narrowed.map_or(planned, Arc::new), plan.map(Pushdown::new));
 
         let query = phantom_distsql::Query {
@@ -269,7 +279,7 @@ fn is_costly_to_send(
 ) -> bool {
     query.call.size_bytes() >= LARGE_BYTES
         && services.leaders.leader(group) != services.gateway.node()
-        && !planned.point.as_ref().is_some_and(|it| it.is_required)
+        && !planned.point.as_ref().is_some_and(|point| point.is_required)
 }
 
 /// Records a serializable query's reads of tables that its transaction has rewritten. A rollback to a savepoint would
@@ -279,17 +289,21 @@ pub(super) fn note_rewritten_reads(
     services: &mut TxnServices<'_>,
     applied: &Catalog,
 ) {
-    let is_needed =
-        session.transaction.as_ref().is_some_and(|it| it.changes_catalog && it.has_savepoint())
-            && session.isolation(services).0 == Level::Serializable;
-    let planned = session.running.as_ref().and_then(|it| it.query()).filter(|_| is_needed);
+    let is_needed = session
+        .transaction
+        .as_ref()
+        .is_some_and(|transaction| transaction.changes_catalog && transaction.has_savepoint())
+        && session.isolation(services).0 == Level::Serializable;
+    let planned =
+        session.running.as_ref().and_then(|running| running.query()).filter(|_| is_needed);
     let Some((planned, transaction)) = planned.zip(session.transaction.as_ref()) else { return };
     let applied = applied.snapshot();
-    let is_plain_insert = matches!(&planned.query.command, phantom_ir::bound::Command::Insert(it) if !it.skip_conflicts && it.update.is_none());
+    let is_plain_insert = matches!(&planned.query.command, phantom_ir::bound::Command::Insert(insert) if !insert.skip_conflicts && insert.update.is_none());
     let is_read = |(at, _): &(u16, _)| !is_plain_insert || *at != planned.query.target;
     for (_, table) in (0..).zip(&planned.tables).filter(is_read) {
-        if let Some(former) =
-            applied.table_by_oid(table.oid).filter(|it| it.storage_id != table.storage_id)
+        if let Some(former) = applied
+            .table_by_oid(table.oid)
+            .filter(|committed| committed.storage_id != table.storage_id)
         {
             transaction.state().reads.add_table(former);
         }
@@ -305,16 +319,15 @@ pub(super) fn note_locked_reads(
 ) {
     let Work::Query(query) = work else { return };
     let Call::Local { planned, .. } = &query.call else { return };
-    let may_unlock = session
-        .transaction
-        .as_ref()
-        .is_some_and(|it| it.state().level == Level::Serializable && it.has_savepoint());
+    let may_unlock = session.transaction.as_ref().is_some_and(|transaction| {
+        transaction.state().level == Level::Serializable && transaction.has_savepoint()
+    });
     if may_unlock && session.isolation(services).0 != Level::Serializable {
         let applied = applied.snapshot();
         let tables = planned
             .tables
             .iter()
-            .filter_map(|it| Some((it.oid, Arc::clone(applied.table_by_oid(it.oid)?))));
+            .filter_map(|table| Some((table.oid, Arc::clone(applied.table_by_oid(table.oid)?))));
         session.transaction(services).locked_reads.extend(tables);
     }
 }
@@ -331,8 +344,9 @@ fn changed_tables<'p>(
     snapshot: Option<&Snapshot>,
 ) -> Vec<&'p Arc<Table>> {
     let is_unchanged = |table: &Table| {
-        let then = snapshot.and_then(|snapshot| snapshot.catalog.table_by_oid(table.oid));
-        table.colocation == NO_COLOCATION || then.is_some_and(|then| then.version == table.version)
+        let at_snapshot = snapshot.and_then(|snapshot| snapshot.catalog.table_by_oid(table.oid));
+        table.colocation == NO_COLOCATION
+            || at_snapshot.is_some_and(|at_snapshot| at_snapshot.version == table.version)
     };
     let tables =
         planned.tables.iter().filter(|_| transaction.read_ts.is_some() || snapshot.is_some());
@@ -349,7 +363,8 @@ fn pruned_by_keys(planned: &Planned, parameters: &[Datum], eval: &EvalContext) -
     let eval = EvalContext { meter: Meter::brief(), ..eval.clone() };
     let touched = contain("routing", || point.run(parameters, &eval).touches(&[], false)).ok()?;
     let places = point.places(&touched);
-    let sets = places.map(|(of, key, _)| (of.oid == table.oid).then(|| table.set_of(key)));
+    let sets =
+        places.map(|(key_table, key, _)| (key_table.oid == table.oid).then(|| table.set_of(key)));
     let sets = sets.collect::<Option<Set<u32>>>().filter(|sets| !sets.is_empty())?;
     let tables = vec![Arc::new(table.narrowed(|set| sets.contains(&set)))];
     (!eval.meter.ran_out()).then(|| Planned { tables, ..planned.clone() })

@@ -116,10 +116,10 @@ impl Sessions {
         let session = &mut self.live[id];
         let group = only_group(query);
         let is_too_large = query.encoded.len() > TREE_BYTES_MAX;
-        let may_use_replica = group.is_some_and(|it| session.may_use_replica(services, it));
+        let may_use_replica = group.is_some_and(|group| session.may_use_replica(services, group));
         let may_gain = may_use_replica
-            || group.is_some_and(|it| {
-                session.may_use_workers(services, it, self.runtime.sql_workers())
+            || group.is_some_and(|group| {
+                session.may_use_workers(services, group, self.runtime.sql_workers())
             });
         if group.is_some() && (is_too_large || !may_gain) {
             return false;
@@ -141,7 +141,7 @@ impl Sessions {
             .plans_are_shared()
             .then(|| self.routes.plan(query, &catalog, services.now, rows));
         if let Some(plan) =
-            cached.flatten().filter(|it| it.reads_many_rows.is_some() || !may_use_replica)
+            cached.flatten().filter(|plan| plan.reads_many_rows.is_some() || !may_use_replica)
         {
             return self.run_plan(services, id, query, plan);
         }
@@ -216,11 +216,11 @@ impl Sessions {
     ) -> bool {
         let session = &mut self.live[id];
         let group = only_group(query);
-        let is_used = group.is_none_or(|it| {
+        let is_used = group.is_none_or(|group| {
             plan.has_fragments()
-                && session.may_use_workers(services, it, self.runtime.sql_workers())
+                && session.may_use_workers(services, group, self.runtime.sql_workers())
         });
-        let may_use_replica = group.is_some_and(|it| session.may_use_replica(services, it));
+        let may_use_replica = group.is_some_and(|group| session.may_use_replica(services, group));
         let running = session.running.as_mut().expect("a statement is running");
         if !is_used {
             running.prefers_replica = may_use_replica && plan.reads_many_rows == Some(true);

@@ -3,7 +3,7 @@
 use phantom_base::{Error, Severity, sqlstate};
 use phantom_gateway::{Delivery, FlowEvent, Input, Owner, SpanResult};
 use phantom_leader::catalog::damage::with_lost_tables;
-use phantom_mvcc::Reading;
+use phantom_mvcc::ReadGuard;
 use phantom_statement::schema::StepKind;
 
 use super::{pauses, views};
@@ -26,9 +26,9 @@ impl Sessions {
     ) {
         // Ignore events of a statement that has ended.
         let Some(session) = self.live.get_mut(id) else { return };
-        let is_of =
+        let awaits_event =
             |running: &&mut Running| running.number == statement && running.stage.has_request();
-        let Some(running) = session.running.as_mut().filter(is_of) else { return };
+        let Some(running) = session.running.as_mut().filter(awaits_event) else { return };
         if let FlowEvent::Finished(_, commit) = &event {
             session.last_seen = session.last_seen.max(*commit);
         }
@@ -60,11 +60,14 @@ impl Sessions {
             FlowEvent::Uncommitted(kept)
                 if matches!(running.procedure, Procedure::LockTables(_)) =>
             {
-                let answers = SpanResult { count: kept.count, kept: vec![(running.group, *kept)] };
+                let answers =
+                    SpanResult { count: kept.count, accepted_writes: vec![(running.group, *kept)] };
                 return self.on_table_lock(services, id, answers);
             }
-            FlowEvent::Spanned(it) if matches!(running.procedure, Procedure::LockTables(_)) => {
-                return self.on_table_lock(services, id, *it);
+            FlowEvent::Spanned(answers)
+                if matches!(running.procedure, Procedure::LockTables(_)) =>
+            {
+                return self.on_table_lock(services, id, *answers);
             }
             FlowEvent::Failed(error) if error.severity == Severity::Fatal => {
                 running.stage = Stage::Local;
@@ -78,7 +81,9 @@ impl Sessions {
                 return sequences::on_answer(self, services, id, event);
             }
             FlowEvent::Rows(rows) => running.output.batches.push_back(rows),
-            FlowEvent::Queued(it) => return session.timing.note_queued(services.now, it),
+            FlowEvent::Queued(is_queued) => {
+                return session.timing.note_queued(services.now, is_queued);
+            }
             FlowEvent::RowsRead(count) => return session.timing.note_rows_read(count),
             FlowEvent::Filling(phase, fill) => {
                 let before = running.progress.as_deref();
@@ -95,7 +100,7 @@ impl Sessions {
             FlowEvent::Sequences(mut effects) => {
                 running.sets.clone_from(&effects.set);
                 // The step that moves a sequence must not change `currval`.
-                if running.statement.as_ref().and_then(|it| it.step_kind())
+                if running.statement.as_ref().and_then(|statement| statement.step_kind())
                     == Some(StepKind::Maintenance)
                 {
                     effects.set.clear();
@@ -126,7 +131,7 @@ impl Sessions {
             }
             FlowEvent::Paused(request, written) => {
                 running.stage = Stage::Paused(request, None);
-                if !written.kept.is_empty()
+                if !written.accepted_writes.is_empty()
                     && let Outcome::Failed(error) = session.keep_spanned(*written)
                 {
                     services.send(Input::Cancel(Owner::Session(id, statement)));
@@ -154,7 +159,7 @@ impl Sessions {
                 let running = session.running.as_mut().expect("a statement is running");
                 running.stage = Stage::Ended(Outcome::Failed(running.failure(error)));
                 if is_internal {
-                    session.forget_no_locks(services);
+                    session.end_lock_owner_if_unused(services);
                 }
             }
             FlowEvent::SystemRows(rows) if is_internal => {
@@ -169,7 +174,7 @@ impl Sessions {
     }
 
     /// Gives a transaction its snapshot of all groups, and sends the work that has waited for it.
-    fn on_snapshot(&mut self, services: &mut TxnServices<'_>, id: SessionId, reading: Reading) {
+    fn on_snapshot(&mut self, services: &mut TxnServices<'_>, id: SessionId, reading: ReadGuard) {
         let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         let Stage::AwaitingSnapshot(waiting) = running.stage.take() else {
@@ -191,8 +196,8 @@ impl Sessions {
             return sequences::begin(self, services, id);
         }
         if running.holds_rows_back() {
-            for rows in running.output.batches.iter_mut().filter(|it| it.credit > 0) {
-                services.send(Input::Taken(
+            for rows in running.output.batches.iter_mut().filter(|delivery| delivery.credit > 0) {
+                services.send(Input::Consumed(
                     Owner::Session(id, running.number),
                     std::mem::take(&mut rows.credit),
                 ));
@@ -206,7 +211,7 @@ impl Sessions {
             running.output.is_wanted = false;
             running.output.memory = memory;
             if running.stage.has_request() {
-                services.send(Input::Taken(Owner::Session(id, running.number), credit));
+                services.send(Input::Consumed(Owner::Session(id, running.number), credit));
             }
             session.pg.resume(match encoded {
                 Some(rows) => Outcome::EncodedRows(crate::pg::Job::new(move || rows.decode())),
@@ -226,13 +231,13 @@ impl Sessions {
             let deadline = running.deadline;
             session.running = None;
             session.release_read_tables(services);
-            session.transaction.iter().for_each(|it| it.publish_snapshot());
-            let how = match &end {
+            session.transaction.iter().for_each(|transaction| transaction.publish_snapshot());
+            let result = match &end {
                 Outcome::Done { rows, .. } | Outcome::Loaded { rows, .. } => Ok(*rows),
                 Outcome::Failed(error) => Err(error.sqlstate),
                 other => unreachable!("unexpected statement result {other:?}"),
             };
-            session.timing.end(services.now, how);
+            session.timing.end(services.now, result);
             let end = match end {
                 Outcome::Failed(error) if error.sqlstate == sqlstate::DATA_CORRUPTED => {
                     Outcome::Failed(with_lost_tables(error, &self.catalogs.of(session)))

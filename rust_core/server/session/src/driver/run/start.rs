@@ -21,33 +21,33 @@ pub(super) fn begin_chosen(
     sessions: &mut Sessions,
     services: &mut TxnServices<'_>,
     id: SessionId,
-    mut begun: PendingStatement,
+    mut pending: PendingStatement,
 ) {
     // Apply the session's settings, and make it the running statement.
     let session = &mut sessions.live[id];
-    let chosen = begun.chosen.take();
-    let PendingStatement { statement, parameters, is_part, rebound, .. } = begun;
+    let chosen = pending.chosen.take();
+    let PendingStatement { statement, parameters, is_part, rebound, .. } = pending;
     let plan = chosen.as_ref().unwrap_or(&statement);
-    let lacks_partitions = plan.query().is_some_and(|it| it.choice.is_some());
+    let lacks_partitions = plan.query().is_some_and(|planned| planned.choice.is_some());
     let is_current = !lacks_partitions && plans::is_current(plan, &sessions.catalogs.of(session));
     session.timing.wait(services.now, None);
     if sessions.metrics.is_tracked(session) {
         session.timing.track(&statement);
     }
     let mut extended = parameters.clone();
-    let (mut runs, failed) =
+    let (mut to_run, failed) =
         match sessions.with_settings(services, id, (plan, &mut extended), is_part) {
-            Ok(runs) => (runs, None),
+            Ok(to_run) => (to_run, None),
             Err(error) => (statement.clone(), Some(error)),
         };
     let session = &mut sessions.live[id];
-    runs = runs.switched(session.pg.settings().constraints()).map_or(runs, Arc::new);
+    to_run = to_run.switched(session.pg.settings().constraints()).map_or(to_run, Arc::new);
     let views = session.transaction.as_mut().map(|transaction| &mut transaction.views);
-    let view = views.and_then(|it| it.begin_read(&runs, services.gateway.next_flow()));
-    let running = Running::new(Some(runs.clone()), extended.clone(), is_part);
+    let view = views.and_then(|views| views.begin_read(&to_run, services.gateway.next_flow()));
+    let running = Running::new(Some(to_run.clone()), extended.clone(), is_part);
     let original = (chosen.is_some() || extended.len() > parameters.len())
         .then(|| (statement.clone(), parameters.clone()));
-    let progress = first_progress(session, &mut sessions.catalogs, &runs).map(Box::new);
+    let progress = first_progress(session, &mut sessions.catalogs, &to_run).map(Box::new);
     sessions.run_next(services, id, Running { rebound, original, progress, view, ..running });
 
     // Check privileges, and bind the statement again if it is out of date.
@@ -64,7 +64,7 @@ pub(super) fn begin_chosen(
             return Ok(());
         }
         if plan.asks_settings() {
-            runs.body.check_sequences(&sessions.catalogs.of(session))?;
+            to_run.body.check_sequences(&sessions.catalogs.of(session))?;
         }
         replication::check_identities(session, &mut sessions.catalogs, plan)
     });
@@ -73,17 +73,17 @@ pub(super) fn begin_chosen(
             return sessions.fail_running(services, id, error);
         }
         // A role or privilege granted through another node may not be applied here yet.
-        session.rebinding = Some(PendingStatement { statement, parameters, rebound: 1, ..begun });
+        session.rebinding = Some(PendingStatement { statement, parameters, rebound: 1, ..pending });
         session.timing.wait(services.now, Some(Wait::Text));
         return sessions.wait_for_catalog(id, plans::Awaited::Text(plans::PreparePurpose::Again));
     }
     if !is_current {
-        session.rebinding = Some(PendingStatement { statement, parameters, ..begun });
+        session.rebinding = Some(PendingStatement { statement, parameters, ..pending });
         session.timing.wait(services.now, Some(Wait::Text));
         return sessions.prepare_again(services, id);
     }
 
-    begin_checked(sessions, services, id, &runs, &parameters, begun.values);
+    begin_checked(sessions, services, id, &to_run, &parameters, pending.values);
 }
 
 /// Starts the running statement, which is current and permitted. `parameters` are those that its sender gave.
@@ -91,29 +91,31 @@ fn begin_checked(
     sessions: &mut Sessions,
     services: &mut TxnServices<'_>,
     id: SessionId,
-    runs: &Arc<Prepared>,
+    statement: &Arc<Prepared>,
     parameters: &Arc<[Datum]>,
     values: Vec<Datum>,
 ) {
     let session = &mut sessions.live[id];
     let running = session.running.as_ref().expect("a statement is running");
     let extended = Arc::clone(&running.parameters);
-    if let Some(planned) = runs.query().filter(|_| running.is_part && runs.step_kind().is_none()) {
+    if let Some(planned) =
+        statement.query().filter(|_| running.is_part && statement.step_kind().is_none())
+    {
         let committed = sessions.catalogs.committed(session);
         if let Err(error) = session.note_unlocked_uses(services, planned, &committed) {
             return sessions.fail_running(services, id, error);
         }
     }
-    if let Some(planned) = runs.query().filter(|it| lists_keys(it)) {
+    if let Some(planned) = statement.query().filter(|planned| lists_keys(planned)) {
         let now = services.leaders.hlc();
         session.transaction(services).key_changes.note_listing(planned, now);
     }
-    match &runs.body {
-        Body::Query(_) if session.has_internal_requests(runs) => {
+    match &statement.body {
+        Body::Query(_) if session.has_internal_requests(statement) => {
             sessions.begin_internal_requests(services, id, values);
         }
         Body::Query(planned) => sessions.begin_query(services, id, planned, &extended),
-        Body::Staged(_) => sessions.return_staged(id, runs.clone(), parameters),
+        Body::Staged(_) => sessions.return_staged(id, statement.clone(), parameters),
         Body::Schema(_) => sessions.begin_change(services, id),
         Body::Lock(lock) => sessions.begin_locking(services, id, lock),
         // The statement's object has disappeared since the session requested the run.

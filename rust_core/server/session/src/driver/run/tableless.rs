@@ -12,8 +12,8 @@ use phantom_leader::cancelled;
 use phantom_memory::{Meter, QueryMemory};
 use phantom_types::{EvalContext, SessionFormat};
 
-use crate::driver::census::Census;
-use crate::driver::internal_requests::activity::census_scope;
+use crate::driver::internal_requests::activity::poll_scope;
+use crate::driver::session_poll::SessionPoll;
 use crate::driver::slow::Wait;
 use crate::driver::state::{Running, Stage};
 use crate::driver::{SessionId, Sessions, TxnServices};
@@ -86,19 +86,19 @@ impl Sessions {
         let running = self.live.running(id);
         let Some(planned) = running.and_then(Running::query).cloned() else { return };
 
-        // A query of sessions first waits for their census.
-        let census = match census_scope(&self.live[id], &planned) {
-            Some(scope) => self.census(id, scope, Self::run_here),
-            None => Some(Census::default()),
+        // A query that lists sessions first waits for a poll of them.
+        let poll = match poll_scope(&self.live[id], &planned) {
+            Some(scope) => self.poll_sessions(id, scope, Self::run_here),
+            None => Some(SessionPoll::default()),
         };
-        let Some(census) = census else { return };
-        for node in &census.missing {
+        let Some(poll) = poll else { return };
+        for node in &poll.missing {
             self.live[id]
                 .warn(format!("{node} has not answered, so its sessions are not included"));
         }
 
         // Collect the executor's input.
-        let eval = match self.eval_here(id, &planned, &census) {
+        let eval = match self.eval_here(id, &planned, &poll) {
             Ok(eval) => eval,
             Err(error) => return self.fail_running(services, id, error),
         };
@@ -126,7 +126,7 @@ impl Sessions {
             Fragment::new(input)
         };
         let number = running.number;
-        let ticket = self.heavy.as_ref().map(|it| it.ticket(Waiter::Session(id, number)));
+        let ticket = self.heavy.as_ref().map(|queue| queue.ticket(Waiter::Session(id, number)));
         running.stage = Stage::Queued(Box::new(LocalQuery {
             build: Some(Box::new(build)),
             fragment: None,
@@ -141,7 +141,7 @@ impl Sessions {
     /// Gives a session's `LocalQuery` to the workers, unless it waits for admission.
     pub fn resume_here(&mut self, now: Nanos, id: SessionId, statement: u64) {
         let Some(session) = self.live.get_mut(id) else { return };
-        let running = session.running.as_mut().filter(|it| it.number == statement);
+        let running = session.running.as_mut().filter(|running| running.number == statement);
         let Some(Running { stage, .. }) = running else { return };
         let Stage::Queued(query) = stage else { return };
         if query.ticket.is_queued() {

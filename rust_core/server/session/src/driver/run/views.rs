@@ -4,7 +4,7 @@ use phantom_base::Error;
 use phantom_base::sync::Arc;
 use phantom_distsql::Request;
 use phantom_leader::is_snapshot_conflict;
-use phantom_mvcc::Reading;
+use phantom_mvcc::ReadGuard;
 use phantom_statement::Prepared;
 use phantom_statement::routine::view::outdated;
 
@@ -18,12 +18,12 @@ pub(super) fn enter(
     sessions: &mut Sessions,
     services: &mut TxnServices<'_>,
     id: SessionId,
-    begun: PendingStatement,
+    pending: PendingStatement,
 ) -> Option<PendingStatement> {
     let session = sessions.live.get_mut(id)?;
     let (open, usage) = session.pg.views();
     if open.is_empty() && session.transaction.is_none() {
-        return Some(begun);
+        return Some(pending);
     }
     let is_read_committed = session.pg.settings().isolation().is_read_committed();
     let step = cursor_step(&session.pg);
@@ -32,13 +32,13 @@ pub(super) fn enter(
     transaction.update_listings(step);
     if !(is_read_committed
         && transaction.views.lacks_snapshot()
-        && reads_or_waits(&begun.statement))
+        && reads_or_waits(&pending.statement))
     {
-        return Some(begun);
+        return Some(pending);
     }
 
-    session.timing.begin(services.now, &begun.statement.text);
-    let procedure = Procedure::ViewSnapshot(Box::new(begun), sessions.snapshot());
+    session.timing.begin(services.now, &pending.statement.text);
+    let procedure = Procedure::ViewSnapshot(Box::new(pending), sessions.snapshot());
     sessions.run_next(
         services,
         id,
@@ -63,24 +63,24 @@ pub(super) fn on_snapshot(
     sessions: &mut Sessions,
     services: &mut TxnServices<'_>,
     id: SessionId,
-    reading: Reading,
+    reading: ReadGuard,
 ) {
     let Some(running) = sessions.live.running_mut(id) else {
         return;
     };
     running.stage = Stage::Local;
-    let Procedure::ViewSnapshot(begun, catalog) = running.procedure.take() else {
+    let Procedure::ViewSnapshot(pending, catalog) = running.procedure.take() else {
         unreachable!("no statement waits for the snapshot of a view")
     };
     if let Some(error) = running.cancelled.take() {
         return sessions.fail_running(services, id, error);
     }
     sessions.live[id].transaction(services).views.set_snapshot(&Snapshot { reading, catalog });
-    sessions.begin(services, id, *begun);
+    sessions.begin(services, id, *pending);
 }
 
-/// Gives the running query's view a new timestamp, if `error` reports a change since the present one. All that
-/// has read at the view then runs again. Returns whether the error was handled.
+/// Gives the running query's view a new timestamp, if `error` reports a change since the present one.
+/// Everything that has read at the view then runs again. Returns whether the error was handled.
 pub(super) fn renew_for(
     sessions: &mut Sessions,
     services: &mut TxnServices<'_>,
@@ -93,13 +93,13 @@ pub(super) fn renew_for(
     let is_outdated = running.view_snapshot().is_some() && is_snapshot_conflict(error);
     let Some(statement) = running.statement.clone().filter(|_| is_outdated) else { return false };
     running.stage = Stage::Local;
-    let again = running.take_pending(statement);
+    let pending = running.take_pending(statement);
     if let Some(reason) = running.cancelled.take() {
         sessions.fail_running(services, id, reason);
         return true;
     }
-    match sessions.live[id].transaction(services).views.renew(again.statement.takes_locks()) {
-        Renewal::Query => sessions.begin(services, id, again),
+    match sessions.live[id].transaction(services).views.renew(pending.statement.takes_locks()) {
+        Renewal::Query => sessions.begin(services, id, pending),
         Renewal::Statement => sessions.fail_running(services, id, outdated(error.clone())),
         Renewal::Refused => sessions.fail_running(services, id, error.clone()),
     }

@@ -107,7 +107,7 @@ impl Statistics {
         for (key, entry) in &other.entries {
             self.entries
                 .entry(*key)
-                .and_modify(|it| it.add(entry))
+                .and_modify(|total| total.add(entry))
                 .or_insert_with(|| entry.clone());
         }
     }
@@ -131,8 +131,9 @@ impl Statistics {
         let names = xxh3_64_with_seed(pg.database().as_bytes(), names);
         let text = execution.text.as_bytes();
         let alias = (text.len() <= BYTES_MAX).then(|| xxh3_64_with_seed(text, names));
-        let known = alias.and_then(|alias| self.aliases.get(&alias).copied());
-        let key = known.unwrap_or_else(|| self.admit(pg, &catalog.snapshot(), execution, alias));
+        let aliased_key = alias.and_then(|alias| self.aliases.get(&alias).copied());
+        let key =
+            aliased_key.unwrap_or_else(|| self.admit(pg, &catalog.snapshot(), execution, alias));
         let entry = self.entries.get_mut(&key).expect("an eviction clears the aliases");
 
         entry.min_ns = if entry.calls == 0 { took_ns } else { entry.min_ns.min(took_ns) };
@@ -159,7 +160,7 @@ impl Statistics {
     ) -> u64 {
         let text = normalize(&execution.text, execution.parameter_count);
         let role = role_of(catalog, pg.settings().role());
-        let database = catalog.database_named(pg.database()).map_or(0, |it| it.oid);
+        let database = catalog.database_named(pg.database()).map_or(0, |database| database.oid);
         let query_id = xxh3_64(text.as_bytes());
         let owner = u64::from(role) << 32 | u64::from(database);
         let key = xxh3_64_with_seed(&owner.to_le_bytes(), query_id);
@@ -178,13 +179,14 @@ impl Statistics {
     }
 
     fn evict(&mut self) {
-        let mut weights: Vec<_> = self.entries.iter().map(|(key, it)| (it.weight, *key)).collect();
+        let mut weights: Vec<_> =
+            self.entries.iter().map(|(key, entry)| (entry.weight, *key)).collect();
         weights.sort_unstable();
         for (_, key) in weights.iter().take(self.entries_max.div_ceil(10)) {
             self.entries.remove(key);
             self.evicted += 1;
         }
-        self.entries.values_mut().for_each(|it| it.weight -= it.weight / 64);
+        self.entries.values_mut().for_each(|entry| entry.weight -= entry.weight / 64);
         self.aliases.clear();
     }
 

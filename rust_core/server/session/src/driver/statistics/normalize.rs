@@ -14,7 +14,7 @@ const TYPES: [&str; 8] =
 const CLAUSES: [&str; 6] = ["limit", "offset", "having", "union", "select", "for"];
 
 #[derive(Clone, Copy, PartialEq)]
-enum Kind {
+enum TokenKind {
     Blank,
     Word,
     Number,
@@ -26,12 +26,12 @@ fn is_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || byte >= 0x80
 }
 
-fn run(bytes: &[u8], is_part: impl Fn(u8) -> bool) -> usize {
+fn prefix_length(bytes: &[u8], is_part: impl Fn(u8) -> bool) -> usize {
     bytes.iter().take_while(|byte| is_part(**byte)).count()
 }
 
 /// The length of a token that starts with its quote.
-fn quoted(bytes: &[u8], has_escapes: bool) -> usize {
+fn quoted_length(bytes: &[u8], has_escapes: bool) -> usize {
     let (quote, mut at) = (bytes.first(), 1);
     while let Some(byte) = bytes.get(at) {
         let is_quote = Some(byte) == quote;
@@ -44,13 +44,13 @@ fn quoted(bytes: &[u8], has_escapes: bool) -> usize {
 }
 
 /// The length of a string, with the parts that continue it on later lines under the same rules.
-fn string(bytes: &[u8], has_escapes: bool) -> usize {
-    let mut end = quoted(bytes, has_escapes);
+fn string_length(bytes: &[u8], has_escapes: bool) -> usize {
+    let mut end = quoted_length(bytes, has_escapes);
     loop {
         let mut at = end;
         while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
             at += match rest {
-                [b'-', b'-', ..] => run(rest, |byte| byte != b'\n' && byte != b'\r'),
+                [b'-', b'-', ..] => prefix_length(rest, |byte| byte != b'\n' && byte != b'\r'),
                 [first, ..] if first.is_ascii_whitespace() => 1,
                 _ => break,
             };
@@ -60,11 +60,11 @@ fn string(bytes: &[u8], has_escapes: bool) -> usize {
         if !(next.starts_with(b"'") && gap.iter().any(|byte| matches!(byte, b'\n' | b'\r'))) {
             return end;
         }
-        end = at + quoted(next, has_escapes);
+        end = at + quoted_length(next, has_escapes);
     }
 }
 
-fn comment(bytes: &[u8]) -> usize {
+fn comment_length(bytes: &[u8]) -> usize {
     let (mut depth, mut at) = (1, 2);
     while depth > 0 && at < bytes.len() {
         (depth, at) = match bytes.get(at..at + 2) {
@@ -77,49 +77,53 @@ fn comment(bytes: &[u8]) -> usize {
 }
 
 /// A parameter, or a string between two dollar tags.
-fn dollar(text: &str) -> (Kind, usize) {
+fn dollar(text: &str) -> (TokenKind, usize) {
     let name = text.as_bytes().get(1..).unwrap_or_default();
-    let length = 1 + run(name, is_word);
+    let length = 1 + prefix_length(name, is_word);
     let tag = text.get(..=length).filter(|tag| tag.ends_with('$'));
     let Some(tag) = tag.filter(|_| !name.first().is_some_and(u8::is_ascii_digit)) else {
-        return (Kind::Other, length);
+        return (TokenKind::Other, length);
     };
     let end = text.get(tag.len()..).and_then(|body| body.find(tag));
-    (Kind::Text, end.map_or(text.len(), |end| end + 2 * tag.len()))
+    (TokenKind::Text, end.map_or(text.len(), |end| end + 2 * tag.len()))
 }
 
-fn number(bytes: &[u8]) -> usize {
-    let length = run(bytes, |byte| is_word(byte) || byte == b'.');
+fn number_length(bytes: &[u8]) -> usize {
+    let length = prefix_length(bytes, |byte| is_word(byte) || byte == b'.');
     match bytes.get(length - 1..) {
-        Some([b'e' | b'E', b'+' | b'-', exponent @ ..]) => length + 1 + run(exponent, is_word),
+        Some([b'e' | b'E', b'+' | b'-', exponent @ ..]) => {
+            length + 1 + prefix_length(exponent, is_word)
+        }
         _ => length,
     }
 }
 
 /// The kind and the length of the first token of a text that is not empty.
-fn token(text: &str) -> (Kind, usize) {
+fn token(text: &str) -> (TokenKind, usize) {
     match text.as_bytes() {
-        bytes @ [b'-', b'-', ..] => (Kind::Blank, run(bytes, |byte| byte != b'\n')),
-        bytes @ [b'/', b'*', ..] => (Kind::Blank, comment(bytes)),
-        bytes @ [b'\'', ..] => (Kind::Text, string(bytes, false)),
-        bytes @ [b'"', ..] => (Kind::Other, quoted(bytes, false)),
+        bytes @ [b'-', b'-', ..] => (TokenKind::Blank, prefix_length(bytes, |byte| byte != b'\n')),
+        bytes @ [b'/', b'*', ..] => (TokenKind::Blank, comment_length(bytes)),
+        bytes @ [b'\'', ..] => (TokenKind::Text, string_length(bytes, false)),
+        bytes @ [b'"', ..] => (TokenKind::Other, quoted_length(bytes, false)),
         [prefix @ (b'e' | b'E' | b'b' | b'B' | b'x' | b'X' | b'n' | b'N'), rest @ ..]
             if rest.starts_with(b"'") =>
         {
-            (Kind::Text, 1 + string(rest, prefix.eq_ignore_ascii_case(&b'e')))
+            (TokenKind::Text, 1 + string_length(rest, prefix.eq_ignore_ascii_case(&b'e')))
         }
         [b'$', ..] => dollar(text),
-        bytes @ ([b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..]) => (Kind::Number, number(bytes)),
-        bytes @ [first, ..] if is_word(*first) => {
-            (Kind::Word, run(bytes, |byte| is_word(byte) || byte == b'$'))
+        bytes @ ([b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..]) => {
+            (TokenKind::Number, number_length(bytes))
         }
-        [first, ..] if first.is_ascii_whitespace() => (Kind::Blank, 1),
-        _ => (Kind::Other, 1),
+        bytes @ [first, ..] if is_word(*first) => {
+            (TokenKind::Word, prefix_length(bytes, |byte| is_word(byte) || byte == b'$'))
+        }
+        [first, ..] if first.is_ascii_whitespace() => (TokenKind::Blank, 1),
+        _ => (TokenKind::Other, 1),
     }
 }
 
 fn is_among(word: &str, words: &[&str]) -> bool {
-    words.iter().any(|it| word.eq_ignore_ascii_case(it))
+    words.iter().any(|candidate| word.eq_ignore_ascii_case(candidate))
 }
 
 /// The highest number of any parameter in the part of a text that `normalize` keeps, or 0.
@@ -130,7 +134,7 @@ pub fn last_parameter(text: &str) -> usize {
         let Some((token, rest)) = left.split_at_checked(length) else { break };
         let number = token.strip_prefix('$').and_then(|digits| digits.parse::<u16>().ok());
         last = last.max(number.map_or(0, usize::from));
-        tokens += usize::from(kind != Kind::Blank);
+        tokens += usize::from(kind != TokenKind::Blank);
         left = rest;
     }
     last
@@ -148,17 +152,17 @@ pub fn normalize(text: &str, mut parameters: usize) -> String {
         let [before, previous] = recent;
         let starts_item = is_among(previous, &["by", ",", "("]);
         match (kind, token) {
-            (Kind::Blank, _) if out.is_empty() || out.ends_with(' ') => {}
-            (Kind::Blank, _) => out.push(' '),
-            (Kind::Number, _) if list == Some(depth) && starts_item => out.push_str(token),
-            (Kind::Number | Kind::Text, _) => {
+            (TokenKind::Blank, _) if out.is_empty() || out.ends_with(' ') => {}
+            (TokenKind::Blank, _) => out.push(' '),
+            (TokenKind::Number, _) if list == Some(depth) && starts_item => out.push_str(token),
+            (TokenKind::Number | TokenKind::Text, _) => {
                 if previous == "-" && out.ends_with('-') && is_among(before, &["=", ",", "("]) {
                     out.pop();
                 }
                 parameters += 1;
                 write!(out, "${parameters}").expect("writing to a String cannot fail");
             }
-            (Kind::Word | Kind::Other, _) => out.push_str(token),
+            (TokenKind::Word | TokenKind::Other, _) => out.push_str(token),
         }
         depth += i32::from(token == "(") - i32::from(token == ")");
         if is_among(token, &["by"]) || token == "(" && is_among(previous, &TYPES) {
@@ -166,7 +170,7 @@ pub fn normalize(text: &str, mut parameters: usize) -> String {
         } else if list > Some(depth) || is_among(token, &CLAUSES) {
             list = None;
         }
-        if kind != Kind::Blank {
+        if kind != TokenKind::Blank {
             recent = [previous, token];
         }
     }

@@ -8,7 +8,7 @@ use phantom_gateway::commit::Commit;
 use phantom_gateway::{Gateway, Input, Owner, Start};
 use phantom_groups::entry::BoundTable;
 use phantom_leader::lost_registration;
-use phantom_leader::work::{Held, Level, Prepare, ShardWork, Work};
+use phantom_leader::work::{Level, Prepare, SessionLocks, ShardWork, Work};
 use phantom_mvcc::key::RelationId;
 
 use super::Transaction;
@@ -23,7 +23,11 @@ use crate::pg::Outcome;
 impl Transaction {
     /// The groups where the transaction has written or locked. If there are any, also the groups
     /// that must check its serializable reads or its session's advisory locks.
-    pub(super) fn participants(&self, gateway: &Gateway, held: Option<Held>) -> Vec<GroupId> {
+    pub(super) fn participants(
+        &self,
+        gateway: &Gateway,
+        held: Option<SessionLocks>,
+    ) -> Vec<GroupId> {
         let groups = self.state.groups.iter();
         let locked = groups.filter(|(_, written)| written.has_rows() || written.grant.is_some());
         let mut all: Set<GroupId> = locked.map(|(group, _)| *group).collect();
@@ -31,15 +35,20 @@ impl Transaction {
             all.extend(gateway.registered_groups(self.id()));
         }
         if !all.is_empty() {
-            all.extend(held.map(|it| it.group));
+            all.extend(held.map(|locks| locks.group));
         }
         all.into_iter().collect()
     }
 
     /// A group that needs a flush before it can prepare: one with a very large row, or one that must verify the
     /// session's advisory locks but has not registered the transaction.
-    pub(super) fn group_to_flush(&self, gateway: &Gateway, held: Option<Held>) -> Option<GroupId> {
-        let unvisited = held.map(|it| it.group).filter(|it| !gateway.has_visited(self.id(), *it));
+    pub(super) fn group_to_flush(
+        &self,
+        gateway: &Gateway,
+        held: Option<SessionLocks>,
+    ) -> Option<GroupId> {
+        let unvisited =
+            held.map(|locks| locks.group).filter(|group| !gateway.has_visited(self.id(), *group));
         self.group_with_large_row().or(unvisited)
     }
 
@@ -47,7 +56,8 @@ impl Transaction {
     fn list_modified_tables(&mut self, catalog: &CatalogSnapshot) {
         let database = catalog.database();
         let (name, columns) = messages::key_of(self.id());
-        let written = self.state.groups.get_mut(&GroupId::ROWS).filter(|it| it.has_rows());
+        let written =
+            self.state.groups.get_mut(&GroupId::ROWS).filter(|written| written.has_rows());
         if let Some(written) = written.filter(|_| !database.publications.is_empty()) {
             let oids: Vec<u32> = self.modified.iter().copied().collect();
             let mut row = Vec::new();
@@ -96,23 +106,32 @@ impl Transaction {
     }
 
     fn tables_in(&self, group: GroupId) -> Vec<BoundTable> {
-        self.tables.iter().filter(|(of, _)| *of == group).map(|(_, table)| *table).collect()
+        self.tables
+            .iter()
+            .filter(|(table_group, _)| *table_group == group)
+            .map(|(_, table)| *table)
+            .collect()
     }
 }
 
 /// Refuses the commit of writes that publications cannot send because of its schema changes.
 fn check_published_writes(catalogs: &mut SessionCatalogs, session: &mut Session) -> Result<()> {
-    if session.transaction.as_ref().is_none_or(|it| !it.changes_catalog || it.modified.is_empty()) {
+    if session
+        .transaction
+        .as_ref()
+        .is_none_or(|transaction| !transaction.changes_catalog || transaction.modified.is_empty())
+    {
         return Ok(());
     }
     let committed = catalogs.applied.of_database(session.pg.settings().other_database());
-    let own = catalogs.of(session);
-    let oids = session.transaction.iter().flat_map(|it| &it.modified);
-    oids.filter_map(|it| committed.table_by_oid(*it))
-        .try_for_each(|it| own.check_published_writes(it))
+    let with_changes = catalogs.of(session);
+    let oids = session.transaction.iter().flat_map(|transaction| &transaction.modified);
+    oids.filter_map(|oid| committed.table_by_oid(*oid))
+        .try_for_each(|table| with_changes.check_published_writes(table))
 }
 
-/// A group whose checks need a request before the commit: it takes no part in that, or must wait for a lock.
+/// A group whose checks need a request before the commit, because it takes no part in the commit or must wait
+/// for a lock.
 pub(super) fn group_to_check(
     sessions: &mut Sessions,
     services: &TxnServices<'_>,
@@ -120,20 +139,21 @@ pub(super) fn group_to_check(
 ) -> Result<Option<GroupId>> {
     let session = &mut sessions.live[id];
     let held = session.held();
-    let own = session
+    let with_changes = session
         .transaction
         .as_ref()
-        .is_some_and(|it| it.changes_catalog)
+        .is_some_and(|transaction| transaction.changes_catalog)
         .then(|| sessions.catalogs.of(session));
     let committed = sessions.catalogs.committed(session);
     let Some(transaction) = &mut session.transaction else { return Ok(None) };
     let uses = std::mem::take(&mut session.unlocked);
     if !uses.is_empty() && !transaction.has_written_only(RelationId::is_outcome) {
         let participants = transaction.participants(services.gateway, held);
-        transaction.read_checks = uses.into_checks(&participants, &committed, own.as_deref())?;
+        transaction.read_checks =
+            uses.into_checks(&participants, &committed, with_changes.as_deref())?;
     }
     super::key_changes::add_checks(transaction, &committed);
-    super::holders::add_locks(transaction, &committed, own.as_deref());
+    super::holders::add_locks(transaction, &committed, with_changes.as_deref());
     if transaction.read_checks.is_empty() {
         return Ok(None);
     }
@@ -142,7 +162,7 @@ pub(super) fn group_to_check(
     let early = transaction
         .read_checks
         .iter()
-        .find(|(group, it)| !participants.contains(group) || !it.closed.is_empty());
+        .find(|(group, checks)| !participants.contains(group) || !checks.closed.is_empty());
     Ok(early.map(|(group, _)| *group))
 }
 

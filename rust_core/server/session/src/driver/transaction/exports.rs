@@ -1,6 +1,6 @@
 //! `pg_export_snapshot()` and SET TRANSACTION SNAPSHOT, with which `pg_dump -j` reads one state through several
 //! sessions. A snapshot can be imported on the exporter's node, while the exporting transaction is open.
-//! That of a new replication slot is a retention hold, so any node can import it.
+//! The snapshot of a new replication slot is kept by a retention hold, so any node can import it.
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Error, Map, Result, Timestamp, sqlstate};
@@ -10,10 +10,11 @@ use super::{Snapshot, Transaction};
 use crate::driver::state::Session;
 use crate::driver::{SessionId, Sessions, TxnServices};
 
-/// Marks the error for an unknown snapshot, whose hold this node may have yet to apply.
+/// Marks the error for an unknown snapshot. This node may not have applied the snapshot's retention hold yet.
 pub const IMPORT_CHECK: &str = "ImportSnapshot";
 
-/// The snapshots that the transactions of all fronts have exported and taken, by identifier.
+/// By identifier, the exported snapshots of all fronts' transactions, each with its read timestamp. A
+/// snapshot is listed once its transaction has acquired it.
 pub type Exports = Arc<Mutex<Map<String, (Timestamp, Option<Snapshot>)>>>;
 
 /// A transaction's entry in `Exports`, which ends with it.
@@ -29,18 +30,20 @@ impl Drop for Export {
 }
 
 impl Transaction {
-    /// Lets other sessions import the snapshot, if it is exported and taken. Call after each statement.
+    /// Lets other sessions import the snapshot, if the transaction has exported and acquired it. Call after
+    /// each statement.
     pub fn publish_snapshot(&self) {
         if let (Some(Export { name, all }), Some(read_ts)) = (&self.exported, self.state.read_ts) {
-            let shared = || (read_ts, self.snapshot.as_ref().map(Snapshot::again));
+            let shared = || (read_ts, self.snapshot.as_ref().map(Snapshot::clone_pinned));
             all.lock().entry(name.clone()).or_insert_with(shared);
         }
     }
 }
 
 impl Snapshot {
-    pub(super) fn again(&self) -> Self {
-        Self { reading: self.reading.again(), catalog: Arc::clone(&self.catalog) }
+    /// A copy that pins the snapshot's versions by itself.
+    pub(super) fn clone_pinned(&self) -> Self {
+        Self { reading: self.reading.clone_guard(), catalog: Arc::clone(&self.catalog) }
     }
 }
 
@@ -60,7 +63,8 @@ impl Session {
             )
             .with_hint("Use BEGIN ISOLATION LEVEL REPEATABLE READ."));
         }
-        let name = format!("{:016X}-1", self.transaction_number(services, true));
+        let is_part = true;
+        let name = format!("{:016X}-1", self.transaction_number(services, is_part));
         let all = Arc::clone(exports);
         self.transaction(services)
             .exported
@@ -71,7 +75,9 @@ impl Session {
     /// Whether the session has exported a snapshot that its transaction has yet to take.
     pub(in crate::driver) fn lacks_exported_snapshot(&self) -> bool {
         let transaction = self.transaction.as_deref();
-        transaction.is_some_and(|it| it.exported.is_some() && it.state.read_ts.is_none())
+        transaction.is_some_and(|transaction| {
+            transaction.exported.is_some() && transaction.state.read_ts.is_none()
+        })
     }
 }
 
@@ -103,16 +109,18 @@ pub fn import_snapshot(
     }
 
     // Share the exporter's read timestamp and snapshot.
-    let share =
-        |(at, snapshot): &(_, Option<Snapshot>)| (*at, snapshot.as_ref().map(Snapshot::again));
-    let exported = sessions.directory.exports.lock().get(name).map(share);
-    let of_slot = || {
-        let at = sessions.catalog.holds().named(&format!("snapshot {name}"))?;
-        // With an empty catalog, each table is compared with its descriptor in the snapshot.
-        let reading = sessions.horizon.read_elsewhere(at)?;
-        Some((at, Some(Snapshot { reading, catalog: Arc::default() })))
+    let share = |(at, snapshot): &(_, Option<Snapshot>)| {
+        (*at, snapshot.as_ref().map(Snapshot::clone_pinned))
     };
-    let Some((read_ts, snapshot)) = exported.or_else(of_slot) else {
+    let exported = sessions.directory.exports.lock().get(name).map(share);
+    let slot_snapshot = || {
+        let at = sessions.catalog.holds().named(&format!("snapshot {name}"))?;
+        // The catalog at that timestamp is unknown. With an empty one, every table counts as changed, so each
+        // is compared with its descriptor in the snapshot.
+        let pin_reading = sessions.horizon.read_elsewhere(at)?;
+        Some((at, Some(Snapshot { reading: pin_reading, catalog: Arc::default() })))
+    };
+    let Some((read_ts, snapshot)) = exported.or_else(slot_snapshot) else {
         let message = format!("invalid snapshot identifier: \"{name}\"");
         return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
             .with_hint("The exporting transaction must be open, on the same node.")

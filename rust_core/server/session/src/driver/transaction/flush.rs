@@ -10,11 +10,11 @@
 
 use phantom_base::GroupId;
 use phantom_base::sync::Arc;
-use phantom_gateway::{Input, LARGE_BYTES, Part, Start};
+use phantom_gateway::{Input, LARGE_BYTES, Start, TransactionPart};
 use phantom_groups::entry::BoundTable;
 use phantom_leader::schema_key_in;
 use phantom_leader::work::{Apply, ShardWork, UncommittedResult, Verdict, Work};
-use phantom_mvcc::Own;
+use phantom_mvcc::BufferedRow;
 use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_statement::TwoPhaseVerb;
 use phantom_types::FIRST_USER_OID;
@@ -37,35 +37,39 @@ fn is_of_table(key: &[u8]) -> bool {
     RelationId::parse(key).is_some_and(|(relation, _)| relation.number >= FIRST_USER_OID)
 }
 
-fn is_large_row(key: &[u8], own: &Own) -> bool {
-    is_of_table(key) && own.size_bytes(key) > LARGE_BYTES
+fn is_large_row(key: &[u8], write: &BufferedRow) -> bool {
+    is_of_table(key) && write.size_bytes(key) > LARGE_BYTES
 }
 
 impl Transaction {
     /// Takes note that a statement of `rows` rows has written intents.
     pub(super) fn note_intents(&mut self, rows: u64) {
         if rows <= SMALL_ROWS_MAX && self.state.size_bytes() >= FULL_BYTES_MIN {
-            let groups = self.state.groups.iter().filter(|(_, it)| !it.overlay.is_empty());
+            let groups =
+                self.state.groups.iter().filter(|(_, written)| !written.overlay.is_empty());
             self.to_flush = groups.map(|(group, _)| *group).collect();
         }
     }
 
     /// A group whose buffer has a very large row.
     pub(super) fn group_with_large_row(&self) -> Option<GroupId> {
-        let mut groups =
-            self.state.groups.iter().filter(|(_, it)| it.overlay.size_bytes() > LARGE_BYTES);
+        let mut groups = self
+            .state
+            .groups
+            .iter()
+            .filter(|(_, written)| written.overlay.size_bytes() > LARGE_BYTES);
         groups
-            .find(|(_, it)| it.overlay.iter().any(|(key, own)| is_large_row(key, own)))
+            .find(|(_, written)| written.overlay.iter().any(|(key, own)| is_large_row(key, own)))
             .map(|(group, _)| *group)
     }
 
     /// Takes a group whose buffer must be flushed before a statement.
-    pub(in crate::driver) fn next_flush(&mut self, begun: &PendingStatement) -> Option<GroupId> {
+    pub(in crate::driver) fn next_flush(&mut self, pending: &PendingStatement) -> Option<GroupId> {
         let is_worthwhile = !self.to_flush.is_empty()
             && self
                 .entries_under_savepoint()
                 .is_none_or(|entries| entries >= ENTRIES_UNDER_SAVEPOINT);
-        self.to_flush.pop_if(|_| is_worthwhile && begun.is_part && begun.statement.is_write())
+        self.to_flush.pop_if(|_| is_worthwhile && pending.is_part && pending.statement.is_write())
     }
 }
 
@@ -82,24 +86,28 @@ impl Sessions {
         let transaction = session.transaction(services);
         let mut part = transaction.state.part(group);
         part.unlocked_reads = transaction.read_checks.remove(&group);
-        let checks_reads = part.unlocked_reads.as_ref().is_some_and(|it| !it.read.is_empty());
+        let checks_reads = part.unlocked_reads.as_ref().is_some_and(|reads| !reads.read.is_empty());
         transaction.checked_groups.extend(checks_reads.then_some(group));
 
         // The transaction holds the tables whose schemas it has changed, so their versions need no check.
         let is_unchanged = |table: &BoundTable| {
             part.overlay.get(&schema_key_in(set_of_group(group), table.oid)).is_none()
         };
-        let tables = transaction.tables.iter().filter(|(of, _)| *of == group).map(|it| it.1);
+        let tables = transaction
+            .tables
+            .iter()
+            .filter(|(table_group, _)| *table_group == group)
+            .map(|entry| entry.1);
         let tables = tables.filter(is_unchanged).collect();
 
-        let rows = part.overlay.iter().filter(|(key, own)| match then {
+        let rows = part.overlay.iter().filter(|(key, write)| match then {
             AfterFlush::Statement(_) => part.unlocked_reads.is_none() && is_of_table(key),
-            AfterFlush::Commit | AfterFlush::Prepare(_) => is_large_row(key, own),
+            AfterFlush::Commit | AfterFlush::Prepare(_) => is_large_row(key, write),
         });
-        let rows: Vec<_> = rows.map(|(key, own)| (key.clone(), own.clone())).collect();
+        let rows: Vec<_> = rows.map(|(key, write)| (key.clone(), write.clone())).collect();
         let mut rest = (*part.overlay).clone();
         for (key, _) in &rows {
-            rest.put_back(key.clone(), None);
+            rest.undo_write(key.clone(), None);
         }
         let (apply, overlay) = (Arc::new(Apply::of_buffered(tables, rows)), Arc::new(rest));
         if let AfterFlush::Statement(begun) = &then {
@@ -115,7 +123,10 @@ impl Sessions {
         );
         let session = &self.live[id];
         let request = session.request(group, Work::Shard(ShardWork::Apply(apply, true)));
-        services.send(Input::Start(Start { part: Some(Part { overlay, ..part }), ..request }));
+        services.send(Input::Start(Start {
+            part: Some(TransactionPart { overlay, ..part }),
+            ..request
+        }));
     }
 
     /// Starts the statement or the commit that has waited for a flush.

@@ -14,9 +14,9 @@ use phantom_catalog::{CatalogSnapshot, Table};
 use phantom_gateway::Written;
 use phantom_ir::bound::{CursorLocks, WaitPolicy};
 use phantom_leader::work::UncommittedResult;
-use phantom_leader::{mark_key, of_key_changes, reuse_mark};
+use phantom_leader::{key_changes_mark, mark_key, reuse_mark};
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
-use phantom_mvcc::{COVERED, Overlay, Own, Reading};
+use phantom_mvcc::{BufferedRow, COVERED, Overlay, ReadGuard};
 use phantom_statement::routine::view::CursorStep;
 use phantom_statement::{KeyReuse, Planned};
 use phantom_types::is_temporary;
@@ -29,7 +29,7 @@ use crate::pg::cursor_step;
 /// The limit on a transaction's reuse marks. Further reuses count as changes of primary keys.
 const REUSE_MARKS_MAX: usize = 16 << 10;
 
-/// A transaction's part in this, by the OIDs of tables.
+/// A transaction's changes of primary keys and its cursors' listings of keys, by the OIDs of tables.
 #[derive(Default)]
 pub struct KeyChanges {
     /// The tables whose rows it may have moved, with the groups that it wrote then.
@@ -39,7 +39,7 @@ pub struct KeyChanges {
     /// The tables whose keys its cursors have listed, each with a time from before the first listing.
     listed: Map<u32, Timestamp>,
     /// The snapshot of each open cursor's listing, with the cursor's lease. It keeps the later tombstones on all nodes.
-    listings: Vec<(Weak<()>, Reading)>,
+    listings: Vec<(Weak<()>, ReadGuard)>,
     /// The reuse marks for its commit, in the order of its writes.
     pub(super) reuse_marks: Vec<(GroupId, Vec<u8>)>,
     /// Whether it has buffered a deletion.
@@ -47,13 +47,13 @@ pub struct KeyChanges {
 }
 
 fn is_row_of(table: &Table, key: &[u8]) -> bool {
-    RelationId::parse(key).is_some_and(|(of, _)| of.number == table.storage_id)
+    RelationId::parse(key).is_some_and(|(relation, _)| relation.number == table.storage_id)
 }
 
 /// Whether a query lists the keys of a locking cursor. SKIP LOCKED may skip any row that another transaction changes.
 pub fn lists_keys(planned: &Planned) -> bool {
     planned.query.cursor_locks() == Some(CursorLocks::AtFetch)
-        && planned.locks.iter().any(|it| it.taken != WaitPolicy::Skip)
+        && planned.locks.iter().any(|lock| lock.wait_policy != WaitPolicy::Skip)
 }
 
 impl KeyChanges {
@@ -67,11 +67,11 @@ impl KeyChanges {
     /// Records the writes of a query. A lone new version of a row is no move, as when a client assigns all columns.
     pub(super) fn note_writes(&mut self, planned: &Planned, kept: &[(GroupId, UncommittedResult)]) {
         for table in &planned.rekeyed {
-            let writes = kept.iter().flat_map(|(_, it)| &it.writes);
+            let writes = kept.iter().flat_map(|(_, result)| &result.writes);
             let mut rows = writes.filter(|(key, _)| is_row_of(table, key));
             if rows.next().is_some_and(|(_, own)| own.row.is_none())
                 || rows.next().is_some()
-                || kept.iter().any(|(_, it)| !it.intents.is_empty())
+                || kept.iter().any(|(_, result)| !result.intents.is_empty())
             {
                 self.made.extend(kept.iter().map(|(group, _)| (*group, table.oid)));
             }
@@ -99,12 +99,12 @@ impl KeyChanges {
         tables: &[Arc<Table>],
         buffer: &Overlay,
         key: &[u8],
-        own: &Own,
+        own: &BufferedRow,
     ) {
         if own.row.is_none() {
             self.has_deleted = true;
         } else if self.has_deleted
-            && let Some(table) = tables.iter().find(|it| is_row_of(it, key))
+            && let Some(table) = tables.iter().find(|table| is_row_of(table, key))
             && buffer.get(key).is_some_and(|before| before.row.is_none() && !before.is_new())
         {
             self.note_reuse(group, table, key, KeyReuse::Certain);
@@ -133,7 +133,7 @@ impl Transaction {
         {
             // A listing that starts again has a new snapshot.
             listings.retain(|(other, _)| !other.ptr_eq(&lease));
-            listings.push((lease, snapshot.reading.again()));
+            listings.push((lease, snapshot.reading.clone_guard()));
         }
     }
 }
@@ -148,7 +148,8 @@ impl Session {
     }
 }
 
-/// Writes the reuse marks and the locked ones. This follows the checks, from which they would hide those of other transactions.
+/// Writes the reuse marks, and the marks of key changes that the commit has locked. This follows the checks,
+/// from which these marks would hide those of other transactions.
 pub(super) fn add_marks(transaction: &mut Transaction) {
     for (group, mark) in std::mem::take(&mut transaction.key_changes.reuse_marks) {
         let written = transaction.state.groups.entry(group).or_default();
@@ -156,7 +157,7 @@ pub(super) fn add_marks(transaction: &mut Transaction) {
     }
     for (group, oid) in std::mem::take(&mut transaction.key_changes.locked) {
         let written = transaction.state.groups.entry(group).or_default();
-        let mark = mark_key(set_of_group(group), of_key_changes(oid));
+        let mark = mark_key(set_of_group(group), key_changes_mark(oid));
         Arc::make_mut(&mut written.overlay).write(mark, Some(Arc::default()), COVERED);
     }
 }
@@ -169,16 +170,16 @@ pub(super) fn add_checks(transaction: &mut Transaction, committed: &CatalogSnaps
             && committed.table_by_oid(oid).is_some()
         {
             // This lock orders the writers of the mark.
-            checks_of(&mut transaction.read_checks, group).closed.push(of_key_changes(oid));
+            checks_of(&mut transaction.read_checks, group).closed.push(key_changes_mark(oid));
             locked.push((group, oid));
         }
     }
 
     for (oid, at) in std::mem::take(listed) {
-        for set in committed.table_by_oid(oid).into_iter().flat_map(|it| it.sets()) {
+        for set in committed.table_by_oid(oid).into_iter().flat_map(|table| table.sets()) {
             checks_of(&mut transaction.read_checks, group_of_set(set))
                 .read
-                .push((of_key_changes(oid), at.0));
+                .push((key_changes_mark(oid), at.0));
         }
     }
 }

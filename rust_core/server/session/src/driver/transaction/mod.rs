@@ -27,7 +27,7 @@ mod writes;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Timestamp};
 use phantom_functions::catalog::view_of;
-use phantom_gateway::{Input, Part, SpanResult};
+use phantom_gateway::{Input, SpanResult, TransactionPart};
 use phantom_ir::bound::Command;
 use phantom_leader::UnlockedReads;
 use phantom_leader::catalog::Catalog;
@@ -75,14 +75,15 @@ impl Session {
         };
         let takes_locks =
             running.query().is_none_or(|planned| may_wait(planned)) || running.writes_system_row();
-        let has_written = self.transaction.as_ref().is_some_and(|it| match group {
+        let has_written = self.transaction.as_ref().is_some_and(|transaction| match group {
             Some(group) => {
-                it.state.groups.get(&group).is_some_and(phantom_gateway::Written::has_rows)
+                transaction.state.groups.get(&group).is_some_and(phantom_gateway::Written::has_rows)
             }
-            None => it.has_written(),
+            None => transaction.has_written(),
         });
-        let is_committed = self.pg.settings().isolation().is_read_committed();
-        running.is_part && (takes_locks || has_written || !is_committed || running.view.is_some())
+        let is_read_committed = self.pg.settings().isolation().is_read_committed();
+        running.is_part
+            && (takes_locks || has_written || !is_read_committed || running.view.is_some())
     }
 
     /// Whether the session's statement reads at a snapshot that its transaction does not have yet.
@@ -92,10 +93,19 @@ impl Session {
     }
 
     /// The transaction's state for a request to a group. Begins the transaction if there is none.
-    pub(super) fn whole_part(&mut self, services: &mut TxnServices<'_>, group: GroupId) -> Part {
+    pub(super) fn whole_part(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        group: GroupId,
+    ) -> TransactionPart {
         let (level, read_ts) = self.isolation(services);
         let unlocked_reads = self.listed_at().map(UnlockedReads::of_listing);
-        Part { level, read_ts, unlocked_reads, ..self.transaction(services).state.part(group) }
+        TransactionPart {
+            level,
+            read_ts,
+            unlocked_reads,
+            ..self.transaction(services).state.part(group)
+        }
     }
 
     /// The isolation level and the snapshot of the session's statement, whose transaction begins if there is none.
@@ -105,11 +115,12 @@ impl Session {
     ) -> (Level, Option<Timestamp>) {
         let running = self.running.as_ref().expect("a statement is running");
         let level = level_of(self.pg.settings().isolation());
-        let settles =
-            running.query().is_some_and(|it| matches!(it.query.command, Command::Settle(_)));
+        let settles = running
+            .query()
+            .is_some_and(|planned| matches!(planned.query.command, Command::Settle(_)));
         let enforces = running.procedure.change().is_some_and(Change::is_enforcing);
         // The change itself comes first and takes the snapshot, as any first statement does.
-        let step = running.statement.as_ref().and_then(|it| it.step_kind());
+        let step = running.statement.as_ref().and_then(|statement| statement.step_kind());
         let is_step = running.query().is_some()
             && (step.is_some_and(StepKind::covers_all_rows)
                 || crate::pg::runs_owners_maintenance(&self.pg));
@@ -130,29 +141,35 @@ impl Session {
     pub(super) fn keep_writes(&mut self, kept: UncommittedResult) -> Outcome {
         let running = self.running.as_ref();
         let group = running.expect("a statement is running").group;
-        self.keep_spanned(SpanResult { count: kept.count, kept: vec![(group, kept)] })
+        self.keep_spanned(SpanResult { count: kept.count, accepted_writes: vec![(group, kept)] })
     }
 
     /// Like `keep_writes`, for a statement that any number of leaders took part in.
-    pub(super) fn keep_spanned(&mut self, SpanResult { count, kept }: SpanResult) -> Outcome {
+    pub(super) fn keep_spanned(
+        &mut self,
+        SpanResult { count, accepted_writes: kept }: SpanResult,
+    ) -> Outcome {
         let Session { transaction, running, .. } = self;
         let running = running.as_mut().expect("a statement is running");
         let transaction = transaction.as_mut().expect("a transaction is open");
         let tables = running.query().map_or(&[][..], |planned| &planned.tables);
-        let is_analysis = running.statement.as_ref().is_some_and(|it| it.is_analysis());
-        let is_step = running.statement.as_ref().is_some_and(|it| it.step_kind().is_some());
-        let has_rows = kept.iter().any(|(_, it)| !it.writes.is_empty() || !it.intents.is_empty());
+        let is_analysis =
+            running.statement.as_ref().is_some_and(|statement| statement.is_analysis());
+        let is_step =
+            running.statement.as_ref().is_some_and(|statement| statement.step_kind().is_some());
+        let has_rows =
+            kept.iter().any(|(_, result)| !result.writes.is_empty() || !result.intents.is_empty());
         if let Some(planned) = running.query().filter(|_| has_rows && !is_analysis) {
             let changed = tables.iter().filter(|table| planned.may_change(table));
             if is_step || running.procedure.change().is_some() {
-                let views = changed.filter(|it| it.is_materialized());
-                transaction.refreshed.extend(views.map(|it| it.oid));
+                let views = changed.filter(|table| table.is_materialized());
+                transaction.refreshed.extend(views.map(|view| view.oid));
             } else {
-                transaction.modified.extend(changed.map(|it| it.oid));
+                transaction.modified.extend(changed.map(|table| table.oid));
                 transaction.key_changes.note_writes(planned, &kept);
             }
         }
-        if kept.iter().any(|(_, it)| !it.intents.is_empty()) {
+        if kept.iter().any(|(_, result)| !result.intents.is_empty()) {
             transaction.note_intents(count);
         }
         let kept: Result<(), Error> = kept
@@ -178,7 +195,7 @@ impl Session {
         let transaction = self.transaction.take()?;
         if transaction.changes_catalog {
             let database = self.pg.settings().other_database();
-            self.pg.see(view_of(Arc::new(applied.in_database(database))));
+            self.pg.set_catalog_view(view_of(Arc::new(applied.in_database(database))));
         }
         Some(transaction)
     }
@@ -198,7 +215,7 @@ impl Session {
 
     /// Releases the tables that `end_outside` has kept.
     pub(super) fn release_read_tables(&mut self, services: &mut TxnServices<'_>) {
-        if let Some((txn, participants)) = self.committing.take().map(|it| *it) {
+        if let Some((txn, participants)) = self.committing.take().map(|committing| *committing) {
             services.send(Input::EndExcept(txn, participants));
         }
     }

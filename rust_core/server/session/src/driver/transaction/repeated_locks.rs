@@ -43,7 +43,7 @@ fn add_all(counts: &mut Map<Lock, u32>, more: Map<Lock, u32>) {
 impl RepeatedLocks {
     /// Begins an attempt at the restart point with this position.
     pub fn begin(&mut self, savepoint: usize) {
-        let undone = self.statements.pop_if(|it| it.is_undone).unwrap_or_default();
+        let undone = self.statements.pop_if(|statement| statement.is_undone).unwrap_or_default();
         self.statements.push(Statement { savepoint, is_undone: false, ..undone });
     }
 
@@ -53,17 +53,18 @@ impl RepeatedLocks {
             inner.is_undone = false;
         }
         self.end(savepoint + 1);
-        if let Some(it) = self.statements.last_mut() {
-            add_all(&mut it.spare, std::mem::take(&mut it.taken));
-            add_all(&mut it.spare_releases, std::mem::take(&mut it.released));
-            it.is_undone = true;
+        if let Some(statement) = self.statements.last_mut() {
+            add_all(&mut statement.spare, std::mem::take(&mut statement.taken));
+            add_all(&mut statement.spare_releases, std::mem::take(&mut statement.released));
+            statement.is_undone = true;
         }
     }
 
     /// Ends the statements from a savepoint on. One that was undone there is about to begin again.
     pub fn end(&mut self, savepoint: usize) {
-        let ends = |it: &mut Statement| {
-            it.savepoint > savepoint || it.savepoint == savepoint && !it.is_undone
+        let ends = |statement: &mut Statement| {
+            statement.savepoint > savepoint
+                || statement.savepoint == savepoint && !statement.is_undone
         };
         while let Some(ended) = self.statements.pop_if(ends) {
             if let Some(around) = self.statements.last_mut() {
@@ -79,17 +80,20 @@ impl RepeatedLocks {
     pub fn lock(&mut self, lock: Lock) -> bool {
         let Some(innermost) = self.statements.last_mut() else { return false };
         *innermost.taken.entry(lock).or_default() += 1;
-        self.statements.iter_mut().rev().any(|it| take_one(&mut it.spare, lock))
+        self.statements.iter_mut().rev().any(|statement| take_one(&mut statement.spare, lock))
     }
 
     /// Takes over a release from an undone attempt, if there is one. The call must then not release the lock again.
     pub fn take_release(&mut self, lock: Lock) -> bool {
-        self.statements.iter_mut().rev().any(|it| take_one(&mut it.spare_releases, lock))
+        self.statements
+            .iter_mut()
+            .rev()
+            .any(|statement| take_one(&mut statement.spare_releases, lock))
     }
 
     /// Records a call that has released a lock once, or has taken a release over.
     pub fn unlock(&mut self, lock: Lock) {
-        if !self.statements.iter_mut().rev().any(|it| take_one(&mut it.taken, lock))
+        if !self.statements.iter_mut().rev().any(|statement| take_one(&mut statement.taken, lock))
             && let Some(innermost) = self.statements.last_mut()
         {
             *innermost.released.entry(lock).or_default() += 1;

@@ -26,7 +26,7 @@ use crate::driver::state::{AfterFlush, Procedure, Running, Session, Stage};
 use crate::driver::{SessionId, Sessions, TxnServices};
 use crate::pg::{Outcome, Request, cannot_prepare};
 
-/// The state of one of the statements.
+/// The state of a PREPARE TRANSACTION, COMMIT PREPARED or ROLLBACK PREPARED.
 #[derive(Default)]
 pub struct TwoPhase {
     name: String,
@@ -50,8 +50,8 @@ pub fn note_request(session: &mut Session, services: &mut TxnServices<'_>, reque
     let is_used = match &statement.body {
         Body::Schema(change) => change.names().iter().any(|(schema, _)| is_temporary(schema)),
         _ if !session.pg.settings().uses_temporary() => false,
-        Body::Query(planned) => planned.tables.iter().any(|it| is_temporary(&it.schema)),
-        Body::Lock(lock) => lock.tables.iter().any(|it| is_temporary(&it.schema)),
+        Body::Query(planned) => planned.tables.iter().any(|table| is_temporary(&table.schema)),
+        Body::Lock(lock) => lock.tables.iter().any(|table| is_temporary(&table.schema)),
         _ => false,
     };
     if is_used {
@@ -70,7 +70,8 @@ pub fn begin(
     let catalog = sessions.snapshot();
     let session = &mut sessions.live[id];
     session.paused.clear(services, id);
-    let Some(database) = catalog.database_named(session.pg.database()).map(|it| it.oid) else {
+    let Some(database) = catalog.database_named(session.pg.database()).map(|database| database.oid)
+    else {
         let message = format!("database \"{}\" does not exist", session.pg.database());
         let error = Error::new(sqlstate::INVALID_CATALOG_NAME, message);
         return sessions.resume(id, Outcome::Failed(error));
@@ -87,7 +88,7 @@ pub fn begin(
     let unflushed = session
         .transaction
         .as_ref()
-        .and_then(|it| it.group_to_flush(services.gateway, session.held()));
+        .and_then(|transaction| transaction.group_to_flush(services.gateway, session.held()));
     if let (TwoPhaseVerb::Prepare, Some(group)) = (verb, unflushed) {
         return sessions.flush(services, id, group, AfterFlush::Prepare(state.name));
     }
@@ -143,7 +144,7 @@ fn describe_transaction(
 }
 
 fn state_of(running: &mut Option<Running>) -> &mut TwoPhase {
-    match running.as_mut().map(|it| &mut it.procedure) {
+    match running.as_mut().map(|running| &mut running.procedure) {
         Some(Procedure::TwoPhase(state)) => state,
         _ => unreachable!("the caller matched the procedure"),
     }
@@ -176,7 +177,7 @@ pub fn on_answer(
 ) {
     let session = &mut sessions.live[id];
     let state = state_of(&mut session.running);
-    if session.transaction.as_ref().is_some_and(|it| it.id() == state.txn) {
+    if session.transaction.as_ref().is_some_and(|transaction| transaction.id() == state.txn) {
         let participants = state.participants.clone();
         return hold(sessions, services, id, &participants);
     }

@@ -51,8 +51,8 @@ struct FirstUse {
     statement: u64,
     /// The number of savepoints to which a rollback would release PostgreSQL's lock.
     depth: usize,
-    /// Whether it is a sequence from which a later statement has drawn too.
-    is_drawn_again: bool,
+    /// Whether the relation is a sequence on which a later statement has called `nextval` too.
+    is_called_again: bool,
 }
 
 impl FirstUse {
@@ -69,9 +69,12 @@ impl FirstUse {
     /// Whether the relation has left its parent by DETACH CONCURRENTLY, which PostgreSQL's readers see at once too.
     fn is_detached_concurrently(&self, catalog: &CatalogSnapshot) -> bool {
         let is_last_in = |catalog: &CatalogSnapshot| {
-            let parent =
-                self.relation.partition.as_ref().and_then(|of| catalog.table_by_oid(of.parent));
-            let last = parent.and_then(|it| it.hint((Hint::TABLE, 0), Hint::DETACHED));
+            let parent = self
+                .relation
+                .partition
+                .as_ref()
+                .and_then(|partition| catalog.table_by_oid(partition.parent));
+            let last = parent.and_then(|parent| parent.hint((Hint::TABLE, 0), Hint::DETACHED));
             last.is_some_and(|oid| oid.parse() == Ok(self.relation.oid))
         };
         is_last_in(catalog) && !is_last_in(&self.catalog)
@@ -105,13 +108,14 @@ pub(super) fn replaces(former: &Table, now: &Table) -> bool {
 }
 
 fn has_other_parents(former: &Table, now: &Table) -> bool {
-    let parent = |it: &Table| it.partition.as_ref().map(|of| of.parent);
+    let parent = |table: &Table| table.partition.as_ref().map(|partition| partition.parent);
     parent(now) != parent(former) || now.inheritance.parents != former.inheritance.parents
 }
 
 /// Whether a sequence was restarted, or has other options than its owning column.
 pub(super) fn is_altered_sequence(former: &Table, now: &Table) -> bool {
-    let options = |table: &Table| table.sequence.map(|it| Sequence { owner: None, ..it });
+    let options =
+        |table: &Table| table.sequence.map(|sequence| Sequence { owner: None, ..sequence });
     options(now) != options(former)
         || now.storage_id != former.storage_id && now.home() == former.home()
 }
@@ -123,17 +127,19 @@ pub(super) fn excludes_readers(former: &Table, now: Option<&Table>) -> bool {
     })
 }
 
-/// The same, except for a change of its partitions, which concerns only the readers of those.
+/// Like `excludes_readers`, but ignores a change of the table's partitions, which concerns only the readers
+/// of those.
 pub(super) fn excludes_readers_of_rows(former: &Table, now: &Table) -> bool {
     let constraints = |table: &Table| -> Set<u32> {
-        let indexed = table.indexes.iter().filter(|it| it.is_constraint).map(|it| it.oid);
-        indexed.chain(table.checks.iter().map(|it| it.oid)).collect()
+        let indexed =
+            table.indexes.iter().filter(|index| index.is_constraint).map(|index| index.oid);
+        indexed.chain(table.checks.iter().map(|check| check.oid)).collect()
     };
     // A weaker lock is enough to add these.
     let attached = |table: &Table| -> Set<u32> {
-        let indexes = table.indexes.iter().map(|it| it.oid);
-        let triggers = table.triggers.iter().map(|it| it.oid);
-        indexes.chain(triggers).chain(table.foreign_keys.iter().map(|it| it.oid)).collect()
+        let indexes = table.indexes.iter().map(|index| index.oid);
+        let triggers = table.triggers.iter().map(|trigger| trigger.oid);
+        indexes.chain(triggers).chain(table.foreign_keys.iter().map(|key| key.oid)).collect()
     };
     replaces(former, now)
         || now.columns != former.columns
@@ -165,26 +171,27 @@ fn reads_otherwise(former: &Table, now: &Table, planned: &Planned) -> bool {
 fn reads_column(planned: &Planned, table: u32, test: &dyn Fn(u16) -> bool) -> bool {
     has_expr(&planned.query, &|expr| {
         let ExprKind::Column { relation, attnum } = expr.kind else { return false };
-        planned.tables.get(usize::from(relation)).is_some_and(|it| it.oid == table) && test(attnum)
+        planned.tables.get(usize::from(relation)).is_some_and(|read| read.oid == table)
+            && test(attnum)
     })
 }
 
 /// Whether a query adds rows to a table, and its result depends on none of the present ones.
 fn only_inserts_into(planned: &Planned, table: &Table) -> bool {
-    matches!(&planned.query.command, Command::Insert(it) if !it.skip_conflicts && it.update.is_none())
+    matches!(&planned.query.command, Command::Insert(insert) if !insert.skip_conflicts && insert.update.is_none())
         && planned.query.with.is_empty()
         && planned.may_change(table)
-        && planned.scanned_tables().all(|(_, it)| !planned.may_change(it))
+        && planned.scanned_tables().all(|(_, scanned)| !planned.may_change(scanned))
 }
 
-/// The OIDs of the sequences from which a query draws.
-fn drawn_sequences(planned: &Planned) -> impl Iterator<Item = u32> {
+/// The OIDs of the sequences on which a query calls `nextval`.
+fn called_sequences(planned: &Planned) -> impl Iterator<Item = u32> {
     planned.sequences.iter().filter(|(_, calls)| *calls > 0).map(|(oid, _)| *oid)
 }
 
 fn has_expr(query: &Query, test: &dyn Fn(&Expr) -> bool) -> bool {
     let mut found = false;
-    query.for_each_expr(&mut |expr| found = found || expr.any(&mut |it| test(it)));
+    query.for_each_expr(&mut |expr| found = found || expr.any(&mut |operand| test(operand)));
     query.for_each_query(&mut |inside| found = found || has_expr(inside, test));
     found
 }
@@ -205,20 +212,20 @@ pub(super) fn checks_of(checks: &mut ReadChecks, group: GroupId) -> &mut Unlocke
 pub(in crate::driver) fn close_altered_tables(
     session: &mut Session,
     catalogs: &SessionCatalogs,
-    begun: &PendingStatement,
+    pending: &PendingStatement,
 ) -> Option<GroupId> {
     let is_needed = session.transaction.as_ref()?.changes_catalog
-        && begun.is_part
-        && begun.resumes.is_none()
-        && begun.statement.step_kind().is_none();
-    let planned = begun.statement.query().filter(|_| is_needed)?;
+        && pending.is_part
+        && pending.resumes.is_none()
+        && pending.statement.step_kind().is_none();
+    let planned = pending.statement.query().filter(|_| is_needed)?;
     let committed = catalogs.committed(session);
     let transaction = session.transaction.as_mut()?;
 
-    for table in planned.tables.iter().filter(|it| planned.may_change(it)) {
+    for table in planned.tables.iter().filter(|table| planned.may_change(table)) {
         if !transaction.exclusive.contains(&table.oid)
             && let Some(former) =
-                committed.table_by_oid(table.oid).filter(|it| it.version < table.version)
+                committed.table_by_oid(table.oid).filter(|former| former.version < table.version)
             && excludes_readers(former, Some(table))
         {
             transaction.exclusive.push(table.oid);
@@ -246,7 +253,7 @@ impl Session {
         self.unlocked.check(planned, catalog, has_snapshot)?;
 
         let statement = self.running.as_ref().expect("a statement is running").number;
-        let depth = self.transaction.as_ref().map_or(0, |it| it.depth());
+        let depth = self.transaction.as_ref().map_or(0, |transaction| transaction.depth());
         self.unlocked.add(planned, catalog, statement, depth, services.leaders.hlc());
         Ok(())
     }
@@ -270,27 +277,35 @@ impl Session {
         let listed = |first: &FirstUse| (first.relation.oid, first.at.0);
 
         // The commit will check writes that no savepoint can undo. No holder can lock a materialized view.
-        let transaction = self.transaction.as_ref().filter(|it| !it.has_savepoint());
-        if !transaction.is_some_and(|it| !it.modified.is_empty() && it.has_written()) {
-            let used = planned.tables.iter().filter(|it| it.sequence.is_none()).map(|it| it.oid);
-            reads.again = used
-                .chain(drawn_sequences(planned))
+        let transaction =
+            self.transaction.as_ref().filter(|transaction| !transaction.has_savepoint());
+        if !transaction.is_some_and(|transaction| {
+            !transaction.modified.is_empty() && transaction.has_written()
+        }) {
+            let used = planned
+                .tables
+                .iter()
+                .filter(|table| table.sequence.is_none())
+                .map(|table| table.oid);
+            reads.reused = used
+                .chain(called_sequences(planned))
                 .filter_map(|oid| self.unlocked.uses.get(&oid))
                 .filter(|first| is_earlier(first) && !first.relation.is_materialized())
                 .map(listed)
                 .collect();
         }
 
-        let tables = self.unlocked.uses.values().filter(|it| it.relation.sequence.is_none());
+        let tables = self.unlocked.uses.values().filter(|first| first.relation.sequence.is_none());
         reads.earlier = tables.filter(is_earlier).map(listed).collect();
         if reads.earlier.len() > EARLIER_TABLES_MAX {
             let since = reads.earlier.iter().map(|(_, since)| *since).min();
-            reads.earlier = since.map(|it| (RepeatedReads::ANY_TABLE, it)).into_iter().collect();
+            reads.earlier =
+                since.map(|oldest| (RepeatedReads::ANY_TABLE, oldest)).into_iter().collect();
         }
         if !reads.earlier.is_empty() {
-            let stored = planned.tables.iter().filter(|it| it.colocation != NO_COLOCATION);
-            let stored = stored.filter(|it| !only_inserts_into(planned, it));
-            reads.tables = stored.map(|it| marked_for_writes(it)).collect();
+            let stored = planned.tables.iter().filter(|table| table.colocation != NO_COLOCATION);
+            let stored = stored.filter(|table| !only_inserts_into(planned, table));
+            reads.tables = stored.map(|table| marked_for_writes(table)).collect();
             reads.tables.sort_unstable();
             reads.tables.dedup();
         }
@@ -337,17 +352,17 @@ impl UnlockedUses {
         // A write locks its tables only in the groups where it has rows.
         let is_unlocked = |table: &Table| {
             !planned.takes_locks()
-                || planned.tables.iter().any(|it| it.distribution != table.distribution)
+                || planned.tables.iter().any(|other| other.distribution != table.distribution)
                     && !planned.may_change(table)
-                    && planned.scanned_tables().any(|(_, it)| it.oid == table.oid)
+                    && planned.scanned_tables().any(|(_, scanned)| scanned.oid == table.oid)
         };
-        let read = planned.tables.iter().filter(|it| {
-            is_unlocked(it) && it.colocation != NO_COLOCATION && it.sequence.is_none()
+        let read = planned.tables.iter().filter(|table| {
+            is_unlocked(table) && table.colocation != NO_COLOCATION && table.sequence.is_none()
         });
-        let used = read.map(|it| it.oid).chain(drawn_sequences(planned));
-        let used = used.filter_map(|it| catalog.table_by_oid(it));
+        let used = read.map(|table| table.oid).chain(called_sequences(planned));
+        let used = used.filter_map(|oid| catalog.table_by_oid(oid));
         let mut is_later = false;
-        for relation in used.filter(|it| !is_temporary(&it.schema)) {
+        for relation in used.filter(|table| !is_temporary(&table.schema)) {
             let is_sequence = relation.sequence.is_some();
             let first = self.uses.entry(relation.oid).or_insert_with(|| FirstUse {
                 catalog: Arc::clone(catalog),
@@ -357,15 +372,15 @@ impl UnlockedUses {
                 statement,
                 // The lock on a sequence belongs to the whole transaction.
                 depth: if is_sequence { 0 } else { depth },
-                is_drawn_again: false,
+                is_called_again: false,
             });
-            first.is_drawn_again |= is_sequence && first.statement != statement;
+            first.is_called_again |= is_sequence && first.statement != statement;
             is_later |= !is_sequence && first.query.hash != planned.hash;
         }
 
         if is_later
             && self.later_queries.len() < LATER_QUERIES_MAX
-            && self.later_queries.iter().all(|(_, it)| it.hash != planned.hash)
+            && self.later_queries.iter().all(|(_, query)| query.hash != planned.hash)
         {
             self.later_queries.push((statement, Arc::clone(planned)));
         }
@@ -378,17 +393,19 @@ impl UnlockedUses {
         catalog: &'c CatalogSnapshot,
     ) -> Option<&'c Arc<Table>> {
         let is_redefined = |now: &&Arc<Table>| {
-            let first = self.uses.get(&now.oid).filter(|it| it.relation.version != now.version);
+            let first =
+                self.uses.get(&now.oid).filter(|first| first.relation.version != now.version);
             first.is_some_and(|first| {
                 reads_otherwise(&first.relation, now, planned)
                     || self.has_lost_column(first, now)
                     || self.has_missed_column(first, now, planned)
             })
         };
-        let is_altered = |now: &&Arc<Table>| self.uses.values().any(|it| it.is_superseded_by(now));
+        let is_altered =
+            |now: &&Arc<Table>| self.uses.values().any(|first| first.is_superseded_by(now));
 
-        let mut tables = planned.tables.iter().filter_map(|it| catalog.table_by_oid(it.oid));
-        let mut sequences = drawn_sequences(planned).filter_map(|oid| catalog.table_by_oid(oid));
+        let mut tables = planned.tables.iter().filter_map(|table| catalog.table_by_oid(table.oid));
+        let mut sequences = called_sequences(planned).filter_map(|oid| catalog.table_by_oid(oid));
         tables.find(is_redefined).or_else(|| sequences.find(is_altered))
     }
 
@@ -398,8 +415,8 @@ impl UnlockedUses {
         let dropped = columns.filter(|(_, (then, now))| now.is_dropped && !then.is_dropped);
         let dropped: Set<u16> = dropped.map(|(attnum, _)| attnum).collect();
         !dropped.is_empty()
-            && self.has_query(first, &|it| {
-                reads_column(it, now.oid, &|attnum| dropped.contains(&attnum))
+            && self.has_query(first, &|query| {
+                reads_column(query, now.oid, &|attnum| dropped.contains(&attnum))
             })
     }
 
@@ -412,17 +429,17 @@ impl UnlockedUses {
         }
         let former = &first.relation;
         let may_have_star = |earlier: &Planned| {
-            let mut columns = (1..).zip(&former.columns).filter(|(_, it)| !it.is_dropped);
-            columns.all(|(attnum, _)| reads_column(earlier, now.oid, &|it| it == attnum))
+            let mut columns = (1..).zip(&former.columns).filter(|(_, column)| !column.is_dropped);
+            columns.all(|(attnum, _)| reads_column(earlier, now.oid, &|read| read == attnum))
         };
         // NATURAL JOIN, or a name in a subquery, would have found the new column.
         let has_namesake = |earlier: &Planned, name: &str| {
-            earlier.tables.iter().any(|it| it.oid != now.oid && it.attnum(name).is_some())
+            earlier.tables.iter().any(|table| table.oid != now.oid && table.attnum(name).is_some())
         };
         (1..).zip(&now.columns).skip(former.columns.len()).any(|(attnum, column)| {
-            reads_column(planned, now.oid, &|it| it == attnum)
+            reads_column(planned, now.oid, &|read| read == attnum)
                 && self.has_query(first, &|earlier| {
-                    earlier.tables.iter().any(|it| it.oid == now.oid)
+                    earlier.tables.iter().any(|table| table.oid == now.oid)
                         && (may_have_star(earlier) || has_namesake(earlier, &column.name))
                 })
         })
@@ -432,14 +449,21 @@ impl UnlockedUses {
     fn has_query(&self, first: &FirstUse, test: &dyn Fn(&Planned) -> bool) -> bool {
         self.later_queries.len() == LATER_QUERIES_MAX
             || test(&first.query)
-            || self.later_queries.iter().any(|(_, it)| test(it))
+            || self.later_queries.iter().any(|(_, query)| test(query))
     }
 
     /// Compares all read tables with a catalog, but only once: a dump reads thousands in one transaction.
     fn find_replaced(&mut self, catalog: &CatalogSnapshot) {
         if self.compared_version != catalog.version() {
-            let read = self.uses.values().map(|it| &it.relation).filter(|it| it.sequence.is_none());
-            self.replaced = read.filter(|it| is_replaced(it, catalog)).map(|it| it.oid).collect();
+            let read = self
+                .uses
+                .values()
+                .map(|first| &first.relation)
+                .filter(|relation| relation.sequence.is_none());
+            self.replaced = read
+                .filter(|relation| is_replaced(relation, catalog))
+                .map(|relation| relation.oid)
+                .collect();
             self.compared_version = catalog.version();
         }
     }
@@ -452,12 +476,13 @@ impl UnlockedUses {
     ) -> Option<&'p Arc<Table>> {
         // A table may have been forgotten, and read anew.
         let read = self.replaced.iter().filter_map(|oid| self.uses.get(oid));
-        read.filter(|it| is_replaced(&it.relation, catalog)).find_map(|first| {
+        read.filter(|first| is_replaced(&first.relation, catalog)).find_map(|first| {
             let mut committed =
-                planned.tables.iter().filter(|it| catalog.table_by_oid(it.oid).is_some());
+                planned.tables.iter().filter(|table| catalog.table_by_oid(table.oid).is_some());
             committed.find(|table| {
                 let former = first.catalog.table_by_oid(table.oid);
-                former.is_none_or(|it| is_replaced(it, catalog)) || first.has_left(table, catalog)
+                former.is_none_or(|former| is_replaced(former, catalog))
+                    || first.has_left(table, catalog)
             })
         })
     }
@@ -465,7 +490,7 @@ impl UnlockedUses {
     /// Forgets a statement that starts again.
     pub fn remove(&mut self, statement: u64) {
         self.uses.retain(|_, first| first.statement != statement);
-        self.later_queries.retain(|(of, _)| *of != statement);
+        self.later_queries.retain(|(number, _)| *number != statement);
     }
 
     /// Forgets the reads since the savepoint at this position.
@@ -493,8 +518,8 @@ impl UnlockedUses {
         self.conflict.map_or(Ok(()), Err)?;
         let mut checks = ReadChecks::new();
         for (oid, first) in self.uses {
-            let is_drawn_once = first.relation.sequence.is_some() && !first.is_drawn_again;
-            if is_drawn_once || first.relation.is_materialized() {
+            let is_called_once = first.relation.sequence.is_some() && !first.is_called_again;
+            if is_called_once || first.relation.is_materialized() {
                 continue;
             }
             let now = committed.table_by_oid(oid);
@@ -505,13 +530,17 @@ impl UnlockedUses {
             }
 
             // Shards that are newer than the read lack the marks, and the former ones may be gone.
-            let now = now.filter(|it| it.sets().eq(first.relation.sets()));
-            let of_descriptor = group_of_set(first.relation.colocation);
+            let now = now.filter(|table| table.sets().eq(first.relation.sets()));
+            let descriptor_group = group_of_set(first.relation.colocation);
             let groups = || {
-                now.into_iter().flat_map(|it| it.sets()).map(group_of_set).chain([of_descriptor])
+                now.into_iter()
+                    .flat_map(|table| table.sets())
+                    .map(group_of_set)
+                    .chain([descriptor_group])
             };
-            let group = groups().find(|it| participants.contains(it) || checks.contains_key(it));
-            let group = group.or_else(|| groups().next()).unwrap_or(of_descriptor);
+            let group =
+                groups().find(|group| participants.contains(group) || checks.contains_key(group));
+            let group = group.or_else(|| groups().next()).unwrap_or(descriptor_group);
             checks_of(&mut checks, group).read.push((oid, first.at.0));
         }
         Ok(checks)

@@ -114,8 +114,10 @@ impl Views {
 
     /// Closes the views from a position on, but keeps those of open cursors.
     fn close_from(&mut self, at: usize) {
-        for view in
-            self.stack.drain(at.min(self.stack.len())..).filter(|it| it.lease.strong_count() > 0)
+        for view in self
+            .stack
+            .drain(at.min(self.stack.len())..)
+            .filter(|view| view.lease.strong_count() > 0)
         {
             self.suspended.insert(view.open.number, View { has_unlisted_writes: true, ..view });
         }
@@ -131,7 +133,7 @@ impl Views {
     /// Makes the innermost view last as long as its cursor.
     pub fn lease(&mut self, suspension: &Suspension) {
         if let Some(view) =
-            self.stack.last_mut().filter(|it| Some(it.open.number) == suspension.view)
+            self.stack.last_mut().filter(|view| Some(view.open.number) == suspension.view)
         {
             view.lease = suspension.lease.clone();
         }
@@ -150,7 +152,7 @@ impl Views {
     /// Gives a snapshot to the views that lack one.
     pub fn set_snapshot(&mut self, snapshot: &Snapshot) {
         for view in self.stack.iter_mut().filter(|view| view.lacks_snapshot()) {
-            view.snapshot = Some(snapshot.again());
+            view.snapshot = Some(snapshot.clone_pinned());
         }
     }
 
@@ -173,7 +175,10 @@ impl Views {
     /// newest one will do.
     pub fn begin_read(&mut self, statement: &Prepared, next_flow: FlowId) -> Option<Box<ViewRead>> {
         let mut former_locks = None;
-        if statement.query().is_none_or(|it| it.takes_locks() || it.has_internal_requests) {
+        if statement
+            .query()
+            .is_none_or(|planned| planned.takes_locks() || planned.has_internal_requests)
+        {
             former_locks = std::mem::take(&mut self.has_former_locks).then_some(self.locks_from);
             self.locks_from = former_locks.unwrap_or(next_flow);
         }
@@ -181,10 +186,10 @@ impl Views {
         let view = self.stack.last_mut().filter(|_| matches!(self.usage, ViewUse::Reads { .. }))?;
         let planned = statement.query().filter(|planned| has_stored_table(planned))?;
         view.reads += 1;
-        let is_written = view.has_unlisted_writes
+        let is_plain_values = view.has_unlisted_writes
             || planned.scanned_tables().any(|(_, table)| view.written.contains(&table.oid));
-        let snapshot = view.snapshot.as_ref().map(Snapshot::again);
-        let writes = is_written.then(|| view.writes_for(planned, self.usage));
+        let snapshot = view.snapshot.as_ref().map(Snapshot::clone_pinned);
+        let writes = is_plain_values.then(|| view.writes_for(planned, self.usage));
         // Advisory locks precede the query, and must not be released with the former locks.
         let former_locks = former_locks.filter(|_| !planned.has_internal_requests);
         let is_needed = snapshot.is_some() || writes.is_some() || former_locks.is_some();
@@ -214,9 +219,9 @@ impl Views {
         let relations = kept.writes.iter().filter_map(|(key, _)| RelationId::parse(key));
         let storages: Set<u32> = relations.map(|(relation, _)| relation.number).collect();
         // The keys of intents are not known here.
-        let is_written =
+        let is_plain_values =
             |table: &&Arc<Table>| !kept.intents.is_empty() || storages.contains(&table.storage_id);
-        let written = tables.iter().filter(is_written).map(|table| table.oid);
+        let written = tables.iter().filter(is_plain_values).map(|table| table.oid);
         for (at, view) in self.stack.iter_mut().enumerate() {
             view.written.extend(written.clone());
             if at < innermost || self.usage == ViewUse::Independent {

@@ -10,13 +10,13 @@ use phantom_leader::read_set::ReadSet;
 use phantom_leader::work::{FlowId, Level, UncommittedResult};
 use phantom_memory::Share;
 use phantom_mvcc::key::RelationId;
-use phantom_mvcc::{Horizon, Mode, Overlay, Own, Reading};
+use phantom_mvcc::{BufferedRow, Horizon, Mode, Overlay, ReadGuard};
 use phantom_statement::routine::view::{OpenView, ViewUse};
 
 use super::repeated_locks::RepeatedLocks;
 use super::views::Views;
 use crate::driver::catalogs::PrivateCatalog;
-use crate::driver::internal_requests::locks::OwnLocks;
+use crate::driver::internal_requests::locks::TransactionLocks;
 
 /// Keys of advisory locks, and the modes in which they are still held.
 type RemainingLocks = Vec<(Vec<u8>, Option<Mode>)>;
@@ -35,7 +35,7 @@ pub struct Transaction {
     /// The snapshot, if this node chose it rather than a leader.
     pub(in crate::driver) snapshot: Option<Snapshot>,
     /// Keeps this node's versions at a snapshot that a leader has chosen.
-    kept_versions: Option<Reading>,
+    kept_versions: Option<ReadGuard>,
     /// Set if other sessions can import the snapshot.
     pub(super) exported: Option<super::exports::Export>,
     /// The tables that it has written, by the group of the writes.
@@ -50,13 +50,13 @@ pub struct Transaction {
     pub(super) paired_marks: phantom_base::Set<(GroupId, u32)>,
     /// The plain reads, or the closed tables, that no request has carried yet.
     pub(super) read_checks: super::unlocked::ReadChecks,
-    /// The groups that have checked the others, and hold their tables for it.
+    /// The groups that have already checked their plain reads, and hold those tables for the transaction.
     pub(super) checked_groups: Vec<GroupId>,
     /// The primary keys that it has changed, or that its cursors rely on.
     pub key_changes: super::key_changes::KeyChanges,
     /// The transaction-level advisory locks.
-    pub locks: OwnLocks,
-    /// The session-level ones of its running statements.
+    pub locks: TransactionLocks,
+    /// The session-level advisory locks of its running statements.
     pub repeated_locks: RepeatedLocks,
     /// Whether it may have changed the catalog.
     pub(in crate::driver) changes_catalog: bool,
@@ -79,7 +79,7 @@ pub struct Transaction {
 /// A snapshot of all groups.
 pub struct Snapshot {
     /// Pins the snapshot's versions on this node.
-    pub reading: Reading,
+    pub reading: ReadGuard,
     /// A catalog that is not newer than the snapshot.
     pub catalog: Arc<CatalogSnapshot>,
 }
@@ -87,7 +87,7 @@ pub struct Snapshot {
 /// The undo data for the changes between a savepoint and the next one.
 struct Savepoint {
     /// The former rows under the keys that were written since.
-    before: Map<(GroupId, Vec<u8>), Option<Own>>,
+    before: Map<(GroupId, Vec<u8>), Option<BufferedRow>>,
     bytes: usize,
     /// The number of written tables at the savepoint.
     tables: usize,
@@ -107,7 +107,7 @@ struct Savepoint {
 
 impl Savepoint {
     /// Records that a row has left the buffer. A key that the buffer lacked at the savepoint needs no undo any more.
-    fn note_flushed(&mut self, group: GroupId, key: &[u8], own: &Own) {
+    fn note_flushed(&mut self, group: GroupId, key: &[u8], own: &BufferedRow) {
         let name = (group, key.to_vec());
         if self.before.get(&name) == Some(&None) {
             self.before.remove(&name);
@@ -117,7 +117,7 @@ impl Savepoint {
         }
     }
 
-    fn note(&mut self, group: GroupId, key: Vec<u8>, before: Option<Own>) {
+    fn note(&mut self, group: GroupId, key: Vec<u8>, before: Option<BufferedRow>) {
         let bytes = before.as_ref().map_or(key.len(), |own| own.size_bytes(&key));
         self.before.entry((group, key)).or_insert_with(|| {
             self.bytes += bytes;
@@ -149,7 +149,7 @@ impl Transaction {
             modified: phantom_base::Set::new(),
             refreshed: phantom_base::Set::new(),
             paired_marks: phantom_base::Set::new(),
-            locks: OwnLocks::default(),
+            locks: TransactionLocks::default(),
             exclusive: Vec::new(),
             read_checks: Map::new(),
             checked_groups: Vec::new(),
@@ -278,13 +278,15 @@ impl Transaction {
 
     /// The number of entries with intents since a savepoint.
     fn entries_since(&self, savepoint: &Savepoint) -> usize {
-        let all: usize = self.state.groups.values().map(|it| it.intents.len()).sum();
-        all - savepoint.intents.values().map(|it| it.len()).sum::<usize>()
+        let all: usize = self.state.groups.values().map(|written| written.intents.len()).sum();
+        all - savepoint.intents.values().map(|intents| intents.len()).sum::<usize>()
     }
 
     /// The position of the innermost savepoint after which the transaction has written.
     fn written_savepoint(&self) -> Option<usize> {
-        self.savepoints.iter().rposition(|it| !it.before.is_empty() || self.entries_since(it) > 0)
+        self.savepoints.iter().rposition(|savepoint| {
+            !savepoint.before.is_empty() || self.entries_since(savepoint) > 0
+        })
     }
 
     /// The number of entries with intents since that savepoint.
@@ -336,7 +338,9 @@ impl Transaction {
             tables: self.tables.len(),
             exclusive: self.exclusive.len(),
             reuse_marks: self.key_changes.reuse_marks.len(),
-            intents: groups.map(|(group, it)| (*group, Arc::clone(&it.intents))).collect(),
+            intents: groups
+                .map(|(group, written)| (*group, Arc::clone(&written.intents)))
+                .collect(),
             locks: self.locks.len(),
             flow,
             is_restart_point: false,
@@ -356,9 +360,9 @@ impl Transaction {
         } else {
             self.repeated_locks.end(savepoint);
         }
-        let (mut has_locked, mut from) = (self.locks.len(), FlowId::MAX);
+        let (mut lock_count, mut from) = (self.locks.len(), FlowId::MAX);
         for mut undone in self.savepoints.drain(savepoint..).rev() {
-            (has_locked, from) = (undone.locks, undone.flow);
+            (lock_count, from) = (undone.locks, undone.flow);
             self.tables.truncate(undone.tables);
             self.exclusive.truncate(undone.exclusive);
             self.key_changes.reuse_marks.truncate(undone.reuse_marks);
@@ -368,10 +372,11 @@ impl Transaction {
             }
             for ((group, key), before) in undone.before {
                 let written = self.state.groups.get_mut(&group).expect("the group has writes");
-                Arc::make_mut(&mut written.overlay).put_back(key, before);
+                Arc::make_mut(&mut written.overlay).undo_write(key, before);
             }
         }
-        let released = (!keeps_locks).then(|| (self.locks.go_back(lock_group, has_locked), from));
+        let released =
+            (!keeps_locks).then(|| (self.locks.roll_back_to(lock_group, lock_count), from));
         self.save(from);
         released
     }
@@ -381,19 +386,21 @@ impl Transaction {
         self.repeated_locks.end(savepoint);
         let released = self.savepoints.split_off(savepoint);
         let Some(around) = self.savepoints.last_mut() else { return };
-        for ((group, key), before) in released.into_iter().flat_map(|it| it.before) {
+        for ((group, key), before) in released.into_iter().flat_map(|inner| inner.before) {
             around.note(group, key, before);
         }
     }
 
-    /// Whether the transaction has written this full key in the catalog's group.
+    /// Whether the transaction has buffered a write of this storage key in any group.
     pub fn has_written_at(&self, key: &[u8]) -> bool {
         self.state.groups.values().any(|written| written.overlay.get(key).is_some())
     }
 
     /// Whether a statement that has written was bound to this version of a table.
     pub fn has_written_in(&self, table: &Table) -> bool {
-        self.tables.iter().any(|(_, it)| (it.oid, it.version) == (table.oid, table.version))
+        self.tables
+            .iter()
+            .any(|(_, bound)| (bound.oid, bound.version) == (table.oid, table.version))
     }
 
     /// Whether it has written anything.
@@ -414,7 +421,7 @@ impl Transaction {
         for written in self.state.groups.values_mut().filter(|_| has_only_keys) {
             let keys: Vec<Vec<u8>> = written.overlay.iter().map(|(key, _)| key.clone()).collect();
             for key in keys {
-                Arc::make_mut(&mut written.overlay).put_back(key, None);
+                Arc::make_mut(&mut written.overlay).undo_write(key, None);
             }
         }
     }

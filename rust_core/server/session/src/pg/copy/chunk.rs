@@ -6,7 +6,7 @@ use phantom_executor::{Chunk, ChunkRows};
 use phantom_protocol::pg::copy::reader::{Fields, Position, Reader};
 use phantom_protocol::pg::encoding::decode_value;
 use phantom_settings::Encoding;
-use phantom_statement::copy::{Copy, CopyFormat, CopyWith};
+use phantom_statement::copy::{Copy, CopyEndpoint, CopyFormat};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
 /// Characters of a bad value that its error shows.
@@ -24,9 +24,9 @@ pub struct Input {
 impl Input {
     /// The names and types of the copied columns.
     pub fn columns(&self) -> &[(String, TypeId)] {
-        match &self.copy.with {
-            CopyWith::Table { columns, .. } => columns,
-            CopyWith::Query(_) => unreachable!("only a table takes data"),
+        match &self.copy.endpoint {
+            CopyEndpoint::Table { columns, .. } => columns,
+            CopyEndpoint::Query(_) => unreachable!("only a table takes data"),
         }
     }
 
@@ -77,7 +77,7 @@ fn plain_integer(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
         (1..=18)
             .contains(&digits.len())
             .then(|| digits.iter().try_fold(0, add))?
-            .map(|it| sign * it)
+            .map(|magnitude| sign * magnitude)
     };
     match ty {
         TypeId::INT2 => number()?.try_into().ok().map(Datum::Int2),

@@ -8,7 +8,7 @@ use phantom_pg_catalog::progress::Progress as CopyProgress;
 use phantom_plpgsql::StatementShare;
 use phantom_protocol::pg::copy::reader::Reader;
 use phantom_settings::{Constraints, Settings};
-use phantom_statement::copy::{Copy, CopyWith};
+use phantom_statement::copy::{Copy, CopyEndpoint};
 use phantom_statement::schema::{Step, foreign_keys};
 use phantom_statement::{Body, Prepared, check_unchanged, is_relative_time};
 use phantom_types::{Datum, EvalContext, RowEvent};
@@ -95,9 +95,10 @@ struct Lines {
 pub(in crate::pg) struct Incoming {
     stage: Stage,
     input: Input,
-    /// The settings with which it reads values. Rows are read ahead of their triggers, so those must not change them.
+    /// The settings with which the COPY reads values. Rows are read ahead of their triggers, so the triggers
+    /// must not change these settings.
     start_settings: Box<Settings>,
-    /// The names of those that the rows so far depend on.
+    /// The names of the settings that the rows so far depend on.
     pub fixed_settings: Set<String>,
     pub after: After,
     reader: Reader,
@@ -192,8 +193,9 @@ impl Incoming {
 
         let mut typed = self.input.columns().iter().zip(fields.iter());
         if !self.fixed_settings.contains("timezone")
-            && typed
-                .any(|((_, ty), text)| text.as_ref().is_some_and(|it| is_relative_time(*ty, it)))
+            && typed.any(|((_, ty), text)| {
+                text.as_ref().is_some_and(|text| is_relative_time(*ty, text))
+            })
         {
             self.fixed_settings.insert("timezone".to_owned());
         }
@@ -201,8 +203,10 @@ impl Incoming {
     }
 
     /// Adds the position in the COPY data to an error's context.
-    fn blame(&self, error: Error, place: &str) -> Error {
-        let CopyWith::Table { name: (_, table), .. } = &self.input.copy.with else { return error };
+    fn with_copy_context(&self, error: Error, place: &str) -> Error {
+        let CopyEndpoint::Table { name: (_, table), .. } = &self.input.copy.endpoint else {
+            return error;
+        };
         error.with_position(0).with_context(format!("COPY {table}, {place}"))
     }
 
@@ -232,7 +236,7 @@ impl Incoming {
         while !self.is_full() {
             let has_read = contain("input of values", || self.read_row(eval)).map_err(|error| {
                 let line = format!("line {}{}", self.reader.lines(), error.context);
-                self.blame(error, &line)
+                self.with_copy_context(error, &line)
             });
             if !has_read? {
                 break;
@@ -285,7 +289,9 @@ impl Incoming {
         let rows = self.rows();
         if rows > 0 && (self.is_full() || self.stage.has_all_data()) {
             return Ok(match self.insert.clone() {
-                Some((of, insert)) if of == rows => self.insert_batch(insert, settings),
+                Some((prepared_rows, insert)) if prepared_rows == rows => {
+                    self.insert_batch(insert, settings)
+                }
                 _ => self.prepare_insert(rows),
             });
         }
@@ -360,7 +366,7 @@ impl Incoming {
         // A data or constraint error, for which the exact row is unknown.
         if matches!(&error.sqlstate.as_str()[..2], "22" | "23") && error.context.is_empty() {
             let Lines { first, last } = self.inserted;
-            return self.blame(error, &format!("one of lines {first} to {last}"));
+            return self.with_copy_context(error, &format!("one of lines {first} to {last}"));
         }
         error.with_position(0)
     }
@@ -417,10 +423,10 @@ fn self_references(insert: &Prepared, constraints: &Constraints) -> Vec<u32> {
     let keys = planned
         .tables
         .iter()
-        .filter(|it| it.oid == planned.tables[0].oid || it.partition.is_some())
+        .filter(|table| table.oid == planned.tables[0].oid || table.partition.is_some())
         .flat_map(|table| &table.foreign_keys);
     let keys = keys.filter(|key| {
-        key.checks_new_rows() && planned.tables.first().is_some_and(|it| it.oid == key.parent)
+        key.checks_new_rows() && planned.tables.first().is_some_and(|table| table.oid == key.parent)
     });
     keys.filter(|key| !key.is_not_valid && !constraints.defers(key)).map(|key| key.oid).collect()
 }

@@ -13,7 +13,7 @@ use phantom_base::sync::Arc;
 use phantom_executor::Chunk;
 use phantom_protocol::pg::copy::reader::{Reader, Skipped};
 use phantom_statement::Prepared;
-use phantom_statement::copy::CopyWith;
+use phantom_statement::copy::CopyEndpoint;
 
 use super::chunk::{Input, RawRows};
 use crate::pg::message::LoadEnd;
@@ -42,7 +42,7 @@ pub enum Next {
 /// The state of the bulk load of one COPY.
 pub struct Load {
     input: Input,
-    /// The line after which the load resumes; `None` while it is active.
+    /// The line after which the load resumes; `None` while it is active, and `u64::MAX` once it has ended.
     paused_until: Option<u64>,
     /// The pauses since the last round that succeeded at once.
     pauses: u32,
@@ -67,7 +67,7 @@ pub struct Load {
 impl Load {
     pub fn new(input: Input) -> Self {
         // A WHERE makes the INSERT a query, and rows without columns cannot be inserted one by one.
-        let is_plain = matches!(input.copy.with, CopyWith::Table { filter: None, .. })
+        let is_plain = matches!(input.copy.endpoint, CopyEndpoint::Table { filter: None, .. })
             && !input.columns().is_empty();
         Self {
             input,
@@ -160,7 +160,8 @@ impl Load {
             (suspects, 0) => (suspects / 2).max(1),
             _ => 0,
         };
-        let chunks = unsent.take(self.sent).map(|it| Arc::clone(it) as Arc<dyn Chunk>).collect();
+        let chunks =
+            unsent.take(self.sent).map(|chunk| Arc::clone(chunk) as Arc<dyn Chunk>).collect();
         self.count_unsent();
         Next::Step { insert, chunks, writes: self.parsed > 0 }
     }
@@ -211,6 +212,7 @@ impl Load {
     fn count_unsent(&mut self) {
         let unsent = self.chunks.iter().skip(self.parsed + self.sent).map(|chunk| &**chunk);
         self.unsent_bytes = unsent.chain(&self.open).map(Chunk::size_bytes).sum();
-        self.largest_chunk_bytes = self.chunks.iter().map(|it| it.size_bytes()).max().unwrap_or(0);
+        self.largest_chunk_bytes =
+            self.chunks.iter().map(|chunk| chunk.size_bytes()).max().unwrap_or(0);
     }
 }

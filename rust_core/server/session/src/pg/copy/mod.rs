@@ -22,7 +22,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_protocol::pg::codec;
 use phantom_protocol::pg::codec::Frontend;
 use phantom_settings::{Encoding, Settings};
-use phantom_statement::copy::{Copy, CopyFormat, CopyWith};
+use phantom_statement::copy::{Copy, CopyEndpoint, CopyFormat};
 use phantom_statement::needs;
 
 use super::activity::{Activity, After};
@@ -35,8 +35,10 @@ impl PgSession {
     /// Starts a COPY.
     pub(super) fn begin_copy(&mut self, copy: Arc<Copy>, after: After) {
         // COPY TO runs as a query.
-        let CopyWith::Table { columns, need, .. } = &copy.with else {
-            let CopyWith::Query(text) = &copy.with else { unreachable!("the COPY has a query") };
+        let CopyEndpoint::Table { columns, need, .. } = &copy.endpoint else {
+            let CopyEndpoint::Query(text) = &copy.endpoint else {
+                unreachable!("the COPY has a query")
+            };
             let request = Request::Prepare { text: text.as_str().into(), parameter_types: vec![] };
             self.ask(request, Activity::CopyingOut(Outgoing::new(copy, after)));
             return;
@@ -57,7 +59,8 @@ impl PgSession {
 
     /// Whether a COPY FROM STDIN is in progress.
     pub fn is_copying_in(&self) -> bool {
-        self.incoming.is_some() || self.conversion.as_ref().is_some_and(|it| it.has_copy)
+        self.incoming.is_some()
+            || self.conversion.as_ref().is_some_and(|conversion| conversion.has_copy)
     }
 
     /// Handles a message during COPY FROM STDIN.
@@ -95,7 +98,7 @@ impl PgSession {
     }
 
     fn run_copy_action(&mut self, action: Result<CopyAction>) {
-        match action.and_then(|it| deadline::expiry(self).map_or(Ok(it), Err)) {
+        match action.and_then(|action| deadline::expiry(self).map_or(Ok(action), Err)) {
             Ok(CopyAction::Read) => {}
             Ok(CopyAction::Prepare(request)) => self.ask(request, Activity::CopyingIn),
             Ok(CopyAction::Load { insert, chunks, writes }) => {
@@ -214,7 +217,7 @@ fn step_copy(
         }
         session.run_copy_action(action);
     });
-    session.conversion.iter_mut().for_each(|it| it.has_copy = true);
+    session.conversion.iter_mut().for_each(|conversion| conversion.has_copy = true);
 }
 
 /// Writes the body of `CopyInResponse` and `CopyOutResponse`.
@@ -233,7 +236,7 @@ fn encoding_of(copy: &Copy, settings: &Settings) -> Encoding {
 
 #[cfg(test)]
 mod tests {
-    use phantom_statement::copy::{CopyForm, Forced, Header};
+    use phantom_statement::copy::{CopyForm, ForceOptions, Header};
     use phantom_statement::needs::{Extent, Need};
     use phantom_types::TypeId;
 
@@ -250,17 +253,23 @@ mod tests {
             delimiter: b',',
             null,
             header: Header::Absent,
-            forced: Forced::default(),
+            forced: ForceOptions::default(),
             quote: b'"',
             escape: b'"',
             encoding: None,
         };
-        let need =
-            Need { of: 0, rights: 0, any: false, by: None, is_named: true, extent: Extent::Whole };
+        let need = Need {
+            object: 0,
+            rights: 0,
+            any: false,
+            by: None,
+            is_named: true,
+            extent: Extent::Whole,
+        };
         let columns = vec![("a".into(), TypeId::INT4)];
         // With a WHERE, all rows are inserted in batches.
         let filter = Some("true".into());
-        let with = CopyWith::Table {
+        let with = CopyEndpoint::Table {
             name: ("public".into(), "t".into()),
             columns,
             need,
@@ -268,7 +277,7 @@ mod tests {
             fixed_settings: phantom_base::Set::new(),
         };
         let mut session = started();
-        session.begin_copy(Arc::new(Copy { form, with }), After::Message);
+        session.begin_copy(Arc::new(Copy { form, endpoint: with }), After::Message);
         let mut data = Vec::new();
         codec::write_message(&mut data, b'd', |out| out.extend(b"1\n".repeat(5 * ROWS_MAX)));
         session.feed(&data.repeat(2));

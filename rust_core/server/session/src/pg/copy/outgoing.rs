@@ -8,7 +8,7 @@ use phantom_protocol::pg::copy::writer;
 use phantom_protocol::pg::encoding::encode_tail;
 use phantom_settings::Settings;
 use phantom_statement::Prepared;
-use phantom_statement::copy::{Copy, CopyFormat, Forced, Header};
+use phantom_statement::copy::{Copy, CopyFormat, ForceOptions, Header};
 use phantom_types::Batch;
 
 use super::{encoding_of, head, progress};
@@ -53,7 +53,7 @@ impl Outgoing {
                 format!("column \"{name}\" does not exist"),
             ));
         }
-        self.quoted = names.iter().map(|name| Forced::applies(forced, name)).collect();
+        self.quoted = names.iter().map(|name| ForceOptions::applies(forced, name)).collect();
         let is_binary = form.format == CopyFormat::Binary;
         codec::write_message(out, b'H', |out| head(is_binary, names.len(), out));
         if form.header != Header::Absent {

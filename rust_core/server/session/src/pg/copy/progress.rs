@@ -2,16 +2,18 @@
 
 use phantom_pg_catalog::progress::{Command, Phase, Progress};
 use phantom_statement::Prepared;
-use phantom_statement::copy::{Copy, CopyWith};
+use phantom_statement::copy::{Copy, CopyEndpoint};
 
 use super::super::activity::Activity;
 use super::super::session::PgSession;
 
 /// The progress with which a COPY starts.
 pub(super) fn begin(copy: &Copy) -> Progress {
-    let (command, relation) = match &copy.with {
-        CopyWith::Table { name: (_, name), need, .. } => (Command::CopyFrom, (need.of, &**name)),
-        CopyWith::Query(_) => (Command::CopyTo, (0, "")),
+    let (command, relation) = match &copy.endpoint {
+        CopyEndpoint::Table { name: (_, name), need, .. } => {
+            (Command::CopyFrom, (need.object, &**name))
+        }
+        CopyEndpoint::Query(_) => (Command::CopyTo, (0, "")),
     };
     Progress::new(command, relation, Phase::Copying)
 }

@@ -171,5 +171,5 @@ impl RowBuffer {
 /// Copies the selected rows at these positions.
 fn gather(batch: &Batch, positions: impl Iterator<Item = usize>) -> Batch {
     let rows: Vec<u32> = positions.map(|at| batch.selection().row(at) as u32).collect();
-    Batch::new(batch.columns().iter().map(|it| it.gather(&rows)).collect(), rows.len())
+    Batch::new(batch.columns().iter().map(|column| column.gather(&rows)).collect(), rows.len())
 }

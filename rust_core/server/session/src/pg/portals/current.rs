@@ -15,7 +15,8 @@ impl UnsentRows {
         }
         let rows = batch.len();
         let mut columns = batch.compact().into_columns();
-        let keys = columns.drain(query.columns.len()..).map(|it| it.datum(rows - 1)).collect();
+        let keys =
+            columns.drain(query.columns.len()..).map(|column| column.datum(rows - 1)).collect();
         self.current = Some(CurrentRow::new(query, keys));
         Batch::new(columns, rows)
     }
@@ -25,12 +26,15 @@ impl Portals {
     /// See `Host::current_row`.
     pub(in crate::pg) fn current_row(&self, name: &str) -> Result<CurrentRow> {
         let portal = self.get(name).ok_or_else(|| no_cursor(name))?;
-        let row =
-            portal.rest.as_ref().filter(|it| it.rows.is_on_row()).and_then(|it| it.current.clone());
+        let row = portal
+            .rest
+            .as_ref()
+            .filter(|rest| rest.rows.is_on_row())
+            .and_then(|rest| rest.current.clone());
         Ok(row.unwrap_or_else(|| CurrentRow::new(&portal.statement, Vec::new())))
     }
 
     pub(in crate::pg) fn current_rows(&mut self) -> impl Iterator<Item = &mut CurrentRow> {
-        self.values_mut().filter_map(|it| it.rest.as_mut()?.current.as_mut())
+        self.values_mut().filter_map(|portal| portal.rest.as_mut()?.current.as_mut())
     }
 }

@@ -41,9 +41,9 @@ impl Portal {
         declare: &Declare,
         origin: Origin,
         settings: &Settings,
-        drawn: &LastValues,
+        last_values: &LastValues,
     ) -> Self {
-        let Declare { is_binary, outlives, scroll, query, .. } = declare;
+        let Declare { is_binary, is_with_hold: outlives, scroll, query, .. } = declare;
         let is_scrollable = scroll.unwrap_or_else(|| scrolls_by_default(query));
         let history = match scroll {
             Some(true) => History::All,
@@ -51,12 +51,13 @@ impl Portal {
             _ => History::None,
         };
         let formats = if *is_binary { vec![1] } else { Vec::new() };
-        let life = if *outlives { Lifetime::SessionOnceCommitted } else { Lifetime::Transaction };
-        let is_locking_cursor =
-            life == Lifetime::Transaction && query.main_query().is_some_and(|it| it.takes_locks());
-        let settings_read = Some(SettingsRead::of(query, settings, drawn));
+        let lifetime =
+            if *outlives { Lifetime::SessionOnceCommitted } else { Lifetime::Transaction };
+        let is_locking_cursor = lifetime == Lifetime::Transaction
+            && query.main_query().is_some_and(|planned| planned.takes_locks());
+        let settings_read = Some(SettingsRead::of(query, settings, last_values));
         Self {
-            life,
+            lifetime,
             is_locking_cursor,
             settings_read,
             is_scrollable,
@@ -80,13 +81,16 @@ fn scrolls_by_default(statement: &Prepared) -> bool {
 
 /// If a query that locks or calls `nextval` may have more rows than an Execute takes: the statement to bind as a cursor instead.
 pub(in crate::pg) fn as_locking_cursor(statement: &Prepared, rows_max: u32) -> Option<Prepared> {
-    let planned = statement.main_query().filter(|it| {
-        let draws = !it.query.from.is_empty() && it.sequences.iter().any(|(_, calls)| *calls > 0);
-        rows_max > 0 && (it.takes_locks() || draws) && !matches!(statement.body, Body::Declare(_))
+    let planned = statement.main_query().filter(|planned| {
+        let calls_nextval =
+            !planned.query.from.is_empty() && planned.sequences.iter().any(|(_, calls)| *calls > 0);
+        rows_max > 0
+            && (planned.takes_locks() || calls_nextval)
+            && !matches!(statement.body, Body::Declare(_))
     })?;
-    let fits = |count: &Expr| matches!(count.kind, ExprKind::Const(Datum::Int8(it)) if it <= rows_max.into());
+    let fits = |count: &Expr| matches!(count.kind, ExprKind::Const(Datum::Int8(limit)) if limit <= rows_max.into());
     let takes_all = planned.query.limit.as_ref().is_some_and(fits) && !planned.query.with_ties
-        || planned.point.as_ref().is_some_and(|it| !it.is_key_list);
+        || planned.point.as_ref().is_some_and(|point| !point.is_key_list);
     (!takes_all && !planned.query.is_write())
         .then(|| Prepared { cursor: Some(CursorLocks::AtStart), ..statement.clone() })
 }
@@ -161,12 +165,15 @@ impl Portals {
         &mut self,
         requests: &mut Requests,
     ) -> Option<(String, Option<Arc<Prepared>>)> {
-        let held = self.iter().filter(|(_, it)| {
-            it.life == Lifetime::SessionOnceCommitted && (it.is_running() || it.starts_query())
+        let held = self.iter().filter(|(_, portal)| {
+            portal.lifetime == Lifetime::SessionOnceCommitted
+                && (portal.is_running() || portal.starts_query())
         });
-        let (name, portal) = held.max_by_key(|(_, it)| it.is_running())?;
+        let (name, portal) = held.max_by_key(|(_, portal)| portal.is_running())?;
         let next = (name.to_owned(), (!portal.is_running()).then(|| Arc::clone(&portal.statement)));
-        self.close_unless(requests, |it| it.life != Lifetime::Transaction || !it.is_running());
+        self.close_unless(requests, |portal| {
+            portal.lifetime != Lifetime::Transaction || !portal.is_running()
+        });
         self.rest_of(&next.0).end = None;
         Some(next)
     }
@@ -263,7 +270,7 @@ impl PgSession {
         parameters: Vec<Datum>,
         after: After,
     ) {
-        let Declare { name, outlives, query, .. } = declare;
+        let Declare { name, is_with_hold: outlives, query, .. } = declare;
         if self.transaction.block == Block::None && !outlives {
             let message = "DECLARE CURSOR can only be used in transaction blocks";
             self.fail(&Error::new(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message), &after);
@@ -275,8 +282,8 @@ impl PgSession {
             return;
         }
         let portal =
-            Portal::of_cursor(declare, Origin::of_command(self), &self.settings, &self.drawn);
-        let life = portal.life;
+            Portal::of_cursor(declare, Origin::of_command(self), &self.settings, &self.last_values);
+        let lifetime = portal.lifetime;
         if let Err(error) =
             self.portals.add(&mut self.requests, self.transaction.depth(), name, portal)
         {
@@ -284,7 +291,7 @@ impl PgSession {
             return;
         }
         let request = self.run_request(query.clone(), parameters, false);
-        let then = SuspendedWork::Declare(after, life);
+        let then = SuspendedWork::Declare(after, lifetime);
         self.ask(request, Activity::Keeping { portal: name.clone(), then });
     }
 
@@ -320,7 +327,10 @@ fn may_change_rows(statement: &Prepared, query: &Prepared) -> bool {
         return statement.is_write() || statement.has_parts();
     };
     statement.is_write()
-        && write.tables.iter().any(|it| read.tables.iter().any(|other| other.oid == it.oid))
+        && write
+            .tables
+            .iter()
+            .any(|written| read.tables.iter().any(|other| other.oid == written.oid))
 }
 
 pub(in crate::pg) fn no_cursor(name: &str) -> Error {
@@ -353,7 +363,8 @@ pub(in crate::pg) fn move_cursor(
     let formats = formats.unwrap_or_else(|| portal.result_formats.clone());
     let (statement, parameters) = (portal.statement.clone(), portal.parameters.clone());
     let start = RowBuffer::default();
-    let (movement, got) = Movement::of(fetch, portal.rest.as_ref().map_or(&start, |it| &it.rows));
+    let (movement, got) =
+        Movement::of(fetch, portal.rest.as_ref().map_or(&start, |rest| &rest.rows));
     if matches!(by, FetchCommand::Fetch(After::Pieces(_))) {
         session.row_description(&statement, &formats);
     }

@@ -59,7 +59,7 @@ impl Fetch {
         let count = batch.as_ref().map_or(0, Batch::len) as u64;
         self.got += count;
         left.taken = if left.is_backward && count == 0 { 0 } else { left.taken - count };
-        Ok(batch.map(|it| rest.take_keys(it, query)).filter(|_| !is_move))
+        Ok(batch.map(|batch| rest.take_keys(batch, query)).filter(|_| !is_move))
     }
 }
 
@@ -120,7 +120,7 @@ impl PgSession {
     pub(in crate::pg) fn go_on_fetching(&mut self, mut fetch: Fetch) {
         let portal = self.portals.get_mut(&fetch.portal).expect("the portal exists");
         if let Some(Err(error)) =
-            portal.settings_read.as_ref().map(|it| it.check(&self.settings, &self.drawn))
+            portal.settings_read.as_ref().map(|read| read.check(&self.settings, &self.last_values))
         {
             return self.fail_fetch(&error, &fetch.by);
         }
@@ -193,15 +193,17 @@ fn after_rows(session: &mut PgSession, mut fetch: Fetch, written: Result<(), Err
         return session.fail_fetch(&error, &fetch.by);
     }
     if fetch.movement.is_complete() {
-        if let Some(portal) =
-            session.portals.get_mut(&fetch.portal).filter(|it| it.life != Lifetime::Session)
+        if let Some(portal) = session
+            .portals
+            .get_mut(&fetch.portal)
+            .filter(|portal| portal.lifetime != Lifetime::Session)
         {
             let next = LaterFetch { is_of_cursor: true, total_rows: None };
             portal.settings_read = SettingsRead::after_fetch(
                 &portal.statement,
                 next,
                 &session.settings,
-                &session.drawn,
+                &session.last_values,
             );
         }
         session.fetched(fetch, None);

@@ -91,6 +91,7 @@ impl Statement {
     pub fn mark_used(&mut self) {
         self.uses += 1;
         if self.prepared.is_bound_for_one_run() {
+            // No catalog has this version, so the next use revalidates the statement.
             self.catalog_version = u64::MAX;
         }
     }
@@ -112,7 +113,7 @@ pub(super) struct Portal {
     /// The savepoint depth at its creation.
     pub depth: usize,
     /// Its lifetime.
-    pub life: Lifetime,
+    pub lifetime: Lifetime,
     /// Whether it is a cursor whose query has a locking clause.
     pub is_locking_cursor: bool,
     /// Set while it waits for a fetch.
@@ -191,7 +192,7 @@ impl Portal {
             result_formats,
             rest,
             depth,
-            life,
+            lifetime: life,
             is_locking_cursor: false,
             settings_read: None,
             origin: Origin { command: None, time },
@@ -245,10 +246,10 @@ impl Portals {
             return Err(Error::new(sqlstate::DUPLICATE_CURSOR, message));
         }
         if self.len() >= PORTALS_MAX {
-            self.retain(|it| it.holder != Holder::Nobody || it.is_running());
+            self.retain(|other| other.holder != Holder::Nobody || other.is_running());
             let limit =
                 if portal.holder == Holder::Client { PORTALS_MAX } else { ROUTINE_CURSORS_MAX };
-            if self.values().filter(|it| it.holder == portal.holder).count() >= limit {
+            if self.values().filter(|other| other.holder == portal.holder).count() >= limit {
                 let message = format!("a session can keep at most {limit} portals");
                 return Err(Error::new(sqlstate::CONFIGURATION_LIMIT_EXCEEDED, message));
             }
@@ -270,7 +271,7 @@ impl Portals {
 
     /// Drops the portals that end with the transaction.
     pub(super) fn close_with_transaction(&mut self, requests: &mut Requests) {
-        self.close_unless(requests, |portal| portal.life == Lifetime::Session);
+        self.close_unless(requests, |portal| portal.lifetime == Lifetime::Session);
     }
 
     /// Drops the portals created since a savepoint (the outermost is 0), and any running portal.
@@ -291,21 +292,32 @@ impl Portals {
     }
 
     /// Checks the settings of the WITH HOLD cursors for which the commit is the first fetch.
-    pub(super) fn check_held(&mut self, settings: &Settings, drawn: &LastValues) -> Result<()> {
-        let held = self.values_mut().filter(|it| it.life == Lifetime::SessionOnceCommitted);
-        held.filter_map(|it| it.settings_read.take()).try_for_each(|it| it.check(settings, drawn))
+    pub(super) fn check_held(
+        &mut self,
+        settings: &Settings,
+        last_values: &LastValues,
+    ) -> Result<()> {
+        let holdable =
+            self.values_mut().filter(|portal| portal.lifetime == Lifetime::SessionOnceCommitted);
+        holdable
+            .filter_map(|portal| portal.settings_read.take())
+            .try_for_each(|read| read.check(settings, last_values))
     }
 
     /// Records a write in the cursors that wait for a fetch.
     pub(super) fn note_write(&mut self) {
-        let waiting = self.values_mut().filter(|it| !it.is_running());
-        waiting.filter_map(|it| it.settings_read.as_mut()).for_each(SettingsRead::note_write);
+        let waiting = self.values_mut().filter(|portal| !portal.is_running());
+        waiting
+            .filter_map(|portal| portal.settings_read.as_mut())
+            .for_each(SettingsRead::note_write);
     }
 
     /// Makes WITH HOLD cursors last for the session, once their transaction has committed.
     pub(super) fn keep_cursors(&mut self) {
-        for portal in self.values_mut().filter(|it| it.life == Lifetime::SessionOnceCommitted) {
-            (portal.life, portal.depth) = (Lifetime::Session, 0);
+        for portal in
+            self.values_mut().filter(|portal| portal.lifetime == Lifetime::SessionOnceCommitted)
+        {
+            (portal.lifetime, portal.depth) = (Lifetime::Session, 0);
             portal.settings_read = None;
         }
     }
@@ -316,27 +328,27 @@ pub fn unfetched_cursor_with_calls(session: &PgSession) -> Option<&str> {
     let mut unfetched = session
         .portals
         .iter()
-        .filter(|(_, it)| it.settings_read.as_ref().is_some_and(|read| read.is_unfetched));
-    unfetched.find(|(_, it)| it.statement.catalog_version.is_some()).map(|(name, _)| name)
+        .filter(|(_, portal)| portal.settings_read.as_ref().is_some_and(|read| read.is_unfetched));
+    unfetched.find(|(_, portal)| portal.statement.catalog_version.is_some()).map(|(name, _)| name)
 }
 
 impl PgSession {
     /// The OIDs of the tables that open locking cursors read, each with its cursor's name.
     pub fn tables_of_locking_cursors(&self) -> Vec<(&str, u32)> {
-        let mut found = Vec::new();
-        for (name, portal) in self.portals.iter().filter(|(_, it)| it.is_locking_cursor) {
+        let mut tables = Vec::new();
+        for (name, portal) in self.portals.iter().filter(|(_, portal)| portal.is_locking_cursor) {
             if let Some(planned) = portal.statement.main_query() {
-                found.extend(planned.tables.iter().map(|table| (name, table.oid)));
+                tables.extend(planned.tables.iter().map(|table| (name, table.oid)));
             }
         }
-        found
+        tables
     }
 
     /// The size of all rows buffered for portals and routines, in bytes.
     pub fn kept_bytes(&self) -> usize {
         let bytes = |rest: &UnsentRows| rest.rows.size_bytes();
         let of_portals: usize =
-            self.portals.values().filter_map(|it| it.rest.as_ref()).map(bytes).sum();
+            self.portals.values().filter_map(|portal| portal.rest.as_ref()).map(bytes).sum();
         of_portals
             + self.calls.size_bytes()
             + self.transaction.deferred_triggers.size_bytes()

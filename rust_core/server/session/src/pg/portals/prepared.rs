@@ -16,7 +16,7 @@ use crate::pg::message::{Outcome, Request};
 use crate::pg::session::{PgSession, Times};
 
 fn are_large(values: &[ExecutedValue]) -> bool {
-    values.iter().flat_map(|it| &it.text).map(String::len).sum::<usize>() >= LARGE_BYTES
+    values.iter().flat_map(|value| &value.text).map(String::len).sum::<usize>() >= LARGE_BYTES
 }
 
 fn read_literals(
@@ -155,7 +155,7 @@ impl Statements {
         let target = self
             .prepared(name)
             .ok()
-            .filter(|it| are_large(values) && it.parameters.len() == values.len())?;
+            .filter(|target| are_large(values) && target.parameters.len() == values.len())?;
         let (statement, target) = (Arc::clone(statement), Arc::clone(target));
         Some(move |eval: &EvalContext| match &statement.body {
             Body::Utility(Utility::Execute { values, .. }) => read_literals(values, &target, eval),
@@ -170,14 +170,14 @@ impl Statements {
         portals: &Portals,
         statement: &Arc<Prepared>,
     ) -> Arc<Prepared> {
-        let of = match &statement.body {
+        let target = match &statement.body {
             Body::Utility(Utility::Execute { name, .. }) => self.prepared(name).ok(),
             Body::Utility(Utility::Fetch(fetch)) if !fetch.is_move => {
                 portals.get(&fetch.cursor).map(|portal| &portal.statement)
             }
             _ => None,
         };
-        of.unwrap_or(statement).clone()
+        target.unwrap_or(statement).clone()
     }
 }
 

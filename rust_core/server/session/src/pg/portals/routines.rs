@@ -30,16 +30,20 @@ impl Portal {
         cursor: OpenedCursor,
         time: i64,
         settings: &Settings,
-        drawn: &LastValues,
+        last_values: &LastValues,
     ) -> Self {
         let OpenedCursor { statement: query, rows, scroll, .. } = cursor;
         let origin = Origin { command: Some(Arc::clone(&query.text)), time };
         let declare =
-            Declare { name: String::new(), is_binary: false, outlives: false, scroll, query };
+            Declare { name: String::new(), is_binary: false, is_with_hold: false, scroll, query };
         let history = if scroll == Some(false) { History::None } else { History::All };
         let rest = Some(UnsentRows { rows: RowBuffer::new(history), ..UnsentRows::default() });
-        Self { rest, holder: Holder::Routine, ..Self::of_cursor(&declare, origin, settings, drawn) }
-            .filled(rows)
+        Self {
+            rest,
+            holder: Holder::Routine,
+            ..Self::of_cursor(&declare, origin, settings, last_values)
+        }
+        .filled(rows)
     }
 
     /// Whether the running routine's statement may still need it.
@@ -58,7 +62,7 @@ impl Portals {
     /// Closes one cursor, or all, for a routine.
     pub(in crate::pg) fn close_inactive(&mut self, name: Option<&str>) -> Result<()> {
         let Some(name) = name else {
-            self.retain(|it| it.is_active());
+            self.retain(|portal| portal.is_active());
             return Ok(());
         };
         if self.get(name).ok_or_else(|| no_cursor(name))?.is_active() {
@@ -71,8 +75,10 @@ impl Portals {
 
     /// Closes the cursors of a transaction that a procedure ends.
     pub(in crate::pg) fn close_in_procedure(&mut self) {
-        self.retain(|it| {
-            it.life != Lifetime::Transaction || it.origin.command.is_none() || it.is_running()
+        self.retain(|portal| {
+            portal.lifetime != Lifetime::Transaction
+                || portal.origin.command.is_none()
+                || portal.is_running()
         });
     }
 
@@ -85,7 +91,9 @@ impl Portals {
 
     /// See `Host::prepare_restart`. `depth` includes the restart point.
     pub(in crate::pg) fn fail_moved(&mut self, depth: usize) {
-        for portal in self.values_mut().filter(|it| it.moved_at_depth >= depth && !it.is_running())
+        for portal in self
+            .values_mut()
+            .filter(|portal| portal.moved_at_depth >= depth && !portal.is_running())
         {
             let message =
                 "could not repeat a statement that has moved a cursor, after a concurrent update";

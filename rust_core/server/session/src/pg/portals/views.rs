@@ -20,7 +20,7 @@ pub fn cursor_rows(session: &PgSession) -> Result<EncodedRows> {
         rows.add(&[
             ("name", name.into()),
             ("statement", command.unwrap_or(&portal.statement.text).into()),
-            ("is_holdable", (portal.life != Lifetime::Transaction).into()),
+            ("is_holdable", (portal.lifetime != Lifetime::Transaction).into()),
             ("is_binary", (command.is_some() && portal.result_formats == [1]).into()),
             ("is_scrollable", portal.is_scrollable.into()),
             ("creation_time", portal.origin.time.into()),

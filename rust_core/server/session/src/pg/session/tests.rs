@@ -263,6 +263,6 @@ fn large_rows_are_encoded_on_a_worker_and_can_be_cancelled_meanwhile() {
     assert_eq!(session.step(0), Progress::Flooded);
     assert!(matches!(session.next_request(), Some(Request::Stop)));
     let parts: Vec<_> = std::iter::from_fn(|| session.take_out(usize::MAX)).collect();
-    assert_eq!(parts.iter().map(|it| it[0]).collect::<Vec<_>>(), b"RDE");
+    assert_eq!(parts.iter().map(|part| part[0]).collect::<Vec<_>>(), b"RDE");
     assert_eq!(session.step(0), Progress::Idle);
 }

@@ -8,16 +8,16 @@ use phantom_base::{Result, sqlstate};
 use phantom_protocol::pg::codec;
 use phantom_protocol::scram::{Challenge, Exchange};
 
-use super::{Admission, cut, fatal, find};
+use super::{Admission, fatal, find, truncate_name};
 use crate::pg::activity::{Activity, Phase};
 use crate::pg::buffers::Output;
 use crate::pg::message::{Login, Outcome, Request};
 use crate::pg::session::PgSession;
 
 /// The subtype codes of the SASL authentication messages.
-const ASKED: u32 = 10;
-const CONTINUED: u32 = 11;
-const PROVED: u32 = 12;
+const AUTHENTICATION_SASL: u32 = 10;
+const AUTHENTICATION_SASL_CONTINUE: u32 = 11;
+const AUTHENTICATION_SASL_FINAL: u32 = 12;
 
 /// A client that has sent its startup packet, and is being authenticated.
 #[derive(Debug)]
@@ -59,16 +59,16 @@ impl Authentication {
 
     /// The requested database, which defaults to the role's name.
     pub fn database(&self) -> &str {
-        let said = find(&self.parameters, "database").filter(|name| !name.is_empty());
-        cut(said.unwrap_or(&self.role))
+        let requested = find(&self.parameters, "database").filter(|name| !name.is_empty());
+        truncate_name(requested.unwrap_or(&self.role))
     }
 }
 
 impl Output {
     /// Sends an authentication message at once, because the client waits for it.
-    fn authentication(&mut self, what: u32, data: &[u8]) {
+    fn authentication(&mut self, subtype: u32, data: &[u8]) {
         codec::write_message(&mut self.bytes, b'R', |out| {
-            out.extend_from_slice(&what.to_be_bytes());
+            out.extend_from_slice(&subtype.to_be_bytes());
             out.extend_from_slice(data);
         });
         self.flush();
@@ -89,7 +89,7 @@ impl PgSession {
     /// Continues the login with the result of the role look-up.
     pub(in crate::pg) fn login_outcome(&mut self, outcome: Outcome) {
         let result = match outcome {
-            Outcome::Login(login) => self.found(*login),
+            Outcome::Login(login) => self.on_role_found(*login),
             Outcome::Admitted(has_room) => {
                 let mut entering = self.entering.take().expect("a login is in progress");
                 entering.counted(has_room).and_then(|login| self.enter(*entering, login))
@@ -102,7 +102,7 @@ impl PgSession {
         }
     }
 
-    fn found(&mut self, login: Login) -> Result<()> {
+    fn on_role_found(&mut self, login: Login) -> Result<()> {
         let mut entering = self.entering.take().expect("a login is in progress");
         let Admission::Password(end_point) = &self.admission else {
             return self.enter(*entering, login);
@@ -113,7 +113,7 @@ impl PgSession {
             codec::write_text(&mut mechanisms, mechanism);
         }
         mechanisms.push(0);
-        self.out.authentication(ASKED, &mechanisms);
+        self.out.authentication(AUTHENTICATION_SASL, &mechanisms);
         entering.asked = Some((login, Proof::Begun(exchange)));
         self.entering = Some(entering);
         Ok(())
@@ -137,21 +137,21 @@ impl PgSession {
                 Proof::Challenged(exchange.challenge(&mechanism, response)?)
             }
             Proof::Challenged(challenge) => {
-                let Some(own_proof) = challenge.finish(response)? else {
+                let Some(server_proof) = challenge.finish(response)? else {
                     let role = entering.role;
                     let message = format!("password authentication failed for user \"{role}\"");
                     self.requests.send(Request::WrongPassword(role));
                     return Err(fatal(sqlstate::INVALID_PASSWORD, message));
                 };
-                self.out.authentication(PROVED, own_proof.as_bytes());
+                self.out.authentication(AUTHENTICATION_SASL_FINAL, server_proof.as_bytes());
                 return self.enter(*entering, login);
             }
         };
-        let said = match &next {
+        let server_message = match &next {
             Proof::Challenged(challenge) => challenge.message(),
             Proof::Begun(_) | Proof::Chosen(..) => "",
         };
-        self.out.authentication(CONTINUED, said.as_bytes());
+        self.out.authentication(AUTHENTICATION_SASL_CONTINUE, server_message.as_bytes());
         entering.asked = Some((login, next));
         self.entering = Some(entering);
         Ok(())

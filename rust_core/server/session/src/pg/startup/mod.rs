@@ -82,7 +82,7 @@ impl PgSession {
             let message = "no PostgreSQL user name specified in startup packet";
             fatal(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message)
         })?;
-        let role = cut(role).to_owned();
+        let role = truncate_name(role).to_owned();
         match &self.admission {
             Admission::Anyone | Admission::Password(_) => {}
             Admission::Role(proved) if *proved == role => {}
@@ -181,7 +181,7 @@ fn find<'p>(parameters: &'p [(String, String)], name: &str) -> Option<&'p str> {
 }
 
 /// Truncates a name to `NAME_BYTES_MAX`.
-fn cut(name: &str) -> &str {
+fn truncate_name(name: &str) -> &str {
     let mut end = name.len().min(NAME_BYTES_MAX);
     while !name.is_char_boundary(end) {
         end -= 1;

@@ -23,12 +23,12 @@ fn only_adds(write: &Query) -> bool {
 
 /// The checks that a write may need. Its partitions may be chosen later, and have keys of their own.
 fn possible_checks(planned: &Planned) -> ForeignKeyChecks {
-    let own = ForeignKeyChecks::of_statement(&planned.query, &planned.tables);
-    let has_partitions = planned.written_tables().any(|it| it.partitioning.is_some());
+    let checks = ForeignKeyChecks::of_statement(&planned.query, &planned.tables);
+    let has_partitions = planned.written_tables().any(|table| table.partitioning.is_some());
     ForeignKeyChecks {
-        parents: own.parents || has_partitions,
-        children: own.children || has_partitions && !planned.query.writes().all(only_adds),
-        duplicates: own.duplicates || has_partitions,
+        parents: checks.parents || has_partitions,
+        children: checks.children || has_partitions && !planned.query.writes().all(only_adds),
+        duplicates: checks.duplicates || has_partitions,
     }
 }
 
@@ -38,41 +38,41 @@ fn may_violate(planned: &Planned, child: &Table, key: &ForeignKey) -> bool {
     if planned.tables.iter().all(|table| table.oid != key.parent) {
         return false;
     }
-    let is_written = || {
-        planned
-            .written_tables()
-            .any(|it| it.oid == child.oid || it.partitioning.is_some() && child.partition.is_some())
+    let is_plain_values = || {
+        planned.written_tables().any(|table| {
+            table.oid == child.oid || table.partitioning.is_some() && child.partition.is_some()
+        })
     };
-    let may_cascade = || child.foreign_keys.iter().any(|it| !it.disabled.parent);
+    let may_cascade = || child.foreign_keys.iter().any(|other| !other.disabled.parent);
     if possible_checks(planned).children {
-        !key.disabled.parent || key.checks_new_rows() && (is_written() || may_cascade())
+        !key.disabled.parent || key.checks_new_rows() && (is_plain_values() || may_cascade())
     } else {
-        key.checks_new_rows() && is_written()
+        key.checks_new_rows() && is_plain_values()
     }
 }
 
 /// The OIDs of the deferred keys that a statement may violate, each with whether it may lose a parent.
 fn endangered_keys(settings: &Settings, statement: &Prepared) -> Vec<(u32, bool)> {
-    let mut found = Vec::new();
-    let Body::Query(planned) = &statement.body else { return found };
+    let mut endangered = Vec::new();
+    let Body::Query(planned) = &statement.body else { return endangered };
     if !planned.query.is_write() {
-        return found;
+        return endangered;
     }
     let constraints = statement.constraints(settings.constraints());
     for table in &planned.tables {
         let keys = table.foreign_keys.iter().filter(|key| constraints.defers(key));
         for key in keys.filter(|key| may_violate(planned, table, key)) {
-            found.push((key.oid, possible_checks(planned).children));
+            endangered.push((key.oid, possible_checks(planned).children));
         }
     }
 
     // The action of a foreign key may repeat a value too.
     let indexes = planned.tables.iter().flat_map(|table| table.checked_keys());
-    for index in indexes.filter(|it| constraints.is_deferred(it.oid, it.deferral())) {
+    for index in indexes.filter(|index| constraints.is_deferred(index.oid, index.deferral())) {
         let checks = possible_checks(planned);
-        found.extend((checks.duplicates || checks.children).then_some((index.oid, false)));
+        endangered.extend((checks.duplicates || checks.children).then_some((index.oid, false)));
     }
-    found
+    endangered
 }
 
 /// Records the deferred keys of a transaction's statement that runs again. Its first attempt may have had other keys, or
@@ -111,7 +111,7 @@ impl Transaction {
         turn: usize,
     ) {
         let Some(planned) =
-            statement.query().filter(|it| !self.owed.is_empty() && it.query.is_write())
+            statement.query().filter(|planned| !self.owed.is_empty() && planned.query.is_write())
         else {
             return;
         };
@@ -120,14 +120,14 @@ impl Transaction {
         let may_update = planned
             .query
             .writes()
-            .any(|it| !only_adds(it) && !matches!(it.command, Command::Settle(_)));
-        let changed = planned.tables.iter().filter(|it| may_update && planned.may_change(it));
+            .any(|write| !only_adds(write) && !matches!(write.command, Command::Settle(_)));
+        let changed = planned.tables.iter().filter(|table| may_update && planned.may_change(table));
         let of_changed = changed.flat_map(|table| {
-            let foreign = table.foreign_keys.iter().map(|it| it.oid);
-            foreign.chain(table.checked_keys().map(|it| it.oid))
+            let foreign = table.foreign_keys.iter().map(|key| key.oid);
+            foreign.chain(table.checked_keys().map(|index| index.oid))
         });
         let endangered = endangered_keys(settings, statement).into_iter().map(|(key, _)| key);
-        for key in endangered.chain(of_changed).filter(|it| self.owed.contains(it)) {
+        for key in endangered.chain(of_changed).filter(|key| self.owed.contains(key)) {
             self.deferred_triggers.delay_key(key, turn);
         }
     }
@@ -143,11 +143,11 @@ impl Transaction {
             Utility::Constraints { named, deferred: false } => {
                 let listed = |mut oids: Set<u32>| {
                     oids.retain(|oid| named.as_ref().is_none_or(|named| named.contains(oid)));
-                    Some(oids).filter(|it| !it.is_empty())
+                    Some(oids).filter(|remaining| !remaining.is_empty())
                 };
                 let keys = listed(self.owed.clone()).unwrap_or_default();
-                let triggers =
-                    listed(self.deferred_triggers.triggers()).map(|it| due_triggers(&it, &keys));
+                let triggers = listed(self.deferred_triggers.triggers())
+                    .map(|oids| due_triggers(&oids, &keys));
                 return triggers
                     .into_iter()
                     .chain((!keys.is_empty()).then(|| due(&keys)))

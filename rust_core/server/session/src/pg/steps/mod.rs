@@ -40,7 +40,7 @@ pub(super) struct Steps {
     /// The settings to restore after a step that runs as another role.
     replaced: Option<Box<Settings>>,
     /// The activity to resume after the last step.
-    of: Activity,
+    resumed_activity: Activity,
     notices: Vec<Error>,
     /// Whether the change is a call of a function, whose result is one value.
     is_call: bool,
@@ -62,8 +62,10 @@ pub fn runs_steps(session: &PgSession) -> bool {
 /// Whether a session runs a routine that an owner's maintenance step has called. Such a routine is built in, and its
 /// statements see the same rows as the step.
 pub fn runs_owners_maintenance(session: &PgSession) -> bool {
-    let steps = session.calls.calling_steps().filter(|it| it.replaced.is_some());
-    steps.and_then(|it| it.left.front()).is_some_and(|it| it.owners_purpose.covers_all_rows())
+    let steps = session.calls.calling_steps().filter(|steps| steps.replaced.is_some());
+    steps
+        .and_then(|steps| steps.left.front())
+        .is_some_and(|step| step.owners_purpose.covers_all_rows())
 }
 
 impl Steps {
@@ -74,7 +76,7 @@ impl Steps {
         let has_some = matches!(
             change,
             SchemaChange::Distribution(_) | SchemaChange::AlterSequence(_)
-        ) || matches!(change, SchemaChange::Delegated(it) if !it.dropped_owners.is_empty() || !it.dropped_roles.is_empty())
+        ) || matches!(change, SchemaChange::Delegated(delegated) if !delegated.dropped_owners.is_empty() || !delegated.dropped_roles.is_empty())
             || matches!(change, SchemaChange::Namespace(NamespaceChange::Rename(names))
                     if names.iter().any(|name| name == "public"))
             || !change.steps().is_empty()
@@ -120,12 +122,13 @@ impl Steps {
 
     /// Whether the current step, which has run, must still commit.
     fn take_commit(&mut self) -> bool {
-        self.are_alone && self.left.front_mut().is_some_and(|it| std::mem::take(&mut it.commits))
+        self.are_alone
+            && self.left.front_mut().is_some_and(|step| std::mem::take(&mut step.commits))
     }
 
     /// Drops the steps of a table that an outcome shows to be locked or gone, if they allow it. Returns whether it did.
     fn skip_table(&mut self, outcome: &Outcome) -> bool {
-        let Some(skip) = self.left.front().and_then(|it| it.skip.clone()) else { return false };
+        let Some(skip) = self.left.front().and_then(|step| step.skip.clone()) else { return false };
         let is_locked = match outcome {
             Outcome::Failed(error)
                 if skip.tries_lock && error.sqlstate == sqlstate::LOCK_NOT_AVAILABLE =>
@@ -139,8 +142,8 @@ impl Steps {
         while self
             .left
             .front()
-            .and_then(|it| it.skip.as_ref())
-            .is_some_and(|it| it.table == skip.table)
+            .and_then(|step| step.skip.as_ref())
+            .is_some_and(|next| next.table == skip.table)
         {
             self.left.pop_front();
         }
@@ -150,16 +153,21 @@ impl Steps {
     /// Refuses a statement that a routine may not run while the current step calls it.
     pub(super) fn check_nested(&self, statement: &Prepared, settings: &Settings) -> Result<()> {
         let Some(step) = self.left.front() else { return Ok(()) };
-        if statement.exemptions.as_ref().is_some_and(|it| it.emptied == step.emptied) {
+        if statement
+            .exemptions
+            .as_ref()
+            .is_some_and(|exemptions| exemptions.emptied == step.emptied)
+        {
             // The statement is a part of the step itself.
             return Ok(());
         }
         let Some(oid) = step.emptied else { return Ok(()) };
         let changed =
             if let Body::Schema(change) = &statement.body { change.names() } else { Vec::new() };
-        let is_used =
-            statement.query().is_some_and(|planned| planned.tables.iter().any(|it| it.oid == oid));
-        match settings.format().names.whole_name(oid) {
+        let is_used = statement
+            .query()
+            .is_some_and(|planned| planned.tables.iter().any(|table| table.oid == oid));
+        match settings.format().names.schema_and_name(oid) {
             Some(name) if is_used || changed.contains(&name) => Err(emptied_table_error(&name.1)),
             _ => Ok(()),
         }
@@ -190,12 +198,16 @@ impl Steps {
 
     /// The values of the variables that a step reads.
     fn parameters_of(&self, step: &Prepared) -> Vec<Datum> {
-        let (Some((all, values)), Some(own)) = (&self.variables, &step.nested) else {
+        let (Some((all, values)), Some(step_use)) = (&self.variables, &step.nested) else {
             return Vec::new();
         };
-        let value =
-            |source| all.sources.iter().position(|it| it == source).map(|at| values[at].clone());
-        own.sources.iter().filter_map(value).collect()
+        let value = |source| {
+            all.sources
+                .iter()
+                .position(|candidate| candidate == source)
+                .map(|at| values[at].clone())
+        };
+        step_use.sources.iter().filter_map(value).collect()
     }
 
     /// The error for a step that has returned rows.
@@ -237,7 +249,7 @@ fn check_bound(session: &PgSession, outcome: &Outcome) -> Result<()> {
 /// Refuses a step of REINDEX CONCURRENTLY that could not commit by itself.
 fn check_concurrent(session: &PgSession, step: &Prepared) -> Result<()> {
     let Body::Schema(change) = &step.body else { return Ok(()) };
-    if change.reindex().is_some_and(|it| it.is_concurrent)
+    if change.reindex().is_some_and(|reindex| reindex.is_concurrent)
         && (session.transaction.block != Block::None || session.calls.is_running())
     {
         let message = "REINDEX CONCURRENTLY cannot run inside a transaction block";
@@ -247,20 +259,20 @@ fn check_concurrent(session: &PgSession, step: &Prepared) -> Result<()> {
 }
 
 impl PgSession {
-    /// Runs steps in order, then resumes the activity `of`.
-    pub(super) fn run_steps(&mut self, steps: &[Step], of: Activity) {
+    /// Runs steps in order, then resumes `activity`.
+    pub(super) fn run_steps(&mut self, steps: &[Step], activity: Activity) {
         let left = steps.iter().cloned().collect();
-        let are_alone = !self.transaction.is_known
+        let are_alone = !self.transaction.is_known_to_driver
             && !self.is_in_block()
             && self.settings.idempotency_key().is_none();
         let steps = Steps { left, are_alone, ..Steps::default() };
-        if matches!(of, Activity::PreCommit { .. }) {
+        if matches!(activity, Activity::PreCommit { .. }) {
             deadline::start_unlimited(self);
         } else {
             deadline::start(self);
         }
         self.steps = Some(Box::new(steps));
-        self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, of);
+        self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, activity);
     }
 
     /// Records the steps of a statement that is about to run; returns whether more work follows it.
@@ -306,7 +318,7 @@ impl PgSession {
                 if is_step {
                     steps.left.pop_front();
                 } else {
-                    (steps.of, steps.notices) = (activity, notices);
+                    (steps.resumed_activity, steps.notices) = (activity, notices);
                 }
                 return self.next_step(steps, rows);
             }
@@ -330,7 +342,7 @@ impl PgSession {
             outcome => return Some((activity, outcome)),
         };
         steps.restore_role(&mut self.settings);
-        Some((steps.of, Outcome::Failed(failure)))
+        Some((steps.resumed_activity, Outcome::Failed(failure)))
     }
 
     /// Binds the next step, or ends the steps with their row count.
@@ -342,16 +354,16 @@ impl PgSession {
             .added
             .first()
             .or(steps.left.front())
-            .is_some_and(|it| it.owner.is_some() || it.element_of.is_some())
+            .is_some_and(|step| step.owner.is_some() || step.element_of.is_some())
         {
             self.transaction.save_settings(&self.settings);
         }
         let Some(request) = steps.begin_next(&mut self.settings) else {
             if steps.is_call {
-                self.return_call_row(&steps.of, steps.result.take());
+                self.return_call_row(&steps.resumed_activity, steps.result.take());
             }
             return Some((
-                steps.of,
+                steps.resumed_activity,
                 Outcome::Done {
                     rows: if steps.is_call { rows } else { steps.rows },
                     notices: steps.notices,

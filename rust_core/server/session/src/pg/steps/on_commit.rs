@@ -39,7 +39,7 @@ impl OnCommitActions {
         // Newest first, because a referencing table is created after its parent.
         let due = self.tables.iter().rev().filter(|table| table.is_due);
         let steps = due.filter_map(|table| {
-            let (schema, name) = names.whole_name(table.oid)?;
+            let (schema, name) = names.schema_and_name(table.oid)?;
             let name = format!("{}.{}", quoted(&schema), quoted(&name));
             let text = match table.action {
                 OnCommit::Drop => format!("DROP TABLE {name} CASCADE"),
@@ -72,7 +72,7 @@ impl OnCommitActions {
                 for table in &mut self.tables {
                     if planned
                         .written_tables()
-                        .any(|it| it.oid == table.oid || is_temporary_parent(it))
+                        .any(|written| written.oid == table.oid || is_temporary_parent(written))
                     {
                         (table.is_due, is_due) = (true, true);
                     }
@@ -94,7 +94,7 @@ impl OnCommitActions {
     /// After a commit, forgets the tables that no longer exist.
     pub(in crate::pg) fn forget_dropped(&mut self, settings: &Settings) {
         let names = &settings.format().names;
-        self.tables.retain(|table| names.whole_name(table.oid).is_some());
+        self.tables.retain(|table| names.schema_and_name(table.oid).is_some());
     }
 
     /// Resets the per-transaction ON COMMIT state, after a commit or a rollback.
@@ -122,7 +122,7 @@ impl PgSession {
         }
 
         if let Err(error) = two_phase::check(self)
-            .and_then(|()| self.portals.check_held(&self.settings, &self.drawn))
+            .and_then(|()| self.portals.check_held(&self.settings, &self.last_values))
         {
             return self.pre_commit_outcome(tag, after, Outcome::Failed(error));
         }

@@ -30,7 +30,7 @@ impl PgSession {
 
     /// Runs a utility statement, and returns its rows of text.
     pub(super) fn run_utility(&mut self, utility: &Utility) -> Result<Vec<Vec<String>>> {
-        self.transaction.early_cursors.note_statement(|it| it.add_utility(utility));
+        self.transaction.early_cursors.note_statement(|footprint| footprint.add_utility(utility));
         match utility {
             Utility::Set { name, value, local } => self.set(name, value.as_deref(), *local)?,
             Utility::SetModes { session, modes } => self.set_modes(*session, modes)?,
@@ -60,11 +60,11 @@ impl PgSession {
                 self.statements.clear();
                 self.portals.close_unless(&mut self.requests, Portal::is_utility);
                 self.reset_settings(true)?;
-                self.drawn = LastValues::default();
+                self.last_values = LastValues::default();
                 self.notifications.unlisten(None);
                 self.requests.send(Request::Unlock);
             }
-            Utility::Discard(Discard::Sequences) => self.drawn = LastValues::default(),
+            Utility::Discard(Discard::Sequences) => self.last_values = LastValues::default(),
             Utility::Vacuum { tag: "VACUUM", .. } if self.transaction.block != Block::None => {
                 return Err(inside_block("VACUUM"));
             }
@@ -123,18 +123,18 @@ impl PgSession {
         match request {
             SessionRequest::Show(name) => self.settings.show(name),
             SessionRequest::ShowRaw(name) => self.settings.raw(name),
-            SessionRequest::Know(fact) => {
+            SessionRequest::ReadFact(fact) => {
                 assert_eq!(fact, Fact::Pid, "the driver handles this request");
                 Ok(self.identity.pid.to_string())
             }
             SessionRequest::ExportSnapshot | SessionRequest::ImportSnapshot(_) => {
                 unreachable!("the driver has the snapshots")
             }
-            SessionRequest::Drawn(sequence) => {
-                let LastValues { of_sequences: values, last_sequence: last } = &self.drawn;
+            SessionRequest::LastValue(sequence) => {
+                let LastValues { of_sequences: values, last_sequence: last } = &self.last_values;
                 let last = last.filter(|oid| self.settings.format().names.name_of(*oid).is_some());
                 needs::check(
-                    sequence.or(last).map(Need::last_drawn).as_slice(),
+                    sequence.or(last).map(Need::for_currval).as_slice(),
                     &self.settings.format().names,
                 )?;
                 let value = sequence.or(last).and_then(|sequence| values.get(&sequence));
@@ -163,8 +163,8 @@ impl PgSession {
     pub fn note_sequences(&mut self, side_effects: &SideEffects) {
         self.notifications.add_all(&side_effects.notifications);
         self.calls.events.extend_from_slice(&side_effects.events);
-        let LastValues { of_sequences: values, last_sequence: last } = &mut self.drawn;
-        for (sequence, value) in &side_effects.drawn {
+        let LastValues { of_sequences: values, last_sequence: last } = &mut self.last_values;
+        for (sequence, value) in &side_effects.allocated {
             values.insert(*sequence, *value);
             *last = Some(*sequence);
         }

@@ -135,28 +135,29 @@ impl Notifications {
 impl PgSession {
     /// Performs the pending actions of the committing transaction.
     pub(in crate::pg) fn commit_notifications(&mut self) {
-        let own = &mut self.notifications;
-        if own.pending.is_empty() {
+        let state = &mut self.notifications;
+        if state.pending.is_empty() {
             return;
         }
-        (own.queued, own.queued_bytes) = (Set::new(), 0);
-        let (was_listening, mut notifications) = (!own.channels.is_empty(), Vec::new());
-        let has_unlisten = own.pending.iter().any(|it| matches!(it, Action::Unlisten(_)));
-        for action in std::mem::take(&mut own.pending) {
+        (state.queued, state.queued_bytes) = (Set::new(), 0);
+        let (was_listening, mut notifications) = (!state.channels.is_empty(), Vec::new());
+        let has_unlisten = state.pending.iter().any(|action| matches!(action, Action::Unlisten(_)));
+        for action in std::mem::take(&mut state.pending) {
             match action {
-                Action::Listen(channel) => drop(own.channels.insert(channel)),
-                Action::Unlisten(Some(channel)) => drop(own.channels.remove(&channel)),
-                Action::Unlisten(None) => own.channels.clear(),
+                Action::Listen(channel) => drop(state.channels.insert(channel)),
+                Action::Unlisten(Some(channel)) => drop(state.channels.remove(&channel)),
+                Action::Unlisten(None) => state.channels.clear(),
                 Action::Notify(notification) => notifications.push(notification),
             }
         }
         // UNLISTEN also discards the notifications that have arrived during its transaction.
         if has_unlisten {
-            own.inbox.retain(|(_, it)| own.channels.contains(&it.channel));
-            own.inbox_bytes = own.inbox.iter().map(|(_, it)| it.size_bytes()).sum();
+            state.inbox.retain(|(_, notification)| state.channels.contains(&notification.channel));
+            state.inbox_bytes =
+                state.inbox.iter().map(|(_, notification)| notification.size_bytes()).sum();
         }
 
-        if own.channels.is_empty() == was_listening {
+        if state.channels.is_empty() == was_listening {
             self.requests.send(Request::Listening(!was_listening));
         }
         if !notifications.is_empty() {
@@ -167,21 +168,26 @@ impl PgSession {
         }
     }
 
-    /// Queues those notifications for the client that it listens for. Returns whether to step the session.
+    /// Queues for the client the notifications on the channels that it listens on. Returns whether to step
+    /// the session.
     pub fn receive(&mut self, notified: &Notified) -> bool {
         if *notified.database != *self.database() {
             return false;
         }
-        let own = &mut self.notifications;
-        let before = own.inbox.len();
-        for one in notified.notifications.iter().filter(|it| own.channels.contains(&it.channel)) {
-            own.inbox_bytes += one.size_bytes();
-            own.inbox.push_back((notified.pid, one.clone()));
+        let state = &mut self.notifications;
+        let before = state.inbox.len();
+        for one in notified
+            .notifications
+            .iter()
+            .filter(|notification| state.channels.contains(&notification.channel))
+        {
+            state.inbox_bytes += one.size_bytes();
+            state.inbox.push_back((notified.pid, one.clone()));
         }
-        if own.inbox_bytes <= INBOX_BYTES_MAX {
-            return own.inbox.len() > before;
+        if state.inbox_bytes <= INBOX_BYTES_MAX {
+            return state.inbox.len() > before;
         }
-        (own.channels, own.inbox, own.inbox_bytes) = (Set::new(), VecDeque::new(), 0);
+        (state.channels, state.inbox, state.inbox_bytes) = (Set::new(), VecDeque::new(), 0);
         let message = "terminating connection because too many notifications wait for it";
         let hint = "A listener must read its connection, and keep its transactions short.";
         self.end(&Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_hint(hint));

@@ -20,7 +20,7 @@ use crate::bind::expr::polymorphic;
 use crate::bind::stored::constants::allows_former_syntax;
 use crate::bind::stored::domain_rules::checked_input;
 use crate::bind::stored::nested_domains::may_add_checks;
-use crate::bind::{Binder, Resolver, TypedExpr, exprs_of};
+use crate::bind::{Binder, NO_LOCATION, Resolver, TypedExpr, exprs_of};
 
 /// An overload that has a parameter for each argument of a call.
 pub(crate) struct Overload {
@@ -49,16 +49,16 @@ pub(crate) fn overloads(
     given: &[TypeId],
     signatures: impl Iterator<Item = &'static Signature>,
 ) -> Vec<Overload> {
-    let mut found: Vec<Overload> = Vec::new();
+    let mut candidates: Vec<Overload> = Vec::new();
     for new in signatures.filter_map(|signature| Overload::of(resolver, site, given, signature)) {
         let is_exact = new.matching.expanded.is_none() && new.signature.args.len() == given.len();
-        match found.iter_mut().find(|known| known.wanted == new.wanted) {
-            None => found.push(new),
-            Some(known) if is_exact => *known = new,
+        match candidates.iter_mut().find(|candidate| candidate.wanted == new.wanted) {
+            None => candidates.push(new),
+            Some(candidate) if is_exact => *candidate = new,
             Some(_) => {}
         }
     }
-    found
+    candidates
 }
 
 impl Overload {
@@ -77,7 +77,7 @@ impl Overload {
         {
             matching.expanded = None;
         }
-        let places = matching.places.iter();
+        let places = matching.parameter_positions.iter();
         let wanted = places.map(|at| matching.argument_type(*at, signature.args[*at])).collect();
         Some(Self { signature, wanted, given: given.to_vec(), matching })
     }
@@ -85,24 +85,24 @@ impl Overload {
     /// Chooses the best of the `supported` overloads. PostgreSQL's other overloads compete with them.
     ///
     /// # Errors
-    /// `42883` if none fits, `42725` if several do, `0A000` if an absent one fits best.
+    /// `42883` if no overload fits, `42725` if several do, `0A000` if an unimplemented one fits best.
     pub fn choose(
         resolver: Resolver<'_>,
         site: &CallSite<'_>,
         given: &[TypeId],
         supported: impl Iterator<Item = &'static Signature>,
     ) -> Result<Self> {
-        let mut ours = overloads(resolver, site, given, supported);
-        if let Some(exact) = ours.iter().position(|overload| overload.wanted == given) {
-            return Ok(ours.swap_remove(exact));
+        let mut implemented = overloads(resolver, site, given, supported);
+        if let Some(exact) = implemented.iter().position(|overload| overload.wanted == given) {
+            return Ok(implemented.swap_remove(exact));
         }
 
-        let all = overloads(resolver, site, given, unsupported::overloads(site.name()));
+        let in_postgres = overloads(resolver, site, given, unsupported::overloads(site.name()));
         let wanted =
             |overloads: &[Self]| overloads.iter().map(|overload| overload.wanted.clone()).collect();
-        let signatures = unsupported::beside(wanted(&ours), wanted(&all));
+        let signatures = unsupported::beside(wanted(&implemented), wanted(&in_postgres));
         match choose(given, &signatures) {
-            Some(at) if at < ours.len() => Ok(ours.swap_remove(at)),
+            Some(at) if at < implemented.len() => Ok(implemented.swap_remove(at)),
             chosen => Err(no_function(
                 resolver,
                 site,
@@ -131,7 +131,7 @@ impl Overload {
         let mut placed = Vec::with_capacity(arguments.len());
         let arguments =
             self.wanted.iter().zip(arguments).map(|(ty, value)| as_argument(*ty, value));
-        for ((value, ty), place) in arguments.zip(wanted).zip(&self.matching.places) {
+        for ((value, ty), place) in arguments.zip(wanted).zip(&self.matching.parameter_positions) {
             let value = if ty == TypeId::ANY {
                 TypedExpr::new(any_argument(binder, value.expr, location)?, value.declared)
             } else {
@@ -142,9 +142,9 @@ impl Overload {
 
         for (place, parameter) in parameters.iter().enumerate() {
             if let Some(default) =
-                parameter.default.filter(|_| !self.matching.places.contains(&place))
+                parameter.default.filter(|_| !self.matching.parameter_positions.contains(&place))
             {
-                let value = binder.cast_implicitly(literal(default), args[place], -1)?;
+                let value = binder.cast_implicitly(literal(default), args[place], NO_LOCATION)?;
                 placed.push((place, value.into()));
             }
         }
@@ -164,7 +164,7 @@ pub(crate) fn any_argument(binder: &mut Binder<'_>, value: Expr, location: i32) 
     if matches!(value.kind, ExprKind::Param(_)) {
         Ok(value)
     } else {
-        binder.settle(value, location)
+        binder.resolve_unknown(value, location)
     }
 }
 
@@ -221,12 +221,13 @@ pub(crate) fn scalar_call(
         return checked_input(binder, TypedExpr::new(row, declared));
     }
 
-    let declared = polymorphic::of_built_in(binder.context.catalog, signature.oid, &values, ty);
+    let declared =
+        polymorphic::built_in_result_type(binder.context.catalog, signature.oid, &values, ty);
     let values = exprs_of(values);
     let kind = if let Some(body) = catalog::sql_body(signature.oid) {
         sql_body::call(signature, body, values, ty)?
     } else if let Some(location) = site.variadic_location.filter(|_| signature.repeats_last()) {
-        binder.at(location, spread(signature, values))?
+        binder.at(location, variadic_array_call(signature, values))?
     } else {
         ExprKind::Call(signature.oid, values)
     };
@@ -234,7 +235,7 @@ pub(crate) fn scalar_call(
 }
 
 /// A call whose last value is an array of the arguments for a `VARIADIC "any"` parameter.
-fn spread(signature: &Signature, mut values: Vec<Expr>) -> Result<ExprKind> {
+fn variadic_array_call(signature: &Signature, mut values: Vec<Expr>) -> Result<ExprKind> {
     if !values.last().is_some_and(|value| value.ty.is_array()) {
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, "VARIADIC argument must be an array"));
     }
@@ -282,8 +283,9 @@ pub(crate) fn no_function(
         return resolver.context.unsupported(site.location, format!("function {name}"));
     }
 
-    let shown =
-        |types: &[TypeId]| site.shown(types.iter().map(|ty| resolver.type_name(*ty)).collect());
+    let shown = |types: &[TypeId]| {
+        site.display_with_types(types.iter().map(|ty| resolver.type_name(*ty)).collect())
+    };
     let error = match why {
         ResolutionFailure::Foreign(types) => {
             Error::unsupported(format!("function {}", shown(types)))

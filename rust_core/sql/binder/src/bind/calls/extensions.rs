@@ -12,10 +12,10 @@ pub(crate) fn has_function(name: &str) -> bool {
             .any(|row| row.properties.is_of_extension)
 }
 
-/// Whether a function is an extension's that is not implemented.
+/// Whether a function belongs to a supported extension but is not implemented.
 pub(crate) fn is_absent_function(name: &str) -> bool {
-    let of_ciphers = ["encrypt", "decrypt", "encrypt_iv", "decrypt_iv", "armor", "dearmor"];
-    of_ciphers.contains(&name) || name.starts_with("pgp_")
+    let cipher_functions = ["encrypt", "decrypt", "encrypt_iv", "decrypt_iv", "armor", "dearmor"];
+    cipher_functions.contains(&name) || name.starts_with("pgp_")
 }
 
 /// Whether `OPERATOR(public.name)` is an operator of an extension.

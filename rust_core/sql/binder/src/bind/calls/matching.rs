@@ -8,7 +8,7 @@ use super::CallSite;
 /// The parameters that the arguments of a call go to.
 pub(crate) struct ArgumentMapping {
     /// The position of each argument's parameter.
-    pub places: Vec<usize>,
+    pub parameter_positions: Vec<usize>,
     /// The position of a variadic parameter whose elements are given one by one.
     pub expanded: Option<usize>,
 }
@@ -33,7 +33,7 @@ impl ArgumentMapping {
 
         let mut omitted = parameters.iter().enumerate().filter(|(at, _)| !places.contains(at));
         let is_complete = omitted.all(|(_, parameter)| parameter.default.is_some());
-        is_complete.then_some(Self { places, expanded })
+        is_complete.then_some(Self { parameter_positions: places, expanded })
     }
 
     /// The type of an argument for the parameter at `place`, which has type `declared`.

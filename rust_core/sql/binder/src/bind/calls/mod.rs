@@ -18,7 +18,7 @@ use phantom_ir::bound::ExprKind;
 use phantom_types::TypeId;
 
 use super::expr::location_of;
-use super::{Binder, inner, strings_of};
+use super::{Binder, node_of, strings_of};
 use crate::bind::BindContext;
 
 /// How a call is written, apart from the values of its arguments.
@@ -35,7 +35,7 @@ pub(super) struct CallSite<'c> {
 
 /// The expression of an argument, without its name.
 pub(super) fn value_of(argument: &protobuf::Node) -> &protobuf::Node {
-    match inner(Some(argument)) {
+    match node_of(Some(argument)) {
         Some(Node::NamedArgExpr(pair)) => pair.arg.as_deref().unwrap_or(argument),
         _ => argument,
     }
@@ -49,7 +49,7 @@ fn is_void_parameter(binder: &mut Binder<'_>, argument: &protobuf::Node) -> Resu
             binder.parameters.0.iter().any(|parameter| parameter.ty == Some(TypeId::VOID))
         }
         Node::TypeCast(cast) => {
-            matches!(inner(cast.arg.as_deref()), Some(Node::ParamRef(_)))
+            matches!(node_of(cast.arg.as_deref()), Some(Node::ParamRef(_)))
                 && cast
                     .type_name
                     .iter()
@@ -90,7 +90,7 @@ impl<'c> CallSite<'c> {
     /// `42601` for a repeated name, or a positional argument after a named one.
     pub fn of(context: &BindContext<'_>, call: &'c FuncCall) -> Result<Self> {
         let mut names = Vec::new();
-        for argument in call.args.iter().filter_map(|node| inner(Some(node))) {
+        for argument in call.args.iter().filter_map(|node| node_of(Some(node))) {
             match argument {
                 Node::NamedArgExpr(pair) if names.contains(&pair.name.as_str()) => {
                     let message = format!("argument name \"{}\" used more than once", pair.name);
@@ -110,7 +110,7 @@ impl<'c> CallSite<'c> {
         }
         let words = strings_of(&call.funcname);
         let variadic_location =
-            inner(call.args.last()).filter(|_| call.func_variadic).map(location_of);
+            node_of(call.args.last()).filter(|_| call.func_variadic).map(location_of);
         Ok(Self { words, names, location: call.location, variadic_location })
     }
 
@@ -120,7 +120,7 @@ impl<'c> CallSite<'c> {
     }
 
     /// The call with the names of its arguments' types, for errors.
-    pub fn shown(&self, mut types: Vec<String>) -> String {
+    pub fn display_with_types(&self, mut types: Vec<String>) -> String {
         for (ty, name) in types.iter_mut().rev().zip(self.names.iter().rev()) {
             *ty = format!("{name} => {ty}");
         }

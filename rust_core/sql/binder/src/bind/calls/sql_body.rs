@@ -11,6 +11,7 @@ use phantom_types::postgres::CastContext;
 use phantom_types::signature::Signature;
 use phantom_types::{NO_TYPMOD, TypeId};
 
+use crate::bind::NO_LOCATION;
 use crate::bind::expr::collation;
 use crate::bind::parameters::Parameter;
 use crate::bind::routines::expression_of;
@@ -27,7 +28,8 @@ pub(super) fn call(
     let value = with_binder(&CatalogSnapshot::default(), |binder| {
         binder.parameters.0 = arguments.iter().map(|argument| Parameter::of(argument.ty)).collect();
         let value = binder.expr(&expression_of(&format!("SELECT {body}"))?)?;
-        let mut value = binder.coerce(value.expr, ty, NO_TYPMOD, CastContext::Assignment, -1)?;
+        let mut value =
+            binder.coerce(value.expr, ty, NO_TYPMOD, CastContext::Assignment, NO_LOCATION)?;
         binder.collations().assign_each([&mut value])?;
         collation::strip_from(&mut value);
         Ok(value)

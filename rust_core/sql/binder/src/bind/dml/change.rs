@@ -17,7 +17,7 @@ use crate::bind::query::select::TargetList;
 use crate::bind::routines::key_defaults::{declaring_table, is_computed};
 use crate::bind::stored::{checks, defaults, formulas, generation};
 use crate::bind::view::written::WriteTarget;
-use crate::bind::{BindContext, Binder, DeclaredType, constraints, inner};
+use crate::bind::{BindContext, Binder, DeclaredType, NO_LOCATION, constraints, node_of};
 
 /// The new value of each assigned column.
 type Assignments = Vec<(u16, Expr)>;
@@ -29,17 +29,17 @@ impl BindContext<'_> {
         part: &'n protobuf::MultiAssignRef,
         location: i32,
     ) -> Result<&'n Node> {
-        let Some(Node::RowExpr(row)) = inner(part.source.as_deref()) else {
+        let Some(Node::RowExpr(row)) = node_of(part.source.as_deref()) else {
             let message =
                 "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
-            let location = inner(part.source.as_deref()).map_or(location, location_of);
+            let location = node_of(part.source.as_deref()).map_or(location, location_of);
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
         };
         let columns = usize::try_from(part.ncolumns).unwrap_or(0);
         let at = usize::try_from(part.colno - 1).unwrap_or(0);
         match row.args.get(at) {
             Some(value) if row.args.len() == columns => {
-                Ok(inner(Some(value)).expect("a row has values"))
+                Ok(node_of(Some(value)).expect("a row has values"))
             }
             _ => {
                 let message = "number of columns does not match number of values";
@@ -67,7 +67,7 @@ impl Binder<'_> {
         let with = self.with_clause(update.with_clause.as_ref())?;
         let mut from = vec![rows];
         from.extend(self.bind_from(&update.from_clause)?);
-        self.level.scope = scope.beside(std::mem::take(&mut self.level.scope))?;
+        self.level.scope = scope.concat(std::mem::take(&mut self.level.scope))?;
         // PostgreSQL binds SET last, and binds all its values before coercing any to its column.
         let filter = self.write_filter(update.where_clause.as_deref())?;
         let TargetList { targets, declared } = self.returning(update.returning_clause.as_ref())?;
@@ -77,7 +77,8 @@ impl Binder<'_> {
         self.write_query(&table, query, &declared, &unconverted)
     }
 
-    /// The new values of columns, and the columns whose values have their domains already.
+    /// Binds SET. Returns the new values of columns, and the columns whose values already have the column's
+    /// domain type.
     pub(super) fn set_clause(
         &mut self,
         list: &[protobuf::Node],
@@ -87,11 +88,11 @@ impl Binder<'_> {
         let mut values = Vec::with_capacity(list.len());
         let mut row = Vec::new().into_iter();
         for item in list {
-            let Some(Node::ResTarget(target)) = inner(Some(item)) else {
-                return Err(Error::unsupported(words::of(inner(Some(item)))));
+            let Some(Node::ResTarget(target)) = node_of(Some(item)) else {
+                return Err(Error::unsupported(words::of(node_of(Some(item)))));
             };
-            if let Some(Node::MultiAssignRef(part)) = inner(target.val.as_deref())
-                && let Some(Node::SubLink(link)) = inner(part.source.as_deref())
+            if let Some(Node::MultiAssignRef(part)) = node_of(target.val.as_deref())
+                && let Some(Node::SubLink(link)) = node_of(part.source.as_deref())
                 && link.sub_link_type() == protobuf::SubLinkType::ExprSublink
             {
                 if part.colno == 1 {
@@ -102,13 +103,13 @@ impl Binder<'_> {
                 values.push((target, row.next()));
                 continue;
             }
-            let value = match inner(target.val.as_deref()) {
+            let value = match node_of(target.val.as_deref()) {
                 Some(Node::MultiAssignRef(part)) => {
                     Some(self.context.part_of_row(part, target.location)?)
                 }
                 other => other,
             };
-            values.push((target, self.assigned(value, "UPDATE")?));
+            values.push((target, self.bind_column_value(value, "UPDATE")?));
         }
 
         // Resolve and validate the target columns.
@@ -124,10 +125,13 @@ impl Binder<'_> {
             let attnum = self.target_column(target, table)?;
             let column = table.column(attnum).expect("the column exists");
             if let (None, Some(written)) = (&value, self.level.written_view.clone())
-                && let Some(own) = written.view.attnum(&target.name)
+                && let Some(view_attnum) = written.view.attnum(&target.name)
             {
                 // Unlike INSERT, SET never reaches the defaults below the named view.
-                value = Some((defaults::column_default(self, &written.view, own)?.into(), -1));
+                value = Some((
+                    defaults::column_default(self, &written.view, view_attnum)?.into(),
+                    NO_LOCATION,
+                ));
             }
             if value.is_some() {
                 check_assignable(&self.context, column, &target.name)?;
@@ -159,7 +163,7 @@ impl Binder<'_> {
         let with = self.with_clause(delete.with_clause.as_ref())?;
         let mut from = vec![rows];
         from.extend(self.bind_from(&delete.using_clause)?);
-        self.level.scope = scope.beside(std::mem::take(&mut self.level.scope))?;
+        self.level.scope = scope.concat(std::mem::take(&mut self.level.scope))?;
         let filter = self.write_filter(delete.where_clause.as_deref())?;
         let TargetList { targets, declared } = self.returning(delete.returning_clause.as_ref())?;
         let command = Command::Delete;
@@ -168,10 +172,10 @@ impl Binder<'_> {
     }
 
     pub(super) fn write_filter(&mut self, node: Option<&protobuf::Node>) -> Result<Option<Expr>> {
-        if let Some(Node::CurrentOfExpr(clause)) = inner(node) {
+        if let Some(Node::CurrentOfExpr(clause)) = node_of(node) {
             return crate::bind::current_of::condition(self, clause).map(Some);
         }
-        match inner(node) {
+        match node_of(node) {
             None => Ok(None),
             Some(node) => self.condition(node, "WHERE", "WHERE").map(Some),
         }
@@ -190,13 +194,13 @@ impl Binder<'_> {
         let list = self.target_list(&clause.exprs);
         self.level.no_aggregates_in = None;
         let mut list = list?;
-        self.settle_targets(&mut list.targets)?;
+        self.resolve_unknown_targets(&mut list.targets)?;
         Ok(list)
     }
 
     /// Adds the tables that foreign keys connect with the written ones: their parents and, if
     /// referenced rows change, every table that the change can cascade to.
-    pub(crate) fn connect(&mut self, query: &Query) {
+    pub(crate) fn add_foreign_key_tables(&mut self, query: &Query) {
         let catalog = self.context.catalog;
         let target = |write: &Query| {
             let table = catalog
@@ -204,20 +208,20 @@ impl Binder<'_> {
             Some((table, ForeignKeyChecks::of(table, &write.command)))
         };
         let targets: Vec<_> = query.writes().filter_map(target).collect();
-        let mut found: Set<u32> = Set::new();
+        let mut connected_oids: Set<u32> = Set::new();
         for (table, _) in targets.iter().filter(|(_, concerns)| concerns.parents) {
-            found.extend(table.foreign_keys.iter().map(|key| key.parent));
+            connected_oids.extend(table.foreign_keys.iter().map(|key| key.parent));
         }
         let has_children = targets.iter().any(|(_, concerns)| concerns.children);
-        let mut next: Vec<u32> =
+        let mut pending: Vec<u32> =
             targets.iter().filter(|_| has_children).map(|target| target.0.oid).collect();
-        let mut seen: Set<u32> = next.iter().copied().collect();
-        while let Some(table) = next.pop().and_then(|oid| catalog.table_by_oid(oid)) {
-            found.insert(table.oid);
-            found.extend(table.foreign_keys.iter().map(|key| key.parent));
-            next.extend(table.referenced_by.iter().filter(|child| seen.insert(**child)));
+        let mut seen: Set<u32> = pending.iter().copied().collect();
+        while let Some(table) = pending.pop().and_then(|oid| catalog.table_by_oid(oid)) {
+            connected_oids.insert(table.oid);
+            connected_oids.extend(table.foreign_keys.iter().map(|key| key.parent));
+            pending.extend(table.referenced_by.iter().filter(|child| seen.insert(**child)));
         }
-        for table in found.into_iter().filter_map(|oid| catalog.table_by_oid(oid)) {
+        for table in connected_oids.into_iter().filter_map(|oid| catalog.table_by_oid(oid)) {
             constraints::connect_table(&mut self.range_table, table);
         }
     }
@@ -258,27 +262,28 @@ impl Binder<'_> {
                 dependent.generated = generation::generated_of(self, table, None)?;
             }
             for column in columns {
-                let (owner, own) = declaring_table(catalog, table, column);
+                let (owner, owner_attnum) = declaring_table(catalog, table, column);
                 self.dependencies.relations.push(Arc::clone(owner));
-                let described = &owner.columns[usize::from(own) - 1];
-                described.domain.into_iter().for_each(|domain| {
+                let owner_column = &owner.columns[usize::from(owner_attnum) - 1];
+                owner_column.domain.into_iter().for_each(|domain| {
                     self.dependencies.add_type(self.context.catalog, TypeId(domain));
                 });
                 if !is_computed(catalog, table, column) {
-                    let value = defaults::column_default(self, owner, own);
+                    let value = defaults::column_default(self, owner, owner_attnum);
                     dependent
                         .defaults
                         .push((column, value.map_err(|error| error.with_position(0))?));
                 } else if table.foreign_keys.iter().any(|key| query.watched.contains(&key.oid)) {
-                    // The session computes the value. If it performs no action, no row can need one.
-                    dependent.defaults.push((column, Expr::null(described.ty)));
+                    // The session computes this default. If the session performs no referential action, no
+                    // row can need a default.
+                    dependent.defaults.push((column, Expr::null(owner_column.ty)));
                 }
             }
             for check in &mut dependent.checks {
-                check.condition = formulas::settled(self, check.condition.clone())?.0;
+                check.condition = formulas::normalized(self, check.condition.clone())?.0;
             }
             for (_, value) in dependent.defaults.iter_mut().chain(&mut dependent.generated) {
-                *value = formulas::settled(self, value.clone())?.0;
+                *value = formulas::normalized(self, value.clone())?.0;
             }
             if dependent != (Dependent { table: table.oid, ..Dependent::default() }) {
                 dependents.push(dependent);
@@ -287,8 +292,8 @@ impl Binder<'_> {
         Ok(dependents)
     }
 
-    /// Completes a write into a table. `returned` has the declared types of RETURNING. The values of the `unconverted`
-    /// columns have their domains already.
+    /// Completes a write into a table. `returned` has the declared types of RETURNING. `unconverted` lists
+    /// the columns whose values already have the column's domain type.
     pub(super) fn write_query(
         &mut self,
         table: &Arc<Table>,
@@ -329,7 +334,7 @@ impl Binder<'_> {
         self.collations().assign_each(&mut query.filter)?;
         let collations =
             self.collations().assign_targets(&mut query.targets, (&[], false), &mut [])?;
-        let columns = self.shown_columns(&query.targets, returned, &collations);
+        let columns = self.result_columns(&query.targets, returned, &collations);
         if let Some(view) = self.level.written_view.take() {
             view.apply(self, &mut query)?;
         }

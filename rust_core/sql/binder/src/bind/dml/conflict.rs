@@ -13,7 +13,7 @@ use crate::bind::routines::zones::erase_zones;
 use crate::bind::scope::{RangeEntry, Scope};
 use crate::bind::stored::formulas::{EXPRESSIONS, PREDICATES};
 use crate::bind::stored::{formulas, row_scope};
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, node_of, strings_of};
 
 const NO_ARBITER: &str =
     "there is no unique or exclusion constraint matching the ON CONFLICT specification";
@@ -47,15 +47,15 @@ impl Binder<'_> {
                 .with_hint("For example, ON CONFLICT (column_name)."));
         }
         self.seen.compared.extend(clause.infer.as_ref().map(|_| target));
-        let mut assumed = Vec::new();
+        let mut parameter_conditions = Vec::new();
         let arbiters = match self.range_table.entries.get(&target).cloned() {
             // Index expressions are compared as expressions over relation 0.
             Some(range) if target != 0 && self.level.written_view.is_none() => {
                 row_scope::over_range(self, range, |binder| {
-                    binder.arbiters(clause, table, &mut assumed)
+                    binder.arbiters(clause, table, &mut parameter_conditions)
                 })?
             }
-            _ => self.arbiters(clause, table, &mut assumed)?,
+            _ => self.arbiters(clause, table, &mut parameter_conditions)?,
         };
         if clause.infer.is_some() {
             let indexed = table
@@ -87,7 +87,7 @@ impl Binder<'_> {
         }
         let witness =
             table.columns.first().map(|column| Expr::column(0, 1, column.ty).is(Test::Null));
-        let guard = Expr::all(assumed).map(|expr| Checked {
+        let guard = Expr::all(parameter_conditions).map(|expr| Checked {
             name: "conflict target".to_owned(),
             condition: expr.or_fail(sqlstate::INVALID_COLUMN_REFERENCE, NO_ARBITER, witness),
         });
@@ -107,31 +107,33 @@ impl Binder<'_> {
     ) -> Result<Upsert> {
         let excluded = DERIVED + self.range_table.next_derived;
         self.range_table.next_derived += 1;
-        let named = self.level.written_view.as_ref().map_or(table, |view| &view.view);
-        let range = RangeEntry { table: None, ..RangeEntry::of_table("excluded", named.clone()) };
-        let shown = Scope::of(excluded, &range, true);
+        let named_table = self.level.written_view.as_ref().map_or(table, |view| &view.view);
+        let range =
+            RangeEntry { table: None, ..RangeEntry::of_table("excluded", named_table.clone()) };
+        let excluded_scope = Scope::of(excluded, &range, true);
         self.range_table.entries.insert(excluded, range);
-        let of_table = self.level.scope.clone();
-        self.level.scope = of_table.clone().beside(shown)?;
+        let table_scope = self.level.scope.clone();
+        self.level.scope = table_scope.clone().concat(excluded_scope)?;
         let filter = self.write_filter(clause.where_clause.as_deref())?;
         let (assignments, _) = self.set_clause(&clause.target_list, table)?;
-        self.level.scope = of_table;
+        self.level.scope = table_scope;
 
         // A default or a trigger may have filled a column of `excluded`, so reading it needs the privilege.
-        let own = self.level.written_view.as_ref().map_or(target, |view| view.relation);
+        let named_relation = self.level.written_view.as_ref().map_or(target, |view| view.relation);
         let read = self.seen.columns.read.range((excluded, 0)..(excluded, u16::MAX));
-        let read: Vec<_> = read.map(|(_, attnum)| (own, *attnum)).collect();
+        let read: Vec<_> = read.map(|(_, attnum)| (named_relation, *attnum)).collect();
         self.seen.columns.read.extend(read);
 
         Ok(Upsert { excluded, assignments, filter })
     }
 
-    /// Resolves the conflict target to unique indexes. `assumed` receives the conditions on parameters under which they fit.
+    /// Resolves the conflict target to unique indexes. `parameter_conditions` receives the conditions on
+    /// parameters under which the indexes match.
     fn arbiters(
         &mut self,
         clause: &protobuf::OnConflictClause,
         table: &Arc<Table>,
-        assumed: &mut Vec<Expr>,
+        parameter_conditions: &mut Vec<Expr>,
     ) -> Result<Vec<u32>> {
         let Some(infer) = &clause.infer else { return Ok(Vec::new()) };
 
@@ -153,19 +155,19 @@ impl Binder<'_> {
         }
 
         // Otherwise bind the listed columns, expressions and predicate.
-        let mut wanted = ConflictTarget { fits: true, ..ConflictTarget::default() };
+        let mut conflict_target = ConflictTarget { can_match: true, ..ConflictTarget::default() };
         for element in &infer.index_elems {
-            let Some(Node::IndexElem(element)) = inner(Some(element)) else { continue };
-            self.add_wanted(element, (infer, table), &mut wanted)?;
+            let Some(Node::IndexElem(element)) = node_of(Some(element)) else { continue };
+            self.add_conflict_element(element, (infer, table), &mut conflict_target)?;
         }
-        if let Some(condition) = inner(infer.where_clause.as_deref()) {
-            wanted.condition = Some(index_formula(self, table, condition, PREDICATES)?.0);
+        if let Some(condition) = node_of(infer.where_clause.as_deref()) {
+            conflict_target.condition = Some(index_formula(self, table, condition, PREDICATES)?.0);
         }
 
         // Every unique index that matches them is an arbiter.
         let is_key = !table.primary_key.is_empty()
-            && wanted.expressions.is_empty()
-            && wanted.columns == table.primary_key.iter().copied().collect::<Set<u16>>();
+            && conflict_target.expressions.is_empty()
+            && conflict_target.columns == table.primary_key.iter().copied().collect::<Set<u16>>();
         let mut arbiters: Vec<u32> = is_key.then_some(0).into_iter().collect();
         for index in table
             .indexes
@@ -173,27 +175,31 @@ impl Binder<'_> {
             .filter(|index| index.is_unique || index.is_constraint && index.exclusion.is_none())
         {
             let columns: Set<u16> = index.columns().filter(|column| *column != 0).collect();
-            if columns == wanted.columns
-                && wanted.is_met_by(&formulas::formulas_of(self, table, index)?)
+            if columns == conflict_target.columns
+                && conflict_target.is_met_by(&formulas::formulas_of(self, table, index)?)
             {
                 arbiters.push(index.oid);
             }
         }
         if arbiters.is_empty() {
-            arbiters.extend(wanted.index_for_parameters(self, table, assumed)?);
+            arbiters.extend(conflict_target.index_for_parameters(
+                self,
+                table,
+                parameter_conditions,
+            )?);
         }
-        if !wanted.fits || arbiters.is_empty() {
+        if !conflict_target.can_match || arbiters.is_empty() {
             return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, NO_ARBITER));
         }
         Ok(arbiters_of(table, arbiters))
     }
 
-    /// Adds a column or expression of the conflict target to `wanted`.
-    fn add_wanted(
+    /// Adds a column or expression to the conflict target.
+    fn add_conflict_element(
         &mut self,
         element: &protobuf::IndexElem,
         (infer, table): (&protobuf::InferClause, &Arc<Table>),
-        wanted: &mut ConflictTarget,
+        conflict_target: &mut ConflictTarget,
     ) -> Result<()> {
         let clauses = [
             ("ASC/DESC", element.ordering != SortByDir::SortbyDefault as i32),
@@ -205,11 +211,11 @@ impl Binder<'_> {
         }
 
         // An expression that is only a column counts as that column.
-        let own = if let Some(node) = inner(element.expr.as_deref()) {
+        let element_collation = if let Some(node) = node_of(element.expr.as_deref()) {
             let (expr, collation) = index_formula(self, table, node, EXPRESSIONS)?;
             match expr.kind {
-                ExprKind::Column { attnum, .. } => drop(wanted.columns.insert(attnum)),
-                _ => wanted.expressions.push(expr),
+                ExprKind::Column { attnum, .. } => drop(conflict_target.columns.insert(attnum)),
+                _ => conflict_target.expressions.push(expr),
             }
             collation
         } else {
@@ -220,7 +226,7 @@ impl Binder<'_> {
                     self.error(sqlstate::UNDEFINED_COLUMN, infer.location, message)
                 })?;
             let attnum = view.map_or(Ok(attnum), |view| view.column(attnum))?;
-            wanted.columns.insert(attnum);
+            conflict_target.columns.insert(attnum);
             table.column(attnum).map_or(Collation::Default, |column| column.collation)
         };
 
@@ -228,7 +234,8 @@ impl Binder<'_> {
         if !element.collation.is_empty() {
             let words = strings_of(&element.collation);
             let named = crate::bind::expr::collation::named(self, &words);
-            wanted.fits &= own.oid() == self.at(infer.location, named)?.oid();
+            conflict_target.can_match &=
+                element_collation.oid() == self.at(infer.location, named)?.oid();
         }
         if !element.opclass.is_empty() {
             let name = strings_of(&element.opclass).join(".");
@@ -247,10 +254,10 @@ fn index_formula(
 ) -> Result<(Expr, Collation)> {
     let bound = formulas::over_row(binder, node, clause)?;
     let Some(view) = binder.level.written_view.clone() else {
-        return formulas::settled(binder, bound);
+        return formulas::normalized(binder, bound);
     };
     let bound = view.over_row(binder, bound, 0)?;
-    row_scope::over_table(binder, table, |binder| formulas::settled(binder, bound))
+    row_scope::over_table(binder, table, |binder| formulas::normalized(binder, bound))
 }
 
 /// The conflict target, from which arbiter indexes are inferred.
@@ -261,7 +268,7 @@ struct ConflictTarget {
     /// The target's WHERE condition.
     condition: Option<Expr>,
     /// False if no index can match.
-    fits: bool,
+    can_match: bool,
 }
 
 impl ConflictTarget {
@@ -270,9 +277,9 @@ impl ConflictTarget {
         &self,
         binder: &mut Binder<'_>,
         table: &Arc<Table>,
-        assumed: &mut Vec<Expr>,
+        parameter_conditions: &mut Vec<Expr>,
     ) -> Result<Option<u32>> {
-        let mut found = None;
+        let mut matching_oid = None;
         for index in table.indexes.iter().filter(|index| index.is_unique) {
             let formulas = formulas::formulas_of(binder, table, index)?;
             let (Some(mut condition), Some(predicate)) =
@@ -291,16 +298,16 @@ impl ConflictTarget {
             if columns != self.columns || !filled.is_met_by(&formulas) {
                 continue;
             }
-            if found.replace(index.oid).is_some() {
+            if matching_oid.replace(index.oid).is_some() {
                 return Err(Error::unsupported(
                     "a parameter of ON CONFLICT that chooses among several indexes",
                 ));
             }
             for (parameter, constant) in pairs {
-                assumed.push(binder.operator_by_name("=", parameter, constant)?);
+                parameter_conditions.push(binder.operator_by_name("=", parameter, constant)?);
             }
         }
-        Ok(found)
+        Ok(matching_oid)
     }
 
     /// Whether an index on the target's columns also matches in its expressions and predicate.
@@ -337,10 +344,10 @@ fn fill_parameters(condition: &mut Expr, predicate: &Expr, pairs: &mut Vec<(Expr
     if has_parameter && !condition.reads_columns() && matches!(predicate.kind, ExprKind::Const(_)) {
         return pairs.push((std::mem::replace(condition, predicate.clone()), predicate.clone()));
     }
-    let mut theirs = predicate.operands().into_iter();
-    condition.for_each_operand_mut(&mut |own| {
-        if let Some(theirs) = theirs.next() {
-            fill_parameters(own, theirs, pairs);
+    let mut predicate_side = predicate.operands().into_iter();
+    condition.for_each_operand_mut(&mut |operand| {
+        if let Some(predicate_side) = predicate_side.next() {
+            fill_parameters(operand, predicate_side, pairs);
         }
     });
 }

@@ -8,7 +8,7 @@ use phantom_catalog::{Event, Table};
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_parser::words;
 use phantom_settings::Encoding;
-use phantom_statement::copy::{Copy, CopyForm, CopyFormat, CopyWith, Forced, Header};
+use phantom_statement::copy::{Copy, CopyEndpoint, CopyForm, CopyFormat, ForceOptions, Header};
 use phantom_statement::dependencies::Dependencies;
 use phantom_statement::needs::{Extent, Need};
 use phantom_statement::{Body, input_settings, settings_read_by};
@@ -19,7 +19,7 @@ use crate::bind::query::citus_calls;
 use crate::bind::query::from::table_or_view;
 use crate::bind::stored::defaults::text_of;
 use crate::bind::stored::row_scope;
-use crate::bind::{BindContext, Binder, inner, string_of, strings_of};
+use crate::bind::{BindContext, Binder, node_of, string_of, strings_of};
 
 fn invalid(message: &str) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
@@ -37,7 +37,7 @@ struct Options {
     encoding: Option<Encoding>,
     has_freeze: bool,
 
-    forced: Forced,
+    forced: ForceOptions,
 }
 
 /// Refuses options that do not fit the format or the direction.
@@ -63,7 +63,7 @@ fn check_direction(form: &CopyForm, is_from: bool) -> Result<()> {
 }
 
 /// Refuses a FORCE option that names a column which is not copied.
-fn check_forced(forced: &Forced, table: &Table, copied: &[(String, TypeId)]) -> Result<()> {
+fn check_forced(forced: &ForceOptions, table: &Table, copied: &[(String, TypeId)]) -> Result<()> {
     for (option, names) in forced.options() {
         let Some(name) =
             names.iter().find(|name| copied.iter().all(|(copied_name, _)| copied_name != *name))
@@ -99,7 +99,7 @@ pub(crate) fn copy_statement(binder: &mut Binder<'_>, copy: &protobuf::CopyStmt)
     refuse_server_files(copy)?;
     let form = copy_form(&binder.context, &copy.options)?;
     check_direction(&form, copy.is_from)?;
-    let with = match (&copy.relation, inner(copy.query.as_deref())) {
+    let with = match (&copy.relation, node_of(copy.query.as_deref())) {
         (Some(range), _) => {
             let table = table_or_view(binder.resolver(), range)?;
             // Recreating or altering the table changes the columns that the same text means.
@@ -114,15 +114,15 @@ pub(crate) fn copy_statement(binder: &mut Binder<'_>, copy: &protobuf::CopyStmt)
                     Error::new(sqlstate::UNDEFINED_COLUMN, message)
                 })?;
                 let ty = copied_type(table.column(attnum).expect("the column exists"))?;
-                if columns.iter().any(|(known, _)| known == name) {
+                if columns.iter().any(|(listed_name, _)| listed_name == name) {
                     let message = format!("column \"{name}\" specified more than once");
                     return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
                 }
                 columns.push((name.to_owned(), ty));
             }
             if copy.attlist.is_empty() {
-                let there = table.columns.iter().filter(|column| column.is_writable());
-                columns.extend(there.map(|column| (column.name.clone(), column.ty)));
+                let writable_columns = table.columns.iter().filter(|column| column.is_writable());
+                columns.extend(writable_columns.map(|column| (column.name.clone(), column.ty)));
             }
             check_forced(&form.forced, &table, &columns)?;
             let name = (table.schema.clone(), table.name.clone());
@@ -132,14 +132,14 @@ pub(crate) fn copy_statement(binder: &mut Binder<'_>, copy: &protobuf::CopyStmt)
                 texts.for_each(|(_, ty)| {
                     add_input_settings(&binder.context, *ty, &mut fixed_settings);
                 });
-                let filter = inner(copy.where_clause.as_deref());
+                let filter = node_of(copy.where_clause.as_deref());
                 if let Some(filter) = filter {
                     fixed_settings
                         .extend(gate_settings(&copy_filter(binder, filter, &table, &columns)?));
                 }
                 let filter = filter.map(text_of).transpose()?;
                 let need = Need {
-                    of: table.oid,
+                    object: table.oid,
                     rights: Right::Insert as u16,
                     any: false,
                     by: None,
@@ -147,17 +147,19 @@ pub(crate) fn copy_statement(binder: &mut Binder<'_>, copy: &protobuf::CopyStmt)
                     // The statements that insert the rows check their columns.
                     extent: Extent::AnyColumn,
                 };
-                CopyWith::Table { name, columns, need, filter, fixed_settings }
+                CopyEndpoint::Table { name, columns, need, filter, fixed_settings }
             } else {
                 let columns: Vec<_> = columns.iter().map(|(name, _)| always_quoted(name)).collect();
                 let (columns, from) =
                     (columns.join(","), (always_quoted(&name.0), always_quoted(&name.1)));
-                CopyWith::Query(format!("SELECT {columns} FROM ONLY {}.{}", from.0, from.1))
+                CopyEndpoint::Query(format!("SELECT {columns} FROM ONLY {}.{}", from.0, from.1))
             }
         }
-        (None, query) => CopyWith::Query(query_text(query.expect("COPY has a table or a query"))?),
+        (None, query) => {
+            CopyEndpoint::Query(query_text(query.expect("COPY has a table or a query"))?)
+        }
     };
-    Ok(Body::Copy(Arc::new(Copy { form, with })))
+    Ok(Body::Copy(Arc::new(Copy { form, endpoint: with })))
 }
 
 /// The text of the query in `COPY (..) TO`.
@@ -258,7 +260,8 @@ fn add_input_settings(context: &BindContext<'_>, ty: TypeId, names: &mut Set<Str
     }
 }
 
-/// The settings of the conditions without columns. Each batch evaluates those once, and PostgreSQL for each row.
+/// The settings that conditions without columns read. PhantomDB evaluates such a condition once for each
+/// batch, and PostgreSQL once for each row.
 fn gate_settings(condition: &Expr) -> Vec<String> {
     if let ExprKind::And(conditions) = &condition.kind {
         return conditions.iter().flat_map(gate_settings).collect();
@@ -276,7 +279,7 @@ fn gate_settings(condition: &Expr) -> Vec<String> {
 fn copy_form(context: &BindContext<'_>, options: &[protobuf::Node]) -> Result<CopyForm> {
     let mut specified = Options::default();
     for option in options {
-        let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
+        let Some(Node::DefElem(option)) = node_of(Some(option)) else { continue };
         if !copy_option(context, option, &mut specified)? {
             let message = "conflicting or redundant options";
             return Err(context.error(sqlstate::SYNTAX_ERROR, option.location, message));
@@ -287,18 +290,18 @@ fn copy_form(context: &BindContext<'_>, options: &[protobuf::Node]) -> Result<Co
     let format = specified.format.unwrap_or(CopyFormat::Text);
     let is_csv = format == CopyFormat::Csv;
     if format == CopyFormat::Binary {
-        let absent = match &specified {
+        let invalid_option = match &specified {
             Options { delimiter: Some(_), .. } => "DELIMITER",
             Options { null: Some(_), .. } => "NULL",
             Options { header: Some(Header::Present | Header::Match), .. } => "HEADER",
             _ => "",
         };
-        if !absent.is_empty() {
-            let message = format!("cannot specify {absent} in BINARY mode");
+        if !invalid_option.is_empty() {
+            let message = format!("cannot specify {invalid_option} in BINARY mode");
             return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
     }
-    let one = |text: Option<String>, default: u8, what: &str| match text.as_deref() {
+    let single_byte = |text: Option<String>, default: u8, what: &str| match text.as_deref() {
         None => Ok(default),
         Some(text) => match text.as_bytes() {
             [byte] => Ok(*byte),
@@ -315,9 +318,10 @@ fn copy_form(context: &BindContext<'_>, options: &[protobuf::Node]) -> Result<Co
     }
 
     // Apply the format's defaults.
-    let delimiter = one(specified.delimiter, if is_csv { b',' } else { b'\t' }, "delimiter")?;
-    let quote = one(specified.quote, b'"', "quote")?;
-    let escape = one(specified.escape, quote, "escape")?;
+    let delimiter =
+        single_byte(specified.delimiter, if is_csv { b',' } else { b'\t' }, "delimiter")?;
+    let quote = single_byte(specified.quote, b'"', "quote")?;
+    let escape = single_byte(specified.escape, quote, "escape")?;
     let null = specified.null.unwrap_or_else(|| if is_csv { "" } else { "\\N" }.to_owned());
 
     // Reject characters that would make the data ambiguous.
@@ -343,7 +347,7 @@ fn copy_option(
     specified: &mut Options,
 ) -> Result<bool> {
     if let Some(forced) = specified.forced.option_mut(&option.defname) {
-        let names = match inner(option.arg.as_deref()) {
+        let names = match node_of(option.arg.as_deref()) {
             Some(Node::List(list)) => {
                 strings_of(&list.items).into_iter().map(str::to_owned).collect()
             }
@@ -358,7 +362,7 @@ fn copy_option(
         };
         return Ok(forced.replace(names).is_none());
     }
-    let text = match inner(option.arg.as_deref()) {
+    let text = match node_of(option.arg.as_deref()) {
         None => None,
         Some(Node::String(text)) => Some(text.sval.clone()),
         Some(Node::Boolean(value)) => Some(value.boolval.to_string()),

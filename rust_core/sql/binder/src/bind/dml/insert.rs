@@ -20,20 +20,20 @@ use crate::bind::expr::coerce::can_coerce;
 use crate::bind::expr::location_of;
 use crate::bind::expr::parts::{part_has_no_default, with_part};
 use crate::bind::query::nested::BoundSelect;
-use crate::bind::query::rows::set_named;
+use crate::bind::query::rows::set_function_named;
 use crate::bind::query::select::TargetList;
 use crate::bind::query::set;
 use crate::bind::routines::bound_names;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::{defaults, domain_rules, generation};
 use crate::bind::view::written::WriteTarget;
-use crate::bind::{Binder, DeclaredType, TypedExpr, inner, wrapped};
+use crate::bind::{Binder, DeclaredType, NO_LOCATION, TypedExpr, node_of, wrap_node};
 
 /// The memory of one value of VALUES while its statement is bound, apart from its text.
 const BOUND_VALUE_BYTES: usize = 2 * size_of::<Expr>();
-/// That of a subquery in such a value.
+/// The memory of a subquery in such a value.
 const BOUND_SUBQUERY_BYTES: usize = 8 << 10;
-/// The copies of the rows' text that exist meanwhile.
+/// How many copies of the rows' text exist while the statement is bound.
 const BOUND_TEXT_COPIES: usize = 5;
 
 /// The memory that a value of VALUES takes beyond that of a constant.
@@ -49,11 +49,11 @@ fn operand_bytes(value: &Expr) -> usize {
 
 /// The source of an INSERT.
 #[derive(Default)]
-struct Inserted {
+struct InsertSource {
     rows: Vec<Vec<Expr>>,
     /// The FROM items that the rows read, if they come from a query.
     from: Vec<JoinTree>,
-    /// The columns to which that query gives values of their domains.
+    /// The columns for which that query's values already have the column's domain type.
     unconverted: Vec<u16>,
 }
 
@@ -65,8 +65,9 @@ pub(super) fn has_domain_of(value: &TypedExpr, column: &Column) -> bool {
 /// The values of VALUES, if it has one row and that calls a set-returning function.
 fn row_with_sets(select: &protobuf::SelectStmt) -> Option<&[protobuf::Node]> {
     let [row] = select.values_lists.as_slice() else { return None };
-    let Node::List(row) = inner(Some(row))? else { return None };
-    let has_set = |value: &protobuf::Node| match &value.node {
+    let Node::List(row) = node_of(Some(row))? else { return None };
+    let has_set = |value: &protobuf::Node| {
+        match &value.node {
         None
         | Some(Node::AConst(_) | Node::ParamRef(_) | Node::SetToDefault(_) | Node::SubLink(_)) => {
             false
@@ -74,7 +75,8 @@ fn row_with_sets(select: &protobuf::SelectStmt) -> Option<&[protobuf::Node]> {
         Some(value) => value
             .nodes()
             .iter()
-            .any(|(node, ..)| matches!(node, NodeRef::FuncCall(call) if set_named(call).is_some())),
+            .any(|(node, ..)| matches!(node, NodeRef::FuncCall(call) if set_function_named(call).is_some())),
+    }
     };
     row.items.iter().any(has_set).then_some(&row.items)
 }
@@ -113,19 +115,23 @@ impl Binder<'_> {
         let with = self.with_clause(insert.with_clause.as_ref())?;
 
         // Bind the source: DEFAULT VALUES, a VALUES list or a query.
-        let wanted = self.insert_columns(&insert.cols, &table)?;
-        let Inserted { rows, from, unconverted } = match inner(insert.select_stmt.as_deref()) {
-            None => Inserted { rows: vec![self.default_row(&table, &[])?], ..Inserted::default() },
-            Some(Node::SelectStmt(select)) if is_written(select) => {
+        let target_columns = self.insert_columns(&insert.cols, &table)?;
+        let InsertSource { rows, from, unconverted } = match node_of(insert.select_stmt.as_deref())
+        {
+            None => InsertSource {
+                rows: vec![self.default_row(&table, &[])?],
+                ..InsertSource::default()
+            },
+            Some(Node::SelectStmt(select)) if is_plain_values(select) => {
                 if let Some(values) = row_with_sets(select) {
-                    self.insert_sets(values, &wanted, &table, insert)?
+                    self.insert_sets(values, &target_columns, &table, insert)?
                 } else {
-                    let rows = self.insert_rows(select, &wanted, &table, insert)?;
-                    let order = sequence_order(select, &rows, &wanted);
-                    self.without_queries(rows, order, &table)
+                    let rows = self.insert_rows(select, &target_columns, &table, insert)?;
+                    let order = sequence_order(select, &rows, &target_columns);
+                    self.source_of_values(rows, order, &table)
                 }
             }
-            Some(node) => self.insert_found(node, &wanted, &table, insert)?,
+            Some(node) => self.insert_from_query(node, &target_columns, &table, insert)?,
         };
 
         // The target table is in scope only for ON CONFLICT and RETURNING.
@@ -135,7 +141,7 @@ impl Binder<'_> {
             None => OnConflict::default(),
             Some(clause) => self.on_conflict(clause, (target, &table))?,
         };
-        self.level.returned_insert = Some(target);
+        self.level.returning_insert_relation = Some(target);
         let TargetList { targets, declared } = self.returning(insert.returning_clause.as_ref())?;
         let command =
             Command::Insert(Insert { rows, skip_conflicts: is_skipped, arbiters, update });
@@ -160,8 +166,8 @@ impl Binder<'_> {
         }
         let mut columns: Vec<u16> = Vec::with_capacity(names.len());
         for name in names {
-            let Some(Node::ResTarget(target)) = inner(Some(name)) else {
-                return Err(Error::unsupported(words::of(inner(Some(name)))));
+            let Some(Node::ResTarget(target)) = node_of(Some(name)) else {
+                return Err(Error::unsupported(words::of(node_of(Some(name)))));
             };
             let attnum = self.target_column(target, table)?;
             let earlier = columns.iter().position(|column| *column == attnum);
@@ -212,7 +218,7 @@ impl Binder<'_> {
 
     /// Binds the value that INSERT supplies for a column, which may be a generated or identity
     /// column.
-    fn inserted(
+    fn insert_value(
         &mut self,
         value: Option<(TypedExpr, i32)>,
         table: &Table,
@@ -250,21 +256,21 @@ impl Binder<'_> {
     }
 
     /// Binds INSERT .. SELECT: one expression per table column, over the query's rows.
-    fn insert_found(
+    fn insert_from_query(
         &mut self,
         node: &Node,
-        wanted: &[u16],
+        target_columns: &[u16],
         table: &Arc<Table>,
         insert: &protobuf::InsertStmt,
-    ) -> Result<Inserted> {
+    ) -> Result<InsertSource> {
         let BoundSelect { mut query, mut columns } = self.inner_select(node, false)?;
         let locations = match node {
             Node::SelectStmt(select) if select.target_list.len() == columns.len() => {
-                set::places(&select.target_list)
+                set::locations_of(&select.target_list)
             }
-            _ => vec![-1; columns.len()],
+            _ => vec![NO_LOCATION; columns.len()],
         };
-        self.check_width(&locations, wanted.len(), insert)?;
+        self.check_width(&locations, target_columns.len(), insert)?;
         // A literal without a type gets that of its column.
         let mut values: Vec<Option<Expr>> = vec![None; columns.len()];
         for ((value, column), target) in values.iter_mut().zip(&mut columns).zip(&mut query.targets)
@@ -277,7 +283,7 @@ impl Binder<'_> {
         }
         let derived = self.derived("", Rows::Query(Box::new(Nested::of(query))), columns);
         let relation = derived.relation;
-        let given: Vec<u16> = wanted.iter().take(values.len()).copied().collect();
+        let given: Vec<u16> = target_columns.iter().take(values.len()).copied().collect();
         let mut row = self.default_row(table, &given)?;
         let range = &self.range_table.entries[&relation];
         let value = |(at, literal): (u16, Option<Expr>)| {
@@ -287,13 +293,14 @@ impl Binder<'_> {
         let is_unconverted = |at: &usize| {
             part_at(&insert.cols, *at).is_none()
                 && table
-                    .column(wanted[*at])
+                    .column(target_columns[*at])
                     .is_some_and(|column| has_domain_of(&values[*at], column))
         };
-        let unconverted = (0..values.len()).filter(is_unconverted).map(|at| wanted[at]).collect();
+        let unconverted =
+            (0..values.len()).filter(is_unconverted).map(|at| target_columns[at]).collect();
         let values = values.into_iter().zip(locations).map(Some).collect();
-        fill_row(self, &mut row, values, wanted, table, insert)?;
-        Ok(Inserted {
+        fill_row(self, &mut row, values, target_columns, table, insert)?;
+        Ok(InsertSource {
             rows: vec![row],
             from: vec![JoinTree::Derived(Box::new(derived))],
             unconverted,
@@ -304,29 +311,29 @@ impl Binder<'_> {
     fn insert_sets(
         &mut self,
         values: &[protobuf::Node],
-        wanted: &[u16],
+        target_columns: &[u16],
         table: &Arc<Table>,
         insert: &protobuf::InsertStmt,
-    ) -> Result<Inserted> {
-        self.check_width(&set::places(values), wanted.len(), insert)?;
+    ) -> Result<InsertSource> {
+        self.check_width(&set::locations_of(values), target_columns.len(), insert)?;
         let target = |(value, attnum): (&protobuf::Node, &u16)| {
-            let location = inner(Some(value)).map_or(-1, location_of);
+            let location = node_of(Some(value)).map_or(NO_LOCATION, location_of);
             let target = protobuf::ResTarget {
                 val: Some(Box::new(value.clone())),
                 location,
                 ..Default::default()
             };
-            (wrapped(Node::ResTarget(Box::new(target))), *attnum)
+            (wrap_node(Node::ResTarget(Box::new(target))), *attnum)
         };
 
         // A column with DEFAULT is omitted, which gives it its default.
         let given = values
             .iter()
-            .zip(wanted)
+            .zip(target_columns)
             .filter(|(node, _)| !matches!(node.node, Some(Node::SetToDefault(_))));
-        let (target_list, wanted): (Vec<_>, Vec<u16>) = given.map(target).unzip();
+        let (target_list, target_columns): (Vec<_>, Vec<u16>) = given.map(target).unzip();
 
-        if wanted.len() < values.len()
+        if target_columns.len() < values.len()
             && (0..values.len()).any(|at| part_at(&insert.cols, at).is_some())
         {
             return Err(Error::unsupported(
@@ -339,19 +346,19 @@ impl Binder<'_> {
             limit_option: protobuf::LimitOption::Default.into(),
             ..Default::default()
         };
-        self.insert_found(&Node::SelectStmt(Box::new(select)), &wanted, table, insert)
+        self.insert_from_query(&Node::SelectStmt(Box::new(select)), &target_columns, table, insert)
     }
 
     /// Returns VALUES rows unchanged, unless they contain subqueries or their columns must be computed in an `order`.
     /// Then each row becomes a query.
-    fn without_queries(
+    fn source_of_values(
         &mut self,
         rows: Vec<Vec<Expr>>,
         order: Option<Vec<usize>>,
         table: &Table,
-    ) -> Inserted {
+    ) -> InsertSource {
         if order.is_none() && !rows.iter().flatten().any(Expr::has_subquery) {
-            return Inserted { rows, ..Inserted::default() };
+            return InsertSource { rows, ..InsertSource::default() };
         }
         let order = order.unwrap_or_else(|| (0..table.columns.len()).collect());
         let columns = order.iter().map(|at| &table.columns[*at]).map(|column| RangeColumn {
@@ -369,7 +376,7 @@ impl Binder<'_> {
         let range = &self.range_table.entries[&derived.relation];
         let places: Map<usize, u16> = order.into_iter().zip(1..).collect();
         let row = places.into_values().map(|at| range.column(derived.relation, at));
-        Inserted {
+        InsertSource {
             rows: vec![row.collect()],
             from: vec![JoinTree::Derived(Box::new(derived))],
             unconverted: Vec::new(),
@@ -379,7 +386,7 @@ impl Binder<'_> {
     pub(super) fn insert_rows(
         &mut self,
         select: &protobuf::SelectStmt,
-        wanted: &[u16],
+        target_columns: &[u16],
         table: &Arc<Table>,
         insert: &protobuf::InsertStmt,
     ) -> Result<Vec<Vec<Expr>>> {
@@ -390,34 +397,35 @@ impl Binder<'_> {
 
         let mut rows = Vec::with_capacity(count);
         let (mut width, mut defaults) = (None, None);
-        let mut of_operands = phantom_parser::RunningCharge::default();
+        let mut operands_charge = phantom_parser::RunningCharge::default();
         phantom_parser::for_each_row(&select.values_lists, self.context.text, &mut |list| {
-            let Some(Node::List(list)) = inner(Some(list)) else {
-                return Err(Error::unsupported(words::of(inner(Some(list)))));
+            let Some(Node::List(list)) = node_of(Some(list)) else {
+                return Err(Error::unsupported(words::of(node_of(Some(list)))));
             };
             let expanded = self.with_rows_expanded(list);
             let list = expanded.as_ref().unwrap_or(list);
-            let location = list.items.first().and_then(|n| inner(Some(n))).map_or(-1, location_of);
+            let location =
+                list.items.first().and_then(|n| node_of(Some(n))).map_or(NO_LOCATION, location_of);
             if *width.get_or_insert(list.items.len()) != list.items.len() {
                 let message = "VALUES lists must all be the same length";
                 return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
             }
-            self.check_width(&set::places(&list.items), wanted.len(), insert)?;
+            self.check_width(&set::locations_of(&list.items), target_columns.len(), insert)?;
             // All values of a row are bound before any is coerced to its column.
             let mut bound = Vec::with_capacity(list.items.len());
             for value in &list.items {
-                bound.push(self.assigned(inner(Some(value)), "VALUES")?);
+                bound.push(self.bind_column_value(node_of(Some(value)), "VALUES")?);
             }
             if defaults.is_none() {
-                defaults = Some(self.default_row(table, &wanted[..bound.len()])?);
+                defaults = Some(self.default_row(table, &target_columns[..bound.len()])?);
             }
             let mut row = defaults.clone().expect("the defaults are bound");
-            fill_row(self, &mut row, bound, wanted, table, insert)?;
-            of_operands.add(row.iter().map(operand_bytes).sum())?;
+            fill_row(self, &mut row, bound, target_columns, table, insert)?;
+            operands_charge.add(row.iter().map(operand_bytes).sum())?;
             rows.push(row);
             Ok(())
         })?;
-        of_operands.keep();
+        operands_charge.keep();
         Ok(rows)
     }
 
@@ -438,9 +446,10 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::SYNTAX_ERROR, *extra, message));
         }
         if !insert.cols.is_empty() && values.len() < wanted {
-            let location = match insert.cols.get(values.len()).and_then(|node| inner(Some(node))) {
+            let location = match insert.cols.get(values.len()).and_then(|node| node_of(Some(node)))
+            {
                 Some(Node::ResTarget(target)) => target.location,
-                _ => -1,
+                _ => NO_LOCATION,
             };
             let message = "INSERT has more target columns than expressions";
             return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
@@ -449,7 +458,7 @@ impl Binder<'_> {
     }
 
     /// Binds a value for a column, with its position in the text; `None` for DEFAULT.
-    pub(super) fn assigned(
+    pub(super) fn bind_column_value(
         &mut self,
         node: Option<&Node>,
         clause: &'static str,
@@ -497,7 +506,7 @@ impl Binder<'_> {
 }
 
 /// Whether the source of an INSERT is a plain VALUES list, without other clauses.
-fn is_written(select: &protobuf::SelectStmt) -> bool {
+fn is_plain_values(select: &protobuf::SelectStmt) -> bool {
     !select.values_lists.is_empty()
         && select.with_clause.is_none()
         && matches!(select.op(), SetOperation::SetopNone | SetOperation::Undefined)
@@ -516,7 +525,7 @@ pub(crate) fn queries_of(rows: Vec<Vec<Expr>>) -> Rows {
 
 /// The target at a position of INSERT's column list, if it names a part of a column.
 fn part_at(targets: &[protobuf::Node], at: usize) -> Option<&protobuf::ResTarget> {
-    match inner(targets.get(at))? {
+    match node_of(targets.get(at))? {
         Node::ResTarget(target) if !target.indirection.is_empty() => Some(target),
         _ => None,
     }
@@ -541,7 +550,7 @@ fn fill_row(
             binder.level.no_aggregates_in = clause;
             value = Some((new?.into(), target.location));
         }
-        row[index] = binder.inserted(value, table, *attnum, insert)?;
+        row[index] = binder.insert_value(value, table, *attnum, insert)?;
     }
     Ok(())
 }

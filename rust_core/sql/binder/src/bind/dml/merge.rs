@@ -13,8 +13,8 @@ use phantom_ir::bound::{
     ROW_KEY, RowLock, Rows, Target, Test, WaitPolicy,
 };
 use phantom_optimizer::simplify::{Values, replace_in};
-use phantom_statement::needs::{Seen, reads_target};
-use phantom_types::{Datum, TypeId};
+use phantom_statement::needs::{PrivilegeFacts, reads_target};
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use crate::bind::expr::{not, text};
 use crate::bind::query::nested::BoundSelect;
@@ -23,7 +23,7 @@ use crate::bind::query::select::TargetList;
 use crate::bind::scope::Scope;
 use crate::bind::stored::generation;
 use crate::bind::view::columns_of;
-use crate::bind::{Binder, BoundStatement, RangeTable, inner, wrapped};
+use crate::bind::{Binder, BoundStatement, RangeTable, node_of, wrap_node};
 
 /// Binds MERGE.
 pub(crate) fn merge_statement(
@@ -47,7 +47,7 @@ pub(crate) fn merge_statement(
         let mut number = Datum::Null;
         if let Some(event) = event_of(when) {
             let query = sides.action(binder, when, event)?;
-            let action = part(&mut binder.range_table, query);
+            let action = merge_cte(&mut binder.range_table, query);
             number = Datum::Int4(action.number.into());
             actions.push((event, action));
         }
@@ -65,7 +65,7 @@ pub(crate) fn merge_statement(
     let TargetList { mut targets, declared } =
         sides.returning(binder, sides.target_scope.clone(), Event::Update)?;
     let collations = binder.collations().assign_targets(&mut targets, (&[], false), &mut [])?;
-    let columns = binder.shown_columns(&targets, &declared, &collations);
+    let columns = binder.result_columns(&targets, &declared, &collations);
     for target in &mut targets {
         target.expr.kind = ExprKind::Const(Datum::Null);
     }
@@ -112,7 +112,7 @@ fn event_of(when: &MergeWhenClause) -> Option<Event> {
 }
 
 /// Marks and numbers a query for the statement's WITH.
-fn part(range_table: &mut RangeTable, mut query: Query) -> Cte {
+fn merge_cte(range_table: &mut RangeTable, mut query: Query) -> Cte {
     query.mark_as_merge();
     range_table.next_cte += 1;
     Cte::new(range_table.next_cte - 1, query)
@@ -148,8 +148,8 @@ impl<'m> Sides<'m> {
         let source = merge.source_relation.as_deref().expect("MERGE has a source");
         let mut source = binder.bind_from(std::slice::from_ref(source))?.remove(0);
         let mut source_scope = std::mem::take(&mut binder.level.scope);
-        binder.level.scope = target_scope.clone().beside(source_scope.clone())?;
-        let on = inner(merge.join_condition.as_deref()).expect("MERGE has a condition");
+        binder.level.scope = target_scope.clone().concat(source_scope.clone())?;
+        let on = node_of(merge.join_condition.as_deref()).expect("MERGE has a condition");
         let on = Some(binder.condition(on, "JOIN/ON", "JOIN conditions")?);
 
         let has = |kind| clauses.iter().any(|when| when.match_kind() == kind);
@@ -159,12 +159,12 @@ impl<'m> Sides<'m> {
             let one_row = binder.derived(
                 "",
                 Rows::Values(vec![vec![source_witness]]),
-                vec![column("", TypeId::BOOL, -1)],
+                vec![column("", TypeId::BOOL, NO_TYPMOD)],
             );
             source_witness = Expr::column(one_row.relation, 1, TypeId::BOOL);
             source = joined(JoinKind::Inner, source, JoinTree::Derived(Box::new(one_row)), None);
-            for item in source_scope.items.iter_mut().filter(|item| !item.may_lack) {
-                item.may_lack = true;
+            for item in source_scope.items.iter_mut().filter(|item| !item.is_nullable_side) {
+                item.is_nullable_side = true;
                 item.witness = Some(source_witness.clone());
             }
         }
@@ -184,7 +184,7 @@ impl<'m> Sides<'m> {
         match when.match_kind() {
             MergeMatchKind::MergeWhenNotMatchedByTarget => Ok(self.source_scope.clone()),
             MergeMatchKind::MergeWhenNotMatchedBySource => Ok(target),
-            _ => target.beside(self.source_scope.clone()),
+            _ => target.concat(self.source_scope.clone()),
         }
     }
 
@@ -197,9 +197,9 @@ impl<'m> Sides<'m> {
             MergeMatchKind::MergeWhenNotMatchedBySource => lacks_source,
             _ => not(Expr::condition(ExprKind::Or(vec![lacks_target, lacks_source]))),
         };
-        let Some(own) = inner(when.condition.as_deref()) else { return Ok(applies) };
+        let Some(when_condition) = node_of(when.condition.as_deref()) else { return Ok(applies) };
         binder.level.scope = self.scope(when, self.target_scope.clone())?;
-        Ok(binder.condition(own, "WHEN", "MERGE WHEN conditions")?.only_if(applies))
+        Ok(binder.condition(when_condition, "WHEN", "MERGE WHEN conditions")?.only_if(applies))
     }
 
     /// The write of a clause, still over the source's own relations.
@@ -230,7 +230,7 @@ impl<'m> Sides<'m> {
     }
 
     fn insert(&self, binder: &mut Binder<'_>, when: &MergeWhenClause) -> Result<Insert> {
-        let row = wrapped(Node::List(protobuf::List { items: when.values.clone() }));
+        let row = wrap_node(Node::List(protobuf::List { items: when.values.clone() }));
         let values = protobuf::SelectStmt { values_lists: vec![row], ..Default::default() };
         let insert = protobuf::InsertStmt {
             cols: when.target_list.clone(),
@@ -248,7 +248,7 @@ impl<'m> Sides<'m> {
         target: Scope,
         event: Event,
     ) -> Result<TargetList> {
-        binder.level.scope = self.source_scope.clone().beside(target)?;
+        binder.level.scope = self.source_scope.clone().concat(target)?;
         binder.level.merge_action = Some(event);
         let targets = binder.returning(self.merge.returning_clause.as_ref());
         binder.level.merge_action = None;
@@ -256,7 +256,7 @@ impl<'m> Sides<'m> {
     }
 
     /// The target's rows need SELECT, before and after an action, if the statement reads them or has a DO NOTHING.
-    fn note_reads(&self, seen: &mut Seen, conditions: &Query, actions: &[Cte]) {
+    fn note_reads(&self, seen: &mut PrivilegeFacts, conditions: &Query, actions: &[Cte]) {
         let mut read = Set::new();
         columns_of(conditions, &mut read);
         let has_do_nothing = actions.len() < self.merge.merge_when_clauses.len();
@@ -289,7 +289,7 @@ impl<'m> Sides<'m> {
             actions,
         );
 
-        // It returns the choice, the columns that actions read of the source, and the target's row.
+        // The join returns the chosen action, the source columns that the actions read, and the target's row.
         let read = actions.iter().flat_map(|cte| Nested::of(cte.query.clone()).outer);
         let mut read: Values = read
             .filter(|outer| sources.contains(&outer.relation))
@@ -311,9 +311,9 @@ impl<'m> Sides<'m> {
         let lock = RowLock {
             relation: self.target,
             strength: LockStrength::NoKeyUpdate,
-            taken: WaitPolicy::Wait,
+            wait_policy: WaitPolicy::Wait,
         };
-        let join = part(
+        let join = merge_cte(
             &mut binder.range_table,
             Query { locks: vec![lock], ..Query::select(from, targets) },
         );

@@ -8,7 +8,7 @@ use pg_query::protobuf::SelectStmt;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_statement::SessionUse;
 
-use crate::bind::inner;
+use crate::bind::node_of;
 
 /// The positions of all columns in PostgreSQL's order, if the table's order could give other values.
 pub(super) fn sequence_order(
@@ -17,7 +17,7 @@ pub(super) fn sequence_order(
     wanted: &[u16],
 ) -> Option<Vec<usize>> {
     let [first, _, ..] = rows else { return None };
-    let Node::List(list) = inner(values.values_lists.first())? else { return None };
+    let Node::List(list) = node_of(values.values_lists.first())? else { return None };
     let written = wanted.iter().take(list.items.len()).map(|attnum| usize::from(*attnum) - 1);
     let defaults = (0..first.len()).filter(|at| !written.clone().any(|position| position == *at));
     let order: Vec<usize> = written.clone().chain(defaults).collect();
@@ -26,7 +26,7 @@ pub(super) fn sequence_order(
 
 /// Whether an order swaps two values that may use the same sequence.
 fn is_reordered(row: &[Expr], order: &[usize]) -> bool {
-    // Each use has its column, and its sequence if that is a constant.
+    // For each use of a sequence: the column, and the sequence if a constant names it.
     let mut uses: Vec<(usize, Option<ExprKind>)> = Vec::new();
     order.iter().any(|&at| {
         row[at].any(&mut |expr| {

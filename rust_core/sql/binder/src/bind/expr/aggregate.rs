@@ -9,7 +9,7 @@ use phantom_parser::words;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::location_of;
-use super::polymorphic::of_aggregate;
+use super::polymorphic::aggregate_result_type;
 use crate::bind::calls::builtin::{Overload, aggregates, types_of};
 use crate::bind::calls::{CallSite, value_of};
 use crate::bind::query::level::OuterLevels;
@@ -18,7 +18,7 @@ use crate::bind::query::recursive::INVALID_RECURSION;
 use crate::bind::query::rows::column;
 use crate::bind::query::select::too_many_targets;
 use crate::bind::scope::Scope;
-use crate::bind::{Binder, DeclaredType, Resolver, TypedExpr, exprs_of, inner};
+use crate::bind::{Binder, DeclaredType, Resolver, TypedExpr, exprs_of, node_of};
 
 /// The maximum number of arguments and sort keys of an aggregate, as for a select list.
 const OPERANDS_MAX: usize = 1_664;
@@ -60,7 +60,7 @@ impl Binder<'_> {
         Ok(TypedExpr::new(value, declared))
     }
 
-    /// Also returns the declared type of the result.
+    /// Binds the call to an `Aggregate`. Also returns the declared type of the result.
     fn aggregate_of(&mut self, call: &protobuf::FuncCall) -> Result<(Aggregate, DeclaredType)> {
         let (arguments, filter) = self.in_aggregate(|binder| binder.aggregate_operands(call))?;
         let overload = choose_aggregate(self.resolver(), call, &arguments)?;
@@ -70,18 +70,19 @@ impl Binder<'_> {
         }
         let ty = overload.concrete(overload.signature.ret)?;
         let coerced = overload.bind(self, arguments, call.location)?;
-        let declared = of_aggregate(self.context.catalog, overload.signature.name, &coerced, ty);
+        let declared =
+            aggregate_result_type(self.context.catalog, overload.signature.name, &coerced, ty);
         let mut coerced = exprs_of(coerced);
         if call.agg_distinct {
-            // DISTINCT compares, which needs a type.
-            let settled = coerced.into_iter().map(|expr| self.settle(expr, call.location));
+            // DISTINCT compares the arguments, so untyped literals need a type.
+            let settled = coerced.into_iter().map(|expr| self.resolve_unknown(expr, call.location));
             coerced = settled.collect::<Result<_>>()?;
         }
         let (sort, keys) = self.in_aggregate(|binder| binder.aggregate_order(call, &written))?;
         if call.agg_distinct {
             for (argument, node) in coerced.iter().zip(&call.args) {
-                let location = inner(Some(node)).map_or(call.location, location_of);
-                self.context.comparable(argument.ty, "equality", location)?;
+                let location = node_of(Some(node)).map_or(call.location, location_of);
+                self.context.check_comparable(argument.ty, "equality", location)?;
             }
         }
 
@@ -134,7 +135,8 @@ impl Binder<'_> {
         let mut operands =
             aggregate.arguments.iter().chain(&aggregate.keys).chain(&aggregate.filter);
         let is_shared = self.level.may_repeat_target || !operands.any(Expr::is_volatile);
-        let at = self.level.aggregates.iter().position(|known| is_shared && *known == aggregate);
+        let at =
+            self.level.aggregates.iter().position(|existing| is_shared && *existing == aggregate);
         let at = at.unwrap_or_else(|| {
             self.level.aggregates.push(aggregate);
             self.level.aggregates.len() - 1
@@ -169,7 +171,7 @@ impl Binder<'_> {
         for argument in &call.args {
             arguments.push(self.argument(call, value_of(argument))?);
         }
-        let filter = match inner(call.agg_filter.as_deref()) {
+        let filter = match node_of(call.agg_filter.as_deref()) {
             None => None,
             Some(node) => {
                 let bound = self.expr(node)?;
@@ -187,21 +189,22 @@ impl Binder<'_> {
         written: &[Expr],
     ) -> Result<(Vec<SortKey>, Vec<Expr>)> {
         let (mut sort, mut keys): (Vec<SortKey>, Vec<Expr>) = (Vec::new(), Vec::new());
-        let mut beside = None;
+        let mut non_argument_location = None;
         // The arguments of a user's aggregate arrive as one row, in a form that the parser never gives.
         let is_packed =
-            matches!(inner(call.args.first()), Some(Node::RowExpr(row)) if row.row_format == 0);
+            matches!(node_of(call.args.first()), Some(Node::RowExpr(row)) if row.row_format == 0);
         let packed = written.first().filter(|_| is_packed && call.agg_distinct);
         for item in &call.agg_order {
-            let Some(Node::SortBy(by)) = inner(Some(item)) else {
-                return Err(Error::unsupported(words::of(inner(Some(item)))));
+            let Some(Node::SortBy(by)) = node_of(Some(item)) else {
+                return Err(Error::unsupported(words::of(node_of(Some(item)))));
             };
-            let node = inner(by.node.as_deref()).expect("ORDER BY has an expression");
+            let node = node_of(by.node.as_deref()).expect("ORDER BY has an expression");
             let location = location_of(node);
             let bound = self.expr(node)?.expr;
 
             // Reuse an equal argument or earlier key, or else add a key.
-            let is_argument = |of: &Expr| bound.ty != TypeId::UNKNOWN && *of == bound;
+            let is_argument =
+                |sorted_value: &Expr| bound.ty != TypeId::UNKNOWN && *sorted_value == bound;
             let at = if let Some(at) = written.iter().position(is_argument) {
                 at
             } else {
@@ -209,29 +212,33 @@ impl Binder<'_> {
                 if let Some(row) = packed {
                     row.for_each_operand(&mut |operand| is_field |= *operand == bound);
                 }
-                beside = beside.or((!is_field).then_some(location));
-                let key = self.settle(bound, location)?;
-                let known = keys.iter().position(|known| *known == key);
-                if known.is_none() {
+                non_argument_location = non_argument_location.or((!is_field).then_some(location));
+                let key = self.resolve_unknown(bound, location)?;
+                let existing = keys.iter().position(|existing| *existing == key);
+                if existing.is_none() {
                     keys.push(key);
                 }
-                written.len() + known.unwrap_or(keys.len() - 1)
+                written.len() + existing.unwrap_or(keys.len() - 1)
             };
 
             // Sorting twice by the same value has no effect.
-            let of = written.get(at).or_else(|| keys.get(at - written.len()));
-            self.context.comparable(of.map_or(TypeId::TEXT, |of| of.ty), "ordering", location)?;
+            let sorted_value = written.get(at).or_else(|| keys.get(at - written.len()));
+            self.context.check_comparable(
+                sorted_value.map_or(TypeId::TEXT, |sorted_value| sorted_value.ty),
+                "ordering",
+                location,
+            )?;
             let target = u16::try_from(at).ok().filter(|_| at < OPERANDS_MAX);
             let key = order_of(by, target.ok_or_else(|| too_many_targets(OPERANDS_MAX))?);
             let key = self.at(by.location, key)?;
-            if !sort.iter().any(|known| known.target == key.target) {
+            if !sort.iter().any(|existing| existing.target == key.target) {
                 sort.push(key);
             }
         }
 
         // DISTINCT sorts by the other arguments too.
         sort.extend(packed.map(|_| SortKey { target: 0, descending: false, nulls_first: false }));
-        match beside {
+        match non_argument_location {
             Some(location) if call.agg_distinct => Err(self.error(
                 sqlstate::INVALID_COLUMN_REFERENCE,
                 location,
@@ -306,7 +313,7 @@ fn reads_any(aggregate: &Aggregate, is_meant: impl Fn(u16) -> bool) -> bool {
     operands.any(|operand| operand.any(&mut is_read))
 }
 
-/// The placeholder for a value that the groups of the outer query at `depth` have.
+/// Returns a placeholder column for a per-group value of the outer query at `depth`.
 pub(crate) fn outer_value(binder: &mut Binder<'_>, value: Expr, depth: usize) -> Expr {
     let relation = binder
         .derived("", Rows::Values(Vec::new()), vec![column("?column?", value.ty, NO_TYPMOD)])

@@ -8,10 +8,10 @@ use phantom_parser::words;
 use phantom_types::postgres::CastContext;
 use phantom_types::{Array, Datum, NO_TYPMOD, TypeId};
 
-use super::polymorphic::{no_array_type, of_built_in};
+use super::polymorphic::{built_in_result_type, no_array_type};
 use super::{int4, location_of, not};
 use crate::bind::calls::builtin::call_by_name;
-use crate::bind::{Binder, DeclaredType, Resolver, TypedExpr, exprs_of, inner};
+use crate::bind::{Binder, DeclaredType, NO_LOCATION, Resolver, TypedExpr, exprs_of, node_of};
 
 /// The OIDs of unnamed procedures that implement array syntax.
 pub(crate) const OF_ELEMENTS: u32 = 9020;
@@ -22,8 +22,8 @@ const SLICE: u32 = 9023;
 const DIMENSIONS_MAX: usize = 6;
 
 /// An array of a type, from elements of its element type.
-pub(crate) fn of_elements(ty: TypeId, of: Vec<Expr>) -> Expr {
-    Expr::call(OF_ELEMENTS, of, ty)
+pub(crate) fn of_elements(ty: TypeId, elements: Vec<Expr>) -> Expr {
+    Expr::call(OF_ELEMENTS, elements, ty)
 }
 
 impl Resolver<'_> {
@@ -66,7 +66,7 @@ impl Binder<'_> {
         let mut elements = Vec::with_capacity(array.elements.len());
         let mut locations = Vec::with_capacity(array.elements.len());
         for element in &array.elements {
-            let node = inner(Some(element)).expect("the grammar gives elements");
+            let node = node_of(Some(element)).expect("the grammar gives elements");
             elements.push(match node {
                 Node::AArrayExpr(nested) => self.array(nested, wanted)?,
                 node => self.expr(node)?,
@@ -103,11 +103,12 @@ impl Binder<'_> {
         // Coerce the elements, which are themselves arrays if there are several dimensions.
         let element_type =
             if is_nested { ty } else { ty.element().expect("an array has an element type") };
-        let mut of = Vec::with_capacity(elements.len());
+        let mut coerced = Vec::with_capacity(elements.len());
         for (element, location) in elements.into_iter().zip(locations) {
-            of.push(self.coerce_typed(element, element_type, typmod, context, location)?);
+            coerced.push(self.coerce_typed(element, element_type, typmod, context, location)?);
         }
-        let (procedure, declared) = match DeclaredType::common(self.context.catalog, of.iter()) {
+        let (procedure, declared) = match DeclaredType::common(self.context.catalog, coerced.iter())
+        {
             // The elements of the inner arrays do not have a domain over those arrays.
             declared if is_nested && declared.plain_domain().is_some() => {
                 (OF_ARRAYS, DeclaredType::Base)
@@ -116,7 +117,7 @@ impl Binder<'_> {
             declared => (OF_ELEMENTS, declared.array()),
         };
         Ok(TypedExpr::new(
-            Expr { kind: ExprKind::Call(procedure, exprs_of(of)), ty, typmod },
+            Expr { kind: ExprKind::Call(procedure, exprs_of(coerced)), ty, typmod },
             declared,
         ))
     }
@@ -131,12 +132,12 @@ impl Binder<'_> {
             return Ok(field);
         }
 
-        let base = inner(indirection.arg.as_deref()).expect("a subscript has an operand");
+        let base = node_of(indirection.arg.as_deref()).expect("a subscript has an operand");
         let whole = self.expr(base)?;
         let mut indices = Vec::with_capacity(indirection.indirection.len());
         for part in &indirection.indirection {
-            let Some(Node::AIndices(index)) = inner(Some(part)) else {
-                return Err(self.unsupported(location_of(base), words::of(inner(Some(part)))));
+            let Some(Node::AIndices(index)) = node_of(Some(part)) else {
+                return Err(self.unsupported(location_of(base), words::of(node_of(Some(part)))));
             };
             indices.push(&**index);
         }
@@ -152,13 +153,13 @@ impl Binder<'_> {
         if let (TypeId::NAME, [index]) = (whole.ty, indices.as_slice())
             && !index.is_slice
         {
-            return self.letter(whole.expr, index.uidx.as_deref()).map(TypedExpr::from);
+            return self.name_character(whole.expr, index.uidx.as_deref()).map(TypedExpr::from);
         }
 
         // If any subscript is a slice, the result is an array.
         let element =
             self.resolver().subscripted_element(whole.ty, indices.len(), location_of(base))?;
-        let (typmod, place) = (whole.typmod, self.array_subscripts(&indices)?);
+        let (typmod, subscript_arguments) = (whole.typmod, self.array_subscripts(&indices)?);
         let (procedure, ty, whole) = if indices.iter().any(|index| index.is_slice) {
             let array = element.array().expect("the element has an array type");
             (
@@ -170,8 +171,8 @@ impl Binder<'_> {
             (SUBSCRIPT, element, whole)
         };
         let declared =
-            of_built_in(self.context.catalog, procedure, std::slice::from_ref(&whole), ty);
-        let kind = ExprKind::Call(procedure, [vec![whole.expr], place].concat());
+            built_in_result_type(self.context.catalog, procedure, std::slice::from_ref(&whole), ty);
+        let kind = ExprKind::Call(procedure, [vec![whole.expr], subscript_arguments].concat());
         Ok(TypedExpr::new(Expr { kind, ty, typmod }, declared))
     }
 
@@ -195,29 +196,30 @@ impl Binder<'_> {
             ends.push(first);
             ends.push(self.end_of_slice(index.uidx.as_deref())?);
         }
-        let given = ends.iter().rev().fold(0, |bits, end| bits << 1 | i32::from(end.is_some()));
+        let bounds_mask =
+            ends.iter().rev().fold(0, |bits, end| bits << 1 | i32::from(end.is_some()));
         let absent = || int4(0);
-        let mut of = vec![int4(given)];
-        of.extend(ends.into_iter().map(|end| end.unwrap_or_else(absent)));
-        Ok(of)
+        let mut arguments = vec![int4(bounds_mask)];
+        arguments.extend(ends.into_iter().map(|end| end.unwrap_or_else(absent)));
+        Ok(arguments)
     }
 
     /// `name[i]`: one character, counted from 0.
-    fn letter(&mut self, name: Expr, index: Option<&protobuf::Node>) -> Result<Expr> {
+    fn name_character(&mut self, name: Expr, index: Option<&protobuf::Node>) -> Result<Expr> {
         let one = int4(1);
         let index = self.subscript(index)?;
         let from = self.operator_by_name("+", index, one.clone())?;
-        let text = self.cast_implicitly(name, TypeId::TEXT, -1)?;
-        let letter = call_by_name(self, "substr", vec![text, from, one], -1)?;
-        self.cast(letter, TypeId::CHAR, -1)
+        let text = self.cast_implicitly(name, TypeId::TEXT, NO_LOCATION)?;
+        let character = call_by_name(self, "substr", vec![text, from, one], NO_LOCATION)?;
+        self.cast(character, TypeId::CHAR, NO_LOCATION)
     }
 
     fn end_of_slice(&mut self, node: Option<&protobuf::Node>) -> Result<Option<Expr>> {
-        if inner(node).is_none() { Ok(None) } else { self.subscript(node).map(Some) }
+        if node_of(node).is_none() { Ok(None) } else { self.subscript(node).map(Some) }
     }
 
     fn subscript(&mut self, node: Option<&protobuf::Node>) -> Result<Expr> {
-        let node = inner(node).expect("the grammar gives a subscript");
+        let node = node_of(node).expect("the grammar gives a subscript");
         let value = self.expr(node)?;
         let location = location_of(node);
         self.coerce(value.expr, TypeId::INT4, NO_TYPMOD, CastContext::Assignment, location).map_err(
@@ -238,8 +240,8 @@ impl Binder<'_> {
     #[inline(never)]
     pub(super) fn any_of(&mut self, name: &str, expr: &protobuf::AExpr) -> Result<Expr> {
         let all = expr.kind() == AExprKind::AexprOpAll;
-        let needle = self.child(expr.lexpr.as_deref())?;
-        let array = self.child(expr.rexpr.as_deref())?.expr;
+        let needle = self.bind_operand(expr.lexpr.as_deref())?;
+        let array = self.bind_operand(expr.rexpr.as_deref())?.expr;
         let element = match array.ty {
             TypeId::UNKNOWN => TypeId::UNKNOWN,
             ty => ty.element().ok_or_else(|| {
@@ -259,7 +261,7 @@ impl Binder<'_> {
             // Rewrite as a negated equality, which can use keys. Errors must still name the written
             // operator.
             self.resolve_binary(name, needle.clone(), stand_in.clone(), expr.location)?;
-            needle = self.again(&needle)?;
+            needle = self.rebind_copy(&needle)?;
             negated = true;
         }
         let name = if negated { "=" } else { name };
@@ -271,15 +273,15 @@ impl Binder<'_> {
         let wanted = bound.right.ty;
         let wanted = self.at(expr.location, wanted.array().ok_or_else(|| no_array_type(wanted)))?;
         // The operator takes the elements of `int2vector` and `oidvector` without a cast.
-        let is_taken = array.ty.is_vector() && array.ty.element() == wanted.element();
+        let needs_no_cast = array.ty.is_vector() && array.ty.element() == wanted.element();
         let array =
-            if is_taken { array } else { self.cast_implicitly(array, wanted, expr.location)? };
-        let found = Expr::condition(ExprKind::AnyOf {
+            if needs_no_cast { array } else { self.cast_implicitly(array, wanted, expr.location)? };
+        let comparison = Expr::condition(ExprKind::AnyOf {
             procedure: bound.procedure,
             all: all && !negated,
             needle: Box::new(bound.left.expr),
             array: Box::new(array),
         });
-        Ok(if negated { not(found) } else { found })
+        Ok(if negated { not(comparison) } else { comparison })
     }
 }

@@ -6,13 +6,13 @@ use phantom_base::Result;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_parser::words;
 
-use crate::bind::{Binder, TypedExpr, inner};
+use crate::bind::{Binder, TypedExpr, node_of};
 
 /// An operand of BETWEEN.
 struct Operand<'n> {
     written: Option<&'n protobuf::Node>,
     is_repeated: bool,
-    /// Its first use, if there are more.
+    /// The operand as bound for its first comparison, if it appears in several.
     bound: Option<TypedExpr>,
 }
 
@@ -21,28 +21,28 @@ impl<'n> Operand<'n> {
         Self { written, is_repeated, bound: None }
     }
 
-    /// Binds it for one more comparison.
+    /// Binds the operand for one more comparison.
     fn next_use(&mut self, binder: &mut Binder<'_>) -> Result<TypedExpr> {
         let Some(bound) = &self.bound else {
-            let bound = binder.child(self.written)?;
+            let bound = binder.bind_operand(self.written)?;
             self.bound =
                 self.is_repeated.then(|| binder.range_table.copy_typed(&bound)).transpose()?;
             return Ok(bound);
         };
 
         // A copy would not count as another reference to a WITH query, which decides whether that is inlined.
-        let copy = binder.again(bound)?;
-        let reads_common = copy.any(
-            &mut |node| matches!(&node.kind, ExprKind::Subquery(subquery) if subquery.nested.query.reads_common()),
+        let copy = binder.rebind_copy(bound)?;
+        let reads_cte = copy.any(
+            &mut |node| matches!(&node.kind, ExprKind::Subquery(subquery) if subquery.nested.query.reads_cte()),
         );
-        if reads_common { binder.child(self.written) } else { Ok(copy) }
+        if reads_cte { binder.bind_operand(self.written) } else { Ok(copy) }
     }
 }
 
 /// Binds any form of BETWEEN.
 pub(super) fn between(binder: &mut Binder<'_>, expr: &AExpr) -> Result<Expr> {
-    let Some(Node::List(bounds)) = inner(expr.rexpr.as_deref()) else {
-        return Err(binder.unsupported(expr.location, words::of(inner(expr.rexpr.as_deref()))));
+    let Some(Node::List(bounds)) = node_of(expr.rexpr.as_deref()) else {
+        return Err(binder.unsupported(expr.location, words::of(node_of(expr.rexpr.as_deref()))));
     };
     let [low, high] = bounds.items.as_slice() else {
         unreachable!("BETWEEN has two bounds");
@@ -54,7 +54,7 @@ pub(super) fn between(binder: &mut Binder<'_>, expr: &AExpr) -> Result<Expr> {
     let mut value = Operand::new(expr.lexpr.as_deref(), true);
     let [mut low, mut high] = [low, high].map(|node| Operand::new(Some(node), symmetric));
     let mut compare = |name, bound: &mut Operand<'_>| {
-        if matches!(inner(value.written), Some(Node::RowExpr(_))) {
+        if matches!(node_of(value.written), Some(Node::RowExpr(_))) {
             return compare_row(binder, name, expr, bound.written);
         }
         let (left, right) = (value.next_use(binder)?, bound.next_use(binder)?);

@@ -4,7 +4,7 @@ use phantom_base::Result;
 use phantom_types::TypeId;
 
 use super::text;
-use crate::bind::{Binder, TypedExpr};
+use crate::bind::{Binder, NO_LOCATION, TypedExpr};
 
 /// The operator of `text` that does the job of an operator with this left operand.
 pub(super) fn operator(name: &str, left: TypeId) -> &str {
@@ -20,7 +20,8 @@ pub(super) fn operator(name: &str, left: TypeId) -> &str {
 impl Binder<'_> {
     /// Adds the flag `i` to a function of regular expressions over `citext`. A later `c` overrides it.
     pub(super) fn ignore_case(&mut self, name: &str, arguments: &mut Vec<TypedExpr>) -> Result<()> {
-        let flags = match name.strip_prefix("regexp_") {
+        // The position of the flags argument.
+        let flags_position = match name.strip_prefix("regexp_") {
             Some("replace") => 3,
             Some("match" | "matches" | "split_to_array" | "split_to_table") => 2,
             _ => return Ok(()),
@@ -29,11 +30,11 @@ impl Binder<'_> {
         if let [TypeId::CITEXT, TypeId::CITEXT | TypeId::UNKNOWN, ..]
         | [TypeId::UNKNOWN, TypeId::CITEXT, ..] = types[..]
         {
-            let own = text("i").into();
-            match arguments.get_mut(flags..) {
-                Some([]) => arguments.push(own),
+            let case_flag = text("i").into();
+            match arguments.get_mut(flags_position..) {
+                Some([]) => arguments.push(case_flag),
                 Some([given]) if given.ty.is_text() => {
-                    *given = self.binary_operator("||", own, given.clone(), -1)?;
+                    *given = self.binary_operator("||", case_flag, given.clone(), NO_LOCATION)?;
                 }
                 _ => {}
             }

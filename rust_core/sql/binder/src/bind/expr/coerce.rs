@@ -8,11 +8,11 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::ViewTable;
 use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_optimizer::collation::is_collatable;
 use phantom_parser::unsupported;
-use phantom_types::postgres::{CastContext, CastHow};
+use phantom_types::postgres::{CastContext, CastMethod};
 use phantom_types::{Datum, FIRST_USER_OID, NO_TYPMOD, TypeId, format};
 
-use super::collation::is_collatable;
 use super::{int4, variable};
 use crate::bind::access::{check_literal, check_usage};
 use crate::bind::names::qualified;
@@ -22,7 +22,7 @@ use crate::bind::stored::{constants, type_usage};
 use crate::bind::user_types::is_named_by_oid;
 use crate::bind::view::row_labels;
 use crate::bind::{
-    BindContext, Binder, DeclaredType, Resolver, TypedExpr, inner, strings_of, view,
+    BindContext, Binder, DeclaredType, Resolver, TypedExpr, node_of, strings_of, view,
 };
 
 /// The OIDs of the procedures that cast each array element, and that apply a modifier to each.
@@ -58,7 +58,7 @@ pub(crate) fn casts_without_function(from: TypeId, to: TypeId) -> bool {
         || match method(from, to, CastContext::Explicit) {
             Some(Method::Relabel | Method::ByText) => true,
             // Some casts need a procedure here, although they have none in PostgreSQL.
-            Some(Method::Call(oid)) => oid >= phantom_types::signature::FIRST_OF_OURS,
+            Some(Method::Call(oid)) => oid >= phantom_types::signature::FIRST_PHANTOM_OID,
             None => false,
         }
 }
@@ -66,8 +66,8 @@ pub(crate) fn casts_without_function(from: TypeId, to: TypeId) -> bool {
 fn method(from: TypeId, to: TypeId, context: CastContext) -> Option<Method> {
     if let Some(row) = catalog::cast(from, to) {
         let method = match row.how {
-            CastHow::Binary => Method::Relabel,
-            CastHow::Function(oid) => Method::Call(oid),
+            CastMethod::Binary => Method::Relabel,
+            CastMethod::Function(oid) => Method::Call(oid),
         };
         return (row.context <= context).then_some(method);
     }
@@ -81,7 +81,7 @@ fn method(from: TypeId, to: TypeId, context: CastContext) -> Option<Method> {
     (needs <= context).then_some(Method::ByText)
 }
 
-/// The assignment cast of a value that is no row; `None` if there is none.
+/// The assignment cast of a value that is not a row; `None` if there is no such cast.
 pub(crate) fn assignment_cast(value: Expr, ty: TypeId) -> Option<Expr> {
     let method = method(value.ty, ty, CastContext::Assignment)?;
     Some(cast_by(&method, value, ty, NO_TYPMOD))
@@ -102,16 +102,17 @@ fn cast_by(method: &Method, value: Expr, ty: TypeId, typmod: i32) -> Expr {
 }
 
 /// Applies a modifier by the type's cast to itself; a type without one has no modifiers.
-fn limited(value: Expr, ty: TypeId, typmod: i32, explicit: bool) -> Expr {
+fn apply_typmod(value: Expr, ty: TypeId, typmod: i32, explicit: bool) -> Expr {
     let cast = if ty.is_array() && ty.has_modifiers() {
         Some(Method::Call(ARRAY_LIMIT))
     } else {
         method(ty, ty, CastContext::Implicit)
     };
     let Some(Method::Call(oid)) = cast else { return value };
-    let takes = catalog::procedure(oid).map_or(0, |procedure| procedure.args.len());
+    let parameter_count = catalog::procedure(oid).map_or(0, |procedure| procedure.args.len());
     let mut arguments = vec![value, int4(typmod)];
-    if takes == 3 {
+    // A third parameter says whether the cast is explicit.
+    if parameter_count == 3 {
         arguments.push(Expr::truth(explicit));
     }
     Expr { kind: ExprKind::Call(oid, arguments), ty, typmod }
@@ -122,9 +123,9 @@ fn limited(value: Expr, ty: TypeId, typmod: i32, explicit: bool) -> Expr {
 pub(super) fn common_of(
     types: impl Iterator<Item = (TypeId, i32)>,
 ) -> std::result::Result<TypeId, (TypeId, TypeId, i32)> {
-    let mut known = types.filter(|(ty, _)| *ty != TypeId::UNKNOWN);
-    let Some((mut chosen, _)) = known.next() else { return Ok(TypeId::TEXT) };
-    for (ty, location) in known {
+    let mut known_types = types.filter(|(ty, _)| *ty != TypeId::UNKNOWN);
+    let Some((mut chosen, _)) = known_types.next() else { return Ok(TypeId::TEXT) };
+    for (ty, location) in known_types {
         if ty == chosen {
             continue;
         }
@@ -158,11 +159,14 @@ pub(super) fn without_domain(value: TypedExpr) -> Expr {
 /// Undoes `without_domain` for a column that is passed to a built-in function, if the declared type removes the domain
 /// anyway. `lower(name::text)` then equals `lower(name)`, as in GROUP BY.
 pub(crate) fn as_argument(declared: TypeId, value: TypedExpr) -> TypedExpr {
-    let is_same_column = |of: &Expr| {
-        matches!(of.kind, ExprKind::Column { .. }) && (of.ty, of.typmod) == (value.ty, value.typmod)
+    let is_same_column = |operand: &Expr| {
+        matches!(operand.kind, ExprKind::Column { .. })
+            && (operand.ty, operand.typmod) == (value.ty, value.typmod)
     };
     match value.expr.kind {
-        ExprKind::Relabel(of) if !declared.is_pseudo() && is_same_column(&of) => (*of).into(),
+        ExprKind::Relabel(operand) if !declared.is_pseudo() && is_same_column(&operand) => {
+            (*operand).into()
+        }
         _ => value,
     }
 }
@@ -193,7 +197,7 @@ impl BindContext<'_> {
     fn type_modifier(&self, ty: TypeId, name: &protobuf::TypeName) -> Result<i32> {
         let mut modifiers = Vec::with_capacity(name.typmods.len());
         for modifier in &name.typmods {
-            let text = match inner(Some(modifier)) {
+            let text = match node_of(Some(modifier)) {
                 Some(Node::AConst(constant)) if !constant.isnull => match &constant.val {
                     None => Some("0".to_owned()),
                     Some(Val::Ival(value)) => Some(value.ival.to_string()),
@@ -286,14 +290,14 @@ impl Binder<'_> {
         context: CastContext,
         location: i32,
     ) -> Result<Expr> {
-        if let ExprKind::Collate(collate, of) = value.kind {
+        if let ExprKind::Collate(collate, operand) = value.kind {
             // Cast the operand of COLLATE, which may still be untyped.
-            let of = self.coerce(*of, ty, typmod, context, location)?;
-            if !is_collatable(of.ty) {
-                return Ok(of);
+            let operand = self.coerce(*operand, ty, typmod, context, location)?;
+            if !is_collatable(operand.ty) {
+                return Ok(operand);
             }
-            let (ty, typmod) = (of.ty, of.typmod);
-            return Ok(Expr { kind: ExprKind::Collate(collate, Box::new(of)), ty, typmod });
+            let (ty, typmod) = (operand.ty, operand.typmod);
+            return Ok(Expr { kind: ExprKind::Collate(collate, Box::new(operand)), ty, typmod });
         }
         let makes_rows = ty.has_rows() && value.ty != ty;
         let typed = match (&value.kind, value.ty) {
@@ -328,19 +332,23 @@ impl Binder<'_> {
             // A cast to the bare type drops the modifier.
             return Ok(Expr { kind: ExprKind::Relabel(Box::new(typed)), ty, typmod });
         }
-        Ok(limited(typed, ty, typmod, context == CastContext::Explicit))
+        Ok(apply_typmod(typed, ty, typmod, context == CastContext::Explicit))
     }
 
-    /// Like `settle`, for a value that keeps its declared type.
-    pub(crate) fn settle_typed(&mut self, value: TypedExpr, location: i32) -> Result<TypedExpr> {
-        Ok(TypedExpr::new(self.settle(value.expr, location)?, value.declared))
+    /// Like `resolve_unknown`, for a value that keeps its declared type.
+    pub(crate) fn resolve_unknown_typed(
+        &mut self,
+        value: TypedExpr,
+        location: i32,
+    ) -> Result<TypedExpr> {
+        Ok(TypedExpr::new(self.resolve_unknown(value.expr, location)?, value.declared))
     }
 
     /// Gives an unknown value the type that PostgreSQL falls back to: text.
     ///
     /// # Errors
     /// `42P08`, at `location`, for a parameter that has got another type since it was bound.
-    pub(crate) fn settle(&mut self, value: Expr, location: i32) -> Result<Expr> {
+    pub(crate) fn resolve_unknown(&mut self, value: Expr, location: i32) -> Result<Expr> {
         if value.ty != TypeId::UNKNOWN {
             return Ok(value);
         }
@@ -348,6 +356,7 @@ impl Binder<'_> {
     }
 
     fn literal(&mut self, value: Expr, (ty, typmod): (TypeId, i32), location: i32) -> Result<Expr> {
+        // An untyped literal holds its position in the text in place of a modifier.
         let location = if value.typmod >= 0 { value.typmod } else { location };
         let ExprKind::Const(datum) = value.kind else {
             unreachable!("the caller matched the variant")
@@ -399,15 +408,15 @@ impl Binder<'_> {
     fn typed_parameter(&mut self, index: u16, ty: TypeId, location: i32) -> Result<Expr> {
         let slot = &mut self.parameters.0[usize::from(index)].ty;
         match slot {
-            Some(known) if *known != ty => {
-                let known = *known;
+            Some(inferred) if *inferred != ty => {
+                let inferred = *inferred;
                 let error = Error::new(
                     sqlstate::AMBIGUOUS_PARAMETER,
                     format!("inconsistent types deduced for parameter ${}", index + 1),
                 )
                 .with_detail(format!(
                     "{} versus {}",
-                    self.type_name(known),
+                    self.type_name(inferred),
                     self.type_name(ty)
                 ));
                 Err(self.context.located(location, error))
@@ -455,51 +464,52 @@ impl Binder<'_> {
             self.at(name.location, check_usage(self.resolver(), schema))?;
         }
         let in_catalog = matches!(schema, None | Some("pg_catalog"));
-        let found = TypeId::from_name(word)
+        let resolved_type = TypeId::from_name(word)
             .filter(|_| in_catalog)
             .filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo() && !ty.is_of_extension());
-        let mut found = found.or_else(|| self.type_of_user(schema, word, name.location));
-        if let Some(domain) = found.filter(|ty| ty.is_domain()) {
+        let mut resolved_type =
+            resolved_type.or_else(|| self.type_of_user(schema, word, name.location));
+        if let Some(domain) = resolved_type.filter(|ty| ty.is_domain()) {
             let suffix = if name.array_bounds.is_empty() { "" } else { "[]" };
             let what = format!("this use of domain {}{suffix}", self.type_name(domain));
             return Err(self.unsupported(name.location, what).with_hint("Use its base type."));
         }
 
         // A user's type named `vector` may be older than the built-in one, so it comes first.
-        if found.is_none() && (in_catalog || schema == Some("public")) {
-            found = TypeId::of_extension(word).filter(|ty| {
+        if resolved_type.is_none() && (in_catalog || schema == Some("public")) {
+            resolved_type = TypeId::of_extension(word).filter(|ty| {
                 !phantom_statement::schema::Extension::is_missing(self.context.catalog, *ty)
             });
         }
         let is_foreign = in_catalog && unsupported::is_foreign_type(word)
             || unsupported::is_system_relation(schema.unwrap_or("pg_catalog"), word)
 // A table's row type.
-|| found.is_none() && self.resolver().relation(schema.unwrap_or_default(), word).is_some_and(|table| table.sequence.is_none());
+|| resolved_type.is_none() && self.resolver().relation(schema.unwrap_or_default(), word).is_some_and(|table| table.sequence.is_none());
         let is_array = !name.array_bounds.is_empty() && !name.pct_type && !name.setof;
         if is_array
-            && let Some(element) = found
+            && let Some(element) = resolved_type
             && let Some(array) = element.array()
         {
             return Ok((array, self.context.type_modifier(element, name)?));
         }
-        let shown = match found {
+        let shown = match resolved_type {
             Some(ty) => self.type_name(ty),
             None => unsupported::shown_name(word).to_owned(),
         };
-        let (before, behind) = match name {
+        let (prefix, name_suffix) = match name {
             _ if name.pct_type => ("", "%TYPE"),
             _ if name.setof => ("SETOF ", ""),
             _ if !name.array_bounds.is_empty() => ("", "[]"),
             _ => ("", ""),
         };
-        let is_of_type = !before.is_empty() || !behind.is_empty();
-        match found {
+        let is_of_type = !prefix.is_empty() || !name_suffix.is_empty();
+        match resolved_type {
             Some(ty) if !is_of_type => Ok((ty, self.context.type_modifier(ty, name)?)),
             None if !is_foreign && !name.pct_type => {
-                let message = format!("type \"{}{behind}\" does not exist", words.join("."));
+                let message = format!("type \"{}{name_suffix}\" does not exist", words.join("."));
                 Err(self.error(sqlstate::UNDEFINED_OBJECT, name.location, message))
             }
-            _ => Err(self.unsupported(name.location, format!("type {before}{shown}{behind}"))),
+            _ => Err(self.unsupported(name.location, format!("type {prefix}{shown}{name_suffix}"))),
         }
     }
 }

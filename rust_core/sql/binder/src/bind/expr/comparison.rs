@@ -14,7 +14,7 @@ use super::coerce::can_coerce;
 use super::domain_arrays::DomainArray;
 use super::operator::ResolvedOperator;
 use super::{is_null_test, not};
-use crate::bind::{Binder, DeclaredType, QueryLevel, Resolver, TypedExpr, inner};
+use crate::bind::{Binder, DeclaredType, NO_LOCATION, QueryLevel, Resolver, TypedExpr, node_of};
 
 impl Resolver<'_> {
     /// The common type of the needle and a list of at least two values, if there is one.
@@ -24,7 +24,7 @@ impl Resolver<'_> {
         values: impl Iterator<Item = &'e TypedExpr>,
     ) -> Option<TypeId> {
         let all: Vec<(&TypedExpr, i32)> =
-            std::iter::once(needle).chain(values).map(|value| (value, -1)).collect();
+            std::iter::once(needle).chain(values).map(|value| (value, NO_LOCATION)).collect();
         // Beside an array of a domain, each comparison converts its literal.
         if all.len() <= 2 || DomainArray::of(self.context.catalog, needle.declared).is_some() {
             return None;
@@ -58,7 +58,8 @@ impl Binder<'_> {
     pub(crate) fn distinct(&mut self, expr: &protobuf::AExpr) -> Result<Expr> {
         let negated = expr.kind() == AExprKind::AexprNotDistinct;
         let sides = [expr.lexpr.as_deref(), expr.rexpr.as_deref()];
-        let is_null = |side| matches!(inner(side), Some(Node::AConst(constant)) if constant.isnull);
+        let is_null =
+            |side| matches!(node_of(side), Some(Node::AConst(constant)) if constant.isnull);
         // Against a literal NULL this is IS NOT NULL, so the other side needs no type.
         let other = match sides {
             [other, null] | [null, other] if is_null(null) => other,
@@ -66,15 +67,15 @@ impl Binder<'_> {
                 if let Some(distinct) = self.distinct_rows(expr)? {
                     return Ok(if negated { not(distinct) } else { distinct });
                 }
-                let left = self.child(expr.lexpr.as_deref())?;
-                let right = self.child(expr.rexpr.as_deref())?;
+                let left = self.bind_operand(expr.lexpr.as_deref())?;
+                let right = self.bind_operand(expr.rexpr.as_deref())?;
                 let distinct = self.is_distinct(left, right, expr.location)?;
                 return Ok(if negated { not(distinct) } else { distinct });
             }
         };
         let value = self
-            .presence_of_row(inner(other))?
-            .map_or_else(|| self.child(other).map(|value| value.expr), Ok)?;
+            .presence_of_row(node_of(other))?
+            .map_or_else(|| self.bind_operand(other).map(|value| value.expr), Ok)?;
         let is_null = is_null_test(value);
         Ok(if negated { is_null } else { not(is_null) })
     }
@@ -82,8 +83,8 @@ impl Binder<'_> {
     /// Binds NULLIF. Its value keeps a row type, but no domain.
     #[inline(never)]
     pub(super) fn null_if(&mut self, expr: &protobuf::AExpr) -> Result<TypedExpr> {
-        let left = self.child(expr.lexpr.as_deref())?;
-        let right = self.child(expr.rexpr.as_deref())?;
+        let left = self.bind_operand(expr.lexpr.as_deref())?;
+        let right = self.bind_operand(expr.rexpr.as_deref())?;
         let ResolvedOperator { procedure, left, right, .. } =
             self.resolve_binary("=", left, right, expr.location)?;
         let (ty, typmod) = (left.ty, left.typmod);
@@ -112,16 +113,16 @@ impl Binder<'_> {
 
     #[inline(never)]
     pub(super) fn in_list(&mut self, expr: &protobuf::AExpr, negated: bool) -> Result<Expr> {
-        let Some(Node::List(list)) = inner(expr.rexpr.as_deref()) else {
+        let Some(Node::List(list)) = node_of(expr.rexpr.as_deref()) else {
             return Err(self.unsupported(expr.location, "IN with a subquery"));
         };
-        if let Some(row) = self.row_value(inner(expr.lexpr.as_deref()))? {
+        if let Some(row) = self.row_value(node_of(expr.lexpr.as_deref()))? {
             return self.row_in_list(&row, &list.items, (negated, expr.location));
         }
-        let needle = self.child(expr.lexpr.as_deref())?;
+        let needle = self.bind_operand(expr.lexpr.as_deref())?;
         let mut bound = Vec::with_capacity(list.items.len());
         for item in &list.items {
-            bound.push(self.child(Some(item))?);
+            bound.push(self.bind_operand(Some(item))?);
         }
         // Several values without column references form one set. The others are compared one by
         // one.
@@ -133,7 +134,7 @@ impl Binder<'_> {
         {
             let (values, others) = bound.into_iter().partition(is_value);
             conditions.push(self.in_set(&needle, values, (common, negated), expr.location)?);
-            needle = self.again(&needle)?;
+            needle = self.rebind_copy(&needle)?;
             bound = others;
         }
         let name = if negated { "<>" } else { "=" };
@@ -164,7 +165,7 @@ impl Binder<'_> {
         if negated {
             // The test is a negated equality, but errors must name the written operator.
             self.resolve_binary("<>", needle.clone(), stand_in.clone(), location)?;
-            needle = self.again(&needle)?;
+            needle = self.rebind_copy(&needle)?;
         }
         let bound = self.resolve_binary("=", needle, stand_in, location)?;
         let wanted = bound.right.ty;
@@ -172,11 +173,11 @@ impl Binder<'_> {
         for value in list {
             coerced.push(self.cast_implicitly(value.expr, wanted, location)?);
         }
-        let found = Expr::condition(ExprKind::In {
+        let membership = Expr::condition(ExprKind::In {
             equal: bound.procedure,
             needle: Box::new(bound.left.expr),
             list: coerced,
         });
-        Ok(if negated { not(found) } else { found })
+        Ok(if negated { not(membership) } else { membership })
     }
 }

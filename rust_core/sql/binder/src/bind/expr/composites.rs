@@ -19,8 +19,8 @@ use super::{location_of, text};
 use crate::bind::row_types::row_of_table;
 use crate::bind::scope::{NamedValue, Scope};
 use crate::bind::{
-    BindContext, Binder, DeclaredType, TypedExpr, exprs_of, inner, string_of, strings_of, view,
-    wrapped,
+    BindContext, Binder, DeclaredType, NO_LOCATION, TypedExpr, exprs_of, node_of, string_of,
+    strings_of, view, wrap_node,
 };
 
 /// PostgreSQL's limit on the fields of `ROW(..)`.
@@ -36,7 +36,7 @@ fn names_list<'n>(names: impl Iterator<Item = &'n str>) -> Expr {
 }
 
 /// A row value of type `ty`. `names` is NULL unless it is an anonymous record with named fields.
-pub(super) fn made_row(ty: TypeId, names: Expr, fields: Vec<Expr>) -> Expr {
+pub(super) fn make_row(ty: TypeId, names: Expr, fields: Vec<Expr>) -> Expr {
     let types: Vec<Datum> = fields.iter().map(|field| Datum::Oid(field.ty.0)).collect();
     let arguments = [list(TypeId::OID_ARRAY, &types), names].into_iter().chain(fields).collect();
     Expr::call(MAKE_ROW, arguments, ty)
@@ -44,13 +44,13 @@ pub(super) fn made_row(ty: TypeId, names: Expr, fields: Vec<Expr>) -> Expr {
 
 /// An anonymous record, as `ROW(..)` makes it.
 pub(super) fn unnamed_row(fields: Vec<TypedExpr>) -> Expr {
-    made_row(TypeId::RECORD, Expr::null(TypeId::TEXT_ARRAY), exprs_of(fields))
+    make_row(TypeId::RECORD, Expr::null(TypeId::TEXT_ARRAY), exprs_of(fields))
 }
 
 /// An anonymous record of named values.
 pub(crate) fn named_row(fields: Vec<NamedValue>) -> Expr {
     let names = names_list(fields.iter().map(|column| &*column.name));
-    made_row(TypeId::RECORD, names, fields.into_iter().map(|field| field.value.expr).collect())
+    make_row(TypeId::RECORD, names, fields.into_iter().map(|field| field.value.expr).collect())
 }
 
 /// `IS NULL` or `IS NOT NULL` of a row value, which tests all of its fields.
@@ -60,8 +60,8 @@ pub(crate) fn row_is_null(row: Expr, is_null: bool) -> Expr {
 }
 
 /// The field with index `at` of a composite value.
-fn field_at(row: Expr, of: &UserType, at: usize) -> NamedValue {
-    let column = of.columns.get(at).expect("the field exists");
+fn field_at(row: Expr, composite: &UserType, at: usize) -> NamedValue {
+    let column = composite.columns.get(at).expect("the field exists");
     let index = Datum::Int4(i32::try_from(at).expect("a type has few attributes"));
     let name = text(&column.name);
     let kind = ExprKind::Call(ROW_FIELD, vec![row, Expr::constant(index, TypeId::INT4), name]);
@@ -155,7 +155,7 @@ impl Binder<'_> {
             });
         }
         let row =
-            self.at(column.location, item.unless_lacking(named_row(fields), "the whole row"))?;
+            self.at(column.location, item.null_if_unmatched(named_row(fields), "the whole row"))?;
         Ok(TypedExpr::new(
             row,
             row_of_table(&self.level, item.row_type.map(|row_type| row_type.table)),
@@ -183,8 +183,8 @@ impl Binder<'_> {
         location: i32,
     ) -> Result<Expr> {
         // A record carries the names of its fields.
-        if let Some(of) = self.composite(value.ty).filter(|_| ty == TypeId::RECORD) {
-            let names = names_list(of.columns.iter().map(|column| &*column.name));
+        if let Some(composite) = self.composite(value.ty).filter(|_| ty == TypeId::RECORD) {
+            let names = names_list(composite.columns.iter().map(|column| &*column.name));
             return Ok(Expr::call(ROW_TO_RECORD, vec![value, names], ty));
         }
 
@@ -192,20 +192,23 @@ impl Binder<'_> {
         let message =
             format!("cannot cast type {} to {}", self.type_name(value.ty), self.type_name(ty));
         let refusal = self.error(sqlstate::CANNOT_COERCE, location, message);
-        let of = self.composite(ty).filter(|_| value.ty == TypeId::RECORD);
-        let Some(of) = of else { return Err(refusal) };
+        let composite = self.composite(ty).filter(|_| value.ty == TypeId::RECORD);
+        let Some(composite) = composite else { return Err(refusal) };
         let ExprKind::Call(MAKE_ROW, arguments) = value.kind else {
-            let by_text =
-                |of, ty| Expr { kind: ExprKind::CastByText(Box::new(of)), ty, typmod: NO_TYPMOD };
+            let by_text = |composite, ty| Expr {
+                kind: ExprKind::CastByText(Box::new(composite)),
+                ty,
+                typmod: NO_TYPMOD,
+            };
             return Ok(by_text(by_text(value, TypeId::TEXT), ty));
         };
 
         // Coerce a row constructor field by field.
         let mut given = arguments.into_iter().skip(2).collect();
-        view::fit_row(&self.source, &mut given, of.columns.iter().map(|column| column.ty));
+        view::fit_row(&self.source, &mut given, composite.columns.iter().map(|column| column.ty));
         let mut given = given.into_iter();
-        let mut fields = Vec::with_capacity(of.columns.len());
-        for (number, column) in (1..).zip(&of.columns) {
+        let mut fields = Vec::with_capacity(composite.columns.len());
+        for (number, column) in (1..).zip(&composite.columns) {
             let Some(field) = given.next() else {
                 return Err(refusal.with_detail("Input has too few columns."));
             };
@@ -219,14 +222,14 @@ impl Binder<'_> {
         if given.next().is_some() {
             return Err(refusal.with_detail("Input has too many columns."));
         }
-        Ok(made_row(ty, Expr::null(TypeId::TEXT_ARRAY), fields))
+        Ok(make_row(ty, Expr::null(TypeId::TEXT_ARRAY), fields))
     }
 
     /// The fields of a composite value; `None` for any other value.
     pub(crate) fn fields_of_value(&mut self, row: &Expr) -> Result<Option<Vec<NamedValue>>> {
-        let Some(of) = self.composite(row.ty) else { return Ok(None) };
-        let fields =
-            (0..of.columns.len()).map(|at| Ok(field_at(self.range_table.copy(row)?, &of, at)));
+        let Some(composite) = self.composite(row.ty) else { return Ok(None) };
+        let fields = (0..composite.columns.len())
+            .map(|at| Ok(field_at(self.range_table.copy(row)?, &composite, at)));
         fields.collect::<Result<_>>().map(Some)
     }
 
@@ -237,13 +240,13 @@ impl Binder<'_> {
         name: &str,
         location: i32,
     ) -> Result<TypedExpr> {
-        if let Some(of) = self.composite(row.ty) {
-            let Some(at) = of.columns.iter().position(|column| column.name == name) else {
+        if let Some(composite) = self.composite(row.ty) {
+            let Some(at) = composite.columns.iter().position(|column| column.name == name) else {
                 let ty = self.type_name(row.ty);
                 let message = format!("column \"{name}\" not found in data type {ty}");
                 return Err(self.error(sqlstate::UNDEFINED_COLUMN, location, message));
             };
-            return Ok(field_at(row, &of, at).value);
+            return Ok(field_at(row, &composite, at).value);
         }
         if let Some(fields) = written_fields(&row) {
             return self.context.written_field(fields, name, location);
@@ -262,7 +265,7 @@ impl Binder<'_> {
     /// Binds the operand of a field selection. For `ROW(..)`, also returns its `written_fields` with their declared types.
     fn row_operand(&mut self, node: &protobuf::Node) -> Result<(Expr, Option<Vec<NamedValue>>)> {
         let Some(constructor @ Node::RowExpr(_)) = &node.node else {
-            return Ok((self.child(Some(node))?.expr, None));
+            return Ok((self.bind_operand(Some(node))?.expr, None));
         };
         let values = self.row_constructor(constructor)?;
         let row = unnamed_row(values.clone());
@@ -273,21 +276,22 @@ impl Binder<'_> {
 
     /// Binds `(value).field`, with any subscripts around it; `None` if no field is selected.
     #[inline(never)]
-    pub(super) fn selected_field(&mut self, of: &AIndirection) -> Result<Option<TypedExpr>> {
-        let Some(at) = of.indirection.iter().rposition(|node| string_of(node).is_some()) else {
+    pub(super) fn selected_field(&mut self, selection: &AIndirection) -> Result<Option<TypedExpr>> {
+        let Some(at) = selection.indirection.iter().rposition(|node| string_of(node).is_some())
+        else {
             return Ok(None);
         };
-        let (head, subscripts) = of.indirection.split_at(at + 1);
+        let (head, subscripts) = selection.indirection.split_at(at + 1);
         if !subscripts.is_empty() {
-            let arg = Some(Box::new(with_parts(of, head)));
+            let arg = Some(Box::new(with_parts(selection, head)));
             return self
                 .subscripts(&AIndirection { arg, indirection: subscripts.to_vec() })
                 .map(Some);
         }
         let (name, before) = head.split_last().expect("the path is not empty");
-        let (row, name) = (with_parts(of, before), string_of(name).unwrap_or_default());
-        let location = inner(of.arg.as_deref()).map_or(-1, location_of);
-        if let Some((_, fields)) = self.cast_row(inner(Some(&row)))? {
+        let (row, name) = (with_parts(selection, before), string_of(name).unwrap_or_default());
+        let location = node_of(selection.arg.as_deref()).map_or(NO_LOCATION, location_of);
+        if let Some((_, fields)) = self.cast_row(node_of(Some(&row)))? {
             let missing = || {
                 self.error(
                     sqlstate::UNDEFINED_COLUMN,
@@ -307,24 +311,24 @@ impl Binder<'_> {
 
     /// Expands `(value).*` in a select list; `None` for other targets.
     pub(crate) fn starred_fields(&mut self, target: &Node) -> Result<Option<Vec<NamedValue>>> {
-        let Node::AIndirection(of) = target else { return Ok(None) };
-        let Some((last, before)) = of.indirection.split_last() else { return Ok(None) };
-        if !matches!(inner(Some(last)), Some(Node::AStar(_))) {
+        let Node::AIndirection(selection) = target else { return Ok(None) };
+        let Some((last, before)) = selection.indirection.split_last() else { return Ok(None) };
+        if !matches!(node_of(Some(last)), Some(Node::AStar(_))) {
             return Ok(None);
         }
 
         // A FROM item or a function call may supply its columns directly.
-        let row = with_parts(of, before);
-        if let Some(item) = self.whole_row(inner(Some(&row))).cloned() {
+        let row = with_parts(selection, before);
+        if let Some(item) = self.whole_row(node_of(Some(&row))).cloned() {
             return use_columns(self, &item.columns, location_of(target)).map(Some);
         }
-        if let Some(Node::FuncCall(call)) = inner(Some(&row))
+        if let Some(Node::FuncCall(call)) = node_of(Some(&row))
             && let Some(fields) = self.fields_of_call(call)?
         {
             return Ok(Some(fields));
         }
 
-        if let Some((_, fields)) = self.cast_row(inner(Some(&row)))? {
+        if let Some((_, fields)) = self.cast_row(node_of(Some(&row)))? {
             return Ok(Some(fields));
         }
 
@@ -364,12 +368,12 @@ impl Binder<'_> {
 }
 
 /// The operand of an indirection, followed by only some of its parts.
-fn with_parts(of: &AIndirection, parts: &[protobuf::Node]) -> protobuf::Node {
+fn with_parts(selection: &AIndirection, parts: &[protobuf::Node]) -> protobuf::Node {
     if parts.is_empty() {
-        return of.arg.as_deref().cloned().unwrap_or_default();
+        return selection.arg.as_deref().cloned().unwrap_or_default();
     }
-    let shorter = AIndirection { arg: of.arg.clone(), indirection: parts.to_vec() };
-    wrapped(Node::AIndirection(Box::new(shorter)))
+    let shorter = AIndirection { arg: selection.arg.clone(), indirection: parts.to_vec() };
+    wrap_node(Node::AIndirection(Box::new(shorter)))
 }
 
 /// Binds a cast to a table's row type as a record; `None` for any other cast.
@@ -382,7 +386,8 @@ pub(super) fn cast_record(binder: &mut Binder<'_>, cast: &Node) -> Result<Option
     Ok(Some(TypedExpr::new(row, row_of_table(&binder.level, table.map(|table| table.oid)))))
 }
 
-/// The fields of a record that is written out, unless leaving one out would skip an effect.
+/// The fields of a row constructor; `None` if it may be volatile, because dropping a field could then skip a
+/// side effect.
 fn written_fields(row: &Expr) -> Option<Vec<NamedValue>> {
     let ExprKind::Call(MAKE_ROW, arguments) = &row.kind else { return None };
     let name = |at: usize| match &arguments[1].kind {

@@ -13,7 +13,7 @@ use super::polymorphic::{family_domain, is_polymorphic_array, is_same_family, ta
 use crate::bind::routines::pure::applies_domains;
 use crate::bind::stored::constants::is_stored;
 use crate::bind::stored::{domain_rules, nested_domains};
-use crate::bind::{Binder, DeclaredType, TypedExpr};
+use crate::bind::{Binder, DeclaredType, NO_LOCATION, TypedExpr};
 
 /// Whether a cast to a domain can change a value, and not only refuse it.
 pub(crate) fn rounds(catalog: &CatalogSnapshot, domain: u32) -> bool {
@@ -21,7 +21,8 @@ pub(crate) fn rounds(catalog: &CatalogSnapshot, domain: u32) -> bool {
     base.is_some_and(|column| column.typmod != NO_TYPMOD && column.ty != TypeId::VARCHAR)
 }
 
-/// Whether a text may make an array of a domain. Each way to do so has that word, as `array_agg` does.
+/// Whether a statement may build an array of a domain. Every way to do so contains the word "array", as
+/// `array_agg` does.
 pub(crate) fn may_make_array(text: &str, catalog: &CatalogSnapshot) -> bool {
     catalog.find(Term::Domain).next().is_some()
         && text.as_bytes().windows(5).any(|word| word.eq_ignore_ascii_case(b"array"))
@@ -64,14 +65,15 @@ impl<'c> DomainArray<'c> {
         DeclaredType::Domain(self.domain.oid).array()
     }
 
-    /// Rounds and checks the elements of an array. Its NULLs pass unless it `checks_nulls`.
+    /// Rounds and checks the elements of an array. NULL elements are checked only if `checks_nulls`.
     pub fn cast(
         self,
         binder: &mut Binder<'_>,
         value: Expr,
         checks_nulls: bool,
     ) -> Result<TypedExpr> {
-        let value = binder.coerce(value, self.ty, NO_TYPMOD, CastContext::Assignment, -1)?;
+        let value =
+            binder.coerce(value, self.ty, NO_TYPMOD, CastContext::Assignment, NO_LOCATION)?;
         match &value.kind {
             ExprKind::Const(Datum::Null) => return Ok(TypedExpr::new(value, self.declared())),
             ExprKind::Const(Datum::Array(array)) if array.is_empty() => {
@@ -81,13 +83,20 @@ impl<'c> DomainArray<'c> {
         }
 
         binder.dependencies.add_type(binder.context.catalog, self.domain.ty());
-        let value = binder.coerce(value, self.ty, self.base.typmod, CastContext::Assignment, -1)?;
+        let value = binder.coerce(
+            value,
+            self.ty,
+            self.base.typmod,
+            CastContext::Assignment,
+            NO_LOCATION,
+        )?;
         let value =
             nested_domains::checked_elements(binder, value, Some(self.domain.oid), checks_nulls)?;
         Ok(TypedExpr::new(value, self.declared()))
     }
 
-    /// Rounds a value in a new index or partition key, whose text then has the cast. A stored one cannot change.
+    /// Rounds a value in a new index or partition key, so that the key's text includes the cast. A key that
+    /// is already stored cannot change.
     fn round_in_key(self, binder: &mut Binder<'_>, value: &mut TypedExpr) -> Result<()> {
         if !rounds(binder.context.catalog, self.domain.oid)
             || value.typmod == self.base.typmod
@@ -104,7 +113,7 @@ impl<'c> DomainArray<'c> {
                 self.ty,
                 self.base.typmod,
                 CastContext::Explicit,
-                -1,
+                NO_LOCATION,
             )?;
         }
         Ok(())
@@ -117,8 +126,13 @@ impl<'c> DomainArray<'c> {
                 return Ok(literal.into());
             }
             let ty = if is_array { self.ty } else { self.base.ty };
-            let mut rounded =
-                binder.coerce(literal, ty, self.base.typmod, CastContext::Assignment, -1)?;
+            let mut rounded = binder.coerce(
+                literal,
+                ty,
+                self.base.typmod,
+                CastContext::Assignment,
+                NO_LOCATION,
+            )?;
             fold(&mut rounded, binder.context.eval)?;
             return Ok(rounded.into());
         }
@@ -131,7 +145,8 @@ impl<'c> DomainArray<'c> {
     }
 }
 
-/// Like `convert_literals`, for a call of a user's routine. That relies on the domain of every polymorphic argument.
+/// Like `convert_literals`, for a call of a user's routine, which relies on the domain of every polymorphic
+/// argument.
 pub(crate) fn convert_routine_literals<'e>(
     binder: &mut Binder<'_>,
     arguments: impl IntoIterator<Item = (TypeId, &'e mut TypedExpr)>,

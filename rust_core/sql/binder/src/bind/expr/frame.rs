@@ -6,7 +6,7 @@ use phantom_ir::bound::{Exclusion, Expr, ExprKind, Frame, FrameEnd, FrameMode};
 use phantom_types::TypeId;
 
 use super::location_of;
-use crate::bind::{Binder, inner};
+use crate::bind::{Binder, node_of};
 
 /// The bits of PostgreSQL's frame options.
 pub(super) mod option {
@@ -54,7 +54,7 @@ pub(super) fn bind(
         );
     }
 
-    let start = match inner(written.start_offset.as_deref()) {
+    let start = match node_of(written.start_offset.as_deref()) {
         Some(node) if has(option::START_BEFORE) => {
             FrameEnd::Preceding(offset(binder, node, mode, order)?)
         }
@@ -62,7 +62,7 @@ pub(super) fn bind(
         None if has(option::START_FIRST) => FrameEnd::First,
         None => FrameEnd::Current,
     };
-    let end = match inner(written.end_offset.as_deref()) {
+    let end = match node_of(written.end_offset.as_deref()) {
         Some(node) if has(option::END_BEFORE) => {
             FrameEnd::Preceding(offset(binder, node, mode, order)?)
         }
@@ -88,9 +88,9 @@ fn offset(
     if bound.has_subquery() {
         return Err(binder.unsupported(location, format!("a subquery in {clause}")));
     }
-    let own = &binder.level.scope.relations;
+    let local_relations = &binder.level.scope.relations;
     if bound.any(
-        &mut |node| matches!(node.kind, ExprKind::Column { relation, .. } if own.contains(&relation)),
+        &mut |node| matches!(node.kind, ExprKind::Column { relation, .. } if local_relations.contains(&relation)),
     ) {
         let message = format!("argument of {clause} must not contain variables");
         return Err(binder.error(sqlstate::INVALID_COLUMN_REFERENCE, location, message));

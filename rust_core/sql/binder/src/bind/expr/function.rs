@@ -12,12 +12,12 @@ use super::percentile::is_percentile;
 use crate::bind::calls::{CallSite, builtin, extensions, value_of, without_void_parameters};
 use crate::bind::names::qualified;
 use crate::bind::query::citus_calls;
-use crate::bind::query::rows::set_named;
+use crate::bind::query::rows::set_function_named;
 use crate::bind::routines::built_in::or_routine;
 use crate::bind::{Binder, TypedExpr, strings_of};
 
 /// Whether the schema `phantom` or `information_schema` has a function of this name.
-fn is_own(schema: &str, name: &str) -> bool {
+fn is_system_schema_function(schema: &str, name: &str) -> bool {
     catalog::procedures_named(&format!("{schema}.{name}")).next().is_some()
 }
 
@@ -45,8 +45,8 @@ impl Binder<'_> {
         let name = match self.at(call.location, qualified(&words, self.context.database()))? {
             (None | Some("pg_catalog"), name) => name.to_owned(),
             (Some("public"), name) if extensions::has_function(name) => name.to_owned(),
-            (_, name) if set_named(call).is_some() => name.to_owned(),
-            (Some(schema), name) if is_own(schema, name) && is_plain(call) => {
+            (_, name) if set_function_named(call).is_some() => name.to_owned(),
+            (Some(schema), name) if is_system_schema_function(schema, name) && is_plain(call) => {
                 let arguments = self.arguments(name, call)?;
                 return scalar_call(self, call, arguments);
             }
@@ -71,8 +71,8 @@ impl Binder<'_> {
         if builtin::aggregates(&name).next().is_some() {
             return self.aggregate_call(call);
         }
-        if set_named(call).is_some() {
-            return self.listed_call(call, None);
+        if set_function_named(call).is_some() {
+            return self.target_set_call(call, None);
         }
 
         if let ("row_to_json", [row]) = (name.as_str(), call.args.as_slice())

@@ -18,7 +18,7 @@ use super::{location_of, not};
 use crate::bind::calls::{CallSite, builtin};
 use crate::bind::query::order::order_of;
 use crate::bind::scope::NamedValue;
-use crate::bind::{Binder, TypedExpr, inner};
+use crate::bind::{Binder, TypedExpr, node_of};
 
 /// PostgreSQL's limit on the arguments of a call, which include the sort keys.
 const OPERANDS_MAX: usize = 100;
@@ -65,12 +65,12 @@ pub(super) fn bind(
     let mut fields = Vec::new();
     let mut row = Vec::new();
     for (at, (key, value)) in keys.into_iter().zip(operands).enumerate().rev() {
-        let location = inner(call.args.get(at)).map_or(location, location_of);
-        let key = binder.settle_typed(key, location)?;
+        let location = node_of(call.args.get(at)).map_or(location, location_of);
+        let key = binder.resolve_unknown_typed(key, location)?;
         let ty = binder
             .resolver()
             .common_type(&[(&key, location), (&value, location)], "WITHIN GROUP")?;
-        binder.context.comparable(ty, "ordering", location)?;
+        binder.context.check_comparable(ty, "ordering", location)?;
         let key = binder.cast_implicitly(key.expr, ty, location)?;
         let value = binder.cast_implicitly(value.expr, ty, location)?;
         is_before = precedes(binder, [&key, &value], order_of(order[at], 0)?, is_before)?;

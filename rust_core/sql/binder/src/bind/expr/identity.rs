@@ -58,7 +58,7 @@ pub(super) fn current_schema(binder: &mut Binder<'_>) -> Expr {
     let first = binder
         .resolver()
         .first_schema()
-        .inspect(|name| binder.resolver().looked_for((String::new(), name.clone())));
+        .inspect(|name| binder.resolver().record_lookup((String::new(), name.clone())));
     let first = first.map_or(Datum::Null, |name| Datum::text(&name));
     Expr::constant(first, TypeId::NAME)
 }

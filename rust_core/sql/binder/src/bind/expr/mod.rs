@@ -44,7 +44,7 @@ use phantom_types::postgres::CastContext;
 use phantom_types::{Datum, NO_TYPMOD, Numeric, TypeId};
 
 use super::view::row_labels;
-use super::{Binder, inner, names, strings_of};
+use super::{Binder, names, node_of, strings_of};
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::calls::extensions;
 use crate::bind::parameters::Parameter;
@@ -52,7 +52,7 @@ use crate::bind::rewrite::bounds;
 use crate::bind::routines::once::with_subjects_once;
 use crate::bind::stored::{checks, domain_rules, formulas, generation};
 use crate::bind::user_types::is_named_by_oid;
-use crate::bind::{BindContext, DeclaredType, QueryLevel, TypedExpr, exprs_of};
+use crate::bind::{BindContext, DeclaredType, NO_LOCATION, QueryLevel, TypedExpr, exprs_of};
 
 impl QueryLevel {
     /// Whether the expression being bound is stored with a table, as that of a CHECK or an index is. It may read only
@@ -118,7 +118,9 @@ impl Binder<'_> {
             Node::FuncCall(call) => {
                 self.function_call(call).inspect(|call| self.seen.note_call(call))
             }
-            Node::CaseExpr(case) => self.without_sets("CASE", |binder| binder.case(case)),
+            Node::CaseExpr(case) => {
+                self.forbidding_set_functions("CASE", |binder| binder.case(case))
+            }
             Node::CoalesceExpr(coalesce) => self.coalesce(coalesce),
             Node::MinMaxExpr(extreme) => self.extreme(extreme),
             Node::CollateClause(collate) => self.collate(collate),
@@ -157,24 +159,29 @@ impl Binder<'_> {
     }
 
     fn coalesce(&mut self, coalesce: &protobuf::CoalesceExpr) -> Result<TypedExpr> {
-        let bind = |binder: &mut Self| binder.alike(&coalesce.args, "COALESCE", coalesce.location);
+        let bind = |binder: &mut Self| {
+            binder.bind_with_common_type(&coalesce.args, "COALESCE", coalesce.location)
+        };
         // The views of earlier releases may have sets here.
-        let of = if self.source.views.is_empty() {
-            self.without_sets("COALESCE", bind)
+        let values = if self.source.views.is_empty() {
+            self.forbidding_set_functions("COALESCE", bind)
         } else {
             bind(self)
         }?;
-        Ok(choice_among(self.context.catalog, of, ExprKind::Coalesce))
+        Ok(choice_among(self.context.catalog, values, ExprKind::Coalesce))
     }
 
     fn extreme(&mut self, extreme: &protobuf::MinMaxExpr) -> Result<TypedExpr> {
         let greatest = extreme.op() == MinMaxOp::IsGreatest;
         let context = if greatest { "GREATEST" } else { "LEAST" };
-        let of = self.alike(&extreme.args, context, extreme.location)?;
-        Ok(choice_among(self.context.catalog, of, |of| ExprKind::Extreme { greatest, of }))
+        let values = self.bind_with_common_type(&extreme.args, context, extreme.location)?;
+        Ok(choice_among(self.context.catalog, values, |values| ExprKind::Extreme {
+            greatest,
+            of: values,
+        }))
     }
 
-    /// Binds `current_user` or one of its kin as a placeholder, in order to print it.
+    /// Binds `current_user` or a similar keyword as a placeholder, so that it can be printed.
     fn keyword_placeholder(&mut self, function: &protobuf::SqlValueFunction) -> Result<Expr> {
         let asked = self.dependencies.asks_session;
         let value = self.sql_value_function(function)?;
@@ -183,8 +190,8 @@ impl Binder<'_> {
     }
 
     /// Binds an operand that the grammar always supplies.
-    pub(super) fn child(&mut self, node: Option<&protobuf::Node>) -> Result<TypedExpr> {
-        let node = inner(node).expect("the grammar gives this operand");
+    pub(super) fn bind_operand(&mut self, node: Option<&protobuf::Node>) -> Result<TypedExpr> {
+        let node = node_of(node).expect("the grammar gives this operand");
         self.expr(node)
     }
 
@@ -200,26 +207,26 @@ impl Binder<'_> {
             self.level.no_aggregates_in = Some(no_aggregates);
         }
         let place = if no_aggregates.is_empty() { clause } else { no_aggregates };
-        let around = self.level.no_windows_in.replace(place);
-        let bound = self.without_sets(place, |binder| binder.expr(node));
-        self.level.no_windows_in = around;
+        let outer_no_windows_in = self.level.no_windows_in.replace(place);
+        let bound = self.forbidding_set_functions(place, |binder| binder.expr(node));
+        self.level.no_windows_in = outer_no_windows_in;
         let bound = bound.and_then(|bound| self.boolean(bound.expr, clause, location_of(node)));
         self.level.no_aggregates_in = outer;
         bound
     }
 
-    fn parameter(&mut self, shown: i32, location: i32) -> Result<TypedExpr> {
-        if let Some(variable) = self.routines.positional_variable(shown) {
+    fn parameter(&mut self, written_number: i32, location: i32) -> Result<TypedExpr> {
+        if let Some(variable) = self.routines.positional_variable(written_number) {
             return self.at(location, variable);
         }
-        let number = usize::try_from(shown).unwrap_or(0);
+        let number = usize::try_from(written_number).unwrap_or(0);
         if number == 0 || number > phantom_ir::bound::PARAMETERS_MAX {
-            let message = format!("there is no parameter ${shown}");
+            let message = format!("there is no parameter ${written_number}");
             return Err(self.error(sqlstate::UNDEFINED_PARAMETER, location, message));
         }
-        let known = &mut self.parameters.0;
-        known.resize(known.len().max(number), Parameter::default());
-        let Parameter { ty, domain } = known[number - 1];
+        let parameters = &mut self.parameters.0;
+        parameters.resize(parameters.len().max(number), Parameter::default());
+        let Parameter { ty, domain } = parameters[number - 1];
         let (ty, typmod) = ty.map_or((TypeId::UNKNOWN, location), |ty| (ty, NO_TYPMOD));
         let index = u16::try_from(number - 1).expect("PARAMETERS_MAX fits");
         let value = Expr { kind: ExprKind::Param(index), ty, typmod };
@@ -232,7 +239,7 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// As `copy`.
-    pub(super) fn again(&mut self, bound: &TypedExpr) -> Result<TypedExpr> {
+    pub(super) fn rebind_copy(&mut self, bound: &TypedExpr) -> Result<TypedExpr> {
         if let ExprKind::Param(index) = bound.kind
             && bound.ty == TypeId::UNKNOWN
             && let Some(ty) = self.parameters.type_of(index)
@@ -249,14 +256,14 @@ impl Binder<'_> {
             // The only operators in `public` are those of extensions.
             (Some("public"), name) if extensions::has_operator(name) => {
                 let bound = self.named_operator(name, expr)?;
-                let is_own = |expr: &Expr| match expr.kind {
+                let is_extension_operator = |expr: &Expr| match expr.kind {
                     ExprKind::Call(procedure, _) | ExprKind::AnyOf { procedure, .. } => {
                         phantom_functions::catalog::is_of_extension(procedure)
                     }
                     _ => false,
                 };
                 if bound.any(&mut |node| {
-                    is_own(node) || node.ty.is_of_extension() && !node.ty.is_array()
+                    is_extension_operator(node) || node.ty.is_of_extension() && !node.ty.is_array()
                 }) {
                     return Ok(bound);
                 }
@@ -273,7 +280,7 @@ impl Binder<'_> {
             | AExprKind::AexprIlike
             | AExprKind::AexprSimilar => {
                 if expr.lexpr.is_none() {
-                    let operand = self.child(expr.rexpr.as_deref())?;
+                    let operand = self.bind_operand(expr.rexpr.as_deref())?;
                     return self
                         .unary_operator(name, operand.expr, expr.location)
                         .map(TypedExpr::from);
@@ -281,8 +288,8 @@ impl Binder<'_> {
                 if let Some(compared) = self.row_comparison(name, expr)? {
                     return Ok(compared.into());
                 }
-                let left = self.child(expr.lexpr.as_deref())?;
-                let right = self.child(expr.rexpr.as_deref())?;
+                let left = self.bind_operand(expr.lexpr.as_deref())?;
+                let right = self.bind_operand(expr.rexpr.as_deref())?;
                 self.binary_operator(name, left, right, expr.location)
             }
             AExprKind::AexprIn => self.in_list(expr, name == "<>").map(TypedExpr::from),
@@ -309,16 +316,16 @@ impl Binder<'_> {
             BoolExprType::NotExpr => "NOT",
             _ => "AND",
         };
-        let mut of = Vec::with_capacity(expr.args.len());
+        let mut operands = Vec::with_capacity(expr.args.len());
         for operand in &expr.args {
-            let node = inner(Some(operand)).expect("the grammar gives operands");
+            let node = node_of(Some(operand)).expect("the grammar gives operands");
             let bound = self.expr(node)?;
-            of.push(self.boolean(bound.expr, clause, location_of(node))?);
+            operands.push(self.boolean(bound.expr, clause, location_of(node))?);
         }
         Ok(match expr.boolop() {
-            BoolExprType::OrExpr => Expr::condition(ExprKind::Or(of)),
-            BoolExprType::NotExpr => not(of.pop().expect("NOT has one operand")),
-            _ => Expr::condition(ExprKind::And(of)),
+            BoolExprType::OrExpr => Expr::condition(ExprKind::Or(operands)),
+            BoolExprType::NotExpr => not(operands.pop().expect("NOT has one operand")),
+            _ => Expr::condition(ExprKind::And(operands)),
         })
     }
 
@@ -331,14 +338,14 @@ impl Binder<'_> {
         }
         let name = cast.type_name.as_ref().expect("the grammar gives a cast its type");
         let (ty, typmod) = self.resolve_type(name)?;
-        let mut value = match inner(cast.arg.as_deref()) {
+        let mut value = match node_of(cast.arg.as_deref()) {
             Some(Node::AArrayExpr(array)) if ty.is_array() && !ty.is_vector() => {
                 let value = self.array(array, Some((ty, typmod)))?;
                 return Ok(coerce::without_domain(value).into());
             }
-            _ => self.child(cast.arg.as_deref())?,
+            _ => self.bind_operand(cast.arg.as_deref())?,
         };
-        let location = inner(cast.arg.as_deref()).map_or(cast.location, location_of);
+        let location = node_of(cast.arg.as_deref()).map_or(cast.location, location_of);
         let location = if value.ty == TypeId::UNKNOWN { location } else { cast.location };
         if is_named_by_oid(name)
             && value.ty == TypeId::UNKNOWN
@@ -357,10 +364,10 @@ impl Binder<'_> {
 
     fn null_test(&mut self, test: &protobuf::NullTest) -> Result<Expr> {
         let is_not = test.nulltesttype() == NullTestType::IsNotNull;
-        if let Some(tested) = self.row_null_test(inner(test.arg.as_deref()), is_not)? {
+        if let Some(tested) = self.row_null_test(node_of(test.arg.as_deref()), is_not)? {
             return Ok(tested);
         }
-        let value = self.child(test.arg.as_deref())?;
+        let value = self.bind_operand(test.arg.as_deref())?;
         if value.ty.is_row() {
             return Ok(composites::row_is_null(value.expr, !is_not));
         }
@@ -377,43 +384,43 @@ impl Binder<'_> {
             BoolTestType::IsNotUnknown => (Test::Unknown, true, "IS NOT UNKNOWN"),
             _ => (Test::True, false, "IS TRUE"),
         };
-        let value = self.child(test.arg.as_deref())?;
-        let location = inner(test.arg.as_deref()).map_or(test.location, location_of);
+        let value = self.bind_operand(test.arg.as_deref())?;
+        let location = node_of(test.arg.as_deref()).map_or(test.location, location_of);
         let value = self.boolean(value.expr, clause, location)?;
         let is = value.is(what);
         Ok(if negated { not(is) } else { is })
     }
 
     fn case(&mut self, case: &protobuf::CaseExpr) -> Result<TypedExpr> {
-        let subject = match inner(case.arg.as_deref()) {
+        let subject = match node_of(case.arg.as_deref()) {
             None => None,
             Some(node) => {
                 let bound = self.expr(node)?;
-                let bound = self.settle_typed(bound, location_of(node))?;
+                let bound = self.resolve_unknown_typed(bound, location_of(node))?;
                 Some(self.collations().case_subject(bound)?)
             }
         };
         let mut conditions = Vec::with_capacity(case.args.len());
         let mut values = Vec::with_capacity(case.args.len() + 1);
         for when in &case.args {
-            let Some(Node::CaseWhen(when)) = inner(Some(when)) else {
-                return Err(self.unsupported(case.location, words::of(inner(Some(when)))));
+            let Some(Node::CaseWhen(when)) = node_of(Some(when)) else {
+                return Err(self.unsupported(case.location, words::of(node_of(Some(when)))));
             };
-            let condition = self.child(when.expr.as_deref())?;
+            let condition = self.bind_operand(when.expr.as_deref())?;
             conditions.push(match &subject {
                 None => {
-                    let location = inner(when.expr.as_deref()).map_or(when.location, location_of);
+                    let location = node_of(when.expr.as_deref()).map_or(when.location, location_of);
                     self.boolean(condition.expr, "CASE/WHEN", location)?
                 }
                 Some(subject) => {
-                    let subject = self.again(subject)?;
+                    let subject = self.rebind_copy(subject)?;
                     self.binary_operator("=", subject, condition, when.location)?.expr
                 }
             });
-            let location = inner(when.result.as_deref()).map_or(when.location, location_of);
-            values.push((self.child(when.result.as_deref())?, location));
+            let location = node_of(when.result.as_deref()).map_or(when.location, location_of);
+            values.push((self.bind_operand(when.result.as_deref())?, location));
         }
-        let mut otherwise = match inner(case.defresult.as_deref()) {
+        let mut otherwise = match node_of(case.defresult.as_deref()) {
             None => Expr::null(TypeId::UNKNOWN).into(),
             Some(node) => self.expr(node)?,
         };
@@ -442,7 +449,7 @@ impl Binder<'_> {
     }
 
     /// Binds expressions and coerces them to their common type.
-    fn alike(
+    fn bind_with_common_type(
         &mut self,
         nodes: &[protobuf::Node],
         context: &'static str,
@@ -451,17 +458,17 @@ impl Binder<'_> {
         let mut bound = Vec::with_capacity(nodes.len());
         let mut locations = Vec::with_capacity(nodes.len());
         for node in nodes {
-            bound.push(self.child(Some(node))?);
-            locations.push(inner(Some(node)).map_or(location, location_of));
+            bound.push(self.bind_operand(Some(node))?);
+            locations.push(node_of(Some(node)).map_or(location, location_of));
         }
         let shapes: Vec<(&TypedExpr, i32)> = bound.iter().zip(locations).collect();
         let ty = self.resolver().common_type(&shapes, context)?;
         domain_arrays::convert_alternatives(self, ty, &mut bound)?;
-        let mut of = Vec::with_capacity(bound.len());
+        let mut coerced = Vec::with_capacity(bound.len());
         for value in bound {
-            of.push(self.coerce_operand(value, ty, location)?);
+            coerced.push(self.coerce_operand(value, ty, location)?);
         }
-        Ok(of)
+        Ok(coerced)
     }
 
     fn sql_value_function(&mut self, function: &protobuf::SqlValueFunction) -> Result<Expr> {
@@ -572,9 +579,13 @@ pub(super) fn choice_among(
 
 /// The byte offset at which an expression starts; -1 if the parser gives none.
 pub fn location_of(node: &Node) -> i32 {
-    let leftmost = |operand: Option<&protobuf::Node>, own: i32| {
-        let operand = inner(operand).map_or(-1, location_of);
-        if operand >= 0 && (own < 0 || operand < own) { operand } else { own }
+    let leftmost = |operand: Option<&protobuf::Node>, node_location: i32| {
+        let operand = node_of(operand).map_or(NO_LOCATION, location_of);
+        if operand >= 0 && (node_location < 0 || operand < node_location) {
+            operand
+        } else {
+            node_location
+        }
     };
     match node {
         Node::AConst(node) => node.location,
@@ -582,7 +593,7 @@ pub fn location_of(node: &Node) -> i32 {
         Node::ParamRef(node) => node.location,
         Node::AExpr(node) => leftmost(node.lexpr.as_deref(), node.location),
         Node::BoolExpr(node) => leftmost(node.args.first(), node.location),
-        Node::TypeCast(node) => match inner(node.arg.as_deref()) {
+        Node::TypeCast(node) => match node_of(node.arg.as_deref()) {
             // Such a literal becomes a constant of the type, at the literal's own position.
             Some(Node::AConst(literal))
                 if literal.isnull || matches!(literal.val, Some(Val::Sval(_))) =>
@@ -601,7 +612,7 @@ pub fn location_of(node: &Node) -> i32 {
         Node::CollateClause(node) => leftmost(node.arg.as_deref(), node.location),
         Node::SubLink(node) => leftmost(node.testexpr.as_deref(), node.location),
         Node::AArrayExpr(node) => node.location,
-        Node::AIndirection(node) => inner(node.arg.as_deref()).map_or(-1, location_of),
+        Node::AIndirection(node) => node_of(node.arg.as_deref()).map_or(NO_LOCATION, location_of),
         Node::RowExpr(node) => node.location,
         Node::GroupingFunc(node) => node.location,
         Node::GroupingSet(node) => node.location,
@@ -610,6 +621,6 @@ pub fn location_of(node: &Node) -> i32 {
         Node::NamedArgExpr(node) => leftmost(node.arg.as_deref(), node.location),
         Node::JsonFuncExpr(node) => node.location,
         Node::JsonIsPredicate(node) => leftmost(node.expr.as_deref(), node.location),
-        _ => -1,
+        _ => NO_LOCATION,
     }
 }

@@ -10,9 +10,9 @@ use phantom_types::postgres::CastContext;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::coerce::{as_argument, can_coerce};
-use super::polymorphic::{fits, of_built_in, resolve};
+use super::polymorphic::{built_in_result_type, fits, resolve};
 use crate::bind::stored::nested_domains::checked_fields;
-use crate::bind::{Binder, Resolver, TypedExpr};
+use crate::bind::{Binder, NO_LOCATION, Resolver, TypedExpr};
 
 /// A resolved binary operator with its coerced operands.
 pub(crate) struct ResolvedOperator {
@@ -34,14 +34,14 @@ impl Resolver<'_> {
         why: ResolutionFailure<'_>,
         location: i32,
     ) -> Error {
-        let with = |types: &[TypeId]| match types {
+        let signature_of = |types: &[TypeId]| match types {
             [left, right] => format!("{} {name} {}", self.type_name(*left), self.type_name(*right)),
             [right, ..] => format!("{name} {}", self.type_name(*right)),
             [] => name.to_owned(),
         };
-        let shown = with(given);
+        let shown = signature_of(given);
         let error = match why {
-            ResolutionFailure::Foreign(types) => Error::unsupported(format!("operator {}", with(types))),
+            ResolutionFailure::Foreign(types) => Error::unsupported(format!("operator {}", signature_of(types))),
             ResolutionFailure::Ambiguous => {
                 Error::new(sqlstate::AMBIGUOUS_FUNCTION, format!("operator is not unique: {shown}"))
                     .with_hint(
@@ -69,12 +69,15 @@ impl Binder<'_> {
         location: i32,
     ) -> Result<TypedExpr> {
         let (left, right) = match name {
-            "||" if !has_own([left.ty, right.ty]) => self.printed(left, right, location)?,
+            "||" if !has_concat_overload([left.ty, right.ty]) => {
+                self.cast_concat_operands(left, right, location)?
+            }
             _ => (left, right),
         };
         let bound = self.resolve_binary(name, left, right, location)?;
         let operands = [bound.left, bound.right];
-        let declared = of_built_in(self.context.catalog, bound.procedure, &operands, bound.ty);
+        let declared =
+            built_in_result_type(self.context.catalog, bound.procedure, &operands, bound.ty);
         let value =
             Expr::call(bound.procedure, operands.map(|operand| operand.expr).into(), bound.ty);
         // This operator of hstore reads a row's fields from text.
@@ -84,11 +87,11 @@ impl Binder<'_> {
 
     /// Binds an operator that other syntax stands for, over values of base types.
     pub(crate) fn operator_by_name(&mut self, name: &str, left: Expr, right: Expr) -> Result<Expr> {
-        Ok(self.binary_operator(name, left.into(), right.into(), -1)?.expr)
+        Ok(self.binary_operator(name, left.into(), right.into(), NO_LOCATION)?.expr)
     }
 
     /// Prepares the operands of `||`: if one is a string, the other is cast to text.
-    fn printed(
+    fn cast_concat_operands(
         &mut self,
         left: TypedExpr,
         right: TypedExpr,
@@ -197,7 +200,7 @@ impl Binder<'_> {
         let mut types = Vec::with_capacity(2);
         for operand in [expr.lexpr.as_deref(), expr.rexpr.as_deref()] {
             if operand.is_some() {
-                types.push(self.child(operand)?.ty);
+                types.push(self.bind_operand(operand)?.ty);
             }
         }
         Ok(self.resolver().no_operator(shown, &types, ResolutionFailure::Nothing, expr.location))
@@ -233,7 +236,7 @@ fn is_string(ty: TypeId) -> bool {
 
 /// Whether `||` is resolved like any other operator: if an exact match exists, or an operand is an
 /// array, or a `"char"` stands beside a string.
-fn has_own(types: [TypeId; 2]) -> bool {
+fn has_concat_overload(types: [TypeId; 2]) -> bool {
     let [left, right] = exact_types(types);
     types.contains(&TypeId::CHAR) && types.into_iter().all(is_string)
         || types.contains(&TypeId::LTREE)
@@ -268,13 +271,13 @@ pub(crate) fn choose_with_domains(
     is_domain: &dyn Fn(usize, usize) -> bool,
 ) -> Option<usize> {
     // An exact match wins. Otherwise keep the signatures that accept the operands.
-    let mut left: Vec<usize> = Vec::new();
+    let mut candidates: Vec<usize> = Vec::new();
     for (at, wanted) in signatures.iter().enumerate() {
         if given == wanted.as_slice() && !(0..given.len()).any(|place| is_domain(at, place)) {
             return Some(at);
         }
         if matches(given, wanted) {
-            left.push(at);
+            candidates.push(at);
         }
     }
 
@@ -283,9 +286,11 @@ pub(crate) fn choose_with_domains(
         let all = given.iter().zip(&signatures[at]).enumerate();
         all.filter(move |(place, _)| !is_domain(at, *place)).map(|(_, pair)| pair)
     };
-    keep_best(&mut left, |at| pairs(*at).filter(|(g, w)| g == w && **g != TypeId::UNKNOWN).count());
-    if left.len() > 1 {
-        keep_best(&mut left, |at| {
+    keep_best(&mut candidates, |at| {
+        pairs(*at).filter(|(g, w)| g == w && **g != TypeId::UNKNOWN).count()
+    });
+    if candidates.len() > 1 {
+        keep_best(&mut candidates, |at| {
             let fits = |(g, w): &(&TypeId, &TypeId)| {
                 let (given, (category, preferred)) =
                     (unsupported::category(**g).0, unsupported::category(**w));
@@ -296,14 +301,14 @@ pub(crate) fn choose_with_domains(
     }
 
     // Break remaining ties by inferring the types of unknown operands.
-    if left.len() > 1 && given.contains(&TypeId::UNKNOWN) {
-        left = by_unknown_categories(given, left, signatures, is_domain);
+    if candidates.len() > 1 && given.contains(&TypeId::UNKNOWN) {
+        candidates = by_unknown_categories(given, candidates, signatures, is_domain);
     }
-    if left.len() > 1 {
-        left = as_if_all_alike(given, left, signatures);
+    if candidates.len() > 1 {
+        candidates = as_if_all_alike(given, candidates, signatures);
     }
 
-    match left.as_slice() {
+    match candidates.as_slice() {
         [only] => Some(*only),
         _ => None,
     }
@@ -361,8 +366,8 @@ fn by_unknown_categories(
             })
         })
     };
-    let kept: Vec<usize> = candidates.iter().copied().filter(|at| fits(at)).collect();
-    if kept.is_empty() { candidates } else { kept }
+    let narrowed: Vec<usize> = candidates.iter().copied().filter(|at| fits(at)).collect();
+    if narrowed.is_empty() { candidates } else { narrowed }
 }
 
 /// If all known operands have one type, the unknown ones are taken to have it too.
@@ -371,18 +376,18 @@ fn as_if_all_alike(
     candidates: Vec<usize>,
     signatures: &[Vec<TypeId>],
 ) -> Vec<usize> {
-    let mut known = given.iter().filter(|ty| **ty != TypeId::UNKNOWN);
-    let Some(first) = known.next() else { return candidates };
-    if !given.contains(&TypeId::UNKNOWN) || known.any(|ty| ty != first) {
+    let mut known_types = given.iter().filter(|ty| **ty != TypeId::UNKNOWN);
+    let Some(first) = known_types.next() else { return candidates };
+    if !given.contains(&TypeId::UNKNOWN) || known_types.any(|ty| ty != first) {
         return candidates;
     }
     let alike = vec![*first; given.len()];
-    let kept: Vec<usize> = candidates
+    let narrowed: Vec<usize> = candidates
         .iter()
         .copied()
         .filter(|at| signatures.get(*at).is_some_and(|wanted| matches(&alike, wanted)))
         .collect();
-    if kept.len() == 1 { kept } else { candidates }
+    if narrowed.len() == 1 { narrowed } else { candidates }
 }
 
 #[cfg(test)]

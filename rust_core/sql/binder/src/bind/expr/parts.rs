@@ -12,8 +12,8 @@ use phantom_types::{Array, Datum, TypeId};
 
 use super::array::SUBSCRIPT;
 use super::coerce::can_coerce;
-use super::composites::made_row;
-use crate::bind::{BindContext, Binder, TypedExpr, inner, string_of};
+use super::composites::make_row;
+use crate::bind::{BindContext, Binder, TypedExpr, node_of, string_of};
 
 /// `old` with the part that `target` names replaced.
 pub(crate) fn with_part(
@@ -51,7 +51,7 @@ struct Assignment<'b, 'a> {
 impl Assignment<'_, '_> {
     /// Replaces the part of `old` at the end of `path`. `name` is that of the column or field.
     fn replace(self, old: Expr, name: &str, path: &[protobuf::Node]) -> Result<Expr> {
-        match inner(path.first()) {
+        match node_of(path.first()) {
             None => self.converted(&old, &format!("subfield \"{name}\" is of")),
             Some(Node::String(field)) => self.replace_field(old, name, &field.sval, &path[1..]),
             Some(Node::AIndices(_)) => self.replace_element(old, name, path),
@@ -96,11 +96,11 @@ impl Assignment<'_, '_> {
         };
         let part = Expr { typmod: fields[at].value.typmod, ..values.remove(at) };
         values.insert(at, self.replace(part, field, rest)?);
-        Ok(made_row(ty, Expr::null(TypeId::TEXT_ARRAY), values))
+        Ok(make_row(ty, Expr::null(TypeId::TEXT_ARRAY), values))
     }
 
     fn replace_element(self, old: Expr, name: &str, path: &[protobuf::Node]) -> Result<Expr> {
-        let index = |part| match inner(Some(part))? {
+        let index = |part| match node_of(Some(part))? {
             Node::AIndices(index) => Some(&**index),
             _ => None,
         };
@@ -156,7 +156,7 @@ impl Assignment<'_, '_> {
         Ok(Expr { kind: ExprKind::Call(procedure, [vec![old, value], place].concat()), ty, typmod })
     }
 
-    /// Refuses a row that would be computed again for each of its fields, if that can differ.
+    /// Refuses a volatile row, because it would be computed again for each of its fields.
     fn check_repeatable(&self, row: &Expr) -> Result<()> {
         if !row.may_be_volatile() {
             return Ok(());
@@ -179,20 +179,24 @@ impl Assignment<'_, '_> {
     }
 }
 
-/// An array without its last assignments, as far as they cannot concern the element at `place`.
+/// Strips the last assignments from an array, as long as they cannot affect the element at `place`.
 fn before_other_elements<'e>(mut array: &'e Expr, place: &[Expr]) -> &'e Expr {
     let is_constant =
         |place: &[Expr]| place.iter().all(|expr| matches!(expr.kind, ExprKind::Const(_)));
     loop {
         array = match &array.kind {
-            ExprKind::Call(ASSIGN_ELEMENT, of)
-                if is_constant(place) && is_constant(&of[2..]) && of[2..] != *place =>
+            ExprKind::Call(ASSIGN_ELEMENT, arguments)
+                if is_constant(place)
+                    && is_constant(&arguments[2..])
+                    && arguments[2..] != *place =>
             {
-                &of[0]
+                &arguments[0]
             }
             // The alternative is the empty array.
-            ExprKind::Coalesce(of) if matches!(of[0].kind, ExprKind::Call(ASSIGN_ELEMENT, _)) => {
-                &of[0]
+            ExprKind::Coalesce(arguments)
+                if matches!(arguments[0].kind, ExprKind::Call(ASSIGN_ELEMENT, _)) =>
+            {
+                &arguments[0]
             }
             _ => return array,
         };

@@ -16,7 +16,7 @@ use super::{location_of, not};
 use crate::bind::calls::builtin::Overload;
 use crate::bind::calls::{CallSite, builtin};
 use crate::bind::query::order::order_of;
-use crate::bind::{Binder, TypedExpr, exprs_of, inner};
+use crate::bind::{Binder, NO_LOCATION, TypedExpr, exprs_of, node_of};
 
 /// The OID of `array_agg(anynonarray)`.
 const ARRAY_AGG: u32 = 2335;
@@ -39,13 +39,13 @@ impl Binder<'_> {
         // The sort expressions follow the direct arguments in the signature.
         let (mut arguments, filter) =
             self.in_aggregate(|binder| binder.aggregate_operands(call))?;
-        let order = call.agg_order.iter().filter_map(|item| match inner(Some(item)) {
+        let order = call.agg_order.iter().filter_map(|item| match node_of(Some(item)) {
             Some(Node::SortBy(by)) if call.agg_within_group => Some(&**by),
             _ => None,
         });
         let order: Vec<&SortBy> = order.collect();
         for by in &order {
-            arguments.push(self.in_aggregate(|binder| binder.child(by.node.as_deref()))?);
+            arguments.push(self.in_aggregate(|binder| binder.bind_operand(by.node.as_deref()))?);
         }
         if let Some(last_step) = super::hypothetical::last_step(name) {
             return super::hypothetical::bind(self, call, last_step, arguments, &order, filter)
@@ -85,7 +85,7 @@ impl Binder<'_> {
             arguments.pop().map(|fraction| self.coerce_operand(fraction, wanted[0], location));
         let fraction = fraction.transpose()?;
         let value = match wanted[wanted.len() - 1] {
-            TypeId::ANYELEMENT => self.settle_typed(value, location)?,
+            TypeId::ANYELEMENT => self.resolve_unknown_typed(value, location)?,
             ty => self.coerce_operand(value, ty, location)?,
         };
 
@@ -100,15 +100,19 @@ impl Binder<'_> {
             catalog::procedures_named(&name).find(|signature| signature.args[0] == first);
         let procedure = procedure.expect("each percentile overload has an array function").oid;
         let arguments: Vec<_> = fraction.into_iter().chain([values]).collect();
-        let declared =
-            super::polymorphic::of_built_in(self.context.catalog, procedure, &arguments, ty);
+        let declared = super::polymorphic::built_in_result_type(
+            self.context.catalog,
+            procedure,
+            &arguments,
+            ty,
+        );
         Ok(TypedExpr::new(Expr::call(procedure, exprs_of(arguments), ty), declared))
     }
 
     /// The aggregate that lists the values that are not NULL, in order.
     fn sorted_values(&mut self, value: Expr, filter: Option<Expr>, by: &SortBy) -> Result<Expr> {
-        let location = inner(by.node.as_deref()).map_or(-1, location_of);
-        self.context.comparable(value.ty, "ordering", location)?;
+        let location = node_of(by.node.as_deref()).map_or(NO_LOCATION, location_of);
+        self.context.check_comparable(value.ty, "ordering", location)?;
         let Some(ty) = value.ty.array().filter(|_| !value.ty.is_array()) else {
             let what = format!("a percentile of type {}", self.type_name(value.ty));
             return Err(self.unsupported(location, what));

@@ -11,7 +11,7 @@ use phantom_types::postgres::CastContext;
 
 use super::coerce::{can_coerce, common_of};
 use crate::bind::typed::has_records;
-use crate::bind::{DeclaredType, TypedExpr};
+use crate::bind::{DeclaredType, NO_LOCATION, TypedExpr};
 
 /// Treats `int2vector` and `oidvector` as ordinary arrays.
 fn plain(ty: TypeId) -> TypeId {
@@ -20,7 +20,7 @@ fn plain(ty: TypeId) -> TypeId {
 }
 
 /// Resolves the polymorphic types of a signature; `None` if the argument types conflict.
-fn meaning(wanted: &[TypeId], given: &[TypeId]) -> Option<ResolvedTypes> {
+fn resolve_families(wanted: &[TypeId], given: &[TypeId]) -> Option<ResolvedTypes> {
     let is_compatible = |ty: &TypeId| ty.is_any_compatible();
     let mut elements = Vec::new();
     let mut exact = Vec::with_capacity(given.len());
@@ -36,7 +36,7 @@ fn meaning(wanted: &[TypeId], given: &[TypeId]) -> Option<ResolvedTypes> {
     if !wanted.iter().any(is_compatible) {
         return Some(meaning);
     }
-    let common = common_of(elements.iter().map(|(_, ty)| (*ty, -1))).ok()?;
+    let common = common_of(elements.iter().map(|(_, ty)| (*ty, NO_LOCATION))).ok()?;
     if common.is_array() && wanted.contains(&TypeId::ANYCOMPATIBLENONARRAY) {
         return None;
     }
@@ -49,7 +49,7 @@ fn meaning(wanted: &[TypeId], given: &[TypeId]) -> Option<ResolvedTypes> {
 
 /// Whether the argument types are consistent with a signature's polymorphic types.
 pub(crate) fn fits(wanted: &[TypeId], given: &[TypeId]) -> bool {
-    !wanted.iter().any(|ty| is_polymorphic(*ty)) || meaning(wanted, given).is_some()
+    !wanted.iter().any(|ty| is_polymorphic(*ty)) || resolve_families(wanted, given).is_some()
 }
 
 /// The concrete argument types and result type of a call.
@@ -67,7 +67,7 @@ pub fn resolve(
         let message = "could not determine polymorphic type because input has type unknown";
         Error::new(sqlstate::DATATYPE_MISMATCH, message)
     };
-    let meaning = meaning(wanted, given).ok_or_else(unknown)?;
+    let meaning = resolve_families(wanted, given).ok_or_else(unknown)?;
     let ranges =
         wanted.iter().zip(given).filter(|(ty, _)| ty.is_any_compatible() && ty.is_any_range());
     if let Some((ty, _)) = ranges.clone().next()
@@ -158,7 +158,7 @@ pub(crate) fn result_domain<'e>(
 }
 
 /// The declared type of a built-in function's result, whose base type is `ty`.
-pub(crate) fn of_built_in(
+pub(crate) fn built_in_result_type(
     catalog: &CatalogSnapshot,
     procedure: u32,
     arguments: &[TypedExpr],
@@ -180,8 +180,9 @@ pub(crate) fn of_built_in(
     }
 }
 
-/// The same for an aggregate or a window function. Only those that return their arguments keep a domain.
-pub(super) fn of_aggregate(
+/// The declared type of the result of an aggregate or a window function. Only those that return their
+/// arguments keep a domain.
+pub(super) fn aggregate_result_type(
     catalog: &CatalogSnapshot,
     name: &str,
     arguments: &[TypedExpr],

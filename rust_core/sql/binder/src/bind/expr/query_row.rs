@@ -13,7 +13,7 @@ use super::composites::unnamed_row;
 use super::int4;
 use crate::bind::query::nested::BoundSelect;
 use crate::bind::stored::constants::allows_former_syntax;
-use crate::bind::{BindContext, Binder, TypedExpr, inner};
+use crate::bind::{BindContext, Binder, TypedExpr, node_of};
 
 /// `(a, b) operator (SELECT ..)`.
 pub(super) fn compare(
@@ -22,7 +22,7 @@ pub(super) fn compare(
     (row, link): (Vec<TypedExpr>, &protobuf::SubLink),
     location: i32,
 ) -> Result<Expr> {
-    let node = inner(link.subselect.as_deref()).expect("the grammar gives a query");
+    let node = node_of(link.subselect.as_deref()).expect("the grammar gives a query");
     let selected = binder.inner_select(node, true)?;
     if let [column] = selected.columns.as_slice()
         && column.ty.is_row()

@@ -17,14 +17,16 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 use super::{int4, location_of, text};
 use crate::bind::calls::builtin::any_argument;
 use crate::bind::query::citus_calls::name_of;
-use crate::bind::query::rows::{column, set_named};
+use crate::bind::query::rows::{column, set_function_named};
 use crate::bind::routines::ResolvedCall;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::domain_rules::domain_named;
-use crate::bind::{Binder, DeclaredType, RangeTable, TypedExpr, inner, strings_of, word, wrapped};
+use crate::bind::{
+    Binder, DeclaredType, NO_LOCATION, RangeTable, TypedExpr, node_of, strings_of, word, wrap_node,
+};
 
 /// The JSON type to which a function converts row arguments, if it does.
-fn made_of_rows(function: &str) -> Option<TypeId> {
+fn json_type_for_rows(function: &str) -> Option<TypeId> {
     match function.split_once('_')? {
         ("to", "json") | ("json", "agg" | "object_agg" | "build_object" | "build_array") => {
             Some(TypeId::JSON)
@@ -52,7 +54,8 @@ fn object_of(fields: Vec<(String, Expr)>) -> Expr {
     Expr::call(catalog::ROW_TO_JSON, fields.into_iter().flat_map(member).collect(), TypeId::JSON)
 }
 
-/// Rewrites `json_populate_recordset(NULL::record, j)` as `json_to_recordset(j)`, and likewise its kin.
+/// Rewrites `json_populate_recordset(NULL::record, j)` as `json_to_recordset(j)`, and likewise the `record`
+/// and `jsonb` forms.
 fn without_null_base(call: &protobuf::FuncCall) -> Option<protobuf::FuncCall> {
     let (ty @ ("json" | "jsonb"), result @ ("record" | "recordset")) =
         name_of(call)?.split_once("_populate_")?
@@ -60,13 +63,14 @@ fn without_null_base(call: &protobuf::FuncCall) -> Option<protobuf::FuncCall> {
         return None;
     };
     let [base, source] = call.args.as_slice() else { return None };
-    let Node::TypeCast(cast) = inner(Some(base))? else { return None };
-    let is_null = matches!(inner(cast.arg.as_deref())?, Node::AConst(constant) if constant.isnull);
+    let Node::TypeCast(cast) = node_of(Some(base))? else { return None };
+    let is_null =
+        matches!(node_of(cast.arg.as_deref())?, Node::AConst(constant) if constant.isnull);
     if !is_null || strings_of(&cast.type_name.as_ref()?.names) != ["record"] {
         return None;
     }
 
-    let name = wrapped(Node::String(protobuf::String { sval: format!("{ty}_to_{result}") }));
+    let name = wrap_node(Node::String(protobuf::String { sval: format!("{ty}_to_{result}") }));
     Some(protobuf::FuncCall { funcname: vec![name], args: vec![source.clone()], ..call.clone() })
 }
 
@@ -77,7 +81,7 @@ impl Binder<'_> {
         call: &protobuf::FuncCall,
         node: &protobuf::Node,
     ) -> Result<TypedExpr> {
-        if let Some(ty) = strings_of(&call.funcname).last().and_then(|name| made_of_rows(name))
+        if let Some(ty) = strings_of(&call.funcname).last().and_then(|name| json_type_for_rows(name))
 // DISTINCT compares the rows, and `json` has no equality.
 && !(call.agg_distinct && ty == TypeId::JSON)
 && let Some(object) = self.row_as_json(node)?
@@ -98,21 +102,21 @@ impl Binder<'_> {
         }
         if strings_of(&call.funcname).last() == Some(&"count")
             && !call.agg_distinct
-            && let Some(presence) = self.presence_of_row(inner(Some(node)))?
+            && let Some(presence) = self.presence_of_row(node_of(Some(node)))?
         {
             return Ok(presence.into());
         }
         // `unaccent` takes the name of its dictionary as text.
         if strings_of(&call.funcname).last() == Some(&"unaccent")
-            && let Some(Node::TypeCast(cast)) = inner(Some(node))
+            && let Some(Node::TypeCast(cast)) = node_of(Some(node))
             && cast.type_name.as_ref().is_some_and(|type_name| {
                 strings_of(&type_name.names).last() == Some(&"regdictionary")
             })
         {
-            return self.child(cast.arg.as_deref());
+            return self.bind_operand(cast.arg.as_deref());
         }
-        let value = self.child(Some(node))?;
-        if name_of(call).and_then(made_of_rows).is_some()
+        let value = self.bind_operand(Some(node))?;
+        if name_of(call).and_then(json_type_for_rows).is_some()
             && matches!(node.node, Some(Node::ColumnRef(_)))
             && is_any_array(&self.range_table, &value)
         {
@@ -130,10 +134,10 @@ impl Binder<'_> {
         call: &protobuf::FuncCall,
         argument: &protobuf::Node,
     ) -> Option<protobuf::FuncCall> {
-        let Node::FuncCall(gathering) = inner(Some(argument))? else { return None };
+        let Node::FuncCall(gathering) = node_of(Some(argument))? else { return None };
         let (name, inner_name) = (name_of(call)?, name_of(gathering)?);
-        let converts = name == "array_to_json" || made_of_rows(name).is_some();
-        if !converts || inner_name != "array_agg" || !self.is_row(inner(gathering.args.first())) {
+        let converts = name == "array_to_json" || json_type_for_rows(name).is_some();
+        if !converts || inner_name != "array_agg" || !self.is_row(node_of(gathering.args.first())) {
             return None;
         }
 
@@ -144,7 +148,7 @@ impl Binder<'_> {
             ..protobuf::FuncCall::default()
         };
         Some(protobuf::FuncCall {
-            args: vec![wrapped(Node::FuncCall(Box::new(object)))],
+            args: vec![wrap_node(Node::FuncCall(Box::new(object)))],
             ..(**gathering).clone()
         })
     }
@@ -152,8 +156,8 @@ impl Binder<'_> {
     /// Binds `t`, `t.*` or `ROW(..)` as a `json` object; `None` for other expressions.
     #[inline(never)]
     pub(super) fn row_as_json(&mut self, node: &protobuf::Node) -> Result<Option<Expr>> {
-        let node = inner(Some(node));
-        let (location, mut fields) = (node.map_or(-1, location_of), Vec::new());
+        let node = node_of(Some(node));
+        let (location, mut fields) = (node.map_or(NO_LOCATION, location_of), Vec::new());
         if let Some(values) = self.row_value(node)? {
             for (number, value) in (1..).zip(values) {
                 fields.push((format!("f{number}"), any_argument(self, value.expr, location)?));
@@ -166,7 +170,7 @@ impl Binder<'_> {
                 .into_iter()
                 .map(|column| (column.name, column.value.expr)),
         );
-        self.at(location, item.unless_lacking(object_of(fields), "the whole row")).map(Some)
+        self.at(location, item.null_if_unmatched(object_of(fields), "the whole row")).map(Some)
     }
 
     /// Binds a function in FROM that has a column definition list.
@@ -178,7 +182,7 @@ impl Binder<'_> {
         let unsupported = || Error::unsupported("a list of column definitions in FROM");
         let Node::FuncCall(function) = function else { return Err(unsupported()) };
         let function = &without_null_base(function).unwrap_or_else(|| (**function).clone());
-        let is_built_in = set_named(function).is_some_and(|row| row.columns.is_empty());
+        let is_built_in = set_function_named(function).is_some_and(|row| row.columns.is_empty());
         let built_in = is_built_in.then(|| self.set_call(function)).transpose()?;
         let columns = self.defined_columns(definitions)?;
         let call = if let Some((mut call, _)) = built_in {
@@ -213,7 +217,7 @@ impl Binder<'_> {
         }
         let mut columns: Vec<RangeColumn> = Vec::with_capacity(definitions.len());
         for definition in definitions {
-            let Some(Node::ColumnDef(definition)) = inner(Some(definition)) else { continue };
+            let Some(Node::ColumnDef(definition)) = node_of(Some(definition)) else { continue };
             let (name, location) = (&definition.colname, definition.location);
             let type_name = definition.type_name.as_ref().expect("a column has a type");
             let ((ty, typmod), domain) = match domain_named(self, type_name) {

@@ -10,7 +10,7 @@ use phantom_parser::words;
 use super::whole_rows::use_columns;
 use super::{is_null_test, not, query_row};
 use crate::bind::routines::once::with_subjects_once;
-use crate::bind::{BindContext, Binder, TypedExpr, exprs_of, inner};
+use crate::bind::{BindContext, Binder, NO_LOCATION, TypedExpr, exprs_of, node_of};
 
 /// The fields of a row constructor.
 fn fields_of(node: Option<&Node>) -> Option<&[protobuf::Node]> {
@@ -44,14 +44,15 @@ impl Binder<'_> {
         let mut values = Vec::with_capacity(fields.len());
         for field in fields {
             // `ROW(t.*)` has the columns of `t`.
-            let star = inner(Some(field))
+            let star = node_of(Some(field))
                 .filter(|node| matches!(node, Node::ColumnRef(column) if column.fields.len() > 1));
             match self.whole_row(star).map(|item| item.columns.clone()) {
                 Some(columns) => {
-                    let columns = use_columns(self, &columns, star.map_or(-1, super::location_of))?;
+                    let columns =
+                        use_columns(self, &columns, star.map_or(NO_LOCATION, super::location_of))?;
                     values.extend(columns.into_iter().map(|column| column.value));
                 }
-                None => values.push(self.child(Some(field))?),
+                None => values.push(self.bind_operand(Some(field))?),
             }
         }
         Ok(Some(values))
@@ -60,7 +61,7 @@ impl Binder<'_> {
     /// Binds a comparison of two rows; `None` if the operands are not rows.
     #[inline(never)]
     pub(super) fn row_comparison(&mut self, name: &str, expr: &AExpr) -> Result<Option<Expr>> {
-        let sides = [expr.lexpr.as_deref(), expr.rexpr.as_deref()].map(inner);
+        let sides = [expr.lexpr.as_deref(), expr.rexpr.as_deref()].map(node_of);
         if let [left, Some(Node::SubLink(link))] = sides
             && link.sub_link_type() == protobuf::SubLinkType::ExprSublink
             && expr.kind() == protobuf::AExprKind::AexprOp
@@ -93,13 +94,13 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let mut conditions = Vec::with_capacity(items.len());
         for item in items {
-            let Some(other) = self.row_value(inner(Some(item)))? else {
-                let what = words::of(inner(Some(item)));
+            let Some(other) = self.row_value(node_of(Some(item)))? else {
+                let what = words::of(node_of(Some(item)));
                 return Err(
                     self.unsupported(location, format!("a row that is compared with {what}"))
                 );
             };
-            let row = row.iter().map(|field| self.again(field)).collect::<Result<_>>()?;
+            let row = row.iter().map(|field| self.rebind_copy(field)).collect::<Result<_>>()?;
             let name = if negated { "<>" } else { "=" };
             conditions.push(self.compare_rows(name, row, other, location)?);
         }
@@ -143,8 +144,8 @@ impl Binder<'_> {
                 .filter(|field| field.is_volatile())
                 .map(|field| field.expr.clone())
                 .collect();
-            first = volatile.is_empty().then_some((self.again(&a)?, self.again(&b)?));
-            let again = (self.again(&a)?, self.again(&b)?);
+            first = volatile.is_empty().then_some((self.rebind_copy(&a)?, self.rebind_copy(&b)?));
+            let again = (self.rebind_copy(&a)?, self.rebind_copy(&b)?);
             let differs = self.binary_operator(strictly, a, b, location)?.expr;
             let equal = self.binary_operator("=", again.0, again.1, location)?.expr;
             if !volatile.is_empty() {

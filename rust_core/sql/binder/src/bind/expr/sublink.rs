@@ -15,9 +15,9 @@ use phantom_types::{Array, Datum, NO_TYPMOD, TypeId};
 use super::query_row;
 use crate::bind::query::nested::BoundSelect;
 use crate::bind::query::rows::column;
-use crate::bind::query::set::places;
+use crate::bind::query::set::locations_of;
 use crate::bind::scope::RangeColumn;
-use crate::bind::{Binder, RangeTable, TypedExpr, inner, strings_of};
+use crate::bind::{Binder, RangeTable, TypedExpr, node_of, strings_of};
 
 impl RangeTable {
     pub(crate) fn subquery(
@@ -34,7 +34,7 @@ impl RangeTable {
 
     /// Passes a value into a subquery. Returns the expression to use inside and, if that is a
     /// placeholder column, its relation and value.
-    pub(crate) fn handed_in(&mut self, value: Expr) -> (Expr, Option<(u16, Expr)>) {
+    pub(crate) fn pass_into_subquery(&mut self, value: Expr) -> (Expr, Option<(u16, Expr)>) {
         if value.ty == TypeId::UNKNOWN && matches!(value.kind, ExprKind::Collate(..))
             || matches!(
                 value.kind,
@@ -66,7 +66,7 @@ impl Binder<'_> {
     }
 
     fn sublink_value(&mut self, link: &protobuf::SubLink) -> Result<TypedExpr> {
-        let node = inner(link.subselect.as_deref()).expect("the grammar gives a query");
+        let node = node_of(link.subselect.as_deref()).expect("the grammar gives a query");
         match link.sub_link_type() {
             SubLinkType::ExistsSublink => {
                 let BoundSelect { mut query, .. } = self.inner_select(node, true)?;
@@ -110,7 +110,7 @@ impl Binder<'_> {
             range.subquery.clone_from(&link.subselect);
         }
         let BoundSelect { query, columns } = self.inner_select(&listed, true)?;
-        let is_one = |tree: &JoinTree| matches!(tree, JoinTree::Derived(of) if of.types.len() == 1);
+        let is_one = |tree: &JoinTree| matches!(tree, JoinTree::Derived(derived) if derived.types.len() == 1);
         let [column] = columns.as_slice() else {
             unreachable!("the wrapper query has a fixed form")
         };
@@ -118,8 +118,8 @@ impl Binder<'_> {
             let message = "subquery must return only one column";
             return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
         }
-        if let [JoinTree::Derived(of)] = query.from.as_slice() {
-            super::polymorphic::check_element(of.types[0])?;
+        if let [JoinTree::Derived(derived)] = query.from.as_slice() {
+            super::polymorphic::check_element(derived.types[0])?;
         }
         let (ty, typmod) = (column.ty, NO_TYPMOD);
         let empty = Expr::constant(Datum::Array(Arc::new(Array::empty(ty))), ty);
@@ -147,7 +147,7 @@ impl Binder<'_> {
         link: &protobuf::SubLink,
         width: i32,
     ) -> Result<Vec<(TypedExpr, i32)>> {
-        let node = inner(link.subselect.as_deref()).expect("the grammar gives a query");
+        let node = node_of(link.subselect.as_deref()).expect("the grammar gives a query");
         let selected = self.inner_select(node, true)?;
         if usize::try_from(width) != Ok(selected.columns.len()) {
             let message = "number of columns does not match number of values";
@@ -156,7 +156,7 @@ impl Binder<'_> {
         let (_, values) = query_row::fields_of(self, selected)?;
         let places = match node {
             Node::SelectStmt(select) if select.target_list.len() == values.len() => {
-                places(&select.target_list)
+                locations_of(&select.target_list)
             }
             _ => vec![link.location; values.len()],
         };
@@ -173,7 +173,7 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         // Bind both sides, which must be equally wide.
         let BoundSelect { query, columns } = self.inner_select(node, true)?;
-        let test = inner(link.testexpr.as_deref()).expect("the subquery test has an operand");
+        let test = node_of(link.testexpr.as_deref()).expect("the subquery test has an operand");
         let names = strings_of(&link.oper_name);
         let operator = names.last().copied().unwrap_or("=").to_owned();
         let row = self.row_value(Some(test))?;
@@ -190,7 +190,7 @@ impl Binder<'_> {
         let (mut values, handed): (Vec<_>, Vec<_>) = values
             .into_iter()
             .map(|value| {
-                let (inside, mut outside) = self.range_table.handed_in(value.expr);
+                let (inside, mut outside) = self.range_table.pass_into_subquery(value.expr);
                 let inside = super::collation::inherit(
                     &mut self.collations(),
                     inside,

@@ -12,7 +12,7 @@ use super::coerce::can_coerce;
 use super::location_of;
 use super::parts::{part_has_no_default, with_part};
 use crate::bind::stored::generation;
-use crate::bind::{Binder, TypedExpr, inner};
+use crate::bind::{Binder, NO_LOCATION, TypedExpr, node_of};
 
 impl Binder<'_> {
     /// `whole['key'][0]`
@@ -29,16 +29,16 @@ impl Binder<'_> {
                 "hstore allows only one subscript",
             ));
         };
-        let key = self.child(uidx.as_deref())?;
-        self.coerce(key.expr, TypeId::TEXT, NO_TYPMOD, CastContext::Assignment, -1)
+        let key = self.bind_operand(uidx.as_deref())?;
+        self.coerce(key.expr, TypeId::TEXT, NO_TYPMOD, CastContext::Assignment, NO_LOCATION)
     }
 
     /// Subscripts of `jsonb`, each as `integer` or `text`.
     pub(super) fn jsonb_path(&mut self, indices: &[&AIndices]) -> Result<Vec<Expr>> {
         let mut path = Vec::with_capacity(indices.len());
         for index in indices {
-            let node = inner(index.uidx.as_deref()).or(inner(index.lidx.as_deref()));
-            let location = node.map_or(-1, location_of);
+            let node = node_of(index.uidx.as_deref()).or(node_of(index.lidx.as_deref()));
+            let location = node.map_or(NO_LOCATION, location_of);
             let Some(node) = node.filter(|_| !index.is_slice) else {
                 let message = "jsonb subscript does not support slices";
                 return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));

@@ -13,7 +13,7 @@ use super::fields::row_of;
 use super::{location_of, not};
 use crate::bind::routines::bound_names;
 use crate::bind::scope::{FromItem, NamedValue, RowType};
-use crate::bind::{BindContext, Binder, DeclaredType, TypedExpr, inner, strings_of};
+use crate::bind::{BindContext, Binder, DeclaredType, NO_LOCATION, TypedExpr, node_of, strings_of};
 
 /// The name prefix of dropped columns. `excluded` still lists such columns.
 const DROPPED: &str = "........pg.dropped.";
@@ -110,7 +110,7 @@ impl Binder<'_> {
     /// The column values of a whole-row reference; `None` for other expressions.
     pub(super) fn values_of_row(&mut self, node: Option<&Node>) -> Result<Option<Vec<TypedExpr>>> {
         let Some(item) = self.whole_row(node).cloned() else { return Ok(None) };
-        let columns = self.columns_of_row(&item, node.map_or(-1, location_of))?;
+        let columns = self.columns_of_row(&item, node.map_or(NO_LOCATION, location_of))?;
         Ok(Some(columns.into_iter().map(|column| column.value).collect()))
     }
 
@@ -118,8 +118,8 @@ impl Binder<'_> {
     pub(crate) fn presence_of_row(&self, node: Option<&Node>) -> Result<Option<Expr>> {
         let presence = self
             .whole_row(node)
-            .map(|item| item.unless_lacking(Expr::truth(true), "the whole row"));
-        self.at(node.map_or(-1, location_of), presence.transpose())
+            .map(|item| item.null_if_unmatched(Expr::truth(true), "the whole row"));
+        self.at(node.map_or(NO_LOCATION, location_of), presence.transpose())
     }
 
     /// `(t).column`; `None` if `t` is no whole row or lacks that column.
@@ -128,12 +128,12 @@ impl Binder<'_> {
         of: &protobuf::AIndirection,
         name: &str,
     ) -> Result<Option<TypedExpr>> {
-        let row = inner(of.arg.as_deref());
+        let row = node_of(of.arg.as_deref());
         let value = self.whole_row(row).map(|item| item.column(name)).transpose()?.flatten();
         if let Some(value) = &value {
-            self.note_use(value, row.map_or(-1, location_of));
+            self.note_use(value, row.map_or(NO_LOCATION, location_of));
             bound_names::note_column(self, value);
-            self.note(|notes| notes.fixed_names.extend([name.to_owned()]));
+            self.note_for_printing(|notes| notes.fixed_names.extend([name.to_owned()]));
         }
         Ok(value)
     }
@@ -144,7 +144,7 @@ impl Binder<'_> {
 
     /// Both sides of a comparison, if they are rows.
     fn row_sides(&mut self, expr: &AExpr) -> Result<Option<[Row; 2]>> {
-        let [left, right] = [expr.lexpr.as_deref(), expr.rexpr.as_deref()].map(inner);
+        let [left, right] = [expr.lexpr.as_deref(), expr.rexpr.as_deref()].map(node_of);
         if !self.is_row(left) || !self.is_row(right) {
             return Ok(None);
         }

@@ -14,7 +14,7 @@ use phantom_types::{NO_TYPMOD, TypeId};
 use super::aggregate::choose_aggregate;
 use super::collation::clauses;
 use super::frame::option;
-use super::polymorphic::of_aggregate;
+use super::polymorphic::aggregate_result_type;
 use super::{collation, frame, location_of};
 use crate::bind::calls::builtin::Overload;
 use crate::bind::calls::{CallSite, builtin};
@@ -22,10 +22,10 @@ use crate::bind::query::order::order_of;
 use crate::bind::query::rows::column;
 use crate::bind::query::select;
 use crate::bind::stored::domain_rules::as_domain;
-use crate::bind::{BindContext, Binder, TypedExpr, exprs_of, inner};
+use crate::bind::{BindContext, Binder, TypedExpr, exprs_of, node_of};
 
 /// The marker in `no_windows_in` while the arguments of a window function are bound.
-const ANOTHER: &str = "another";
+const IN_WINDOW_ARGUMENTS: &str = "another";
 
 /// Takes the default out of `lag` or `lead` if it may fail or have an effect, because a window computes its
 /// arguments for all rows. Also returns a call that tells which rows need it.
@@ -50,17 +50,21 @@ fn take_default(call: &mut WindowCall) -> Option<(Expr, WindowCall)> {
 
 impl BindContext<'_> {
     /// Refuses a window definition that overrides clauses of the window that it copies.
-    fn check_copy(&self, written: &protobuf::WindowDef, of: &protobuf::WindowDef) -> Result<()> {
-        let name = &of.name;
+    fn check_copy(
+        &self,
+        written: &protobuf::WindowDef,
+        referenced: &protobuf::WindowDef,
+    ) -> Result<()> {
+        let name = &referenced.name;
         let refused =
             |message| Err(self.error(sqlstate::WINDOWING_ERROR, written.location, message));
         if !written.partition_clause.is_empty() {
             return refused(format!("cannot override PARTITION BY clause of window \"{name}\""));
         }
-        if !written.order_clause.is_empty() && !of.order_clause.is_empty() {
+        if !written.order_clause.is_empty() && !referenced.order_clause.is_empty() {
             return refused(format!("cannot override ORDER BY clause of window \"{name}\""));
         }
-        if of.frame_options & option::GIVEN == 0 {
+        if referenced.frame_options & option::GIVEN == 0 {
             return Ok(());
         }
         let message = format!("cannot copy window \"{name}\" because it has a frame clause");
@@ -82,9 +86,9 @@ impl Binder<'_> {
         over: &protobuf::WindowDef,
     ) -> Result<TypedExpr> {
         self.check_window_place(call.location)?;
-        let around = self.level.no_windows_in.replace(ANOTHER);
+        let outer_clause = self.level.no_windows_in.replace(IN_WINDOW_ARGUMENTS);
         let operands = self.aggregate_operands(call);
-        self.level.no_windows_in = around;
+        self.level.no_windows_in = outer_clause;
         let (mut arguments, filter) = operands?;
         if let ("lag" | "lead", [value, _, default]) = (name, &mut arguments[..])
             && default.ty == TypeId::UNKNOWN
@@ -95,7 +99,7 @@ impl Binder<'_> {
             super::domain_arrays::convert_alternatives(self, value.ty, [value, default])?;
         }
         let (procedure, arguments, ty) = self.window_function(name, arguments, call)?;
-        let declared = of_aggregate(self.context.catalog, name, &arguments, ty);
+        let declared = aggregate_result_type(self.context.catalog, name, &arguments, ty);
         let mut arguments = exprs_of(arguments);
         let mut window = self.window(over)?;
         clauses::adapt_window(&mut self.collations(), &mut window)?;
@@ -145,7 +149,7 @@ impl Binder<'_> {
         }
         let message = match self.level.no_aggregates_in.or(self.level.no_windows_in) {
             None => return Ok(()),
-            Some(ANOTHER) => "window function calls cannot be nested".to_owned(),
+            Some(IN_WINDOW_ARGUMENTS) => "window function calls cannot be nested".to_owned(),
             Some(clause) => format!("window functions are not allowed in {clause}"),
         };
         Err(self.error(sqlstate::WINDOWING_ERROR, location, message))
@@ -159,11 +163,11 @@ impl Binder<'_> {
         call: &protobuf::FuncCall,
     ) -> Result<(u32, Vec<TypedExpr>, TypeId)> {
         let site = CallSite::of(&self.context, call)?;
-        let is_aggregate = builtin::aggregates(name).next().is_some();
+        let aggregate_error = builtin::aggregates(name).next().is_some();
         let candidates: Vec<_> = window_functions::named(name).map(|row| &row.signature).collect();
 
         // Resolve a scalar function first, so that a missing one is reported as missing.
-        if !is_aggregate && candidates.is_empty() {
+        if !aggregate_error && candidates.is_empty() {
             builtin::scalar_call(self, &site, arguments)?;
             let message = format!(
                 "OVER specified, but {name} is not a window function nor an aggregate function"
@@ -179,7 +183,7 @@ impl Binder<'_> {
                 "aggregate ORDER BY is not implemented for window functions",
             ),
             (
-                call.agg_filter.is_some() && !is_aggregate,
+                call.agg_filter.is_some() && !aggregate_error,
                 "FILTER is not implemented for non-aggregate window functions",
             ),
         ];
@@ -187,7 +191,7 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, *message));
         }
 
-        let overload = if is_aggregate {
+        let overload = if aggregate_error {
             choose_aggregate(self.resolver(), call, &arguments)?
         } else {
             Overload::choose(
@@ -209,8 +213,8 @@ impl Binder<'_> {
         name: &str,
     ) -> Option<(u16, u16)> {
         // Each distinct window is a derived relation.
-        let is_same = |known: &Window| {
-            (&known.partition, &known.order, &known.sort, &known.frame)
+        let is_same = |existing: &Window| {
+            (&existing.partition, &existing.order, &existing.sort, &existing.frame)
                 == (&window.partition, &window.order, &window.sort, &window.frame)
         };
         let at = self.level.windows.iter().position(is_same).unwrap_or_else(|| {
@@ -221,8 +225,8 @@ impl Binder<'_> {
 
         // Each distinct call is one of its columns.
         let window = self.level.windows.get_mut(at)?;
-        let known = window.calls.iter().position(|known| *known == call);
-        if known.is_none() {
+        let existing = window.calls.iter().position(|existing| *existing == call);
+        if existing.is_none() {
             self.range_table
                 .entries
                 .get_mut(&window.relation)?
@@ -230,7 +234,7 @@ impl Binder<'_> {
                 .push(column(name, call.ty, NO_TYPMOD));
             window.calls.push(call);
         }
-        let attnum = known.unwrap_or(window.calls.len() - 1) + 1;
+        let attnum = existing.unwrap_or(window.calls.len() - 1) + 1;
         Some((window.relation, u16::try_from(attnum).ok()?))
     }
 
@@ -240,8 +244,8 @@ impl Binder<'_> {
     /// `42P20` for a duplicate name, and any error in a definition, even an unused one.
     pub(crate) fn window_clause(&mut self, clause: &[protobuf::Node]) -> Result<()> {
         for node in clause {
-            let Some(Node::WindowDef(named)) = inner(Some(node)) else {
-                return Err(Error::unsupported(words::of(inner(Some(node)))));
+            let Some(Node::WindowDef(named)) = node_of(Some(node)) else {
+                return Err(Error::unsupported(words::of(node_of(Some(node)))));
             };
             if self.level.named_windows.iter().any(|known| known.name == named.name) {
                 let message = format!("window \"{}\" is already defined", named.name);
@@ -271,37 +275,37 @@ impl Binder<'_> {
     }
 
     fn definition(&mut self, written: &protobuf::WindowDef) -> Result<Window> {
-        let around = self.level.no_windows_in.replace("window definitions");
+        let outer_clause = self.level.no_windows_in.replace("window definitions");
         let bound = self.definition_of(written);
-        self.level.no_windows_in = around;
+        self.level.no_windows_in = outer_clause;
         bound
     }
 
     fn definition_of(&mut self, written: &protobuf::WindowDef) -> Result<Window> {
-        let mut of = None;
+        let mut referenced = None;
         if !written.refname.is_empty() {
             let named = self.window_named(&written.refname, written.location)?;
             self.context.check_copy(written, &named)?;
-            of = Some(self.definition_of(&named)?);
+            referenced = Some(self.definition_of(&named)?);
         }
 
         let mut partition = Vec::with_capacity(written.partition_clause.len());
-        for node in written.partition_clause.iter().filter_map(|node| inner(Some(node))) {
+        for node in written.partition_clause.iter().filter_map(|node| node_of(Some(node))) {
             let bound = self.expr(node)?;
-            let key = self.settle(bound.expr, location_of(node))?;
-            self.context.comparable(key.ty, "equality", location_of(node))?;
+            let key = self.resolve_unknown(bound.expr, location_of(node))?;
+            self.context.check_comparable(key.ty, "equality", location_of(node))?;
             partition.push(key);
         }
 
         let (mut order, mut sort): (Vec<Expr>, Vec<SortKey>) = (Vec::new(), Vec::new());
         for node in &written.order_clause {
-            let Some(Node::SortBy(by)) = inner(Some(node)) else {
-                return Err(Error::unsupported(words::of(inner(Some(node)))));
+            let Some(Node::SortBy(by)) = node_of(Some(node)) else {
+                return Err(Error::unsupported(words::of(node_of(Some(node)))));
             };
-            let node = inner(by.node.as_deref()).expect("ORDER BY has an expression");
+            let node = node_of(by.node.as_deref()).expect("ORDER BY has an expression");
             let bound = self.expr(node)?;
-            let key = self.settle(bound.expr, location_of(node))?;
-            self.context.comparable(key.ty, "ordering", location_of(node))?;
+            let key = self.resolve_unknown(bound.expr, location_of(node))?;
+            self.context.check_comparable(key.ty, "ordering", location_of(node))?;
             let target = u16::try_from(order.len())
                 .map_err(|_| select::too_many_targets(select::GROUPED_MAX))?;
             sort.push(self.at(by.location, order_of(by, target))?);
@@ -309,10 +313,10 @@ impl Binder<'_> {
         }
 
         // A referenced window supplies the partitioning, and the order unless one is given here.
-        if let Some(of) = of {
-            partition = of.partition;
+        if let Some(referenced) = referenced {
+            partition = referenced.partition;
             if order.is_empty() {
-                (order, sort) = (of.order, of.sort);
+                (order, sort) = (referenced.order, referenced.sort);
             }
         }
         let frame = frame::bind(self, written, &order)?;

@@ -5,7 +5,7 @@ use pg_query::protobuf::{self, SelectStmt};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_ir::bound::{Expr, ExprKind, JoinTree};
 use phantom_statement::cluster_calls::{ClusterFunction, Parameter, functions_named};
-use phantom_statement::is_asked;
+use phantom_statement::is_session_call;
 use phantom_statement::schema::DistributionFunction;
 use phantom_types::postgres::CastContext;
 use phantom_types::{NO_TYPMOD, TypeId};
@@ -14,7 +14,7 @@ use crate::bind::calls::matching::ArgumentMapping;
 use crate::bind::calls::{CallSite, value_of};
 use crate::bind::scope::Scope;
 use crate::bind::stored::formulas;
-use crate::bind::{BindContext, Binder, inner, strings_of};
+use crate::bind::{BindContext, Binder, node_of, strings_of};
 
 /// Relations that Citus has as functions without arguments.
 const FUNCTIONS: [&str; 3] =
@@ -42,9 +42,9 @@ fn plain_call(node: Option<&Node>) -> Option<&protobuf::FuncCall> {
 /// A SELECT of one call and nothing else: the call, and the result's name.
 pub(crate) fn lone_call(select: &SelectStmt) -> Option<(&protobuf::FuncCall, &str)> {
     let [target] = select.target_list.as_slice() else { return None };
-    let Some(Node::ResTarget(target)) = inner(Some(target)) else { return None };
+    let Some(Node::ResTarget(target)) = node_of(Some(target)) else { return None };
     let call =
-        plain_call(inner(target.val.as_deref())).filter(|_| select.from_clause.is_empty())?;
+        plain_call(node_of(target.val.as_deref())).filter(|_| select.from_clause.is_empty())?;
     let alone = SelectStmt {
         target_list: select.target_list.clone(),
         limit_option: select.limit_option,
@@ -61,17 +61,17 @@ fn call_in_from(select: &SelectStmt) -> Option<(&protobuf::FuncCall, &str)> {
         return None;
     };
     let (Node::ResTarget(target), Node::RangeFunction(range)) =
-        (inner(Some(target))?, inner(Some(item))?)
+        (node_of(Some(target))?, node_of(Some(item))?)
     else {
         return None;
     };
     let ([function], Node::ColumnRef(column)) =
-        (range.functions.as_slice(), inner(target.val.as_deref())?)
+        (range.functions.as_slice(), node_of(target.val.as_deref())?)
     else {
         return None;
     };
-    let Node::List(list) = inner(Some(function))? else { return None };
-    let call = plain_call(inner(list.items.first()))?;
+    let Node::List(list) = node_of(Some(function))? else { return None };
+    let call = plain_call(node_of(list.items.first()))?;
     let name = name_of(call).filter(|name| DistributionFunction::named(name).is_some())?;
     let alone = SelectStmt {
         target_list: select.target_list.clone(),
@@ -111,8 +111,8 @@ pub fn arguments_by_position<'c>(
     let matching = ArgumentMapping::of(&site, call.args.len(), &inputs.collect::<Vec<_>>())?;
 
     let mut given = vec![None; parameters.len()];
-    for (place, argument) in matching.places.into_iter().zip(&call.args) {
-        given[place] = inner(Some(value_of(argument)));
+    for (place, argument) in matching.parameter_positions.into_iter().zip(&call.args) {
+        given[place] = node_of(Some(value_of(argument)));
     }
     Some(given)
 }
@@ -155,7 +155,8 @@ fn distribution_argument(
     location: i32,
 ) -> Result<Expr> {
     let value = formulas::over_row(binder, node, ARGUMENTS)?;
-    let mut varies = |expr: &Expr| is_asked(expr) || matches!(expr.kind, ExprKind::Column { .. });
+    let mut varies =
+        |expr: &Expr| is_session_call(expr) || matches!(expr.kind, ExprKind::Column { .. });
     if value.has_subquery() || value.may_be_volatile() || value.any(&mut varies) {
         let what = format!("a column, a subquery, a setting or a volatile function in {ARGUMENTS}");
         return Err(binder.unsupported(location, what));
@@ -164,7 +165,7 @@ fn distribution_argument(
     let is_name = matches!(ty, TypeId::REGCLASS | TypeId::REGNAMESPACE) && value.ty.is_text();
     let ty = if is_name { TypeId::TEXT } else { ty };
     let value = binder.coerce(value, ty, NO_TYPMOD, CastContext::Assignment, location)?;
-    Ok(formulas::settled(binder, value)?.0)
+    Ok(formulas::normalized(binder, value)?.0)
 }
 
 /// The error for arguments that do not fit the parameters.
@@ -192,8 +193,8 @@ pub(crate) fn range_citus(
     range: &protobuf::RangeFunction,
 ) -> Result<Option<(JoinTree, Scope)>> {
     let [item] = range.functions.as_slice() else { return Ok(None) };
-    let Some(Node::List(list)) = inner(Some(item)) else { return Ok(None) };
-    let call = plain_call(inner(list.items.first()));
+    let Some(Node::List(list)) = node_of(Some(item)) else { return Ok(None) };
+    let call = plain_call(node_of(list.items.first()));
     let call = call.filter(|_| !range.ordinality && range.coldeflist.is_empty());
     let Some((call, name)) = call.zip(call.and_then(name_of)) else { return Ok(None) };
     let is_view = call.args.is_empty() && FUNCTIONS.contains(&name);

@@ -18,7 +18,7 @@ use phantom_types::{Datum, TypeId};
 use crate::bind::query::citus_calls;
 use crate::bind::query::citus_calls::{arguments_by_position, lone_call, name_of};
 use crate::bind::utility::bind_set;
-use crate::bind::{Binder, Bound, BoundStatement, wrapped};
+use crate::bind::{Binder, Bound, BoundStatement, wrap_node};
 
 /// A call with its variadic arguments in one array.
 fn with_options_in_array(
@@ -32,7 +32,7 @@ fn with_options_in_array(
         let elements = call.args.split_off(at);
         let array =
             protobuf::AArrayExpr { elements, location: call.location, ..Default::default() };
-        call.args.push(wrapped(Node::AArrayExpr(array)));
+        call.args.push(wrap_node(Node::AArrayExpr(array)));
     }
     call
 }
@@ -41,19 +41,19 @@ fn with_options_in_array(
 pub(crate) fn moved_to_from(select: &SelectStmt) -> Option<SelectStmt> {
     let (call, column) = lone_call(select)?;
     let function = functions_named(name_of(call)?).find(|function| function.is_scalar())?;
-    let fields = vec![wrapped(Node::String(protobuf::String { sval: function.name.to_owned() }))];
-    let value = wrapped(Node::ColumnRef(protobuf::ColumnRef { fields, location: call.location }));
+    let fields = vec![wrap_node(Node::String(protobuf::String { sval: function.name.to_owned() }))];
+    let value = wrap_node(Node::ColumnRef(protobuf::ColumnRef { fields, location: call.location }));
     let target = protobuf::ResTarget {
         name: column.to_owned(),
         val: Some(Box::new(value)),
         ..protobuf::ResTarget::default()
     };
-    let items = vec![wrapped(Node::FuncCall(Box::new(call.clone())))];
-    let functions = vec![wrapped(Node::List(protobuf::List { items }))];
+    let items = vec![wrap_node(Node::FuncCall(Box::new(call.clone())))];
+    let functions = vec![wrap_node(Node::List(protobuf::List { items }))];
     let range = protobuf::RangeFunction { functions, ..protobuf::RangeFunction::default() };
     Some(SelectStmt {
-        target_list: vec![wrapped(Node::ResTarget(Box::new(target)))],
-        from_clause: vec![wrapped(Node::RangeFunction(range))],
+        target_list: vec![wrap_node(Node::ResTarget(Box::new(target)))],
+        from_clause: vec![wrap_node(Node::RangeFunction(range))],
         ..select.clone()
     })
 }

@@ -15,7 +15,8 @@ fn with_subqueries(query: &mut Query) -> impl Iterator<Item = &mut Expr> {
     query.offset.iter_mut().chain(&mut query.limit).filter(|expr| expr.has_subquery())
 }
 
-/// Completes a query with these result columns. Its counts move out before `postpone_volatile` can nest them.
+/// Completes a query with these result columns. LIMIT and OFFSET move out before `postpone_volatile` can nest
+/// them.
 pub(super) fn compute_outside(
     binder: &mut Binder<'_>,
     mut query: Query,

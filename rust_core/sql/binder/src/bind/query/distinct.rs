@@ -9,7 +9,7 @@ use phantom_ir::bound::{SortKey, Target};
 use phantom_types::TypeId;
 
 use crate::bind::expr::location_of;
-use crate::bind::{Binder, inner};
+use crate::bind::{Binder, NO_LOCATION, node_of};
 
 impl Binder<'_> {
     /// Checks that DISTINCT can compare its targets. Returns the targets of DISTINCT ON.
@@ -26,14 +26,14 @@ impl Binder<'_> {
             return self.distinct_on(&select.distinct_clause, sort, targets);
         }
         if !select.distinct_clause.is_empty() {
-            self.settle_targets(targets)?;
+            self.resolve_unknown_targets(targets)?;
             let visible = targets.iter().filter(|target| !target.hidden);
             for (target, node) in visible.zip(&select.target_list) {
-                let location = match inner(Some(node)) {
+                let location = match node_of(Some(node)) {
                     Some(Node::ResTarget(target)) => target.location,
-                    _ => -1,
+                    _ => NO_LOCATION,
                 };
-                self.context.comparable(target.expr.ty, "equality", location)?;
+                self.context.check_comparable(target.expr.ty, "equality", location)?;
             }
         }
         Ok(Vec::new())
@@ -51,7 +51,7 @@ impl Binder<'_> {
     ) -> Result<Vec<u16>> {
         let mut wanted: Vec<(u16, i32)> = Vec::with_capacity(clause.len());
         for item in clause {
-            let node = inner(Some(item)).expect("DISTINCT ON has an expression");
+            let node = node_of(Some(item)).expect("DISTINCT ON has an expression");
             let at = self.sort_target(node, ("DISTINCT ON", false), targets)?;
             wanted.push((u16::try_from(at).expect("TARGETS_MAX fits"), location_of(node)));
         }
@@ -70,7 +70,7 @@ impl Binder<'_> {
 
         for (target, location) in &wanted {
             let ty = targets.get(usize::from(*target)).map_or(TypeId::TEXT, |of| of.expr.ty);
-            self.context.comparable(ty, "equality", *location)?;
+            self.context.check_comparable(ty, "equality", *location)?;
         }
         let mut on: Vec<u16> = wanted.into_iter().map(|(target, _)| target).collect();
         on.sort_unstable();

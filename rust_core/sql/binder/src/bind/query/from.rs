@@ -17,7 +17,9 @@ use crate::bind::expr::choice_among;
 use crate::bind::expr::sql_json::json_table;
 use crate::bind::routines::bound_names;
 use crate::bind::scope::{FromItem, NamedValue, RangeColumn, RangeEntry, Scope};
-use crate::bind::{BindContext, Binder, Resolver, TypedExpr, inner, names, string_of, view};
+use crate::bind::{
+    BindContext, Binder, NO_LOCATION, Resolver, TypedExpr, names, node_of, string_of, view,
+};
 
 /// The maximum number of tables in a query. Range table indexes have 16 bits.
 const RELATIONS_MAX: usize = 1_000;
@@ -57,17 +59,17 @@ impl Binder<'_> {
     pub(crate) fn bind_from(&mut self, items: &[protobuf::Node]) -> Result<Vec<JoinTree>> {
         let mut trees = Vec::with_capacity(items.len());
         let mut scope = Scope::default();
-        let before = self.outer.hidden_names.len();
+        let hidden_names_len = self.outer.hidden_names.len();
         let is_lateral = items.iter().any(is_lateral);
-        let around = std::mem::replace(&mut self.level.siblings, is_lateral.then(Vec::new));
+        let outer_siblings = std::mem::replace(&mut self.level.siblings, is_lateral.then(Vec::new));
         for item in items {
-            let (tree, part) = self.bind_from_item(inner(Some(item)))?;
+            let (tree, part) = self.bind_from_item(node_of(Some(item)))?;
             self.level.siblings.iter_mut().for_each(|siblings| siblings.push(part.clone()));
-            scope = scope.beside(part)?;
+            scope = scope.concat(part)?;
             trees.push(tree);
         }
-        self.level.siblings = around;
-        self.outer.hidden_names.truncate(before);
+        self.level.siblings = outer_siblings;
+        self.outer.hidden_names.truncate(hidden_names_len);
         self.level.scope = scope;
         Ok(trees)
     }
@@ -110,7 +112,7 @@ impl Binder<'_> {
             },
             Some(Node::JsonTable(table)) => json_table(self, table)?,
             Some(Node::RangeTableSample(sample)) => {
-                let whole = self.bind_from_item(inner(sample.relation.as_deref()))?;
+                let whole = self.bind_from_item(node_of(sample.relation.as_deref()))?;
                 return self.sampled(sample, whole);
             }
             Some(Node::JoinExpr(join)) => return self.join(join),
@@ -200,10 +202,10 @@ impl Binder<'_> {
             u16::try_from(self.range_table.tables.len() - 1).expect("bounded by RELATIONS_MAX");
         let alias = range.alias.as_ref();
         let name = alias.map_or(&range.relname, |alias| &alias.aliasname);
-        let mut shown = RangeEntry::of_table(name, Arc::clone(table));
+        let mut entry = RangeEntry::of_table(name, Arc::clone(table));
         if let Some(alias) = alias.filter(|alias| !alias.colnames.is_empty()) {
             let columns = (1..)
-                .zip(&mut shown.columns)
+                .zip(&mut entry.columns)
                 .filter(|(attnum, _)| view::takes_alias(&self.source, table, *attnum));
             let columns: Vec<&mut RangeColumn> = columns.map(|(_, column)| column).collect();
             let mut renamed: Vec<RangeColumn> =
@@ -212,8 +214,8 @@ impl Binder<'_> {
             columns.into_iter().zip(renamed).for_each(|(column, new)| *column = new);
             bound_names::note_leading(self, table, alias.colnames.len());
         }
-        let scope = Scope::of(relation, &shown, alias.is_some());
-        self.range_table.entries.insert(relation, shown);
+        let scope = Scope::of(relation, &entry, alias.is_some());
+        self.range_table.entries.insert(relation, entry);
         Ok((relation, scope))
     }
 
@@ -229,16 +231,17 @@ impl Binder<'_> {
         self.level.aliased_joins += usize::from(has_aliases);
         let (left, left_scope) =
             self.join_side(join.larg.as_deref(), is_right || kind == JoinKind::Full)?;
-        let before = self.level.siblings.as_ref().map_or(0, Vec::len);
+        let siblings_len = self.level.siblings.as_ref().map_or(0, Vec::len);
         self.level.siblings.iter_mut().for_each(|siblings| siblings.push(left_scope.clone()));
         let (right, right_scope) =
             self.join_side(join.rarg.as_deref(), !is_right && kind != JoinKind::Inner)?;
-        self.level.siblings.iter_mut().for_each(|siblings| siblings.truncate(before));
+        self.level.siblings.iter_mut().for_each(|siblings| siblings.truncate(siblings_len));
         self.level.aliased_joins -= usize::from(has_aliases);
         if kind != JoinKind::Inner {
             self.check_lateral_references(join.jointype(), &left, &right)?;
         }
-        let lacking = if is_right { &left_scope } else { &right_scope }.relations.clone();
+        let nullable_relations =
+            if is_right { &left_scope } else { &right_scope }.relations.clone();
         let merged = if join.is_natural {
             let names = left_scope.visible.iter().map(|visible| visible.name.clone());
             names.filter(|name| right_scope.visible.iter().any(|v| v.name == *name)).collect()
@@ -247,8 +250,8 @@ impl Binder<'_> {
         };
         view::note_join(self, join, [&left_scope, &right_scope], &merged);
         let (on, mut scope) = if merged.is_empty() {
-            let scope = left_scope.beside(right_scope)?;
-            match inner(join.quals.as_deref()) {
+            let scope = left_scope.concat(right_scope)?;
+            match node_of(join.quals.as_deref()) {
                 None => (None, scope),
                 Some(quals) => self.on_clause(quals, scope)?,
             }
@@ -256,7 +259,7 @@ impl Binder<'_> {
             self.merge(join.jointype(), &merged, (left_scope, right_scope))?
         };
         if kind == JoinKind::Left {
-            scope.find_witnesses(on.as_ref(), &lacking);
+            scope.find_witnesses(on.as_ref(), &nullable_relations);
         }
         // A right join becomes a left join with swapped sides. The scope keeps the written order.
         let (left, right) = if is_right { (right, left) } else { (left, right) };
@@ -264,7 +267,7 @@ impl Binder<'_> {
         Ok((tree, self.with_aliases(join, merged.len(), scope)?))
     }
 
-    /// Applies `USING (..) AS name`, which names the first `merged` columns, and the alias of the whole join,
+    /// Applies `USING (..) AS name`, which names the first `merged_column` columns, and the alias of the whole join,
     /// which hides the names inside it.
     fn with_aliases(
         &mut self,
@@ -278,7 +281,7 @@ impl Binder<'_> {
             table: None,
             schema: None,
             witness: None,
-            may_lack: false,
+            is_nullable_side: false,
             is_scalar: false,
             is_join: true,
             columns: columns.to_vec(),
@@ -287,7 +290,7 @@ impl Binder<'_> {
 
         if let Some(alias) = &join.join_using_alias {
             let items = vec![item(alias, scope.visible.get(..merged).unwrap_or_default())];
-            scope = scope.beside(Scope { items, ..Scope::default() })?;
+            scope = scope.concat(Scope { items, ..Scope::default() })?;
         }
 
         // The join's alias may rename the leading columns.
@@ -309,7 +312,7 @@ impl Binder<'_> {
             new.clone_into(&mut column.name);
         }
 
-        self.note(|notes| match given {
+        self.note_for_printing(|notes| match given {
             0 => notes.fixed_names.extend(scope.visible.iter().map(|column| column.name.clone())),
             _ => notes.joins.add_aliases(name, &scope),
         });
@@ -334,12 +337,12 @@ impl Binder<'_> {
         may_lack: bool,
     ) -> Result<(JoinTree, Scope)> {
         if !may_lack {
-            return self.bind_from_item(inner(side));
+            return self.bind_from_item(node_of(side));
         }
         let bound = self
-            .not_recursive(("an outer join", false), |binder| binder.bind_from_item(inner(side)));
+            .not_recursive(("an outer join", false), |binder| binder.bind_from_item(node_of(side)));
         bound.map(|(tree, mut scope)| {
-            scope.items.iter_mut().for_each(|item| item.may_lack = true);
+            scope.items.iter_mut().for_each(|item| item.is_nullable_side = true);
             (tree, scope)
         })
     }
@@ -376,16 +379,18 @@ impl Binder<'_> {
         for (of_left, of_right) in &sides {
             bound_names::note_column(self, of_left);
             bound_names::note_column(self, of_right);
-            conditions.push(self.binary_operator("=", of_left.clone(), of_right.clone(), -1)?.expr);
+            conditions.push(
+                self.binary_operator("=", of_left.clone(), of_right.clone(), NO_LOCATION)?.expr,
+            );
         }
 
         // The merged columns replace the originals, and come first.
         let mut merged: Vec<NamedValue> = Vec::with_capacity(names.len());
         for (name, (of_left, of_right)) in names.iter().zip(sides) {
-            let value = self.merged(kind, of_left, of_right)?;
+            let value = self.merged_column(kind, of_left, of_right)?;
             merged.push(NamedValue { name: name.clone(), value });
         }
-        let mut scope = left.beside(right)?;
+        let mut scope = left.concat(right)?;
         scope.visible.retain(|visible| !names.contains(&visible.name));
         scope.visible.splice(0..0, merged);
 
@@ -400,37 +405,47 @@ impl Binder<'_> {
     /// The value of a merged column, in the common type of both sides. An inner join prefers the
     /// side that already has that type, since equal values can print differently. An outer join
     /// takes the preserved side, and a full join coalesces both.
-    fn merged(&mut self, kind: JoinType, left: TypedExpr, right: TypedExpr) -> Result<TypedExpr> {
-        let ty = self.resolver().common_type(&[(&left, -1), (&right, -1)], "JOIN/USING")?;
+    fn merged_column(
+        &mut self,
+        kind: JoinType,
+        left: TypedExpr,
+        right: TypedExpr,
+    ) -> Result<TypedExpr> {
+        let ty = self
+            .resolver()
+            .common_type(&[(&left, NO_LOCATION), (&right, NO_LOCATION)], "JOIN/USING")?;
         let same = (left.ty, left.typmod) == (right.ty, right.typmod);
         let typmod = if same { left.typmod } else { NO_TYPMOD };
         let is_plain = |side: &TypedExpr| (side.ty, side.typmod) == (ty, typmod);
         match kind {
             JoinType::JoinFull => {
-                let of = vec![self.shown_as(left, ty, typmod)?, self.shown_as(right, ty, typmod)?];
+                let of = vec![
+                    self.coerce_merged(left, ty, typmod)?,
+                    self.coerce_merged(right, ty, typmod)?,
+                ];
                 Ok(choice_among(self.context.catalog, of, ExprKind::Coalesce))
             }
-            JoinType::JoinRight => self.shown_as(right, ty, typmod),
+            JoinType::JoinRight => self.coerce_merged(right, ty, typmod),
             JoinType::JoinInner if !is_plain(&left) && is_plain(&right) => Ok(right),
-            _ => self.shown_as(left, ty, typmod),
+            _ => self.coerce_merged(left, ty, typmod),
         }
     }
 
-    fn shown_as(&mut self, value: TypedExpr, ty: TypeId, typmod: i32) -> Result<TypedExpr> {
+    fn coerce_merged(&mut self, value: TypedExpr, ty: TypeId, typmod: i32) -> Result<TypedExpr> {
         if (value.ty, value.typmod) == (ty, typmod) {
             return Ok(value);
         }
         if value.ty == ty {
             return Ok(Expr { kind: ExprKind::Relabel(Box::new(value.expr)), ty, typmod }.into());
         }
-        self.coerce_operand(value, ty, -1)
+        self.coerce_operand(value, ty, NO_LOCATION)
     }
 }
 
 /// The column of one side that USING names.
 fn merged_side(scope: &Scope, name: &str, side: &str) -> Result<TypedExpr> {
-    let mut found = scope.visible.iter().filter(|visible| visible.name == name);
-    match (found.next(), found.next()) {
+    let mut matching = scope.visible.iter().filter(|visible| visible.name == name);
+    match (matching.next(), matching.next()) {
         (Some(only), None) => Ok(only.value.clone()),
         (Some(_), Some(_)) => {
             let message =

@@ -12,10 +12,11 @@ use crate::bind::Binder;
 pub(crate) struct GroupKeys {
     /// The grouping keys. Columns that the keys determine functionally are appended.
     pub exprs: Vec<Expr>,
-    /// Relations whose whole primary key is among the keys: every column of theirs is determined.
+    /// Relations whose whole primary key is among the keys, so that all their columns are functionally
+    /// dependent on the keys.
     determined: Set<u16>,
     /// Whether the expression being rewritten is an outer reference of a subquery.
-    is_inside: bool,
+    is_outer_reference: bool,
 }
 
 impl Binder<'_> {
@@ -37,7 +38,7 @@ impl Binder<'_> {
             })
         };
         let determined = self.level.scope.relations.iter().filter(is_determined).copied().collect();
-        GroupKeys { exprs: group.keys.clone(), determined, is_inside: false }
+        GroupKeys { exprs: group.keys.clone(), determined, is_outer_reference: false }
     }
 
     /// Rewrites an expression over columns to one over groups.
@@ -55,8 +56,8 @@ impl Binder<'_> {
             return key_reference(at, &expr);
         }
         let Expr { kind, ty, typmod } = expr;
-        let mut each = |of: Vec<Expr>| -> Result<Vec<Expr>> {
-            of.into_iter().map(|expr| self.over_groups(expr, keys)).collect()
+        let mut each = |operands: Vec<Expr>| -> Result<Vec<Expr>> {
+            operands.into_iter().map(|expr| self.over_groups(expr, keys)).collect()
         };
         let kind = match kind {
             // A column of an enclosing query is constant across all groups.
@@ -73,20 +74,22 @@ impl Binder<'_> {
             | ExprKind::AggregateRef(_)
             | ExprKind::GroupKey(_)
             | ExprKind::Previous) => kind,
-            ExprKind::Call(procedure, of) => ExprKind::Call(procedure, each(of)?),
-            ExprKind::Pure(pure, of) => ExprKind::Pure(pure, each(of)?),
-            ExprKind::And(of) => ExprKind::And(each(of)?),
-            ExprKind::Or(of) => ExprKind::Or(each(of)?),
-            ExprKind::Coalesce(of) => ExprKind::Coalesce(each(of)?),
-            ExprKind::Steps(of) => ExprKind::Steps(each(of)?),
-            ExprKind::Extreme { greatest, of } => ExprKind::Extreme { greatest, of: each(of)? },
-            ExprKind::CastByText(of) => ExprKind::CastByText(self.boxed_over(of, keys)?),
-            ExprKind::Relabel(of) => ExprKind::Relabel(self.boxed_over(of, keys)?),
-            ExprKind::Collate(collate, of) => {
-                ExprKind::Collate(collate, self.boxed_over(of, keys)?)
+            ExprKind::Call(procedure, operands) => ExprKind::Call(procedure, each(operands)?),
+            ExprKind::Pure(pure, operands) => ExprKind::Pure(pure, each(operands)?),
+            ExprKind::And(operands) => ExprKind::And(each(operands)?),
+            ExprKind::Or(operands) => ExprKind::Or(each(operands)?),
+            ExprKind::Coalesce(operands) => ExprKind::Coalesce(each(operands)?),
+            ExprKind::Steps(operands) => ExprKind::Steps(each(operands)?),
+            ExprKind::Extreme { greatest, of: operands } => {
+                ExprKind::Extreme { greatest, of: each(operands)? }
             }
-            ExprKind::Not(of) => ExprKind::Not(self.boxed_over(of, keys)?),
-            ExprKind::Is(test, of) => ExprKind::Is(test, self.boxed_over(of, keys)?),
+            ExprKind::CastByText(operand) => ExprKind::CastByText(self.boxed_over(operand, keys)?),
+            ExprKind::Relabel(operand) => ExprKind::Relabel(self.boxed_over(operand, keys)?),
+            ExprKind::Collate(collate, operands) => {
+                ExprKind::Collate(collate, self.boxed_over(operands, keys)?)
+            }
+            ExprKind::Not(operand) => ExprKind::Not(self.boxed_over(operand, keys)?),
+            ExprKind::Is(test, operands) => ExprKind::Is(test, self.boxed_over(operands, keys)?),
             ExprKind::Distinct(equal, left, right) => ExprKind::Distinct(
                 equal,
                 self.boxed_over(left, keys)?,
@@ -101,10 +104,7 @@ impl Binder<'_> {
                     let condition = self.over_groups(condition, keys)?;
                     rewritten.push((condition, self.over_groups(value, keys)?));
                 }
-                let otherwise = match otherwise {
-                    None => None,
-                    Some(value) => Some(self.boxed_over(value, keys)?),
-                };
+                let otherwise = otherwise.map(|value| self.boxed_over(value, keys)).transpose()?;
                 ExprKind::Case { whens: rewritten, otherwise }
             }
             ExprKind::AnyOf { procedure, all, needle, array } => {
@@ -116,7 +116,7 @@ impl Binder<'_> {
                 ExprKind::In { equal, needle: self.boxed_over(needle, keys)?, list }
             }
             ExprKind::Subquery(mut subquery) => {
-                self.handed_groups(&mut subquery.nested, keys)?;
+                self.rewrite_outer_references(&mut subquery.nested, keys)?;
                 ExprKind::Subquery(subquery)
             }
         };
@@ -124,13 +124,13 @@ impl Binder<'_> {
     }
 
     /// Rewrites the outer references of a subquery.
-    fn handed_groups(&self, nested: &mut Nested, keys: &mut GroupKeys) -> Result<()> {
+    fn rewrite_outer_references(&self, nested: &mut Nested, keys: &mut GroupKeys) -> Result<()> {
         for outer in &mut nested.outer {
             let value = std::mem::replace(&mut outer.value, Expr::null(TypeId::UNKNOWN));
             let (relation, attnum) = (outer.relation, outer.attnum);
-            keys.is_inside = value.kind == ExprKind::Column { relation, attnum };
+            keys.is_outer_reference = value.kind == ExprKind::Column { relation, attnum };
             outer.value = self.over_groups(value, keys)?;
-            keys.is_inside = false;
+            keys.is_outer_reference = false;
         }
         Ok(())
     }
@@ -144,7 +144,7 @@ impl Binder<'_> {
         let range = &self.range_table.entries[&relation];
         let column = range.column(relation, attnum);
         if keys.determined.contains(&relation) {
-            self.note(|notes| {
+            self.note_for_printing(|notes| {
                 notes.grouping_keys.extend(range.table.as_ref().map(|table| table.oid));
             });
             keys.exprs.push(column.clone());
@@ -153,7 +153,7 @@ impl Binder<'_> {
         let name =
             range.columns.get(usize::from(attnum) - 1).map_or("tableoid", |column| &column.name);
         let name = format!("\"{}.{name}\"", range.name);
-        let message = if keys.is_inside {
+        let message = if keys.is_outer_reference {
             format!("subquery uses ungrouped column {name} from outer query")
         } else {
             let demand = "must appear in the GROUP BY clause or be used in an aggregate function";

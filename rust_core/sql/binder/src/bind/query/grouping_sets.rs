@@ -16,7 +16,7 @@ use super::select::{GROUPED_MAX, too_many_targets};
 use crate::bind::calls::builtin;
 use crate::bind::expr::aggregate::outer_value;
 use crate::bind::expr::{int4, location_of};
-use crate::bind::{BindContext, Binder, inner};
+use crate::bind::{BindContext, Binder, NO_LOCATION, node_of};
 
 /// PostgreSQL's limits on the sets of a query, the elements of CUBE and the arguments of GROUPING.
 const SETS_MAX: usize = 4_096;
@@ -81,7 +81,7 @@ pub(super) fn is_grouping_call(expr: &Expr) -> bool {
 impl BindContext<'_> {
     fn too_many_sets(&self, item: &protobuf::Node) -> Error {
         let message = format!("too many grouping sets present (maximum {SETS_MAX})");
-        let location = inner(Some(item)).map_or(-1, location_of);
+        let location = node_of(Some(item)).map_or(NO_LOCATION, location_of);
         self.error(sqlstate::STATEMENT_TOO_COMPLEX, location, message)
     }
 }
@@ -96,23 +96,27 @@ impl Binder<'_> {
         let (mut keys, mut sets) = (Vec::new(), vec![KeySet::new()]);
         let has_sets =
             select.group_clause.iter().any(|node| matches!(node.node, Some(Node::GroupingSet(_))));
-        self.level.set_targets = has_sets.then(Vec::new);
+        self.level.grouping_set_targets = has_sets.then(Vec::new);
         for item in &select.group_clause {
-            let own = self.sets_of(item, &mut keys, targets)?;
-            if sets.len() * own.len() > SETS_MAX {
+            let item_sets = self.sets_of(item, &mut keys, targets)?;
+            if sets.len() * item_sets.len() > SETS_MAX {
                 return Err(self
                     .context
                     .too_many_sets(select.group_clause.first().unwrap_or(item)));
             }
-            if let [only] = own.as_slice() {
+            if let [only] = item_sets.as_slice() {
                 for set in &mut sets {
                     set.extend(only);
                 }
             } else {
-                sets = sets.iter().flat_map(|set| own.iter().map(move |keys| set | keys)).collect();
+                sets = sets
+                    .iter()
+                    .flat_map(|set| item_sets.iter().map(move |keys| set | keys))
+                    .collect();
             }
         }
-        // A key that is no target counts as one, as PostgreSQL makes it one.
+        // A key that is not in the select list counts against the limit, because PostgreSQL adds it as a
+        // hidden target.
         let hidden = keys.iter().filter(|key| !targets.iter().any(|target| target.expr == **key));
         if targets.len() + hidden.count() > GROUPED_MAX {
             return Err(too_many_targets(GROUPED_MAX));
@@ -131,7 +135,7 @@ impl Binder<'_> {
         keys: &mut Vec<Expr>,
         targets: &mut [Target],
     ) -> Result<Vec<KeySet>> {
-        let node = inner(Some(item)).expect("GROUP BY has an expression");
+        let node = node_of(Some(item)).expect("GROUP BY has an expression");
         let (kind, content) = match node {
             Node::GroupingSet(set) => (set.kind(), &set.content),
             Node::RowExpr(row) if row.row_format() == CoercionForm::CoerceImplicitCast => {
@@ -192,9 +196,9 @@ impl Binder<'_> {
 
         // Record the arguments, to be matched with the keys once GROUP BY is bound.
         let mut arguments = Vec::with_capacity(call.args.len());
-        for node in call.args.iter().filter_map(|node| inner(Some(node))) {
+        for node in call.args.iter().filter_map(|node| node_of(Some(node))) {
             let argument = self.expr(node)?;
-            let argument = self.settle(argument.expr, location_of(node))?;
+            let argument = self.resolve_unknown(argument.expr, location_of(node))?;
             self.outer.grouping_arguments.push((argument.clone(), location_of(node)));
             arguments.push(argument);
         }
@@ -267,7 +271,7 @@ impl Binder<'_> {
         let key = |argument: &Expr| {
             group.keys.iter().position(|key| key == argument).ok_or_else(|| {
                 let mut known = self.outer.grouping_arguments.iter();
-                let location = known.find(|(expr, _)| expr == argument).map_or(-1, |(_, at)| *at);
+                let location = known.find(|(expr, _)| expr == argument).map_or(NO_LOCATION, |(_, at)| *at);
                 let message =
                     "arguments to GROUPING must be grouping expressions of the associated query level";
                 self.error(sqlstate::GROUPING_ERROR, location, message)
@@ -313,7 +317,7 @@ impl Binder<'_> {
             let number = first_column(&numbers);
             let sides = vec![values[number_at].clone(), number.clone()];
             let on = Some(Expr::condition(ExprKind::Call(INT4_EQUAL, sides)));
-            // Of no rows, a count is 0 and every other aggregate NULL.
+            // Over an empty input, a count is 0 and every other aggregate NULL.
             let zeros =
                 counts.into_iter().map(|at| (at, Expr::constant(Datum::Int8(0), TypeId::INT8)));
             for (at, otherwise) in zeros.chain([(number_at, number)]) {
@@ -379,18 +383,18 @@ pub(super) fn target_as_key(
     targets: &mut [Target],
     at: usize,
 ) -> Result<Expr> {
-    binder.settle_target(&mut targets[at])?;
-    if let Some(known) =
-        binder.level.set_targets.as_mut().filter(|positions| !positions.contains(&at))
+    binder.resolve_unknown_target(&mut targets[at])?;
+    if let Some(keyed_targets) =
+        binder.level.grouping_set_targets.as_mut().filter(|positions| !positions.contains(&at))
     {
-        if known.iter().any(|other| targets[*other].expr == targets[at].expr) {
+        if keyed_targets.iter().any(|other| targets[*other].expr == targets[at].expr) {
             // This condition is true, and differs for each column.
             let number = integer(i32::try_from(at).expect("TARGETS_MAX fits"));
             let always = Expr::condition(ExprKind::Call(INT4_EQUAL, vec![number.clone(), number]));
             let expr = &mut targets[at].expr;
             expr.kind = ExprKind::Case { whens: vec![(always, expr.clone())], otherwise: None };
         }
-        known.push(at);
+        keyed_targets.push(at);
     }
     binder.range_table.copy(&targets[at].expr)
 }

@@ -11,7 +11,8 @@ use super::rows::TargetSetCalls;
 use crate::bind::scope::Scope;
 use crate::bind::view::written::WrittenView;
 
-/// The names that a query sees, the calls found in it so far, and the restrictions of its current clause.
+/// The names that a query sees, the aggregate and window calls found so far, and the restrictions of its
+/// current clause.
 pub struct QueryLevel {
     /// The names that are visible.
     pub scope: Scope,
@@ -28,23 +29,23 @@ pub struct QueryLevel {
     pub inside_aggregate: bool,
     /// The number of joins with column aliases around the item that is being bound.
     pub aliased_joins: usize,
-    /// Whether a sort key is being bound. It refers to a target if it has the same expression.
+    /// Whether a sort key is being bound. A key that equals an item of the select list refers to that item.
     pub may_repeat_target: bool,
     /// The current clause's name if it forbids set-returning functions; `None` in a select list.
-    pub no_sets_in: Option<&'static str>,
+    pub no_set_functions_in: Option<&'static str>,
     /// The set-returning functions of the select list.
-    pub listed: Option<TargetSetCalls>,
+    pub target_set_calls: Option<TargetSetCalls>,
     /// The scopes of the preceding FROM items, if a lateral item may read them.
     pub siblings: Option<Vec<Scope>>,
     /// The action of MERGE whose RETURNING is being bound.
     pub merge_action: Option<Event>,
     /// Whether the target table stands for the rows that the statement writes, whose keys are not known yet.
     pub has_new_rows: bool,
-    /// In the RETURNING of an INSERT, its target.
-    pub returned_insert: Option<u16>,
-    /// The positions of the targets that are keys of grouping sets; `None` without such sets.
-    pub set_targets: Option<Vec<usize>>,
-    /// The direct arguments of `rank(..) WITHIN GROUP` and its kin.
+    /// While the RETURNING of an INSERT is bound, the relation number of the target table.
+    pub returning_insert_relation: Option<u16>,
+    /// The positions of the select-list items that are keys of grouping sets; `None` without grouping sets.
+    pub grouping_set_targets: Option<Vec<usize>>,
+    /// The direct arguments of hypothetical-set aggregates, such as `rank(..) WITHIN GROUP`.
     pub hypothetical_values: Vec<Expr>,
     /// The view that the query writes.
     pub written_view: Option<Rc<WrittenView>>,
@@ -53,14 +54,14 @@ pub struct QueryLevel {
 /// The queries around the current one.
 #[derive(Default)]
 pub(crate) struct OuterLevels {
-    /// Their levels, innermost last.
+    /// The state of each enclosing query, innermost last.
     pub levels: Vec<QueryLevel>,
-    /// The depths of those that are binding a subquery in an expression.
+    /// The depths of the enclosing queries that are binding a subquery in an expression.
     pub sublink_depths: Vec<usize>,
-    /// The names in their FROM clauses, and in the current one, that subqueries cannot see.
+    /// The names in the enclosing and the current FROM clauses that subqueries cannot see.
     pub hidden_names: Vec<String>,
-    /// The aggregates that subqueries have moved to them, by placeholder relation: the depth of the query, and the
-    /// value there.
+    /// The aggregates that subqueries have moved to enclosing queries, by placeholder relation: the depth of
+    /// the query, and the value there.
     pub aggregates: Map<u16, (usize, Expr)>,
     /// The arguments of the calls of GROUPING at any level, each with its position in the text.
     pub grouping_arguments: Vec<(Expr, i32)>,
@@ -78,13 +79,13 @@ impl Default for QueryLevel {
             inside_aggregate: false,
             aliased_joins: 0,
             may_repeat_target: false,
-            no_sets_in: Some("this clause"),
-            listed: None,
+            no_set_functions_in: Some("this clause"),
+            target_set_calls: None,
             siblings: None,
             merge_action: None,
             has_new_rows: false,
-            returned_insert: None,
-            set_targets: None,
+            returning_insert_relation: None,
+            grouping_set_targets: None,
             hypothetical_values: Vec::new(),
             written_view: None,
         }

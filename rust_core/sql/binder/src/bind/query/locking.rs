@@ -5,18 +5,18 @@ use pg_query::protobuf::{self, LockClauseStrength, LockWaitPolicy};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_ir::bound::{JoinKind, JoinTree, LockStrength, Query, RowLock, Rows, WaitPolicy};
 use phantom_parser::words;
-use phantom_statement::needs::Seen;
+use phantom_statement::needs::PrivilegeFacts;
 
-use crate::bind::{Binder, inner};
+use crate::bind::{Binder, node_of};
 
 /// The lock strength and wait policy of one clause.
 #[derive(Clone, Copy)]
-struct SessionRequest {
+struct LockRequest {
     strength: LockStrength,
-    taken: WaitPolicy,
+    wait_policy: WaitPolicy,
 }
 
-impl SessionRequest {
+impl LockRequest {
     fn of(clause: &protobuf::LockingClause) -> Self {
         let strength = match clause.strength() {
             LockClauseStrength::LcsForkeyshare => LockStrength::KeyShare,
@@ -29,7 +29,7 @@ impl SessionRequest {
             LockWaitPolicy::LockWaitError => WaitPolicy::Fail,
             _ => WaitPolicy::Wait,
         };
-        Self { strength, taken }
+        Self { strength, wait_policy: taken }
     }
 
     fn refused(self, why: &str) -> Error {
@@ -49,17 +49,17 @@ impl Binder<'_> {
         query: &mut Query,
     ) -> Result<()> {
         for node in clauses {
-            let Some(Node::LockingClause(clause)) = inner(Some(node)) else {
-                return Err(Error::unsupported(words::of(inner(Some(node)))));
+            let Some(Node::LockingClause(clause)) = node_of(Some(node)) else {
+                return Err(Error::unsupported(words::of(node_of(Some(node)))));
             };
-            let request = SessionRequest::of(clause);
+            let request = LockRequest::of(clause);
             check_rows(query, request)?;
             if clause.locked_rels.is_empty() {
                 lock_all(&mut query.from, &mut query.locks, request, &mut self.seen)?;
             }
             for named in &clause.locked_rels {
-                let Some(Node::RangeVar(range)) = inner(Some(named)) else {
-                    return Err(Error::unsupported(words::of(inner(Some(named)))));
+                let Some(Node::RangeVar(range)) = node_of(Some(named)) else {
+                    return Err(Error::unsupported(words::of(node_of(Some(named)))));
                 };
                 self.lock_named(range, query, request)?;
             }
@@ -71,7 +71,7 @@ impl Binder<'_> {
         &mut self,
         range: &protobuf::RangeVar,
         query: &mut Query,
-        request: SessionRequest,
+        request: LockRequest,
     ) -> Result<()> {
         let (strength, name) = (request.strength, &range.relname);
         if !range.schemaname.is_empty() || !range.catalogname.is_empty() {
@@ -80,7 +80,7 @@ impl Binder<'_> {
         }
 
         // Lock each FROM item that has this name.
-        let mut found = false;
+        let mut is_found = false;
         let Query { from, locks, .. } = query;
         each_item(from, &mut |item, may_lack| {
             let relation = match item {
@@ -88,11 +88,12 @@ impl Binder<'_> {
                 JoinTree::Derived(derived) => derived.relation,
                 JoinTree::Join { .. } => return Ok(()),
             };
-            if self.range_table.entries.get(&relation).is_none_or(|of| of.name != *name) {
+            if self.range_table.entries.get(&relation).is_none_or(|entry| entry.name != *name) {
                 return Ok(());
             }
-            found = true;
-            let is_cte = matches!(item, JoinTree::Derived(of) if matches!(of.rows, Rows::Cte(_)));
+            is_found = true;
+            let is_cte =
+                matches!(item, JoinTree::Derived(entry) if matches!(entry.rows, Rows::Cte(_)));
             if is_cte {
                 let error = request.refused("cannot be applied to a WITH query");
                 return Err(self.context.located(range.location, error));
@@ -100,7 +101,7 @@ impl Binder<'_> {
             lock((item, may_lack), locks, request, &mut self.seen)
         })?;
 
-        if found {
+        if is_found {
             return Ok(());
         }
         let message = format!("relation \"{name}\" in {strength} clause not found in FROM clause");
@@ -113,8 +114,8 @@ impl Binder<'_> {
 /// # Errors
 /// `0A000`.
 pub(super) fn refuse_locking(clauses: &[protobuf::Node], why: &str) -> Result<()> {
-    match clauses.first().and_then(|node| inner(Some(node))) {
-        Some(Node::LockingClause(clause)) => Err(SessionRequest::of(clause).refused(why)),
+    match clauses.first().and_then(|node| node_of(Some(node))) {
+        Some(Node::LockingClause(clause)) => Err(LockRequest::of(clause).refused(why)),
         _ => Ok(()),
     }
 }
@@ -122,8 +123,8 @@ pub(super) fn refuse_locking(clauses: &[protobuf::Node], why: &str) -> Result<()
 fn lock_all(
     from: &mut [JoinTree],
     locks: &mut Vec<RowLock>,
-    request: SessionRequest,
-    seen: &mut Seen,
+    request: LockRequest,
+    seen: &mut PrivilegeFacts,
 ) -> Result<()> {
     each_item(from, &mut |item, may_lack| lock((item, may_lack), locks, request, seen))
 }
@@ -132,35 +133,37 @@ fn lock_all(
 fn lock(
     (item, may_lack): (&mut JoinTree, bool),
     locks: &mut Vec<RowLock>,
-    request: SessionRequest,
-    seen: &mut Seen,
+    request: LockRequest,
+    seen: &mut PrivilegeFacts,
 ) -> Result<()> {
-    let lacking = || request.refused("cannot be applied to the nullable side of an outer join");
+    let nullable_side_error =
+        || request.refused("cannot be applied to the nullable side of an outer join");
     match item {
         JoinTree::Join { .. } => Ok(()),
-        JoinTree::Relation(_) if may_lack => Err(lacking()),
+        JoinTree::Relation(_) if may_lack => Err(nullable_side_error()),
         JoinTree::Relation(relation) => {
-            let SessionRequest { strength, taken } = request;
+            let LockRequest { strength, wait_policy: taken } = request;
             match locks.iter_mut().find(|lock| lock.relation == *relation) {
                 Some(lock) => {
                     lock.strength = lock.strength.max(strength);
-                    lock.taken = lock.taken.max(taken);
+                    lock.wait_policy = lock.wait_policy.max(taken);
                 }
-                None => locks.push(RowLock { relation: *relation, strength, taken }),
+                None => locks.push(RowLock { relation: *relation, strength, wait_policy: taken }),
             }
             Ok(())
         }
         JoinTree::Derived(derived) => match &mut derived.rows {
-            Rows::Query(_) if may_lack => Err(lacking()),
+            Rows::Query(_) if may_lack => Err(nullable_side_error()),
             Rows::Query(nested) => {
                 check_rows(&nested.query, request)?;
                 seen.lock_view(derived.relation);
-                let Query { from, locks: own, limit, offset, .. } = &mut nested.query;
+                let Query { from, locks: subquery_locks, limit, offset, .. } = &mut nested.query;
                 // The outer query takes the locks, so that only the rows it returns are locked. A subquery
                 // with LIMIT or OFFSET takes them itself, because SKIP LOCKED decides which rows it counts.
                 // A subquery with its own locks does too, so that the stricter wait policy applies.
-                let is_inside = limit.is_some() || offset.is_some() || !own.is_empty();
-                lock_all(from, if is_inside { own } else { locks }, request, seen)
+                let locks_inside =
+                    limit.is_some() || offset.is_some() || !subquery_locks.is_empty();
+                lock_all(from, if locks_inside { subquery_locks } else { locks }, request, seen)
             }
             Rows::Set { .. } => Err(request.refused("is not allowed with UNION/INTERSECT/EXCEPT")),
             Rows::Values(_) | Rows::Cte(_) | Rows::Gathered(_) | Rows::Calls { .. } => Ok(()),
@@ -173,7 +176,8 @@ fn each_item(
     from: &mut [JoinTree],
     visit: &mut dyn FnMut(&mut JoinTree, bool) -> Result<()>,
 ) -> Result<()> {
-    let mut pending: Vec<(&mut JoinTree, bool)> = from.iter_mut().map(|of| (of, false)).collect();
+    let mut pending: Vec<(&mut JoinTree, bool)> =
+        from.iter_mut().map(|item| (item, false)).collect();
     pending.reverse();
     while let Some((tree, may_lack)) = pending.pop() {
         if let JoinTree::Join { kind, left, right, .. } = tree {
@@ -188,7 +192,7 @@ fn each_item(
 }
 
 /// Refuses a query whose rows combine several table rows.
-fn check_rows(query: &Query, request: SessionRequest) -> Result<()> {
+fn check_rows(query: &Query, request: LockRequest) -> Result<()> {
     let clause = match &query.grouping {
         _ if query.distinct => "DISTINCT clause",
         None if !query.windows.is_empty() => "window functions",

@@ -155,12 +155,12 @@ fn reads_no_later_row(window: &Window) -> bool {
     // Outside ROWS, a frame has the later peers of its row.
     let frame_ends_here = window.frame.mode == FrameMode::Rows
         && matches!(window.frame.end, FrameEnd::Current | FrameEnd::Preceding(_));
-    let is_lateral = |call: &WindowCall| match function_of(call) {
+    let reads_only_earlier_rows = |call: &WindowCall| match function_of(call) {
         Some(RowNumber | Rank | DenseRank) => true,
         // An offset may be negative.
         Some(Lag) => call.arguments.len() == 1,
         None | Some(FirstValue | LastValue | NthValue) => frame_ends_here,
         Some(_) => false,
     };
-    window.partition.is_empty() && window.calls.iter().all(is_lateral)
+    window.partition.is_empty() && window.calls.iter().all(reads_only_earlier_rows)
 }

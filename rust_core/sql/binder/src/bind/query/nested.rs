@@ -22,7 +22,10 @@ pub struct BoundSelect {
 
 impl Binder<'_> {
     /// Runs `bind` as a subquery of the current query, whose scope stays visible.
-    pub(crate) fn inside<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    pub(crate) fn in_subquery<T>(
+        &mut self,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
         self.outer.levels.push(std::mem::take(&mut self.level));
         let visible_ctes = self.ctes.visible.len();
         let bound = bind(self);
@@ -46,10 +49,12 @@ impl Binder<'_> {
         bound
     }
 
-    /// Binds a SELECT as a subquery. With `settles`, its untyped literals become text.
-    pub fn inner_select(&mut self, node: &Node, settles: bool) -> Result<BoundSelect> {
+    /// Binds a SELECT as a subquery. With `resolves_unknowns`, its untyped literals become text.
+    pub fn inner_select(&mut self, node: &Node, resolves_unknowns: bool) -> Result<BoundSelect> {
         match node {
-            Node::SelectStmt(select) => self.inside(|binder| binder.select(select, settles)),
+            Node::SelectStmt(select) => {
+                self.in_subquery(|binder| binder.select(select, resolves_unknowns))
+            }
             absent => Err(Error::unsupported(words::of(Some(absent)))),
         }
     }
@@ -114,7 +119,7 @@ impl Binder<'_> {
             }
         }
         let name = alias.map_or("", |alias| alias.aliasname.as_str());
-        let rows = super::populated::checked(self, rows, &columns)?;
+        let rows = super::populated::with_domain_checks(self, rows, &columns)?;
         let derived = self.derived(name, rows, columns);
         let range = &self.range_table.entries[&derived.relation];
         let scope = Scope::of(derived.relation, range, true);

@@ -9,7 +9,7 @@ use phantom_types::TypeId;
 
 use super::select::{TARGETS_MAX, is_same, too_many_targets};
 use crate::bind::expr::location_of;
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, NO_LOCATION, node_of, strings_of};
 
 /// The sort key for an ORDER BY item on a target.
 ///
@@ -45,13 +45,13 @@ impl Binder<'_> {
         sort: &mut Vec<SortKey>,
     ) -> Result<()> {
         for item in clause {
-            let Some(Node::SortBy(by)) = inner(Some(item)) else {
-                return Err(Error::unsupported(words::of(inner(Some(item)))));
+            let Some(Node::SortBy(by)) = node_of(Some(item)) else {
+                return Err(Error::unsupported(words::of(node_of(Some(item)))));
             };
-            let node = inner(by.node.as_deref()).expect("ORDER BY has an expression");
+            let node = node_of(by.node.as_deref()).expect("ORDER BY has an expression");
             let at = self.sort_target(node, ("ORDER BY", distinct), targets)?;
             let ty = targets.get(at).map_or(TypeId::TEXT, |target| target.expr.ty);
-            self.context.comparable(ty, "ordering", location_of(node))?;
+            self.context.check_comparable(ty, "ordering", location_of(node))?;
             let key = order_of(by, u16::try_from(at).expect("TARGETS_MAX fits"));
             let key = self.at(by.location, key)?;
             if !sort.iter().any(|known| known.target == key.target) {
@@ -84,13 +84,13 @@ impl Binder<'_> {
             bound = Some(expr);
         }
         if let Some(at) = found {
-            self.settle_target(targets.get_mut(at).expect("the target exists"))?;
+            self.resolve_unknown_target(targets.get_mut(at).expect("the target exists"))?;
             return Ok(at);
         }
 
         // Add a hidden target. DISTINCT cannot have one, since it would change the duplicates.
         let bound = bound.expect("a new target has been bound");
-        let bound = self.settle(bound, location_of(node))?;
+        let bound = self.resolve_unknown(bound, location_of(node))?;
         if distinct {
             return Err(self.error(
                 sqlstate::INVALID_COLUMN_REFERENCE,
@@ -109,7 +109,7 @@ impl Binder<'_> {
 /// The position of an ORDER BY item in the text.
 pub(super) fn sorted_at(node: Option<&Node>) -> i32 {
     match node {
-        Some(Node::SortBy(by)) => inner(by.node.as_deref()).map_or(-1, location_of),
-        _ => -1,
+        Some(Node::SortBy(by)) => node_of(by.node.as_deref()).map_or(NO_LOCATION, location_of),
+        _ => NO_LOCATION,
     }
 }

@@ -1,4 +1,5 @@
-//! Checks the domains of the rows that `json_to_recordset`, `json_populate_recordset` and their kin make.
+//! Checks the domains of the rows that `json_to_recordset`, `json_populate_recordset` and similar functions
+//! return.
 
 use pg_query::protobuf::FuncCall;
 use phantom_base::Result;
@@ -11,7 +12,7 @@ use crate::bind::routines::presence::PRESENCE;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::domain_rules::checked_input;
 use crate::bind::stored::nested_domains::{is_constrained, may_add_checks};
-use crate::bind::{Binder, DeclaredType, TypedExpr};
+use crate::bind::{Binder, DeclaredType, NO_LOCATION, TypedExpr};
 
 /// Whether a call is of one of those functions.
 pub(crate) fn reads_json(call: &SetCall) -> bool {
@@ -21,8 +22,8 @@ pub(crate) fn reads_json(call: &SetCall) -> bool {
         })
 }
 
-/// The rows of a FROM item, behind a query that checks them if they need it.
-pub(crate) fn checked(
+/// The rows of a FROM item, wrapped in a query that checks their domains if necessary.
+pub(crate) fn with_domain_checks(
     binder: &mut Binder<'_>,
     rows: Rows,
     columns: &[RangeColumn],
@@ -79,7 +80,7 @@ pub(crate) fn checked(
     }
     binder.collations().assign_each(targets.iter_mut().map(|target| &mut target.expr))?;
 
-    let filter = evaluating(binder, targets.iter().map(|target| &target.expr))?;
+    let filter = condition_forcing_checks(binder, targets.iter().map(|target| &target.expr))?;
     let from = vec![JoinTree::Derived(Box::new(derived))];
     let query = Query { filter, ..Query::select(from, targets) };
     Ok(Rows::Query(Box::new(Nested::of(query))))
@@ -93,7 +94,7 @@ pub(crate) fn listed_fields(
     columns: &[RangeColumn],
 ) -> Result<Vec<TypedExpr>> {
     let field = |(at, column): (usize, &RangeColumn)| {
-        let value = binder.list_call(call, rows.clone(), at)?;
+        let value = binder.add_target_set_call(call, rows.clone(), at)?;
         if reads_json(rows) {
             checked_input(
                 binder,
@@ -108,7 +109,7 @@ pub(crate) fn listed_fields(
 
 /// A field of a row, which also evaluates the checks of the `others`.
 pub(crate) fn after_checks(binder: &mut Binder<'_>, others: &[Expr], field: Expr) -> Result<Expr> {
-    let Some(condition) = evaluating(binder, others)? else { return Ok(field) };
+    let Some(condition) = condition_forcing_checks(binder, others)? else { return Ok(field) };
     let kind = ExprKind::Case {
         whens: vec![(condition, field.clone())],
         otherwise: Some(Box::new(field.clone())),
@@ -117,14 +118,14 @@ pub(crate) fn after_checks(binder: &mut Binder<'_>, others: &[Expr], field: Expr
 }
 
 /// A condition that is always true, and evaluates the checks of columns even if nobody reads them.
-fn evaluating<'e>(
+fn condition_forcing_checks<'e>(
     binder: &mut Binder<'_>,
     columns: impl IntoIterator<Item = &'e Expr>,
 ) -> Result<Option<Expr>> {
     let mut conditions = Vec::new();
     for checked in columns.into_iter().filter(|expr| !matches!(expr.kind, ExprKind::Column { .. }))
     {
-        let nulls = call_by_name(binder, "num_nulls", vec![checked.clone()], -1)?;
+        let nulls = call_by_name(binder, "num_nulls", vec![checked.clone()], NO_LOCATION)?;
         let zero = int4(0);
         conditions.push(binder.operator_by_name(">=", nulls, zero)?);
     }

@@ -136,15 +136,15 @@ pub(super) fn postpone_sets(
 
     // A second sort would need all calls before LIMIT. Volatile calls keep the order of their input.
     let stops_early = has_volatile_call(&expanded) && query.limit.is_some() && !query.with_ties;
-    let mut around = Query {
+    let mut outer_query = Query {
         sort: if stops_early { Vec::new() } else { query.sort.clone() },
         limit: query.limit.take(),
         offset: query.offset.take(),
         with_ties: std::mem::take(&mut query.with_ties),
         ..Query::select(Vec::new(), targets)
     };
-    around.from = vec![subquery(binder, query, inputs)?, JoinTree::Derived(expanded)];
-    Ok(around)
+    outer_query.from = vec![subquery(binder, query, inputs)?, JoinTree::Derived(expanded)];
+    Ok(outer_query)
 }
 
 /// Wraps a query whose targets at the positions `as_keys` are sort keys, and returns their values instead.

@@ -21,7 +21,7 @@ use crate::bind::expr::collation::resolved;
 use crate::bind::expr::location_of;
 use crate::bind::query::with::CteScope;
 use crate::bind::scope::RangeColumn;
-use crate::bind::{BindContext, Binder, DeclaredType, inner};
+use crate::bind::{BindContext, Binder, DeclaredType, NO_LOCATION, node_of};
 
 /// `42P19`
 pub(crate) const INVALID_RECURSION: SqlState = SqlState(*b"42P19");
@@ -58,27 +58,27 @@ impl BindContext<'_> {
         if queries.len() == 1 {
             return Ok(queries);
         }
-        let mut left: Vec<_> = queries.into_iter().map(|cte| (cte, names_in(cte))).collect();
-        let mut ordered = Vec::with_capacity(left.len());
-        while let Some((first, _)) = left.first() {
+        let mut pending: Vec<_> = queries.into_iter().map(|cte| (cte, names_in(cte))).collect();
+        let mut ordered = Vec::with_capacity(pending.len());
+        while let Some((first, _)) = pending.first() {
             let is_free = |(cte, named): &(&protobuf::CommonTableExpr, Set<&str>)| {
-                let mut others = left.iter().map(|(other, _)| other.ctename.as_str());
+                let mut others = pending.iter().map(|(other, _)| other.ctename.as_str());
                 !others.any(|other| other != cte.ctename && named.contains(other))
             };
-            let Some(free) = left.iter().position(is_free) else {
+            let Some(free) = pending.iter().position(is_free) else {
                 let message = "mutual recursion between WITH items is not implemented";
                 return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, first.location, message));
             };
-            ordered.push(left.remove(free).0);
+            ordered.push(pending.remove(free).0);
         }
         Ok(ordered)
     }
 
     /// Refuses ORDER BY, LIMIT, OFFSET and locking clauses in a recursive query.
     fn refuse_arrangement(&self, select: &protobuf::SelectStmt) -> Result<()> {
-        let at = |node| inner(node).map_or(-1, location_of);
+        let at = |node| node_of(node).map_or(NO_LOCATION, location_of);
         let (clause, location) = if let Some(first) = select.sort_clause.first() {
-            ("ORDER BY", super::order::sorted_at(inner(Some(first))))
+            ("ORDER BY", super::order::sorted_at(node_of(Some(first))))
         } else if select.limit_offset.is_some() {
             ("OFFSET", at(select.limit_offset.as_deref()))
         } else if select.limit_count.is_some() {
@@ -86,7 +86,7 @@ impl BindContext<'_> {
         } else if select.locking_clause.is_empty() {
             return Ok(());
         } else {
-            ("FOR UPDATE/SHARE", -1)
+            ("FOR UPDATE/SHARE", NO_LOCATION)
         };
         let message = format!("{clause} in a recursive query is not implemented");
         Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message))
@@ -130,7 +130,7 @@ impl Binder<'_> {
         let (columns, opened) = (Vec::new(), Some(opened));
         self.ctes.visible.push(NamedCte { name, number, columns, has_rows: true, opened });
         let (selected, recursion) = if select.op() == Operation::SetopUnion {
-            self.inside(|binder| binder.recursive_union(cte, select, (at, &mut *with)))?
+            self.in_subquery(|binder| binder.recursive_union(cte, select, (at, &mut *with)))?
         } else {
             (self.inner_select(node, true)?, None)
         };
@@ -157,11 +157,11 @@ impl Binder<'_> {
         with.extend(self.with_clause(select.with_clause.as_ref())?);
         self.ctes.open(at, Some(Refusal::Within("its non-recursive term")));
         let left = self.arm(select.larg.as_deref())?;
-        let mut shown = left.selected.columns.clone();
-        for column in shown.iter_mut().filter(|column| column.ty == TypeId::UNKNOWN) {
+        let mut result_columns = left.selected.columns.clone();
+        for column in result_columns.iter_mut().filter(|column| column.ty == TypeId::UNKNOWN) {
             (column.ty, column.typmod) = (TypeId::TEXT, NO_TYPMOD);
         }
-        let mut columns = shown.clone();
+        let mut columns = result_columns.clone();
         let named = ("WITH query", cte.ctename.as_str());
         self.at(cte.location, rename(&mut columns, &cte.aliascolnames, named))?;
         let traversal = Traversal::of(self, cte, select, &columns)?;
@@ -174,33 +174,35 @@ impl Binder<'_> {
         let opened = self.ctes.visible.get(at).and_then(|cte| cte.opened);
         if opened.is_none_or(|opened| opened.references == 0) {
             refuse_locking(&select.locking_clause, "is not allowed with UNION/INTERSECT/EXCEPT")?;
-            let arm = self.joined(select, left, right)?;
-            let BoundSelect { query, columns } = self.arranged(select, arm.selected, true)?;
+            let arm = self.combine_arms(select, left, right)?;
+            let BoundSelect { query, columns } =
+                self.apply_order_and_limit(select, arm.selected, true)?;
             let query = super::counts::compute_outside(self, query, &columns)?;
             return Ok((BoundSelect { query, columns }, None));
         }
         self.context.refuse_arrangement(select)?;
         if !select.all {
-            crate::bind::expr::collation::clauses::check_compared("UNION", &shown)?;
+            crate::bind::expr::collation::clauses::check_compared("UNION", &result_columns)?;
         }
-        let (query, right) = self.recursive_sides(&cte.ctename, &shown, (left, right))?;
+        let (query, right) = self.recursive_sides(&cte.ctename, &result_columns, (left, right))?;
 
         // A value that lacks its column's domain can reach any column in a later round.
-        let is_violated = shown.iter().zip(&right.selected.columns).any(|(first, next)| {
-            first.declared.domain().is_some() && first.declared != next.declared
-        });
-        for (column, next) in shown.iter_mut().zip(&right.selected.columns) {
+        let is_violated =
+            result_columns.iter().zip(&right.selected.columns).any(|(first, next)| {
+                first.declared.domain().is_some() && first.declared != next.declared
+            });
+        for (column, next) in result_columns.iter_mut().zip(&right.selected.columns) {
             column.declared = match column.declared.or(next.declared, self.context.catalog) {
                 DeclaredType::Domain(_) if is_violated => DeclaredType::Mixed,
                 DeclaredType::Row(_) if column.declared != next.declared => DeclaredType::Base,
                 shared => shared,
             };
         }
-        shown.extend(traversal.columns());
+        result_columns.extend(traversal.columns());
         let query = traversal.first_rows(self, query.selected);
         let next = traversal.next_rows(self, right.selected, self.ctes.visible[at].number)?;
         Ok((
-            BoundSelect { query, columns: shown },
+            BoundSelect { query, columns: result_columns },
             Some(Recursion { all: select.all, query: next }),
         ))
     }
@@ -216,34 +218,35 @@ impl Binder<'_> {
         wanted: &[RangeColumn],
         (mut left, mut right): (Arm, Arm),
     ) -> Result<(Arm, Arm)> {
-        let found = self.common_columns("UNION", &mut left, &mut right)?;
-        for (at, (wanted, found)) in wanted.iter().zip(&found).enumerate() {
-            let (place, number) = (left.locations.get(at).copied().unwrap_or(-1), at + 1);
-            if (wanted.ty, wanted.typmod) != (found.ty, found.typmod) {
-                let (own, overall) = (
+        let common = self.common_columns("UNION", &mut left, &mut right)?;
+        for (at, (wanted, common)) in wanted.iter().zip(&common).enumerate() {
+            let (location, number) =
+                (left.locations.get(at).copied().unwrap_or(NO_LOCATION), at + 1);
+            if (wanted.ty, wanted.typmod) != (common.ty, common.typmod) {
+                let (non_recursive, overall) = (
                     self.resolver().type_name_with_modifier(wanted.ty, wanted.typmod),
-                    self.resolver().type_name_with_modifier(found.ty, found.typmod),
+                    self.resolver().type_name_with_modifier(common.ty, common.typmod),
                 );
                 let message = format!(
-                    "recursive query \"{name}\" column {number} has type {own} in non-recursive term \
+                    "recursive query \"{name}\" column {number} has type {non_recursive} in non-recursive term \
                      but type {overall} overall"
                 );
                 let hint = "Cast the output of the non-recursive term to the correct type.";
                 return Err(self
-                    .error(sqlstate::DATATYPE_MISMATCH, place, message)
+                    .error(sqlstate::DATATYPE_MISMATCH, location, message)
                     .with_hint(hint));
             }
             if resolved(&self.context, wanted.collation).collator()
-                != resolved(&self.context, found.collation).collator()
+                != resolved(&self.context, common.collation).collator()
             {
-                let (own, overall) = (wanted.collation.name(), found.collation.name());
+                let (non_recursive, overall) = (wanted.collation.name(), common.collation.name());
                 let message = format!(
-                    "recursive query \"{name}\" column {number} has collation \"{own}\" in \
+                    "recursive query \"{name}\" column {number} has collation \"{non_recursive}\" in \
                      non-recursive term but collation \"{overall}\" overall"
                 );
                 let hint = "Use the COLLATE clause to set the collation of the non-recursive term.";
                 return Err(self
-                    .error(sqlstate::COLLATION_MISMATCH, place, message)
+                    .error(sqlstate::COLLATION_MISMATCH, location, message)
                     .with_hint(hint));
             }
         }
@@ -251,19 +254,19 @@ impl Binder<'_> {
     }
 
     /// Binds a part of a query in which enclosing recursive queries may not reference themselves.
-    /// With `decides`, `place` overrides the construct named by an enclosing restriction.
+    /// With `overrides`, `construct` replaces the construct named by an enclosing restriction.
     pub(crate) fn not_recursive<T>(
         &mut self,
-        (place, decides): (&'static str, bool),
+        (construct, overrides): (&'static str, bool),
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
         let before: Vec<Option<OpenRecursion>> =
             self.ctes.visible.iter().map(|cte| cte.opened).collect();
         for opened in self.ctes.visible.iter_mut().filter_map(|cte| cte.opened.as_mut()) {
             if opened.refusal.is_none()
-                || decides && matches!(opened.refusal, Some(Refusal::Within(_)))
+                || overrides && matches!(opened.refusal, Some(Refusal::Within(_)))
             {
-                opened.refusal = Some(Refusal::Within(place));
+                opened.refusal = Some(Refusal::Within(construct));
             }
         }
         let bound = bind(self);
@@ -285,13 +288,16 @@ impl Binder<'_> {
         opened.references += 1;
         let name = &cte.name;
         let (message, location) = match opened.refusal {
-            Some(Refusal::Form(own)) => {
+            Some(Refusal::Form(query_location)) => {
                 let form = "non-recursive-term UNION [ALL] recursive-term";
-                (format!("recursive query \"{name}\" does not have the form {form}"), own)
+                (
+                    format!("recursive query \"{name}\" does not have the form {form}"),
+                    query_location,
+                )
             }
-            Some(Refusal::Within(place)) => {
+            Some(Refusal::Within(construct)) => {
                 let what = format!("recursive reference to query \"{name}\"");
-                (format!("{what} must not appear within {place}"), location)
+                (format!("{what} must not appear within {construct}"), location)
             }
             None if opened.references > 1 => {
                 let what = format!("recursive reference to query \"{name}\"");
@@ -305,7 +311,7 @@ impl Binder<'_> {
 
 /// The unqualified relation names in a WITH query.
 fn names_in(cte: &protobuf::CommonTableExpr) -> Set<&str> {
-    let Some(query) = inner(cte.ctequery.as_deref()) else { return Set::new() };
+    let Some(query) = node_of(cte.ctequery.as_deref()) else { return Set::new() };
     let nodes = query.nodes().into_iter();
     let names = nodes.filter_map(|(node, ..)| match node {
         NodeRef::RangeVar(range) if range.schemaname.is_empty() => Some(range.relname.as_str()),

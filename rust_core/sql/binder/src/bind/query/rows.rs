@@ -21,7 +21,7 @@ use super::select::{TARGETS_MAX, too_many_targets};
 use crate::bind::calls::CallSite;
 use crate::bind::calls::builtin::{Overload, types_of};
 use crate::bind::expr::location_of;
-use crate::bind::expr::polymorphic::of_built_in;
+use crate::bind::expr::polymorphic::built_in_result_type;
 use crate::bind::names::column_name;
 use crate::bind::routines::ResolvedCall;
 use crate::bind::routines::table_rows::TableRows;
@@ -29,7 +29,7 @@ use crate::bind::scope::{NamedValue, RangeColumn, Scope};
 use crate::bind::stored::domain_rules::checked_input;
 use crate::bind::stored::nested_domains::may_add_checks;
 use crate::bind::{
-    Binder, DeclaredType, QueryLevel, TextSource, TypedExpr, exprs_of, inner, strings_of,
+    Binder, DeclaredType, QueryLevel, TextSource, TypedExpr, exprs_of, node_of, strings_of,
 };
 
 /// The set-returning functions of a select list.
@@ -40,7 +40,7 @@ pub struct TargetSetCalls {
 
 /// Whether a FROM item is lateral, so that it may read the preceding ones.
 pub(super) fn is_lateral(node: &protobuf::Node) -> bool {
-    match inner(Some(node)) {
+    match node_of(Some(node)) {
         Some(Node::RangeFunction(_) | Node::JsonTable(_)) => true,
         Some(Node::RangeSubselect(range)) => range.lateral,
         Some(Node::JoinExpr(join)) => {
@@ -51,7 +51,7 @@ pub(super) fn is_lateral(node: &protobuf::Node) -> bool {
 }
 
 /// Any overload of the set-returning function that a call names.
-pub(crate) fn set_named(call: &protobuf::FuncCall) -> Option<&'static Signature> {
+pub(crate) fn set_function_named(call: &protobuf::FuncCall) -> Option<&'static Signature> {
     let mut words = strings_of(&call.funcname);
     let (name, schema) = (words.pop()?, words.pop().unwrap_or("pg_catalog"));
     catalog::set_procedures_named(name)
@@ -60,7 +60,7 @@ pub(crate) fn set_named(call: &protobuf::FuncCall) -> Option<&'static Signature>
 
 /// Whether a node is a call of a set-returning function.
 fn is_set(node: &Node) -> bool {
-    matches!(node, Node::FuncCall(call) if set_named(call).is_some())
+    matches!(node, Node::FuncCall(call) if set_function_named(call).is_some())
 }
 
 /// Whether the view being expanded calls a function's only column by the function's alias. Earlier
@@ -80,7 +80,7 @@ pub(crate) fn column(name: &str, ty: TypeId, typmod: i32) -> RangeColumn {
 impl QueryLevel {
     /// Whether an expression has an aggregate, itself or in an argument of a set-returning function.
     pub(super) fn has_aggregate(&self, expr: &Expr) -> bool {
-        expr.any(&mut |expr| match (&expr.kind, &self.listed) {
+        expr.any(&mut |expr| match (&expr.kind, &self.target_set_calls) {
             (ExprKind::AggregateRef(_), _) => true,
             (ExprKind::Column { relation, attnum }, Some(listed))
                 if *relation == listed.relation =>
@@ -104,11 +104,11 @@ impl Binder<'_> {
     ) -> Result<T> {
         let mut scope = Scope::default();
         for sibling in self.level.siblings.iter().flatten() {
-            scope = scope.beside(sibling.clone())?;
+            scope = scope.concat(sibling.clone())?;
         }
-        let around = std::mem::replace(&mut self.level.scope, scope);
+        let outer_scope = std::mem::replace(&mut self.level.scope, scope);
         let bound = bind(self);
-        self.level.scope = around;
+        self.level.scope = outer_scope;
         bound
     }
 
@@ -123,16 +123,16 @@ impl Binder<'_> {
         let Some(siblings) = &self.level.siblings else { return Ok(()) };
         let siblings: Set<u16> =
             siblings.iter().flat_map(|scope| scope.relations.iter().copied()).collect();
-        let ((left_own, left_read), (right_own, right_read)) =
+        let ((left_relations, left_read), (right_relations, right_read)) =
             (left.relations(), right.relations());
 
         // Only the right side of a LEFT JOIN may read the other side.
-        let reads_left = !right_read.is_disjoint(&left_own);
+        let reads_left = !right_read.is_disjoint(&left_relations);
         if reads_left && kind != JoinType::JoinLeft {
-            let table = right_read.intersection(&left_own).next();
+            let table = right_read.intersection(&left_relations).next();
             let name = table
                 .and_then(|table| self.range_table.entries.get(table))
-                .map_or("", |of| &of.name);
+                .map_or("", |entry| &entry.name);
             let message = format!("invalid reference to FROM-clause entry for table \"{name}\"");
             return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message).with_detail(
                 "The combining JOIN type must be INNER or LEFT for a LATERAL reference.",
@@ -143,8 +143,8 @@ impl Binder<'_> {
         let mut read = left_read.union(&right_read);
         let reads_beyond = read.any(|relation| {
             siblings.contains(relation)
-                && !left_own.contains(relation)
-                && !right_own.contains(relation)
+                && !left_relations.contains(relation)
+                && !right_relations.contains(relation)
         });
         if reads_beyond || reads_left && !matches!(right, JoinTree::Derived(_)) {
             return Err(Error::unsupported("LATERAL across an outer join"));
@@ -162,10 +162,10 @@ impl Binder<'_> {
             return rows_from::bind(self, range, &listed);
         };
         if range.alias.is_none() && !range.is_rowsfrom {
-            self.note(|notes| notes.unaliased_calls.extend([location_of(function)]));
+            self.note_for_printing(|notes| notes.unaliased_calls.extend([location_of(function)]));
         }
 
-        let around = self.level.no_aggregates_in.replace("functions in FROM");
+        let outer_clause = self.level.no_aggregates_in.replace("functions in FROM");
         let mut table = None;
         let bound = self.with_lateral_scope(|binder| {
             if !defined.is_empty() {
@@ -178,7 +178,7 @@ impl Binder<'_> {
                 .and_then(|call| TableRows::of(&binder.context, &binder.routines, call));
             binder.rows_of(function, resolved, range.ordinality)
         });
-        self.level.no_aggregates_in = around;
+        self.level.no_aggregates_in = outer_clause;
         let (rows, mut columns) = bound?;
         let first = column_name(function);
         let alias = range
@@ -211,7 +211,7 @@ impl Binder<'_> {
         }
         let is_scalar = columns.len() == 1 && !is_row;
         if is_scalar && nameless == 1 && alias.colnames.is_empty() && range.alias.is_some() {
-            self.note(|notes| {
+            self.note_for_printing(|notes| {
                 notes.function_columns.extend([(location_of(function), alias.aliasname.clone())]);
             });
         }
@@ -268,7 +268,7 @@ impl Binder<'_> {
                 Some(base) if row.name.ends_with("populate_recordset") && may_add_checks(self) => {
                     base.declared
                 }
-                _ => of_built_in(self.context.catalog, row.oid, &arguments, *ty),
+                _ => built_in_result_type(self.context.catalog, row.oid, &arguments, *ty),
             },
             ..column(name, *ty, NO_TYPMOD)
         };
@@ -280,18 +280,19 @@ impl Binder<'_> {
 
     /// Binds a set-returning function in a select list. `field` selects one of several result
     /// columns.
-    pub(crate) fn listed_call(
+    pub(crate) fn target_set_call(
         &mut self,
         call: &protobuf::FuncCall,
         field: Option<usize>,
     ) -> Result<TypedExpr> {
         self.check_set_allowed(call)?;
-        let (call_of, columns) = self.without_sets("each other", |binder| binder.set_call(call))?;
+        let (call_of, columns) =
+            self.forbidding_set_functions("each other", |binder| binder.set_call(call))?;
         if field.is_none() && columns.len() > 1 {
             let fields = columns.into_iter().enumerate().map(|(at, column)| {
                 Ok(NamedValue {
                     name: column.name,
-                    value: self.list_call(call, call_of.clone(), at)?.into(),
+                    value: self.add_target_set_call(call, call_of.clone(), at)?.into(),
                 })
             });
             let fields: Vec<NamedValue> = fields.collect::<Result<_>>()?;
@@ -306,8 +307,10 @@ impl Binder<'_> {
         let mut arguments = call_of.arguments.clone();
         let needs_check = reads_json(&call_of) && may_add_checks(self);
         let field = field.unwrap_or(0);
-        let mut value =
-            TypedExpr::new(self.list_call(call, call_of, field)?, columns[field].declared);
+        let mut value = TypedExpr::new(
+            self.add_target_set_call(call, call_of, field)?,
+            columns[field].declared,
+        );
         if needs_check {
             value = checked_input(self, value)?;
         }
@@ -322,7 +325,7 @@ impl Binder<'_> {
             let message = "aggregate function calls cannot contain set-returning function calls";
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, message));
         }
-        if let Some(clause) = self.level.no_aggregates_in.or(self.level.no_sets_in) {
+        if let Some(clause) = self.level.no_aggregates_in.or(self.level.no_set_functions_in) {
             let message = format!("set-returning functions are not allowed in {clause}");
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, message));
         }
@@ -330,24 +333,24 @@ impl Binder<'_> {
     }
 
     /// Adds a bound call to those of the select list, and returns one of its columns.
-    pub(crate) fn list_call(
+    pub(crate) fn add_target_set_call(
         &mut self,
         call: &protobuf::FuncCall,
-        call_of: SetCall,
+        bound_call: SetCall,
         field: usize,
     ) -> Result<Expr> {
-        let ty = *call_of.types.get(field).expect("overloads have the same columns");
+        let ty = *bound_call.types.get(field).expect("overloads have the same columns");
 
         // All set-returning calls of a select list form one derived relation.
-        if self.level.listed.is_none() {
+        if self.level.target_set_calls.is_none() {
             let relation = self.range_table.add_derived("", Vec::new());
-            self.level.listed = Some(TargetSetCalls { relation, calls: Vec::new() });
+            self.level.target_set_calls = Some(TargetSetCalls { relation, calls: Vec::new() });
         }
-        let listed = self.level.listed.as_mut().expect("the list exists");
+        let listed = self.level.target_set_calls.as_mut().expect("the list exists");
         let relation = listed.relation;
 
         let mut is_listed = |expr: &Expr| matches!(expr.kind, ExprKind::Column { relation: of, .. } if of == relation);
-        if call_of.arguments.iter().any(|argument| argument.any(&mut is_listed)) {
+        if bound_call.arguments.iter().any(|argument| argument.any(&mut is_listed)) {
             return Err(self.unsupported(
                 call.location,
                 "a set-returning function as the argument of another",
@@ -355,15 +358,15 @@ impl Binder<'_> {
         }
 
         // Equal calls share their columns.
-        let known = listed.calls.iter().position(|known| *known == call_of);
-        let before = listed.calls.iter().take(known.unwrap_or(usize::MAX));
+        let existing = listed.calls.iter().position(|existing| *existing == bound_call);
+        let before = listed.calls.iter().take(existing.unwrap_or(usize::MAX));
         let at = before.map(|call| call.types.len()).sum::<usize>() + field;
-        if known.is_none() {
+        if existing.is_none() {
             let name = strings_of(&call.funcname).last().copied().unwrap_or_default();
             let range =
                 self.range_table.entries.get_mut(&relation).expect("the relation is in scope");
-            range.columns.extend(call_of.types.iter().map(|ty| column(name, *ty, NO_TYPMOD)));
-            listed.calls.push(call_of);
+            range.columns.extend(bound_call.types.iter().map(|ty| column(name, *ty, NO_TYPMOD)));
+            listed.calls.push(bound_call);
         }
 
         let attnum = u16::try_from(at + 1).map_err(|_| {
@@ -375,20 +378,20 @@ impl Binder<'_> {
     }
 
     /// Runs `bind` with set-returning functions forbidden. Errors name `clause`.
-    pub fn without_sets<T>(
+    pub fn forbidding_set_functions<T>(
         &mut self,
         clause: &'static str,
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let around = self.level.no_sets_in.replace(clause);
+        let outer_clause = self.level.no_set_functions_in.replace(clause);
         let bound = bind(self);
-        self.level.no_sets_in = around;
+        self.level.no_set_functions_in = outer_clause;
         bound
     }
 
     /// Takes the select list's set-returning functions, as a relation to join with FROM.
-    pub(super) fn take_listed(&mut self) -> Option<Derived> {
-        let TargetSetCalls { relation, mut calls } = self.level.listed.take()?;
+    pub(super) fn take_target_set_calls(&mut self) -> Option<Derived> {
+        let TargetSetCalls { relation, mut calls } = self.level.target_set_calls.take()?;
         crate::bind::expr::collation::clauses::pass_to_columns(
             &mut self.collations(),
             &mut calls,

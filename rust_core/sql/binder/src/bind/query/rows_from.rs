@@ -8,7 +8,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_ir::bound::{Expr, JoinTree, Rows, SetCall};
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use super::rows::{column, set_named};
+use super::rows::{column, set_function_named};
 use super::select::{TARGETS_MAX, too_many_targets};
 use crate::bind::calls::without_void_parameters;
 use crate::bind::expr::array::of_elements;
@@ -17,7 +17,7 @@ use crate::bind::names::column_name;
 use crate::bind::routines::table_rows::TableRows;
 use crate::bind::routines::{ResolvedCall, Routines};
 use crate::bind::scope::{RangeColumn, Scope};
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, node_of, strings_of};
 
 /// The OID of `unnest(anyarray)`.
 const UNNEST: u32 = 2331;
@@ -45,9 +45,9 @@ pub(super) fn functions<'r>(
 ) -> Result<Vec<Function<'r>>> {
     let mut all = Vec::with_capacity(range.functions.len());
     for item in &range.functions {
-        let Some(Node::List(pair)) = inner(Some(item)) else { continue };
-        let Some(function) = inner(pair.items.first()) else { continue };
-        match inner(pair.items.get(1)) {
+        let Some(Node::List(pair)) = node_of(Some(item)) else { continue };
+        let Some(function) = node_of(pair.items.first()) else { continue };
+        match node_of(pair.items.get(1)) {
             Some(Node::List(defined)) => all.push((Cow::Borrowed(function), &defined.items[..])),
             _ => all.extend(side_by_side(function).into_iter().map(|node| (node, &[][..]))),
         }
@@ -61,7 +61,7 @@ pub(super) fn functions<'r>(
         }
     }
 
-    let Some(Node::ColumnDef(first)) = inner(range.coldeflist.first()) else { return Ok(all) };
+    let Some(Node::ColumnDef(first)) = node_of(range.coldeflist.first()) else { return Ok(all) };
     let message = match all.as_mut_slice() {
         [(_, [_, ..])] => "multiple column definition lists are not allowed for the same function",
         [_] if range.ordinality => "WITH ORDINALITY cannot be used with a column definition list",
@@ -95,8 +95,8 @@ pub(super) fn scalar(
         Some(ResolvedCall::Value(value, name)) => (value, name),
         _ => (binder.expr(node)?, String::new()),
     };
-    let mut value = binder.settle_typed(value, location_of(node))?;
-    let collation = collation::common(&mut binder.collations(), [&mut value.expr])?;
+    let mut value = binder.resolve_unknown_typed(value, location_of(node))?;
+    let collation = collation::common_collation(&mut binder.collations(), [&mut value.expr])?;
     let column = RangeColumn { collation, ..RangeColumn::of(&name, &value) };
     Ok((value.expr, column))
 }
@@ -110,7 +110,7 @@ pub(super) fn as_set(
     let location = location_of(node);
     match (resolved, node) {
         (Some(ResolvedCall::Rows { call, columns, .. }), _) => Ok((call, columns)),
-        (_, Node::FuncCall(call)) if set_named(call).is_some() => {
+        (_, Node::FuncCall(call)) if set_function_named(call).is_some() => {
             let (call, columns) = binder.set_call(call)?;
             if columns.is_empty() {
                 let message =
@@ -208,11 +208,11 @@ pub(super) fn bind(
     range: &RangeFunction,
     functions: &[Function<'_>],
 ) -> Result<(JoinTree, Scope)> {
-    let around = binder.level.no_aggregates_in.replace("functions in FROM");
+    let outer_clause = binder.level.no_aggregates_in.replace("functions in FROM");
     let members = binder.with_lateral_scope(|binder| {
         functions.iter().map(|function| member(binder, function)).collect()
     });
-    binder.level.no_aggregates_in = around;
+    binder.level.no_aggregates_in = outer_clause;
     let (calls, columns): (Vec<_>, Vec<_>) = members?;
     refuse_repeated_effects(&binder.routines, &calls)?;
     let (rows, columns) = rows(calls, columns.concat(), range.ordinality);

@@ -14,7 +14,7 @@ use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::coerce::can_coerce;
 use crate::bind::expr::location_of;
 use crate::bind::scope::{RangeColumn, Scope};
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, NO_LOCATION, node_of, strings_of};
 
 const INVALID_ARGUMENT: SqlState = SqlState(*b"2202H");
 
@@ -29,7 +29,7 @@ impl Binder<'_> {
         let table = item.table.as_ref().filter(|table| table.colocation != NO_COLOCATION);
         let (&JoinTree::Relation(relation), Some(table)) = (&tree, table) else {
             let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
-            let location = match inner(sample.relation.as_deref()) {
+            let location = match node_of(sample.relation.as_deref()) {
                 Some(Node::RangeVar(range)) => range.location,
                 _ => sample.location,
             };
@@ -37,7 +37,7 @@ impl Binder<'_> {
         };
         let mut arguments = self.sample_arguments(sample)?;
         let range = &self.range_table.entries[&relation];
-        // The primary key identifies a row, or else its hidden key does.
+        // A row is identified by its primary key, or else by its row ID.
         if sample.repeatable.is_some() && table.primary_key.is_empty() {
             arguments.push(Expr::column(relation, ROW_KEY, TypeId::BYTEA));
         }
@@ -60,7 +60,7 @@ impl Binder<'_> {
             columns.push(column.clone());
         }
         arguments.push(Expr::null(TypeId::INT4));
-        self.note(|notes| {
+        self.note_for_printing(|notes| {
             notes.fixed_names.extend(item.columns.iter().map(|column| column.name.clone()));
         });
         let filter = Some(Expr::condition(ExprKind::Call(catalog::IS_SAMPLED, arguments)));
@@ -98,10 +98,10 @@ impl Binder<'_> {
     }
 
     fn sample_argument(&mut self, node: &protobuf::Node, ty: TypeId, clause: &str) -> Result<Expr> {
-        let location = inner(Some(node)).map_or(-1, location_of);
-        let around = self.level.no_aggregates_in.replace("functions in FROM");
-        let value = self.child(Some(node));
-        self.level.no_aggregates_in = around;
+        let location = node_of(Some(node)).map_or(NO_LOCATION, location_of);
+        let outer_clause = self.level.no_aggregates_in.replace("functions in FROM");
+        let value = self.bind_operand(Some(node));
+        self.level.no_aggregates_in = outer_clause;
         let value = value?;
         if !can_coerce(value.ty, ty, CastContext::Assignment) {
             let (wanted, found) = (self.type_name(ty), self.type_name(value.ty));

@@ -10,7 +10,7 @@ use phantom_ir::bound::{
 };
 use phantom_parser::words;
 use phantom_statement::ResultColumn;
-use phantom_statement::routine::LOST;
+use phantom_statement::routine::UNKNOWN_DOMAIN;
 use phantom_types::{TypeId, codec};
 
 use super::counts;
@@ -29,8 +29,8 @@ use crate::bind::names::{column_name, qualified};
 use crate::bind::routines::{bound_names, stars};
 use crate::bind::scope::{FromItem, NamedValue, RangeColumn};
 use crate::bind::{
-    BindContext, Binder, Bound, BoundStatement, DeclaredType, RangeTable, inner, string_of,
-    strings_of,
+    BindContext, Binder, Bound, BoundStatement, DeclaredType, NO_LOCATION, RangeTable, node_of,
+    string_of, strings_of,
 };
 
 /// The maximum length of a target list, which is the row codec's column limit.
@@ -94,7 +94,7 @@ impl BindContext<'_> {
 
     /// Refuses types that cannot be compared: `json`, where different texts can mean the same
     /// value, and `void`.
-    pub(crate) fn comparable(&self, ty: TypeId, what: &str, location: i32) -> Result<()> {
+    pub(crate) fn check_comparable(&self, ty: TypeId, what: &str, location: i32) -> Result<()> {
         if ty.has_order() || what == "equality" && ty.has_equality() {
             return Ok(());
         }
@@ -121,16 +121,16 @@ impl Binder<'_> {
         &mut self,
         BoundSelect { mut query, columns }: BoundSelect,
     ) -> BoundStatement {
-        self.connect(&query);
+        self.add_foreign_key_tables(&query);
         query.relations = std::mem::take(&mut self.range_table.tables);
         (Bound::Query(Box::new(query)), columns.into_iter().map(result_column).collect())
     }
 
-    /// Binds a SELECT at any level. With `settles`, its untyped literals become text.
+    /// Binds a SELECT at any level. With `resolves_unknowns`, its untyped literals become text.
     pub(crate) fn select(
         &mut self,
         select: &protobuf::SelectStmt,
-        settles: bool,
+        resolves_unknowns: bool,
     ) -> Result<BoundSelect> {
         refuse_absent_clauses(select)?;
         let with = self.with_clause(select.with_clause.as_ref())?;
@@ -138,7 +138,7 @@ impl Binder<'_> {
         let selected = if is_set || !select.values_lists.is_empty() {
             self.select_rows(select, is_set)
         } else {
-            self.plain_select(select, settles)
+            self.plain_select(select, resolves_unknowns)
         };
         let BoundSelect { query, columns } = selected?;
         let mut query = counts::compute_outside(self, query, &columns)?;
@@ -156,11 +156,11 @@ impl Binder<'_> {
         };
         refuse_locking(&select.locking_clause, why)?;
         let selected = if is_set { self.set_query(select)? } else { self.values_query(select)? };
-        self.arranged(select, selected, is_set)
+        self.apply_order_and_limit(select, selected, is_set)
     }
 
     /// Applies ORDER BY, LIMIT and OFFSET to a set operation or VALUES.
-    pub(super) fn arranged(
+    pub(super) fn apply_order_and_limit(
         &mut self,
         select: &protobuf::SelectStmt,
         selected: BoundSelect,
@@ -173,7 +173,7 @@ impl Binder<'_> {
             self.sort_clause(item, false, &mut query.targets, &mut query.sort)?;
             if is_set && query.targets.len() > before {
                 let message = "invalid UNION/INTERSECT/EXCEPT ORDER BY clause";
-                let location = sorted_at(inner(item.first()));
+                let location = sorted_at(node_of(item.first()));
                 return Err(self
                     .error(sqlstate::FEATURE_NOT_SUPPORTED, location, message)
                     .with_detail("Only result column names can be used, not expressions or functions.")
@@ -192,16 +192,16 @@ impl Binder<'_> {
     fn plain_select(
         &mut self,
         select: &protobuf::SelectStmt,
-        settles: bool,
+        resolves_unknowns: bool,
     ) -> Result<BoundSelect> {
         // Bind the clauses in PostgreSQL's order, which determines the types of parameters.
         let mut from = self.bind_from(&select.from_clause)?;
-        self.level.no_sets_in = None;
+        self.level.no_set_functions_in = None;
         self.window_clause(&select.window_clause)?;
         let TargetList { mut targets, declared } = self.target_list(&select.target_list)?;
-        let filter = inner(select.where_clause.as_deref());
+        let filter = node_of(select.where_clause.as_deref());
         let mut filter = filter.map(|node| self.condition(node, "WHERE", "WHERE")).transpose()?;
-        let having = inner(select.having_clause.as_deref());
+        let having = node_of(select.having_clause.as_deref());
         let mut having = having.map(|node| self.condition(node, "HAVING", "")).transpose()?;
         let distinct = !select.distinct_clause.is_empty();
         let is_on = select.distinct_clause.iter().any(|node| node.node.is_some());
@@ -209,8 +209,8 @@ impl Binder<'_> {
         self.sort_clause(&select.sort_clause, distinct && !is_on, &mut targets, &mut sort)?;
         let mut group = self.group_clause(select, &mut targets)?;
         let distinct_on = self.distinct_clause(select, &sort, &mut targets)?;
-        self.level.no_sets_in = Some("this clause");
-        let mut listed = self.take_listed();
+        self.level.no_set_functions_in = Some("this clause");
+        let mut listed = self.take_target_set_calls();
         if listed.is_some() && !self.level.windows.is_empty() {
             return Err(Error::unsupported(
                 "combining a set-returning function with a window function",
@@ -223,8 +223,8 @@ impl Binder<'_> {
         let (mut limit, with_ties) = self.limit_clause(select)?;
 
         // Type the remaining untyped targets, and resolve grouping sets.
-        if settles {
-            self.settle_targets(&mut targets)?;
+        if resolves_unknowns {
+            self.resolve_unknown_targets(&mut targets)?;
         }
         let exprs = targets.iter_mut().map(|target| &mut target.expr).chain(&mut having);
         self.resolve_sets(&mut group, exprs.chain(listed.iter_mut().flat_map(arguments_mut)))?;
@@ -242,7 +242,7 @@ impl Binder<'_> {
         let conditions = filter.iter_mut().chain(&mut having);
         self.collations().assign_each(conditions.chain(&mut offset).chain(&mut limit))?;
 
-        let columns = self.shown_columns(&targets, &declared, &collations);
+        let columns = self.result_columns(&targets, &declared, &collations);
         let mut query = Query {
             filter,
             windows,
@@ -291,18 +291,18 @@ impl Binder<'_> {
         place_sets(self, query, calls)
     }
 
-    /// Binds a select list or RETURNING, expanding stars and naming the columns. A later clause may
-    /// still type an untyped target, so the caller must call `settle_targets`.
+    /// Binds a select list or RETURNING, expanding stars and naming the columns. A later clause may still
+    /// type an untyped target, so the caller must call `resolve_unknown_targets`.
     pub(crate) fn target_list(&mut self, items: &[protobuf::Node]) -> Result<TargetList> {
         let mut list = TargetList {
             targets: Vec::with_capacity(items.len()),
             declared: Vec::with_capacity(items.len()),
         };
         for item in items {
-            let Some(Node::ResTarget(item)) = inner(Some(item)) else {
-                return Err(Error::unsupported(words::of(inner(Some(item)))));
+            let Some(Node::ResTarget(item)) = node_of(Some(item)) else {
+                return Err(Error::unsupported(words::of(node_of(Some(item)))));
             };
-            let value = inner(item.val.as_deref()).expect("a target has a value");
+            let value = node_of(item.val.as_deref()).expect("a target has a value");
 
             // The forms of `*` expand to several targets.
             if let Some(fields) = self.expanded_star(value)? {
@@ -318,7 +318,9 @@ impl Binder<'_> {
             let bound = self.expr(value)?;
             let name = if item.name.is_empty() { column_name(value) } else { item.name.clone() };
             if item.name.is_empty() {
-                self.note(|notes| notes.unnamed_targets.push((item.location, name.clone())));
+                self.note_for_printing(|notes| {
+                    notes.unnamed_targets.push((item.location, name.clone()));
+                });
             }
             self.range_table.add_target(&mut list, NamedValue { name, value: bound });
         }
@@ -333,7 +335,7 @@ impl Binder<'_> {
     #[inline(never)]
     fn expanded_star(&mut self, value: &Node) -> Result<Option<Vec<NamedValue>>> {
         if let Node::ColumnRef(column) = value
-            && matches!(inner(column.fields.last()), Some(Node::AStar(_)))
+            && matches!(node_of(column.fields.last()), Some(Node::AStar(_)))
         {
             return self.star(column).map(Some);
         }
@@ -341,7 +343,7 @@ impl Binder<'_> {
         let field = |node| Ok(NamedValue { value: self.expr(node)?, name: column_name(node) });
         references
             .iter()
-            .filter_map(|node| inner(Some(node)))
+            .filter_map(|node| node_of(Some(node)))
             .map(field)
             .collect::<Result<_>>()
             .map(Some)
@@ -351,13 +353,13 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// `42P08` for a parameter that has got another type since it was bound.
-    pub(crate) fn settle_targets(&mut self, targets: &mut [Target]) -> Result<()> {
-        targets.iter_mut().try_for_each(|target| self.settle_target(target))
+    pub(crate) fn resolve_unknown_targets(&mut self, targets: &mut [Target]) -> Result<()> {
+        targets.iter_mut().try_for_each(|target| self.resolve_unknown_target(target))
     }
 
-    pub(super) fn settle_target(&mut self, target: &mut Target) -> Result<()> {
+    pub(super) fn resolve_unknown_target(&mut self, target: &mut Target) -> Result<()> {
         if target.expr.ty == TypeId::UNKNOWN {
-            target.expr = self.settle(target.expr.clone(), -1)?;
+            target.expr = self.resolve_unknown(target.expr.clone(), NO_LOCATION)?;
         }
         Ok(())
     }
@@ -398,7 +400,7 @@ impl Binder<'_> {
     }
 
     /// The result columns of the visible targets, with these declared types and collations.
-    pub(crate) fn shown_columns(
+    pub(crate) fn result_columns(
         &self,
         targets: &[Target],
         declared: &[DeclaredType],
@@ -410,7 +412,7 @@ impl Binder<'_> {
                 name: target.name.clone(),
                 ty: target.expr.ty,
                 typmod: target.expr.typmod,
-                collation: clauses::of_fields(&self.context, &self.range_table, &target.expr)
+                collation: clauses::field_collation(&self.context, &self.range_table, &target.expr)
                     .filter(|_| {
                         target.expr.ty.element().unwrap_or(target.expr.ty) == TypeId::RECORD
                     })
@@ -430,30 +432,30 @@ impl Binder<'_> {
         let Node::ColumnRef(column) = node else { return Ok(None) };
         let [field] = column.fields.as_slice() else { return Ok(None) };
         let Some(name) = string_of(field) else { return Ok(None) };
-        let mut found: Option<usize> = None;
+        let mut position: Option<usize> = None;
         for (at, target) in targets.iter().enumerate() {
             if target.hidden || target.name != name {
                 continue;
             }
-            let differs = found
+            let differs = position
                 .and_then(|first| targets.get(first))
                 .is_some_and(|first| first.expr != target.expr);
             if differs {
                 let message = format!("{clause} \"{name}\" is ambiguous");
                 return Err(self.error(sqlstate::AMBIGUOUS_COLUMN, column.location, message));
             }
-            found = found.or(Some(at));
+            position = position.or(Some(at));
         }
-        self.note(|notes| {
-            notes.outputs.extend(found.map(|at| (column.location, (at, clause == "GROUP BY"))));
+        self.note_for_printing(|notes| {
+            notes.outputs.extend(position.map(|at| (column.location, (at, clause == "GROUP BY"))));
         });
-        Ok(found)
+        Ok(position)
     }
 
     /// Binds an expression of GROUP BY.
     pub(super) fn group_item(&mut self, node: &Node, targets: &mut [Target]) -> Result<Expr> {
         let key = self.group_key(node, targets)?;
-        self.context.comparable(key.ty, "equality", location_of(node))?;
+        self.context.check_comparable(key.ty, "equality", location_of(node))?;
         let mut is_window = |expr: &Expr| match expr.kind {
             ExprKind::Column { relation, .. } => {
                 self.level.windows.iter().any(|window| window.relation == relation)
@@ -478,7 +480,7 @@ impl Binder<'_> {
         let is_input = match node {
             Node::ColumnRef(column) => match strings_of(&column.fields).as_slice() {
                 [name] => {
-                    let is_column = self.level.scope.bare(name)?.is_some();
+                    let is_column = self.level.scope.unqualified_column(name)?.is_some();
                     if !is_column {
                         bound_names::reserve(self, &self.level.scope, None, name);
                     }
@@ -501,7 +503,7 @@ impl Binder<'_> {
         if let Some(at) = targets.iter().position(|target| is_same(&target.expr, &bound)) {
             return target_as_key(self, targets, at);
         }
-        self.settle(bound, location_of(node))
+        self.resolve_unknown(bound, location_of(node))
     }
 
     /// Adds the grouping to a query, and rewrites its targets as expressions over groups.
@@ -566,7 +568,7 @@ impl Binder<'_> {
         node: Option<&protobuf::Node>,
         clause: &'static str,
     ) -> Result<Option<Expr>> {
-        let Some(node) = inner(node) else { return Ok(None) };
+        let Some(node) = node_of(node) else { return Ok(None) };
         if matches!(node, Node::AConst(constant) if constant.isnull) {
             return Ok(None);
         }
@@ -575,11 +577,11 @@ impl Binder<'_> {
         self.level.no_aggregates_in = None;
         let mut bound = bound?.expr;
         self.routines.make_distinct(&mut bound);
-        let mut is_own = |expr: &Expr| match expr.kind {
+        let mut is_local_column = |expr: &Expr| match expr.kind {
             ExprKind::Column { relation, .. } => self.level.scope.relations.contains(&relation),
             _ => false,
         };
-        if bound.any(&mut is_own) {
+        if bound.any(&mut is_local_column) {
             let message = format!("argument of {clause} must not contain variables");
             return Err(self.error(sqlstate::INVALID_COLUMN_REFERENCE, location_of(node), message));
         }
@@ -593,7 +595,7 @@ pub(super) fn result_column(column: RangeColumn) -> ResultColumn {
         domain: column
             .declared
             .domain()
-            .or((column.declared == DeclaredType::Mixed).then_some(LOST)),
+            .or((column.declared == DeclaredType::Mixed).then_some(UNKNOWN_DOMAIN)),
         row_type: column.declared.table(),
         described: None,
         name: column.name,

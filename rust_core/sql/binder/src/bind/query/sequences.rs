@@ -15,21 +15,21 @@ pub(crate) fn range_sequence(
     binder: &mut Binder<'_>,
     range: &protobuf::RangeVar,
 ) -> Result<Option<(JoinTree, Scope)>> {
-    let found = binder.resolver().relation(&range.schemaname, &range.relname);
-    let Some(found) = found.filter(|table| table.sequence.is_some()) else { return Ok(None) };
-    view::record_read(binder, range, &found);
-    let oid = Expr::constant(Datum::Registered(TypeId::REGCLASS, found.oid), TypeId::REGCLASS);
+    let sequence = binder.resolver().relation(&range.schemaname, &range.relname);
+    let Some(sequence) = sequence.filter(|table| table.sequence.is_some()) else { return Ok(None) };
+    view::record_read(binder, range, &sequence);
+    let oid = Expr::constant(Datum::Registered(TypeId::REGCLASS, sequence.oid), TypeId::REGCLASS);
     let [last_value, is_called] = STATE.map(|call| ExprKind::Call(call, vec![oid.clone()]));
-    let of = |kind, ty| Expr { kind, ty, typmod: NO_TYPMOD };
+    let expr_of = |kind, ty| Expr { kind, ty, typmod: NO_TYPMOD };
     let values = [
-        ("last_value", of(last_value, TypeId::INT8)),
+        ("last_value", expr_of(last_value, TypeId::INT8)),
         // Leaders reserve values, and a sequence has no log to count them in.
         ("log_cnt", Expr::constant(Datum::Int8(0), TypeId::INT8)),
-        ("is_called", of(is_called, TypeId::BOOL)),
+        ("is_called", expr_of(is_called, TypeId::BOOL)),
     ];
     let (mut columns, mut targets) = (Vec::new(), Vec::new());
     for (attnum, (name, expr)) in (1..).zip(values) {
-        let origin = (found.oid, attnum);
+        let origin = (sequence.oid, attnum);
         columns.push(RangeColumn {
             name: name.to_owned(),
             ty: expr.ty,
@@ -52,9 +52,10 @@ pub(crate) fn range_sequence(
 /// sequence positions, so a statement that uses the column fetches each one that its role may
 /// see.
 pub(crate) fn show_last_values(binder: &mut Binder<'_>, scope: &mut Scope) -> Result<()> {
-    let is_it = |table: &Table| table.schema == "pg_catalog" && table.name == "pg_sequences";
+    let is_pg_sequences =
+        |table: &Table| table.schema == "pg_catalog" && table.name == "pg_sequences";
     let Some(item) =
-        scope.items.first_mut().filter(|item| item.table.as_deref().is_some_and(is_it))
+        scope.items.first_mut().filter(|item| item.table.as_deref().is_some_and(is_pg_sequences))
     else {
         return Ok(());
     };
@@ -77,7 +78,7 @@ pub(crate) fn show_last_values(binder: &mut Binder<'_>, scope: &mut Scope) -> Re
     };
 
     // Build a CASE with one arm per visible sequence. An unused sequence stays NULL.
-    let of = |kind, ty| Expr { kind, ty, typmod: NO_TYPMOD };
+    let expr_of = |kind, ty| Expr { kind, ty, typmod: NO_TYPMOD };
     let mut whens = Vec::new();
     for sequence in catalog.tables().filter(may_see) {
         let mut conditions = Vec::new();
@@ -89,11 +90,11 @@ pub(crate) fn show_last_values(binder: &mut Binder<'_>, scope: &mut Scope) -> Re
             Expr::constant(Datum::Registered(TypeId::REGCLASS, sequence.oid), TypeId::REGCLASS);
         let [last_value, is_called] = STATE.map(|call| ExprKind::Call(call, vec![oid.clone()]));
         conditions.push(Expr::condition(is_called));
-        whens.push((Expr::condition(ExprKind::And(conditions)), of(last_value, TypeId::INT8)));
+        whens.push((Expr::condition(ExprKind::And(conditions)), expr_of(last_value, TypeId::INT8)));
     }
 
     if !whens.is_empty() {
-        last.value = of(
+        last.value = expr_of(
             ExprKind::Case { whens, otherwise: Some(Box::new(last.value.expr.clone())) },
             TypeId::INT8,
         )

@@ -16,7 +16,7 @@ use crate::bind::expr::domain_arrays::{DomainArray, convert_alternatives};
 use crate::bind::expr::{collation, location_of};
 use crate::bind::scope::RangeColumn;
 use crate::bind::typed::has_records;
-use crate::bind::{Binder, DeclaredType, TypedExpr, inner};
+use crate::bind::{Binder, DeclaredType, NO_LOCATION, TypedExpr, node_of};
 
 /// One side of a set operation.
 pub(crate) struct Arm {
@@ -48,7 +48,7 @@ impl Binder<'_> {
         let [left, right] = places;
         let left = self.counted_arm(select.larg.as_deref(), left)?;
         let right = self.counted_arm(select.rarg.as_deref(), right)?;
-        self.joined(select, left, right)
+        self.combine_arms(select, left, right)
     }
 
     /// Binds one side. `counts` names the set operation if it counts that side's rows, which
@@ -65,7 +65,7 @@ impl Binder<'_> {
     }
 
     /// Combines the two sides of a set operation.
-    pub(crate) fn joined(
+    pub(crate) fn combine_arms(
         &mut self,
         select: &protobuf::SelectStmt,
         mut left: Arm,
@@ -80,7 +80,7 @@ impl Binder<'_> {
         if !select.all || operation != SetOperation::Union {
             clauses::check_compared(name, &columns)?;
         }
-        let of = match joined_already(left.selected.query, operation, select.all) {
+        let of = match flatten_set_operation(left.selected.query, operation, select.all) {
             Ok(mut of) => {
                 of.push(right.selected.query);
                 of
@@ -102,7 +102,8 @@ impl Binder<'_> {
         let width = left.selected.columns.len();
         if width != right.selected.columns.len() {
             let message = format!("each {name} query must have the same number of columns");
-            let location = right.locations.iter().copied().find(|at| *at >= 0).unwrap_or(-1);
+            let location =
+                right.locations.iter().copied().find(|at| *at >= 0).unwrap_or(NO_LOCATION);
             return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
         }
 
@@ -112,7 +113,7 @@ impl Binder<'_> {
                 let value = Expr { typmod: column.typmod, ..Expr::null(column.ty) };
                 (
                     TypedExpr::new(value, column.declared),
-                    arm.locations.get(at).copied().unwrap_or(-1),
+                    arm.locations.get(at).copied().unwrap_or(NO_LOCATION),
                 )
             };
             let (of_left, of_right) = (shape(left), shape(right));
@@ -144,7 +145,7 @@ impl Binder<'_> {
             column.collation = match (left.has_collate(at), right.has_collate(at)) {
                 (true, false) => column.collation,
                 (false, true) => other.collation,
-                _ => clauses::of_set_column(column.collation, other.collation)?,
+                _ => clauses::set_column_collation(column.collation, other.collation)?,
             };
         }
         Ok(columns)
@@ -165,16 +166,16 @@ impl Binder<'_> {
             self.level.scope = scope;
             return arm;
         }
-        let selected = self.inside(|binder| binder.select(select, false))?;
+        let selected = self.in_subquery(|binder| binder.select(select, false))?;
         let width = selected.columns.len();
-        let mut locations: Vec<i32> = match select.values_lists.first().and_then(|n| inner(Some(n)))
-        {
-            Some(Node::List(row)) => places(&row.items),
-            _ => places(&select.target_list),
-        };
+        let mut locations: Vec<i32> =
+            match select.values_lists.first().and_then(|n| node_of(Some(n))) {
+                Some(Node::List(row)) => locations_of(&row.items),
+                _ => locations_of(&select.target_list),
+            };
         if locations.len() != width {
             // A star expands to several columns.
-            let first = locations.first().copied().unwrap_or(-1);
+            let first = locations.first().copied().unwrap_or(NO_LOCATION);
             locations = vec![first; width];
         }
         Ok(Arm { selected, locations })
@@ -204,7 +205,7 @@ impl Binder<'_> {
         }
         let target = arm.selected.query.targets.get_mut(at).expect("a target for each column");
         let value = std::mem::replace(&mut target.expr, Expr::null(ty));
-        let location = arm.locations.get(at).copied().unwrap_or(-1);
+        let location = arm.locations.get(at).copied().unwrap_or(NO_LOCATION);
         target.expr = match array {
             Some(array) => array.cast(self, value, true)?.expr,
             None => self.cast_implicitly(value, ty, location)?,
@@ -220,18 +221,18 @@ impl Binder<'_> {
         // Bind all rows first: a column's type depends on every row.
         let mut rows: Vec<Vec<(TypedExpr, i32)>> = Vec::with_capacity(select.values_lists.len());
         for list in &select.values_lists {
-            let Some(Node::List(list)) = inner(Some(list)) else {
-                return Err(self.unsupported(-1, words::of(inner(Some(list)))));
+            let Some(Node::List(list)) = node_of(Some(list)) else {
+                return Err(self.unsupported(NO_LOCATION, words::of(node_of(Some(list)))));
             };
             let mut row = Vec::with_capacity(list.items.len());
             self.level.no_aggregates_in = Some("VALUES");
             for item in expanded_values(self, list)?.iter() {
-                let node = inner(Some(item)).expect("a list of values has values");
+                let node = node_of(Some(item)).expect("a list of values has values");
                 row.push((self.expr(node)?, location_of(node)));
             }
             self.level.no_aggregates_in = None;
             if rows.first().is_some_and(|first| first.len() != row.len()) {
-                let location = row.first().map_or(-1, |(_, location)| *location);
+                let location = row.first().map_or(NO_LOCATION, |(_, location)| *location);
                 let message = "VALUES lists must all be the same length";
                 return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
             }
@@ -259,7 +260,7 @@ impl Binder<'_> {
                 name: format!("column{}", at + 1),
                 ty,
                 typmod: typmod.unwrap_or(NO_TYPMOD),
-                collation: collation::common(
+                collation: collation::common_collation(
                     &mut self.collations(),
                     rows.iter_mut().map(|row| &mut row[at].0.expr),
                 )?,
@@ -284,18 +285,20 @@ impl Binder<'_> {
 }
 
 /// The positions of a list's items in the text.
-pub(crate) fn places(nodes: &[protobuf::Node]) -> Vec<i32> {
-    let place = |node: &protobuf::Node| match inner(Some(node)) {
-        Some(Node::ResTarget(target)) => inner(target.val.as_deref()).map_or(-1, location_of),
+pub(crate) fn locations_of(nodes: &[protobuf::Node]) -> Vec<i32> {
+    let place = |node: &protobuf::Node| match node_of(Some(node)) {
+        Some(Node::ResTarget(target)) => {
+            node_of(target.val.as_deref()).map_or(NO_LOCATION, location_of)
+        }
         Some(node) => location_of(node),
-        None => -1,
+        None => NO_LOCATION,
     };
     nodes.iter().map(place).collect()
 }
 
 /// Flattens a set operation of the wanted kind into its operands. Otherwise returns the query as
 /// `Err`.
-fn joined_already(
+fn flatten_set_operation(
     mut query: Query,
     wanted: SetOperation,
     wants_all: bool,
@@ -319,7 +322,8 @@ fn joined_already(
     Err(Box::new(query))
 }
 
-/// The values of a row, with the columns of each `t.*`. In the views of earlier releases that is one value.
+/// The values of a row, with each `t.*` expanded to its columns. In views from earlier releases, `t.*` stays
+/// one value.
 fn expanded_values<'l>(
     binder: &Binder<'_>,
     list: &'l protobuf::List,
@@ -330,7 +334,7 @@ fn expanded_values<'l>(
     }
     if binder.routines.is_printed {
         return Err(binder
-            .unsupported(-1, "a star in the VALUES of a stored query")
+            .unsupported(NO_LOCATION, "a star in the VALUES of a stored query")
             .with_hint("List the columns."));
     }
     Ok(list

@@ -45,28 +45,28 @@ impl Binder<'_> {
         let maybe = |value: Option<&str>| value.map_or(Datum::Null, Datum::text);
 
         // One row of VALUES per setting, in the order of `COLUMNS`.
-        let rows = facts().map(|of| {
-            let words = of.words.map_or(Datum::Null, |words| {
+        let rows = facts().map(|setting_facts| {
+            let words = setting_facts.words.map_or(Datum::Null, |words| {
                 let words: Vec<Datum> = words.iter().map(|word| text(word)).collect();
                 let words = Column::from_datums(TypeId::TEXT, &words);
                 Datum::Array(Array::list(TypeId::TEXT_ARRAY, words).into())
             });
-            let context = if of.is_fixed { "internal" } else { "user" };
+            let context = if setting_facts.is_fixed { "internal" } else { "user" };
             let values = [
-                text(of.name),
+                text(setting_facts.name),
                 Datum::Null,
-                maybe(of.unit),
+                maybe(setting_facts.unit),
                 Datum::Null,
-                text(description(of.name)),
+                text(description(setting_facts.name)),
                 Datum::Null,
                 text(context),
-                text(of.ty),
+                text(setting_facts.ty),
                 Datum::Null,
-                maybe(of.min.as_deref()),
-                maybe(of.max.as_deref()),
+                maybe(setting_facts.min.as_deref()),
+                maybe(setting_facts.max.as_deref()),
                 words,
-                text(of.default),
-                text(of.default),
+                text(setting_facts.default),
+                text(setting_facts.default),
                 Datum::Null,
                 Datum::Null,
                 Datum::Bool(false),
@@ -75,8 +75,9 @@ impl Binder<'_> {
             // The current value is a call, so that it is read at each execution.
             let row = values.into_iter().zip(COLUMNS).map(|(value, (name, ty))| match name {
                 "setting" => {
-                    let of = vec![Expr::constant(text(of.name), TypeId::TEXT)];
-                    Expr::call(RAW, of, ty)
+                    let setting_facts =
+                        vec![Expr::constant(text(setting_facts.name), TypeId::TEXT)];
+                    Expr::call(RAW, setting_facts, ty)
                 }
                 _ => Expr::constant(value, ty),
             });

@@ -18,7 +18,7 @@ use crate::bind::expr::collation::has_own_order;
 use crate::bind::expr::composites::named_row;
 use crate::bind::expr::{int4, location_of, text};
 use crate::bind::scope::{NamedValue, RangeColumn};
-use crate::bind::{BindContext, Binder, inner, strings_of};
+use crate::bind::{BindContext, Binder, NO_LOCATION, node_of, strings_of};
 
 /// The first field of a breadth-first order.
 const DEPTH: &str = "*DEPTH*";
@@ -38,7 +38,7 @@ struct AddedColumn {
     /// The positions and names of the key columns.
     keys: Vec<(usize, String)>,
     content: Content,
-    /// Its description in errors.
+    /// The column's description in errors.
     role: &'static str,
 }
 
@@ -127,7 +127,7 @@ impl Traversal {
         if self.0.is_empty() {
             return side.query;
         }
-        let mut query = around(binder, side);
+        let mut query = wrap_in_subquery(binder, side);
         for added in &self.0 {
             let value = match &added.content {
                 Content::Path => of_elements(added.column.ty, vec![added.row(&query, None)]),
@@ -156,14 +156,17 @@ impl Traversal {
             side.columns.push(column);
         }
 
-        let mut query = around(binder, side);
+        let mut query = wrap_in_subquery(binder, side);
         let previous = query.targets.split_off(width);
         for (at, added) in self.0.iter().enumerate() {
             let old = previous[at].expr.clone();
             let value = match &added.content {
-                Content::Path => {
-                    call_by_name(binder, "array_append", vec![old, added.row(&query, None)], -1)?
-                }
+                Content::Path => call_by_name(
+                    binder,
+                    "array_append",
+                    vec![old, added.row(&query, None)],
+                    NO_LOCATION,
+                )?,
                 Content::Level => {
                     let first = int4(0);
                     let name = text(DEPTH);
@@ -173,8 +176,8 @@ impl Traversal {
                 Content::Mark { if_cycle, otherwise } => {
                     query.filter = Some(binder.operator_by_name("<>", old, if_cycle.clone())?);
                     let searched = vec![previous[at + 1].expr.clone(), added.row(&query, None)];
-                    let place = call_by_name(binder, "array_position", searched, -1)?;
-                    let whens = vec![(place.is(Test::Null), otherwise.clone())];
+                    let position = call_by_name(binder, "array_position", searched, NO_LOCATION)?;
+                    let whens = vec![(position.is(Test::Null), otherwise.clone())];
                     let kind =
                         ExprKind::Case { whens, otherwise: Some(Box::new(if_cycle.clone())) };
                     Expr { kind, ..Expr::null(if_cycle.ty) }
@@ -211,7 +214,8 @@ fn depth(levels: i64) -> Expr {
     Expr::constant(Datum::Int8(levels), TypeId::INT8)
 }
 
-fn around(binder: &mut Binder<'_>, side: BoundSelect) -> Query {
+/// Wraps a side of the UNION in a subquery, and selects all its columns.
+fn wrap_in_subquery(binder: &mut Binder<'_>, side: BoundSelect) -> Query {
     binder.select_from(Rows::Query(Box::new(Nested::of(side.query))), side.columns).query
 }
 
@@ -236,8 +240,8 @@ fn working_relation(side: &Query, number: u16) -> Result<u16> {
     if side.distinct || side.grouping.is_some() || side.targets.iter().any(|target| target.hidden) {
         return Err(Error::unsupported("SEARCH or CYCLE with a grouped or sorted recursive term"));
     }
-    let found = side.derived().find(|derived| derived.rows == Rows::Cte(number));
-    found.map(|derived| derived.relation).ok_or_else(|| {
+    let self_reference = side.derived().find(|derived| derived.rows == Rows::Cte(number));
+    self_reference.map(|derived| derived.relation).ok_or_else(|| {
         Error::unsupported("SEARCH or CYCLE with the recursive reference in a subquery")
     })
 }
@@ -254,7 +258,7 @@ fn keys(
             let message = format!("{clause} column \"{name}\" not in WITH query column list");
             return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         };
-        if keys.iter().any(|(known, _)| *known == at) {
+        if keys.iter().any(|(key_position, _)| *key_position == at) {
             let message = format!("{clause} column \"{name}\" specified more than once");
             return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
@@ -270,11 +274,11 @@ fn keys(
 
 fn mark(binder: &mut Binder<'_>, cycle: &CteCycleClause) -> Result<Content> {
     let nodes = [cycle.cycle_mark_value.as_deref(), cycle.cycle_mark_default.as_deref()];
-    let [first, second] = nodes.map(|node| inner(node).map_or(-1, location_of));
-    let if_cycle = binder.child(nodes[0])?;
-    let otherwise = binder.child(nodes[1])?;
+    let [first, second] = nodes.map(|node| node_of(node).map_or(NO_LOCATION, location_of));
+    let if_cycle = binder.bind_operand(nodes[0])?;
+    let otherwise = binder.bind_operand(nodes[1])?;
     let ty = binder.resolver().common_type(&[(&if_cycle, first), (&otherwise, second)], "CYCLE")?;
-    binder.context.comparable(ty, "equality", -1)?;
+    binder.context.check_comparable(ty, "equality", NO_LOCATION)?;
     Ok(Content::Mark {
         if_cycle: binder.cast_implicitly(if_cycle.expr, ty, first)?,
         otherwise: binder.cast_implicitly(otherwise.expr, ty, second)?,

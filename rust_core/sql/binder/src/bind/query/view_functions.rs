@@ -7,7 +7,7 @@ use phantom_ir::bound::JoinTree;
 
 use crate::bind::scope::Scope;
 use crate::bind::stored::constants::TextOrigin;
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, node_of, strings_of};
 
 /// The view and the columns of a function.
 fn source(function: &str) -> Option<(&'static str, &'static str)> {
@@ -33,8 +33,8 @@ pub(super) fn bind(
     range: &protobuf::RangeFunction,
 ) -> Result<Option<(JoinTree, Scope)>> {
     let [item] = range.functions.as_slice() else { return Ok(None) };
-    let Some(Node::List(list)) = inner(Some(item)) else { return Ok(None) };
-    let Some(Node::FuncCall(call)) = inner(list.items.first()) else { return Ok(None) };
+    let Some(Node::List(list)) = node_of(Some(item)) else { return Ok(None) };
+    let Some(Node::FuncCall(call)) = node_of(list.items.first()) else { return Ok(None) };
     let ([name] | ["pg_catalog", name]) = strings_of(&call.funcname)[..] else { return Ok(None) };
     let is_plain = call.args.is_empty() && !range.ordinality && range.coldeflist.is_empty();
     let is_stored = matches!(binder.source.origin, TextOrigin::Definition(_));

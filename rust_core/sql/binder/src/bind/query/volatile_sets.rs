@@ -23,7 +23,8 @@ const SERIES: u32 = 1067;
 /// The OID of `int4(bool)`.
 const BOOL_TO_INT4: u32 = 2558;
 
-/// Refuses the same volatile set twice. Equal calls share their results, while PostgreSQL makes both.
+/// Refuses the same volatile set-returning call twice. Here equal calls share their results, while PostgreSQL
+/// runs both.
 ///
 /// # Errors
 /// `0A000`.
@@ -44,7 +45,8 @@ pub(super) fn check_repeats(listed: &Derived, targets: &[Target]) -> Result<()> 
     Ok(())
 }
 
-/// Ties such calls to the input rows, at any depth. It must follow simplification, which may fold the neighbour.
+/// Ties such calls to the input rows, at any depth. This must run after simplification, which could fold the
+/// added call away.
 ///
 /// # Errors
 /// `0A000` if the input has no column.
@@ -95,9 +97,10 @@ pub(crate) fn tie_to_rows(
         columns.truncate(1);
     }
 
-    let own: Vec<u16> = query.from.iter().flat_map(|tree| tree.relations().0).collect();
+    let from_relations: Vec<u16> = query.from.iter().flat_map(|tree| tree.relations().0).collect();
     for item in items(&mut query.from) {
-        let is_lateral = item.relations().1.iter().any(|relation| own.contains(relation));
+        let is_lateral =
+            item.relations().1.iter().any(|relation| from_relations.contains(relation));
         if let JoinTree::Derived(derived) = item
             && (is_filtered || !is_lateral)
             && tied.contains(&derived.relation)

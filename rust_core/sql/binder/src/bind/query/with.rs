@@ -10,7 +10,7 @@ use phantom_parser::words;
 use super::nested::{BoundSelect, rename};
 use super::recursive::OpenRecursion;
 use crate::bind::scope::{RangeColumn, Scope};
-use crate::bind::{BindContext, Binder, inner};
+use crate::bind::{BindContext, Binder, NO_LOCATION, node_of};
 
 /// The error for a write in the WITH of a subquery.
 pub(crate) const NOT_AT_TOP: &str =
@@ -46,15 +46,15 @@ pub(crate) struct NamedCte {
 
 /// The WITH queries that the current query can name.
 pub(crate) struct CteScope {
-    /// Those in scope, innermost last.
+    /// The WITH queries in scope, innermost last.
     pub visible: Vec<NamedCte>,
-    /// The names of those that are defined later in their lists.
+    /// The names of the WITH queries that are defined later in their lists.
     later: Vec<String>,
     /// The error for a write in the next WITH; `None` for the first WITH of a statement that may have one.
     pub write_refusal: Option<&'static str>,
     /// The working tables of recursive queries, as referenced inside them.
     pub working_tables: Set<u16>,
-    /// Their columns from SEARCH and CYCLE, which `*` leaves out.
+    /// The working tables' columns from SEARCH and CYCLE, which `*` leaves out.
     pub unstarred: Vec<Expr>,
 }
 
@@ -92,7 +92,7 @@ impl BindContext<'_> {
         &self,
         cte: &'c protobuf::CommonTableExpr,
     ) -> Result<(&'c Node, &'c protobuf::SelectStmt)> {
-        match inner(cte.ctequery.as_deref()).expect("the grammar gives a query") {
+        match node_of(cte.ctequery.as_deref()).expect("the grammar gives a query") {
             node @ Node::SelectStmt(select) => Ok((node, select)),
             node => {
                 let what = format!("{} in WITH", words::of(Some(node)));
@@ -114,8 +114,8 @@ impl Binder<'_> {
         // Names must be unique, and only a top-level WITH may write.
         let mut queries: Vec<&protobuf::CommonTableExpr> = Vec::with_capacity(clause.ctes.len());
         for node in &clause.ctes {
-            let Some(Node::CommonTableExpr(cte)) = inner(Some(node)) else {
-                return Err(self.unsupported(clause.location, words::of(inner(Some(node)))));
+            let Some(Node::CommonTableExpr(cte)) = node_of(Some(node)) else {
+                return Err(self.unsupported(clause.location, words::of(node_of(Some(node)))));
             };
             if queries.iter().any(|other| other.ctename == cte.ctename) {
                 let message =
@@ -123,10 +123,10 @@ impl Binder<'_> {
                 return Err(self.error(sqlstate::DUPLICATE_ALIAS, cte.location, message));
             }
             if let Some(message) = no_writes.filter(|_| write_of(cte).is_some()) {
-                let location = if message == NOT_AT_TOP { cte.location } else { -1 };
+                let location = if message == NOT_AT_TOP { cte.location } else { NO_LOCATION };
                 return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
             }
-            self.note(|notes| notes.cte_names.extend([cte.ctename.clone()]));
+            self.note_for_printing(|notes| notes.cte_names.extend([cte.ctename.clone()]));
             queries.push(cte);
         }
 
@@ -147,20 +147,20 @@ impl Binder<'_> {
         }
 
         // Otherwise bind in written order. `later` lets an error explain a forward reference.
-        let around = self.ctes.later.len();
+        let outer_later_len = self.ctes.later.len();
         self.ctes.later.extend(queries.iter().rev().map(|cte| cte.ctename.clone()));
         for cte in queries {
             with.push(self.cte_query(cte)?);
             self.ctes.later.pop();
         }
-        assert_eq!(self.ctes.later.len(), around, "each query of WITH was bound");
+        assert_eq!(self.ctes.later.len(), outer_later_len, "each query of WITH was bound");
         Ok(with)
     }
 
     fn cte_query(&mut self, cte: &protobuf::CommonTableExpr) -> Result<Cte> {
         super::traversal::refuse_clauses(&self.context, cte)?;
         let BoundSelect { query, columns } = match write_of(cte) {
-            Some(node) => self.inside(|binder| binder.write(node))?,
+            Some(node) => self.in_subquery(|binder| binder.write(node))?,
             None => self.inner_select(self.context.cte_select(cte)?.0, true)?,
         };
         let number = self.range_table.next_cte;
@@ -220,7 +220,7 @@ impl Binder<'_> {
 
 /// The INSERT, UPDATE or DELETE of a query of WITH, if it is one.
 fn write_of(cte: &protobuf::CommonTableExpr) -> Option<&Node> {
-    inner(cte.ctequery.as_deref()).filter(|node| is_write(node))
+    node_of(cte.ctequery.as_deref()).filter(|node| is_write(node))
 }
 
 /// See `Cte::is_materialized`.

@@ -84,12 +84,12 @@ impl Binder<'_> {
                 self.partition_route(child, root)?,
             ));
         }
-        let own = map.partition_of(keys, None);
+        let direct_route = map.partition_of(keys, None);
         if whens.is_empty() {
-            return Ok(own);
+            return Ok(direct_route);
         }
         Ok(Expr {
-            kind: ExprKind::Case { whens, otherwise: Some(Box::new(own)) },
+            kind: ExprKind::Case { whens, otherwise: Some(Box::new(direct_route)) },
             ty: TypeId::OID,
             typmod: NO_TYPMOD,
         })

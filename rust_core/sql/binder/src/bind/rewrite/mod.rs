@@ -1,7 +1,7 @@
 //! Rewrites a bound query for row security and for partitions.
 //!
-//! Both run after the statement's privileges are known, so neither policies nor partitions add to those on its
-//! own tables.
+//! Both rewrites run after the statement's privileges are known, so neither policies nor partitions add to
+//! the privileges that its own tables need.
 
 pub mod bounds;
 pub(super) mod partitions;
@@ -54,20 +54,20 @@ fn tables_in_from(query: &mut Query) -> Vec<u16> {
 
 /// The conditions of WHERE and ON that a row of a table in FROM must satisfy in order to matter.
 fn conditions_on(query: &Query, relation: u16) -> Vec<Expr> {
-    let has_it = |tree: &JoinTree| tree.relations().0.contains(&relation);
-    let (mut found, mut tree) =
-        (Expr::split_all(query.filter.clone()), query.from.iter().find(|tree| has_it(tree)));
+    let has_relation = |tree: &JoinTree| tree.relations().0.contains(&relation);
+    let (mut conditions, mut tree) =
+        (Expr::split_all(query.filter.clone()), query.from.iter().find(|tree| has_relation(tree)));
     while let Some(JoinTree::Join { kind, left, right, on }) = tree {
-        let is_left = has_it(left);
+        let is_left = has_relation(left);
         match kind {
-            JoinKind::Inner => found.extend(Expr::split_all(on.clone())),
-            JoinKind::Full => found.clear(),
+            JoinKind::Inner => conditions.extend(Expr::split_all(on.clone())),
+            JoinKind::Full => conditions.clear(),
             _ if is_left => {}
-            _ => found = Expr::split_all(on.clone()),
+            _ => conditions = Expr::split_all(on.clone()),
         }
         tree = Some(if is_left { left } else { right });
     }
-    found
+    conditions
 }
 
 /// Runs `change` on a query without its checks and generated columns, whose relation 0 is the new row.
@@ -75,11 +75,11 @@ fn without_rules(query: &mut Query, change: impl FnOnce(&mut Query)) {
     let take = |query: &mut Query| {
         (std::mem::take(&mut query.checks), std::mem::take(&mut query.generated))
     };
-    let (own, of_with) =
+    let (query_rules, cte_rules) =
         (take(query), query.with.iter_mut().map(|cte| take(&mut cte.query)).collect::<Vec<_>>());
     change(query);
-    (query.checks, query.generated) = own;
-    for (cte, rules) in query.with.iter_mut().zip(of_with) {
+    (query.checks, query.generated) = query_rules;
+    for (cte, rules) in query.with.iter_mut().zip(cte_rules) {
         (cte.query.checks, cte.query.generated) = rules;
     }
 }
@@ -104,18 +104,18 @@ fn select(from: JoinTree, values: impl IntoIterator<Item = Expr>, filter: Option
     Query { filter, ..Query::select(vec![from], values.into_iter().map(Target::of).collect()) }
 }
 
-fn add_columns(query: &Query, of: u16, found: &mut Map<u16, Expr>) {
+fn add_columns(query: &Query, source_relation: u16, columns: &mut Map<u16, Expr>) {
     query.for_each_expr(&mut |expr| {
         expr.any(&mut |node| {
             if let ExprKind::Column { relation, attnum } = node.kind
-                && relation == of
+                && relation == source_relation
             {
-                found.entry(attnum).or_insert_with(|| node.clone());
+                columns.entry(attnum).or_insert_with(|| node.clone());
             }
             false
         });
     });
-    query.for_each_part(&mut |part| add_columns(part, of, found));
+    query.for_each_part(&mut |part| add_columns(part, source_relation, columns));
 }
 
 /// Replaces a table in FROM with derived rows. `rows` receives the columns that the query reads.

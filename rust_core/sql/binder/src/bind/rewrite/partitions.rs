@@ -36,11 +36,11 @@ use crate::bind::{Binder, constraints};
 /// The most relations of a statement, each use of a partition included. Their numbers must stay below `DERIVED`.
 const PARTITIONS_MAX: usize = 10_000;
 
-/// A partition that has rows, and its gates.
+/// A partition that stores rows, and its gates.
 type Leaf = (Arc<Table>, Vec<Expr>);
 
 /// The demands on the partitions of one relation.
-struct Search<'s> {
+struct PartitionSearch<'s> {
     /// The table and the relation whose columns the conditions read.
     row: (&'s Table, u16),
     conditions: Vec<Expr>,
@@ -111,7 +111,7 @@ pub(crate) fn expand(
     }
     copies.extend(expander.write(query)?);
     query.with.extend(copies);
-    binder.connect(query);
+    binder.add_foreign_key_tables(query);
     query.relations = std::mem::take(&mut binder.range_table.tables);
     collation::strip(query);
     Ok(())
@@ -171,7 +171,7 @@ impl Expander<'_, '_> {
         let selected = self.selection.get(&PartitionUse::Scan(relation));
         self.leaves(
             table,
-            &Search {
+            &PartitionSearch {
                 row: (table, relation),
                 conditions: conditions_on(query, relation),
                 joined,
@@ -181,7 +181,7 @@ impl Expander<'_, '_> {
     }
 
     /// The partitions under `table` that have rows and meet a search, in the order of their bounds.
-    fn leaves(&mut self, table: &Arc<Table>, search: &Search<'_>) -> Result<Vec<Leaf>> {
+    fn leaves(&mut self, table: &Arc<Table>, search: &PartitionSearch<'_>) -> Result<Vec<Leaf>> {
         let catalog = self.binder.context.catalog;
         let Some(map) = PartitionMap::of(catalog, table) else {
             return Ok(vec![(Arc::clone(table), Vec::new())]);
@@ -212,15 +212,15 @@ impl Expander<'_, '_> {
 
         // The undecided tests go with each leaf.
         tests.retain(KeyTest::has_variables);
-        let mut found = Vec::new();
+        let mut matching_leaves = Vec::new();
         for (oid, edges) in map.edges() {
             let Some(child) = catalog.table_by_oid(oid).filter(is_needed) else { continue };
             for (leaf, mut gates) in self.leaves(child, search)? {
                 gates.extend(tests.iter().map(|test| test.gate(&edges)));
-                found.push((leaf, gates));
+                matching_leaves.push((leaf, gates));
             }
         }
-        Ok(found)
+        Ok(matching_leaves)
     }
 
     /// Narrows the scans of partitions, and makes the locks on partitioned tables name their partitions.
@@ -364,7 +364,7 @@ impl Expander<'_, '_> {
                 Selector::Routed(routes_of(&write.command, route, self.has_triggers)?)
                     .select(&|expr| self.constant(expr))
             });
-        let search = Search {
+        let search = PartitionSearch {
             row: (table, write.target),
             conditions: Vec::new(),
             joined: Set::new(),
@@ -391,7 +391,7 @@ impl Expander<'_, '_> {
         leaf: &Arc<Table>,
         replaces: bool,
     ) -> Result<()> {
-        if write.is_merge() && own_columns(leaf, table).next().is_some() {
+        if write.is_merge() && extra_columns(leaf, table).next().is_some() {
             return Err(Error::unsupported(format!(
                 "MERGE into \"{}\", whose child \"{}\" has further columns,",
                 table.name, leaf.name
@@ -412,7 +412,7 @@ impl Expander<'_, '_> {
                 renumber(assignments);
                 // A child's triggers may also change the columns that its parent lacks.
                 if self.has_triggers && !leaf.triggers.is_empty() {
-                    let own = own_columns(leaf, table).filter(|(_, column)| column.is_writable());
+                    let own = extra_columns(leaf, table).filter(|(_, column)| column.is_writable());
                     assignments.extend(
                         own.map(|(attnum, column)| (attnum, Expr::column(new, attnum, column.ty))),
                     );
@@ -464,7 +464,7 @@ impl Expander<'_, '_> {
 }
 
 /// The columns of a child that its ancestor lacks.
-fn own_columns<'t>(
+fn extra_columns<'t>(
     child: &'t Table,
     ancestor: &'t Table,
 ) -> impl Iterator<Item = (u16, &'t Column)> {
@@ -502,11 +502,11 @@ fn inserter(write: &Query, table: &Table) -> Query {
 
 /// The indexes of a partition that correspond to a conflict target.
 fn arbiters_of(arbiters: &[u32], table: &Table, leaf: &Table) -> Result<Vec<u32>> {
-    let own = |oid: &u32| match table.indexes.iter().find(|index| index.oid == *oid) {
+    let partition_index = |oid: &u32| match table.indexes.iter().find(|index| index.oid == *oid) {
         Some(index) => leaf.index_like(table, index).map(|index| index.oid),
         None => leaf.has_key_like(table).then_some(0),
     };
-    arbiters.iter().map(own).collect::<Option<_>>().ok_or_else(|| {
+    arbiters.iter().map(partition_index).collect::<Option<_>>().ok_or_else(|| {
         let message =
             "there is no unique or exclusion constraint matching the ON CONFLICT specification";
         Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message)

@@ -18,7 +18,7 @@ use super::bounds::columns_as;
 use super::{derive_item, select, substituted, tables_in_from, try_inside};
 use crate::bind::expr::collation;
 use crate::bind::scope::{RangeEntry, Scope};
-use crate::bind::{Binder, inner, view};
+use crate::bind::{Binder, node_of, view};
 
 /// The deepest nesting of tables whose policies read each other.
 const NESTED_MAX: usize = 32;
@@ -82,13 +82,13 @@ struct Applier<'b, 'a> {
     unread: Set<u16>,
     /// The relations whose rows are locked.
     locked: Set<u16>,
-    /// The tables in whose policies' subqueries the walk is.
+    /// The tables whose policies' subqueries are being visited, to detect recursion.
     active: Vec<u32>,
     needs: Vec<Need>,
 }
 
 /// A relation whose policies apply.
-struct Restricted {
+struct RestrictedRelation {
     relation: u16,
     table: Arc<Table>,
     role: u32,
@@ -97,7 +97,7 @@ struct Restricted {
 /// Conditions of which a row must satisfy one, and the name of the policy if that is restrictive.
 type Requirement<'t> = (Option<&'t str>, Vec<&'t PolicyCondition>);
 
-impl Restricted {
+impl RestrictedRelation {
     /// An expression that reads the table, and so keeps a condition without columns at its scan.
     fn witness(&self) -> Option<Expr> {
         let first =
@@ -155,7 +155,7 @@ impl Applier<'_, '_> {
     }
 
     /// The relation with its role, if policies apply to it.
-    fn restricted(&mut self, relation: u16) -> Result<Option<Restricted>> {
+    fn restricted(&mut self, relation: u16) -> Result<Option<RestrictedRelation>> {
         let (table, context) = (self.table(relation), *self.binder.context);
         // Memberships and BYPASSRLS decide the plan, even that of an exempt role.
         self.binder.dependencies.follows_catalog |= table.security.is_enabled;
@@ -177,7 +177,7 @@ impl Applier<'_, '_> {
             return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
                 .with_hint(if is_owner() { hint } else { "" }));
         }
-        Ok(Some(Restricted { relation, table, role }))
+        Ok(Some(RestrictedRelation { relation, table, role }))
     }
 
     /// Filters a table in FROM.
@@ -205,12 +205,12 @@ impl Applier<'_, '_> {
                 .map(|expr| expr.is(Test::False))
                 .into_iter()
                 .collect()
-        } else if let Some(of) =
+        } else if let Some(restricted) =
             self.restricted(relation)?.filter(|_| !self.unread.contains(&relation))
         {
             let commands =
                 if is_locked { &[Policy::UPDATE, Policy::SELECT][..] } else { &[Policy::SELECT] };
-            of.filter(self.visible(&of, commands)?)
+            restricted.filter(self.visible(&restricted, commands)?)
         } else {
             return Ok(());
         };
@@ -235,16 +235,18 @@ impl Applier<'_, '_> {
         {
             query.filter = Some(Expr::truth(false));
         }
-        let Some(of) = self.restricted(target)? else { return Ok(()) };
+        let Some(restricted) = self.restricted(target)? else { return Ok(()) };
         let reads = needs::reads_target(query) && !self.unread.contains(&target)
             || self.compared.contains(&target);
-        let with = |command| if reads { vec![command, Policy::SELECT] } else { vec![command] };
-        let (inserting, updating) = (with(Policy::INSERT), with(Policy::UPDATE));
+        let with_select =
+            |command| if reads { vec![command, Policy::SELECT] } else { vec![command] };
+        let (inserting, updating) = (with_select(Policy::INSERT), with_select(Policy::UPDATE));
         let commands = match &mut query.command {
             Command::Insert(insert) => {
                 if let Some(update) = &mut insert.update {
-                    let allowed = Expr::all(self.assertions(&of, &updating, Some("new"))?)
-                        .expect("a check exists");
+                    let allowed =
+                        Expr::all(self.assertions(&restricted, &updating, Some("new"))?)
+                            .expect("a check exists");
                     // Even a leakproof WHERE would reveal the row's values, by whether the statement fails.
                     update.filter = Some(
                         update.filter.take().unwrap_or_else(|| Expr::truth(true)).only_if(allowed),
@@ -253,14 +255,14 @@ impl Applier<'_, '_> {
                 [Some(inserting), insert.update.as_ref().map(|_| updating)]
             }
             Command::Update { .. } => {
-                self.restrict_target(query, &of, &updating)?;
+                self.restrict_target(query, &restricted, &updating)?;
                 [None, Some(updating)]
             }
-            _ => return self.restrict_target(query, &of, &with(Policy::DELETE)),
+            _ => return self.restrict_target(query, &restricted, &with_select(Policy::DELETE)),
         };
         let new_row = columns_as((&table, target), (&table, 0));
         for (event, commands) in [Event::Insert, Event::Update].into_iter().zip(commands) {
-            for condition in self.assertions(&of, &commands.unwrap_or_default(), None)? {
+            for condition in self.assertions(&restricted, &commands.unwrap_or_default(), None)? {
                 query.checks.push(Checked::on_event(event, substituted(condition, &new_row)));
             }
         }
@@ -271,57 +273,55 @@ impl Applier<'_, '_> {
     fn restrict_target(
         &mut self,
         query: &mut Query,
-        of: &Restricted,
+        restricted: &RestrictedRelation,
         commands: &[&str],
     ) -> Result<()> {
         if query.is_merge() {
-            query.filter = Expr::all(self.assertions(of, &commands[..1], Some("target"))?);
+            query.filter =
+                Expr::all(self.assertions(restricted, &commands[..1], Some("target"))?);
             return Ok(());
         }
-        let visible = self.visible(of, commands)?;
-        let mut own = Expr::split_all(query.filter.take());
+        let visible = self.visible(restricted, commands)?;
+        let mut user_conditions = Expr::split_all(query.filter.take());
         // A volatile policy must run once for a row, so the conditions that could reveal the row follow it in one CASE.
         let follows = |expr: &mut Expr| {
             visible.is_volatile()
                 && !expr.is_leakproof()
                 && !expr.has_subquery()
-                && !reads(expr, |relation| relation != of.relation)
+                && !reads(expr, |relation| relation != restricted.relation)
         };
-        let following = Expr::all(own.extract_if(.., follows).collect());
-        let mut filter = of.filter(visible.clone());
+        let following = Expr::all(user_conditions.extract_if(.., follows).collect());
+        let mut filter = restricted.filter(visible.clone());
         if let Some(following) = following {
-            filter[0] = of.marked(following.only_if(visible.clone()));
+            filter[0] = restricted.marked(following.only_if(visible.clone()));
         }
 
         // A scan may check such a policy last, so each expression that could reveal a row checks it again.
         let guard = |expr: &mut Expr| {
-            if !expr.is_leakproof() && reads(expr, |relation| relation == of.relation) {
-                *expr = expr.clone().only_if(of.marked(visible.clone()));
+            if !expr.is_leakproof() && reads(expr, |relation| relation == restricted.relation) {
+                *expr = expr.clone().only_if(restricted.marked(visible.clone()));
             }
         };
         if visible.has_subquery() || visible.may_be_volatile() {
-            own.iter_mut().for_each(guard);
+            user_conditions.iter_mut().for_each(guard);
         }
 
-        query.filter = Expr::all([filter, own].concat());
+        query.filter = Expr::all([filter, user_conditions].concat());
         Ok(())
     }
 
     /// The requirements of some commands on existing rows, or on new ones.
     fn requirements<'t>(
         &self,
-        of: &'t Restricted,
+        restricted: &'t RestrictedRelation,
         commands: &[&str],
         is_new: bool,
     ) -> Vec<Requirement<'t>> {
         let mut all = Vec::new();
         for command in commands {
-            let policies = of
-                .table
-                .security
-                .policies
-                .iter()
-                .filter(|policy| policy.applies(command, of.role, self.binder.context.catalog));
+            let policies = restricted.table.security.policies.iter().filter(|policy| {
+                policy.applies(command, restricted.role, self.binder.context.catalog)
+            });
 
             // New rows use WITH CHECK if the policy has one, and otherwise USING.
             let condition = |policy: &'t Policy| {
@@ -332,7 +332,8 @@ impl Applier<'_, '_> {
                     .or(policy.using.as_ref())
             };
 
-            // Any one permissive policy must hold, and every restrictive one. PostgreSQL tries the former from the last name on.
+            // Any one permissive policy must hold, and every restrictive one. PostgreSQL tries the permissive
+            // ones in reverse order of their names.
             let (permissive, restrictive): (Vec<_>, Vec<_>) =
                 policies.partition(|policy| policy.is_permissive);
             let named = restrictive
@@ -352,34 +353,39 @@ impl Applier<'_, '_> {
     }
 
     /// The condition under which some commands see a row.
-    fn visible(&mut self, of: &Restricted, commands: &[&str]) -> Result<Expr> {
+    fn visible(&mut self, restricted: &RestrictedRelation, commands: &[&str]) -> Result<Expr> {
         let all = self
-            .requirements(of, commands, false)
+            .requirements(restricted, commands, false)
             .into_iter()
-            .map(|(_, conditions)| self.any_of(of, &conditions));
+            .map(|(_, conditions)| self.any_of(restricted, &conditions));
         Ok(Expr::all(all.collect::<Result<_>>()?).expect("a command has a requirement"))
     }
 
-    /// Conditions that fail for a forbidden new row or, with the word for it, for a forbidden `existing` row.
+    /// Conditions that fail for a forbidden new row. If `existing` is set, they check an existing row
+    /// instead, and the error calls the row by that word.
     fn assertions(
         &mut self,
-        of: &Restricted,
+        restricted: &RestrictedRelation,
         commands: &[&str],
         existing: Option<&str>,
     ) -> Result<Vec<Expr>> {
         let (row, clause) = existing.map_or(("new", ""), |row| (row, " (USING expression)"));
-        let all = self.requirements(of, commands, existing.is_none()).into_iter().map(|(name, conditions)| {
-            let (name, table) = (name.map_or_else(String::new, |name| format!(" \"{name}\"")), &of.table.name);
+        let all = self.requirements(restricted, commands, existing.is_none()).into_iter().map(|(name, conditions)| {
+            let (name, table) = (name.map_or_else(String::new, |name| format!(" \"{name}\"")), &restricted.table.name);
             let message = format!("{row} row violates row-level security policy{name}{clause} for table \"{table}\"");
-            Ok(self.any_of(of, &conditions)?.or_fail(sqlstate::INSUFFICIENT_PRIVILEGE, &message, of.witness()))
+            Ok(self.any_of(restricted, &conditions)?.or_fail(sqlstate::INSUFFICIENT_PRIVILEGE, &message, restricted.witness()))
         });
         all.collect()
     }
 
-    fn any_of(&mut self, of: &Restricted, conditions: &[&PolicyCondition]) -> Result<Expr> {
-        let bound = conditions
-            .iter()
-            .map(|condition| self.condition(of, condition).map_err(|error| error.with_position(0)));
+    fn any_of(
+        &mut self,
+        restricted: &RestrictedRelation,
+        conditions: &[&PolicyCondition],
+    ) -> Result<Expr> {
+        let bound = conditions.iter().map(|condition| {
+            self.condition(restricted, condition).map_err(|error| error.with_position(0))
+        });
         let mut bound = bound.collect::<Result<Vec<_>>>()?;
         if bound.len() > 1 {
             return Ok(Expr::condition(ExprKind::Or(bound)));
@@ -388,7 +394,11 @@ impl Applier<'_, '_> {
     }
 
     /// Binds a stored condition, and applies policies to the tables that it reads.
-    fn condition(&mut self, of: &Restricted, stored: &PolicyCondition) -> Result<Expr> {
+    fn condition(
+        &mut self,
+        restricted: &RestrictedRelation,
+        stored: &PolicyCondition,
+    ) -> Result<Expr> {
         // The condition is stored as the WHERE clause of a query on the table.
         let parsed =
             phantom_parser::parse(&stored.query.text)?.pop().map(|statement| statement.node);
@@ -396,12 +406,12 @@ impl Applier<'_, '_> {
         else {
             return Err(Error::internal("a policy has no query"));
         };
-        let node = inner(parsed.where_clause.as_deref())
+        let node = node_of(parsed.where_clause.as_deref())
             .ok_or_else(|| Error::internal("a policy has no condition"))?;
 
         // Bind it like a view, isolated from the statement's scope.
         let bound = self.binder.isolated(None, |binder| {
-            binder.source.views.push(Arc::new(stored.as_view(&of.table, of.role)));
+            binder.source.views.push(Arc::new(stored.as_view(&restricted.table, restricted.role)));
             let table = view::table_at_creation(
                 &binder.context,
                 &binder.source,
@@ -410,17 +420,19 @@ impl Applier<'_, '_> {
             )
             .expect("the query reads the policy's table");
             binder.level.scope =
-                Scope::of(of.relation, &RangeEntry::of_table(&named.name, table), false);
+                Scope::of(restricted.relation, &RangeEntry::of_table(&named.name, table), false);
             let mut bound = binder.condition(node, "POLICY", "policy expressions")?;
             binder.collations().assign_each([&mut bound]).map(|()| bound)
         })?;
 
         // Its subqueries may lead back to this table's policies.
         if bound.has_subquery()
-            && (self.active.contains(&of.table.oid) || self.active.len() >= NESTED_MAX)
+            && (self.active.contains(&restricted.table.oid) || self.active.len() >= NESTED_MAX)
         {
-            let message =
-                format!("infinite recursion detected in policy for relation \"{}\"", of.table.name);
+            let message = format!(
+                "infinite recursion detected in policy for relation \"{}\"",
+                restricted.table.name
+            );
             return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
         }
 
@@ -431,7 +443,7 @@ impl Applier<'_, '_> {
             Query { filter: Some(bound), relations, ..Query::select(Vec::new(), Vec::new()) };
         self.owners.extend(seen.owners.clone());
         self.needs.extend(needs::of(&query, seen, self.binder.context.catalog));
-        self.active.push(of.table.oid);
+        self.active.push(restricted.table.oid);
         self.query(&mut query)?;
         self.active.pop();
         Ok(query.filter.expect("the filter was set"))

@@ -10,7 +10,7 @@ use phantom_ir::partition_map::pruning::{KeyTest, Selector};
 use phantom_optimizer::simplify::Values;
 use phantom_statement::internal_requests::is_internal_request;
 use phantom_statement::partition_choice::{PartitionChoice, PartitionUse, QueryCounts};
-use phantom_statement::{SessionUse, is_asked};
+use phantom_statement::{SessionUse, is_session_call};
 
 use super::{conditions_on, substituted, tables_in_from, try_inside};
 use crate::bind::Binder;
@@ -60,7 +60,7 @@ pub(crate) fn choice_of(
     let counts = QueryCounts {
         relations: query.relations.len(),
         derived: binder.range_table.next_derived,
-        common: binder.range_table.next_cte,
+        ctes: binder.range_table.next_cte,
     };
     let mut pending: Vec<_> =
         tables.into_iter().flatten().flat_map(|table| catalog.partition_tree(table)).collect();
@@ -95,7 +95,7 @@ pub(super) fn has_row_triggers(statement: &Query) -> bool {
 /// Whether a value can be computed from the parameters alone, before the statement runs.
 fn is_known_first(value: &Expr) -> bool {
     let mut needs_state = |expr: &Expr| {
-        is_asked(expr)
+        is_session_call(expr)
             || is_internal_request(expr)
             || matches!(expr.kind, ExprKind::Call(oid, _) if asks_catalog(oid))
     };
@@ -131,13 +131,16 @@ pub(super) fn route_of(
 
 /// The partition of each row that a command writes, if all are known before it runs.
 pub(super) fn routes_of(command: &Command, route: &Expr, has_triggers: bool) -> Option<Vec<Expr>> {
-    let with = |values: Values| Some(substituted(route.clone(), &values)).filter(is_known_first);
+    let route_with =
+        |values: Values| Some(substituted(route.clone(), &values)).filter(is_known_first);
     match command {
-        Command::Insert(insert) => insert.rows.iter().map(|row| with(values_of(row))).collect(),
+        Command::Insert(insert) => {
+            insert.rows.iter().map(|row| route_with(values_of(row))).collect()
+        }
         // Only an updated row is routed after its triggers.
         Command::Update { assignments } if !has_triggers => {
             let values = assignments.iter().map(|(attnum, value)| ((0, *attnum), value.clone()));
-            Some(vec![with(values.collect())?])
+            Some(vec![route_with(values.collect())?])
         }
         _ => None,
     }

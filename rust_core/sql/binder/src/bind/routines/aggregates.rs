@@ -7,9 +7,9 @@ use phantom_base::{Error, Result};
 use phantom_catalog::{Declared, Mode, Parameter, Routine};
 use phantom_ir::bound::Expr;
 use phantom_statement::routine::{Callee, Shape};
-use phantom_types::{KEPT_SCHEMA, TypeId};
+use phantom_types::{STORED_TYPE_SCHEMA, TypeId};
 
-use crate::bind::{Binder, TypedExpr, word, wrapped};
+use crate::bind::{Binder, NO_LOCATION, TypedExpr, word, wrap_node};
 
 /// An aggregate with the two further parameters of its body: the state, and the array.
 pub(super) fn with_body_parameters(routine: &Routine) -> Option<Arc<Routine>> {
@@ -31,14 +31,14 @@ pub(super) fn with_body_parameters(routine: &Routine) -> Option<Arc<Routine>> {
 
 fn cast(value: &protobuf::Node, ty: TypeId) -> protobuf::Node {
     let names = match ty.user_type() {
-        Some(_) => vec![word(KEPT_SCHEMA), word(&ty.0.to_string())],
+        Some(_) => vec![word(STORED_TYPE_SCHEMA), word(&ty.0.to_string())],
         None => vec![word("pg_catalog"), word(ty.name())],
     };
-    let type_name = Some(protobuf::TypeName { names, location: -1, ..Default::default() });
-    wrapped(Node::TypeCast(Box::new(protobuf::TypeCast {
+    let type_name = Some(protobuf::TypeName { names, location: NO_LOCATION, ..Default::default() });
+    wrap_node(Node::TypeCast(Box::new(protobuf::TypeCast {
         arg: Some(Box::new(value.clone())),
         type_name,
-        location: -1,
+        location: NO_LOCATION,
     })))
 }
 
@@ -51,11 +51,11 @@ pub(super) fn collect_arguments(
     callee: &Callee,
     arguments: &mut [TypedExpr],
 ) -> Result<Arc<Callee>> {
-    let [own @ .., _state, array] = arguments else {
+    let [user_arguments @ .., _state, array] = arguments else {
         unreachable!("the body has two more parameters")
     };
-    let mut values = Vec::with_capacity(own.len());
-    for ((argument, node), ty) in own.iter_mut().zip(&call.args).zip(given) {
+    let mut values = Vec::with_capacity(user_arguments.len());
+    for ((argument, node), ty) in user_arguments.iter_mut().zip(&call.args).zip(given) {
         // A literal may have taken the domain of another argument.
         let domain = argument.declared.domain().filter(|_| *ty == TypeId::UNKNOWN);
         let wanted = domain.map_or(argument.ty, TypeId);
@@ -64,13 +64,13 @@ pub(super) fn collect_arguments(
     }
 
     // Arrays of different lengths can only be collected inside records.
-    if !matches!(own, [only] if !only.ty.is_array()) {
+    if !matches!(user_arguments, [only] if !only.ty.is_array()) {
         if call.agg_distinct && !call.agg_order.is_empty() && values != call.args {
             return Err(Error::unsupported(
                 "DISTINCT with ORDER BY in a user's aggregate whose arguments need casts",
             ));
         }
-        values = vec![wrapped(Node::RowExpr(Box::new(protobuf::RowExpr {
+        values = vec![wrap_node(Node::RowExpr(Box::new(protobuf::RowExpr {
             args: values,
             ..Default::default()
         })))];
@@ -79,10 +79,10 @@ pub(super) fn collect_arguments(
     // With DISTINCT the sort key is the argument, and needs the same cast.
     let mut call = call.clone();
     if let (true, [ty], [order]) = (call.agg_distinct, given, call.agg_order.as_mut_slice())
-        && *ty != own[0].ty
+        && *ty != user_arguments[0].ty
         && let Some(Node::SortBy(by)) = &mut order.node
     {
-        by.node = by.node.as_deref().map(|node| Box::new(cast(node, own[0].ty)));
+        by.node = by.node.as_deref().map(|node| Box::new(cast(node, user_arguments[0].ty)));
     }
 
     let funcname = vec![word("pg_catalog"), word("array_agg")];
@@ -94,7 +94,7 @@ pub(super) fn collect_arguments(
     })))?;
 
     let mut parameters = callee.parameters.clone();
-    parameters[own.len() + 1] = Shape::of(array.ty);
+    parameters[user_arguments.len() + 1] = Shape::of(array.ty);
     Ok(Arc::new(
         Callee::new(callee.code.clone(), parameters, Arc::clone(&callee.columns), false)
             .with_collation(callee.collation),

@@ -69,7 +69,7 @@ pub(crate) fn or_routine(binder: &mut Binder<'_>, expr: Expr) -> Expr {
     call(&mut binder.routines, *oid, arguments.clone(), expr.ty)
 }
 
-/// The call that stands for `current_user` or one of its kin, unless the value can be a constant.
+/// The call that stands for `current_user` or a similar keyword, unless the value can be a constant.
 pub(crate) fn identity_call(
     binder: &mut Binder<'_>,
     oid: u32,

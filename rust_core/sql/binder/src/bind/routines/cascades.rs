@@ -22,7 +22,7 @@ use crate::bind::SessionContext;
 struct ActingKey<'c> {
     table: &'c Arc<Table>,
     key: &'c ForeignKey,
-    /// Whether the parent's row is deleted, for each kind of its change.
+    /// The kinds of change to the parent's rows that may occur: true for a delete, false for an update.
     causes: Set<bool>,
     needs_session: bool,
 }
@@ -51,9 +51,9 @@ pub(super) fn add_cascades(
                     || !change.is_named && change.may_move_rows(context)
             };
             let unseen = ActingKey { table: root, key, causes: Set::new(), needs_session: false };
-            let found = acting.entry(key.oid).or_insert(unseen);
-            found.causes.insert(is_delete);
-            found.needs_session |= all.iter().any(needs_session)
+            let acting_key = acting.entry(key.oid).or_insert(unseen);
+            acting_key.causes.insert(is_delete);
+            acting_key.needs_session |= all.iter().any(needs_session)
                 || !computed_columns(catalog, root, key, is_delete).is_empty();
 
             // A change that has gained columns may cascade further.
@@ -69,9 +69,12 @@ pub(super) fn add_cascades(
             check_distinguishable(catalog, root.table, root.key)?;
         }
         for table in catalog.partition_tree(root.table) {
-            let inherited =
-                table.declared_keys().filter(|own| origin(table, own, context).oid == root.key.oid);
-            actions.extend(inherited.map(|own| key_action(table, own, root, context)));
+            let inherited = table
+                .declared_keys()
+                .filter(|declared_key| origin(table, declared_key, context).oid == root.key.oid);
+            actions.extend(
+                inherited.map(|declared_key| key_action(table, declared_key, root, context)),
+            );
         }
     }
     Ok(actions)
@@ -84,7 +87,7 @@ fn actions_after<'c>(
 ) -> Vec<(&'c Arc<Table>, &'c ForeignKey, Event)> {
     let is_delete = parent.event == Event::Delete;
     let changed = parent.changed_columns(context);
-    let mut found = Vec::new();
+    let mut actions = Vec::new();
     for child in
         parent.table.referenced_by.iter().filter_map(|oid| context.catalog.table_by_oid(*oid))
     {
@@ -100,11 +103,11 @@ fn actions_after<'c>(
                 _ => Event::Update,
             };
             if is_delete || key.parent_columns.iter().any(|attnum| changed.contains(attnum)) {
-                found.push((child, key, event));
+                actions.push((child, key, event));
             }
         }
     }
-    found
+    actions
 }
 
 /// The key of the highest ancestor from which a partition has inherited a foreign key, or else that key itself.

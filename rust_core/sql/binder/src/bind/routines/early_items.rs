@@ -8,6 +8,7 @@ use phantom_ir::bound::{
     Cte, Derived, Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows, Subquery, SubqueryKind,
     Target,
 };
+use phantom_types::NO_TYPMOD;
 
 use super::for_all_queries;
 use crate::bind::Binder;
@@ -69,7 +70,7 @@ fn add_required_items<'q>(tree: &'q mut JoinTree, items: &mut Vec<&'q mut Derive
 
 /// `(SELECT true FROM item)`.
 fn has_row(binder: &mut Binder<'_>, item: &Derived) -> Expr {
-    let columns = item.types.iter().map(|ty| column("", *ty, -1)).collect();
+    let columns = item.types.iter().map(|ty| column("", *ty, NO_TYPMOD)).collect();
     let reader = JoinTree::Derived(Box::new(binder.derived("", item.rows.clone(), columns)));
     let nested = Nested::of(Query::select(vec![reader], vec![Target::of(Expr::truth(true))]));
     let subquery =

@@ -31,7 +31,7 @@ pub(super) fn executable_call(
     let clause = binder.level.no_aggregates_in.filter(|_| binder.level.is_table_expression());
     let is_stored = clause.is_some_and(|clause| clause != checks::WHERE);
     if is_stored && !is_immutable {
-        // Otherwise the caller refuses it, in the words of its clause.
+        // If the body is not immutable either, the caller refuses the call with the message for its clause.
         return Ok(super::zones::immutable_by_body(binder, callee, arguments));
     }
     // The only column of a body in SQL may be the result, or its only field.
@@ -52,21 +52,21 @@ pub(super) fn executable_call(
         || arguments.iter().any(|argument| argument.reads_columns());
     let is_scalar = callee.parameters.iter().all(|shape| matches!(shape, Shape::Scalar(..)));
     let may_be_pure = is_repeated && is_scalar && callee.columns[0].ty != TypeId::VOID;
-    let mut found = None;
+    let mut executable = None;
     if may_be_pure && is_immutable {
-        found = super::zones::immutable_call(binder, name, callee, arguments, is_stored);
+        executable = super::zones::immutable_call(binder, name, callee, arguments, is_stored);
     }
-    if found.is_none() && clause.is_none() {
-        found = binder.inlined(callee, arguments, false);
+    if executable.is_none() && clause.is_none() {
+        executable = binder.inlined(callee, arguments, false);
     }
-    if found.is_none() && may_be_pure && !is_immutable {
+    if executable.is_none() && may_be_pure && !is_immutable {
         let zone = &binder.context.eval.format.time_zone;
-        found = binder.pure_call(callee, arguments, false, zone);
+        executable = binder.pure_call(callee, arguments, false, zone);
     }
-    if found.is_none() && clause.is_none() {
-        found = super::subqueries::inlined_condition(binder, callee, arguments);
+    if executable.is_none() && clause.is_none() {
+        executable = super::subqueries::inlined_condition(binder, callee, arguments);
     }
-    let Some(clause) = clause.filter(|_| found.is_none()) else { return Ok(found) };
+    let Some(clause) = clause.filter(|_| executable.is_none()) else { return Ok(executable) };
     Err(Error::unsupported(format!("a call of function {} in {clause}", routine.name)).with_detail(
         "Such a function can only compute its result from its arguments, with built-in functions and others of its kind.",
     ))

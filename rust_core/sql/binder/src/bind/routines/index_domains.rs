@@ -11,7 +11,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{Formula, Index, Table};
 use phantom_ir::bound::{Checked, Command, Expr, Test};
-use phantom_types::kept_calls;
+use phantom_types::stored_calls;
 
 use super::inline::either;
 use super::zones::texts_differ;
@@ -111,7 +111,8 @@ fn refusal(index: &Index, differs: Expr, cause: &str) -> Checked {
     Checked { name: index.name.clone(), condition: required.is(Test::True) }
 }
 
-/// The condition that PostgreSQL would give a row another entry, from those for its formulas; `None` if none can differ.
+/// The condition that PostgreSQL would give a row another index entry, combined from the conditions for the
+/// index's formulas; `None` if no formula can differ.
 fn key_differs(
     binder: &mut Binder<'_>,
     table: &Arc<Table>,
@@ -150,7 +151,7 @@ fn differs_with_domains(
     formula: &Formula,
     clause: &'static str,
 ) -> Result<Option<Expr>> {
-    if kept_calls(&formula.text).is_empty() {
+    if stored_calls(&formula.text).is_empty() {
         return Ok(None);
     }
     let (of_index, Some(_)) = bound_with_refusal(binder, table, formula, clause)? else {
@@ -163,14 +164,15 @@ fn differs_with_domains(
     Ok(Some(texts_differ(of_index, with_domains)))
 }
 
-/// The same for the writer's settings, and the overloads that exist now.
+/// The condition that the writer's settings, or the overloads that exist now, would give a formula another
+/// value.
 fn differs_for_writer(
     binder: &mut Binder<'_>,
     table: &Arc<Table>,
     formula: &Formula,
     clause: &'static str,
 ) -> Result<Option<Expr>> {
-    if kept_calls(&formula.text).is_empty() {
+    if stored_calls(&formula.text).is_empty() {
         return Ok(None);
     }
     let (of_index, None) = bound_with_refusal(binder, table, formula, clause)? else {

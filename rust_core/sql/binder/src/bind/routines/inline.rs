@@ -16,9 +16,9 @@ use phantom_ir::bound::{Branching, DERIVED, Expr, ExprKind};
 use phantom_memory::Meter;
 use phantom_optimizer::simplify::fold::{self, is_repeatable};
 use phantom_statement::internal_requests::is_internal_request;
-use phantom_statement::is_asked;
+use phantom_statement::is_session_call;
 use phantom_statement::routine::program::{Op, Query, Sql, Target};
-use phantom_statement::routine::{Callee, Loaded, Shape};
+use phantom_statement::routine::{Callee, LoadedRoutine, Shape};
 use phantom_statement::schema::StepKind;
 use phantom_types::postgres::CastContext;
 use phantom_types::signature::Volatility;
@@ -33,7 +33,7 @@ use crate::bind::expr::is_null_test;
 use crate::bind::query::rows::rewrite;
 use crate::bind::scope::NamedValue;
 use crate::bind::stored::constants::TextOrigin;
-use crate::bind::{Binder, DeclaredType, TypedExpr, inner, wrapped};
+use crate::bind::{Binder, DeclaredType, NO_LOCATION, TypedExpr, node_of, wrap_node};
 
 /// The limits on one body: its length in bytes, the instructions on all its paths, and the nodes of an expression.
 const SOURCE_BYTES_MAX: usize = 4 << 10;
@@ -64,7 +64,7 @@ pub(super) fn needs_session(expr: &Expr) -> bool {
     expr.any(&mut |node| {
         let is_setting =
             matches!(&node.kind, ExprKind::Call(oid, _) if CURRENT_SETTING.contains(oid));
-        is_internal_request(node) || is_asked(node) && (!is_setting || node.reads_columns())
+        is_internal_request(node) || is_session_call(node) && (!is_setting || node.reads_columns())
     })
 }
 
@@ -151,7 +151,7 @@ impl Binder<'_> {
     pub(super) fn try_inlining<T>(
         &mut self,
         callee: &Arc<Callee>,
-        inline: impl FnOnce(&mut Self, &Loaded) -> Result<T>,
+        inline: impl FnOnce(&mut Self, &LoadedRoutine) -> Result<T>,
     ) -> Option<T> {
         let routine = callee.routine()?;
         let routines = &mut self.routines;
@@ -169,12 +169,10 @@ impl Binder<'_> {
         routines.inlined += 1;
 
         // Save the binder's state, to restore it if inlining fails.
-        let before = (
-            self.range_table.tables.len(),
-            self.seen.views.len(),
-            self.range_table.copied,
-            self.dependencies.is_single_use,
-        );
+        let table_count = self.range_table.tables.len();
+        let view_count = self.seen.views.len();
+        let copied = self.range_table.copied;
+        let was_single_use = self.dependencies.is_single_use;
         let needed = self.seen.routines.clone();
 
         // An inlined body has no variables with domains, so its calls must not apply any.
@@ -187,12 +185,15 @@ impl Binder<'_> {
         self.routines.applies_domains = applies_domains;
         self.routines.inlining.pop();
         if inlined.is_none() {
-            self.range_table.tables.truncate(before.0);
-            self.seen.owners.retain(|relation, _| usize::from(*relation) < before.0);
-            self.range_table.named_with_only.retain(|relation| usize::from(*relation) < before.0);
-            self.seen.views.truncate(before.1);
+            self.range_table.tables.truncate(table_count);
+            self.seen.owners.retain(|relation, _| usize::from(*relation) < table_count);
+            self.range_table
+                .named_with_only
+                .retain(|relation| usize::from(*relation) < table_count);
+            self.seen.views.truncate(view_count);
             self.seen.routines = needed;
-            (self.range_table.copied, self.dependencies.is_single_use) = (before.2, before.3);
+            self.range_table.copied = copied;
+            self.dependencies.is_single_use = was_single_use;
         }
         inlined
     }
@@ -219,15 +220,15 @@ impl Binder<'_> {
             let is_one =
                 |node: &Node| matches!(node, Node::AConst(constant) if constant.val == one.val);
             if !select.locking_clause.is_empty()
-                || !inner(select.limit_count.as_deref()).is_none_or(is_one)
+                || !node_of(select.limit_count.as_deref()).is_none_or(is_one)
             {
                 return Err(too_complex());
             }
-            select.limit_count = Some(Box::new(wrapped(Node::AConst(one))));
+            select.limit_count = Some(Box::new(wrap_node(Node::AConst(one))));
             select.limit_option = protobuf::LimitOption::Count.into();
             Node::SubLink(Box::new(protobuf::SubLink {
                 sub_link_type: SubLinkType::ExprSublink.into(),
-                subselect: Some(Box::new(wrapped(Node::SelectStmt(select)))),
+                subselect: Some(Box::new(wrap_node(Node::SelectStmt(select)))),
                 ..Default::default()
             }))
         };
@@ -236,7 +237,7 @@ impl Binder<'_> {
                 binder.source.origin = TextOrigin::Stored;
             }
             let value = binder.expr(&value)?;
-            binder.coerce(value.expr, ty, NO_TYPMOD, CastContext::Assignment, -1)
+            binder.coerce(value.expr, ty, NO_TYPMOD, CastContext::Assignment, NO_LOCATION)
         })?;
         // The result of a function has no modifier, and is no reference to a column.
         Ok(Expr { kind: ExprKind::Relabel(Box::new(value)), ty, typmod: NO_TYPMOD })
@@ -291,7 +292,7 @@ pub(super) fn either(condition: Expr, yes: Expr, no: Expr) -> Expr {
 /// A body in PL/pgSQL whose variables hold expressions.
 #[derive(Clone)]
 pub(super) struct SymbolicBody<'l> {
-    pub loaded: &'l Loaded,
+    pub loaded: &'l LoadedRoutine,
     /// The value of each slot.
     pub values: Vec<VariableValue>,
     /// The instructions that all paths together may still run.
@@ -303,7 +304,7 @@ const SPENT: ExprKind = ExprKind::Previous;
 
 impl<'l> SymbolicBody<'l> {
     /// A body whose variables are all NULL.
-    pub fn new(loaded: &'l Loaded) -> Self {
+    pub fn new(loaded: &'l LoadedRoutine) -> Self {
         let null = |shape: &Option<Shape>| match shape {
             Some(Shape::Scalar(ty, _)) => VariableValue::Scalar(Expr::null(*ty).into()),
             Some(Shape::Row(fields)) => VariableValue::Row(RowValue::null(fields)),
@@ -317,7 +318,10 @@ impl<'l> SymbolicBody<'l> {
     }
 
     /// A body whose input parameters have these values. Only a polymorphic one takes its argument's declared type.
-    pub fn called_with(loaded: &'l Loaded, arguments: impl Iterator<Item = TypedExpr>) -> Self {
+    pub fn called_with(
+        loaded: &'l LoadedRoutine,
+        arguments: impl Iterator<Item = TypedExpr>,
+    ) -> Self {
         let mut body = Self::new(loaded);
         for (slot, argument) in loaded.inputs.iter().zip(arguments) {
             let parameter =
@@ -338,7 +342,7 @@ impl<'l> SymbolicBody<'l> {
                 Expr { kind: SPENT, ty: value.ty, typmod: value.typmod }.into()
             }
         };
-        let held = |held: &VariableValue| match held {
+        let variable_value = |variable_value: &VariableValue| match variable_value {
             VariableValue::Scalar(value) => VariableValue::Scalar(readable(value)),
             VariableValue::Row(row) => VariableValue::Row(RowValue {
                 table: row.table,
@@ -354,7 +358,8 @@ impl<'l> SymbolicBody<'l> {
             }),
             VariableValue::Unassigned => VariableValue::Unassigned,
         };
-        let (program, values) = (&self.loaded.program, self.values.iter().map(held).collect());
+        let (program, values) =
+            (&self.loaded.program, self.values.iter().map(variable_value).collect());
         Variables::new(
             &program.visible(sql.scope),
             values,
@@ -379,7 +384,7 @@ impl<'l> SymbolicBody<'l> {
                 Some((ty, typmod)) => {
                     binder.assigned_value(value.expr, ty, typmod).map(TypedExpr::from)
                 }
-                None => binder.settle_typed(value, -1),
+                None => binder.resolve_unknown_typed(value, NO_LOCATION),
             }
         })?;
         let is_unfit = value.any(&mut |node| node.kind == SPENT)

@@ -116,8 +116,9 @@ impl<'b, 'a> InputHoister<'b, 'a> {
         Ok(())
     }
 
-    /// Hoists the calls in LIMIT and its like, and stable calls on constants in conditions, as in `tenant = my_tenant()`.
-    /// The latter stay if the statement changes settings, which they may read.
+    /// Hoists the calls in LIMIT, OFFSET and window frames, and stable calls on constants in conditions, as
+    /// in `tenant = my_tenant()`. The stable calls stay if the statement changes settings, which they may
+    /// read.
     pub fn hoist_constants(&mut self, query: &mut Query, changes_settings: bool) -> Result<()> {
         self.hoist_in(query, changes_settings, true)
     }
@@ -257,7 +258,7 @@ impl<'b, 'a> InputHoister<'b, 'a> {
     /// Replaces the stable calls that have been hoisted already.
     fn reuse_constants(&self, expr: &mut Expr) {
         match self.constants.iter().find(|(call, _)| call == expr && !call.is_volatile()) {
-            Some((_, known)) => expr.kind = known.clone(),
+            Some((_, parameter)) => expr.kind = parameter.clone(),
             None => expr.for_each_operand_mut(&mut |operand| self.reuse_constants(operand)),
         }
     }
@@ -274,8 +275,8 @@ impl<'b, 'a> InputHoister<'b, 'a> {
 
     /// Hoists an expression, unless an equal one has been hoisted.
     fn hoist_shared(&mut self, expr: &mut Expr) -> Result<()> {
-        if let Some((_, known)) = self.constants.iter().find(|(call, _)| call == expr) {
-            expr.kind = known.clone();
+        if let Some((_, parameter)) = self.constants.iter().find(|(call, _)| call == expr) {
+            expr.kind = parameter.clone();
             return Ok(());
         }
         let call = expr.clone();

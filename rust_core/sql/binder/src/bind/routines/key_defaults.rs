@@ -10,7 +10,7 @@ use phantom_base::{Error, Result};
 use phantom_catalog::{CatalogSnapshot, ColumnDefault, ForeignKey, Referential, Table, types_in};
 use phantom_types::TypeId;
 
-use crate::bind::inner;
+use crate::bind::node_of;
 use crate::bind::stored::parsed;
 
 /// The table whose default SET DEFAULT gives a column, and the column's number there. For a key that a partition has
@@ -22,9 +22,9 @@ pub(crate) fn declaring_table<'c>(
 ) -> (&'c Arc<Table>, u16) {
     let inherited = || {
         let parent = catalog.table_by_oid(table.partition.as_ref()?.parent)?;
-        let own = parent.attnum(&table.column(column)?.name)?;
-        let mut keys = parent.declared_keys().filter(|key| key.columns.contains(&own));
-        keys.any(sets_default).then(|| declaring_table(catalog, parent, own))
+        let parent_attnum = parent.attnum(&table.column(column)?.name)?;
+        let mut keys = parent.declared_keys().filter(|key| key.columns.contains(&parent_attnum));
+        keys.any(sets_default).then(|| declaring_table(catalog, parent, parent_attnum))
     };
     inherited().unwrap_or((table, column))
 }
@@ -54,7 +54,7 @@ pub(crate) fn is_computed(catalog: &CatalogSnapshot, table: &Arc<Table>, column:
 
 fn is_literal(node: &Node) -> bool {
     match node {
-        Node::TypeCast(cast) => matches!(inner(cast.arg.as_deref()), Some(Node::AConst(_))),
+        Node::TypeCast(cast) => matches!(node_of(cast.arg.as_deref()), Some(Node::AConst(_))),
         node => matches!(node, Node::AConst(_)),
     }
 }

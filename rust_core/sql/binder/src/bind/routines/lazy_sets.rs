@@ -18,9 +18,9 @@ use super::domains::names_in_text;
 use super::for_all_nodes;
 use super::shared_state::{SharedState, for_other_sets, view_text};
 use crate::bind::routines::Routines;
-use crate::bind::{BindContext, inner};
+use crate::bind::{BindContext, node_of};
 
-/// The words of which a volatile routine needs one to change or lock anything by itself.
+/// A volatile routine can change or lock something by itself only if its text has one of these words.
 const EFFECT_WORDS: [&str; 18] = [
     "alter", "call", "comment", "create", "delete", "drop", "execute", "grant", "insert", "lock",
     "merge", "notify", "refresh", "revoke", "set", "share", "truncate", "update",
@@ -74,7 +74,7 @@ pub(crate) fn check(
     routines: &mut Routines,
     statement: &mut Query,
 ) -> Result<()> {
-    if routines.listed.is_empty() {
+    if routines.target_set_functions.is_empty() {
         return Ok(());
     }
     let written = statement.is_write().then(|| SharedState::of_write(context, routines, statement));
@@ -83,26 +83,38 @@ pub(crate) fn check(
         alternates: routines.cursor.is_some(),
         written: written.as_ref(),
     };
-    let mut found = None;
-    find(context, routines, statement, consumer, &mut found);
+    let mut refused_name = None;
+    find_refused_call(context, routines, statement, consumer, &mut refused_name);
     for_all_nodes(statement, &mut |expr| {
         if let ExprKind::Subquery(subquery) = &mut expr.kind
             && matches!(subquery.kind, SubqueryKind::Exists)
         {
             let consumer = Consumer { may_stop: true, ..Consumer::default() };
-            find(context, routines, &mut subquery.nested.query, consumer, &mut found);
+            find_refused_call(
+                context,
+                routines,
+                &mut subquery.nested.query,
+                consumer,
+                &mut refused_name,
+            );
         }
     });
     let interleaved = without_last_calls(statement);
     if let Some(name) =
-        found.take().or_else(|| find_sharing(context, routines, &interleaved, statement))
+        refused_name.take().or_else(|| find_sharing(context, routines, &interleaved, statement))
     {
         return Err(refusal(&name));
     }
 
     // Only Execute shows whether a client fetches the rows in parts.
-    find(context, routines, statement, Consumer { may_stop: true, ..consumer }, &mut found);
-    routines.fetch_refusal = found.as_deref().map(refusal);
+    find_refused_call(
+        context,
+        routines,
+        statement,
+        Consumer { may_stop: true, ..consumer },
+        &mut refused_name,
+    );
+    routines.fetch_refusal = refused_name.as_deref().map(refusal);
     Ok(())
 }
 
@@ -112,12 +124,12 @@ fn refusal(name: &str) -> Error {
 }
 
 /// Looks for the name of a function to refuse.
-fn find(
+fn find_refused_call(
     context: &BindContext<'_>,
     routines: &Routines,
     query: &mut Query,
     consumer: Consumer<'_>,
-    found: &mut Option<String>,
+    refused_name: &mut Option<String>,
 ) {
     let has_limit =
         query.limit.as_ref().is_some_and(|limit| limit.kind != ExprKind::Const(Datum::Null));
@@ -140,7 +152,7 @@ fn find(
         let is_unfinished =
             !is_sorted && (is_left_unread || meets_write || is_sensitive && alternates);
         if is_unfinished || is_sensitive && has_neighbour {
-            *found = Some(call.name);
+            *refused_name = Some(call.name);
         }
     }
 
@@ -149,11 +161,13 @@ fn find(
         alternates: alternates && query.sort.is_empty() || query.filter.iter().any(has_effects),
         written: written.filter(|_| query.sort.is_empty()),
     };
-    query.for_each_query_mut(&mut |inside| find(context, routines, inside, consumer, found));
+    query.for_each_query_mut(&mut |inside| {
+        find_refused_call(context, routines, inside, consumer, refused_name);
+    });
 }
 
-/// The name of a function in `query`, at any depth, that shares changing state with another call of `statement`. Where that
-/// call stands does not matter, because the plan decides when it runs.
+/// The name of a function in `query`, at any depth, that shares volatile state with another call of
+/// `statement`. The position of the other call does not matter, because the plan decides when it runs.
 fn find_sharing(
     context: &BindContext<'_>,
     routines: &Routines,
@@ -227,7 +241,8 @@ fn lazy_calls(context: &BindContext<'_>, routines: &Routines, query: &Query) -> 
     let mut all = Vec::new();
     for derived in query.derived() {
         if let Rows::Calls { of, .. } = &derived.rows {
-            let listed = of.iter().filter(|call| routines.listed.contains(&call.procedure));
+            let listed =
+                of.iter().filter(|call| routines.target_set_functions.contains(&call.procedure));
             all.extend(
                 listed.filter_map(|call| {
                     lazy_call(context, routines, derived.relation, call.procedure)
@@ -252,8 +267,8 @@ fn lazy_call(
     let Node::SelectStmt(select) = &last.node else { return None };
     let mut ctes = select.with_clause.iter().flat_map(|with| &with.ctes);
     let has_write = ctes.any(|cte| {
-        matches!(inner(Some(cte)), Some(Node::CommonTableExpr(cte))
-            if !matches!(inner(cte.ctequery.as_deref()), Some(Node::SelectStmt(_))))
+        matches!(node_of(Some(cte)), Some(Node::CommonTableExpr(cte))
+            if !matches!(node_of(cte.ctequery.as_deref()), Some(Node::SelectStmt(_))))
     });
     let text = &routine.source[last.start..][..last.length];
     (!has_write).then(|| LazyCall {
@@ -281,7 +296,7 @@ fn has_locking_clause(text: &str) -> bool {
 
 /// Whether a query has `LIMIT 1`.
 fn has_one_row(select: &SelectStmt) -> bool {
-    let Some(Node::AConst(limit)) = inner(select.limit_count.as_deref()) else { return false };
+    let Some(Node::AConst(limit)) = node_of(select.limit_count.as_deref()) else { return false };
     select.limit_option() != LimitOption::WithTies
         && matches!(&limit.val, Some(a_const::Val::Ival(count)) if count.ival == 1)
 }
@@ -324,7 +339,8 @@ fn may_have_effects(catalog: &CatalogSnapshot, text: &str, may_write: bool) -> b
     })
 }
 
-/// Whether a test holds for a text, or for a routine or a view that it may use. It also gets whether that may write.
+/// Whether `is_match` holds for a text, or for a routine or a view that the text may use. `is_match` also
+/// receives whether the text that it tests may write.
 pub(super) fn may_use(
     catalog: &CatalogSnapshot,
     text: &str,

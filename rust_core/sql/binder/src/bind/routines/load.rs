@@ -7,9 +7,9 @@ use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_catalog::{Collation, Declared, Language, Mode, Routine, Table};
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_statement::routine::program::{
-    Conflict, Instruction, Kind, Op, Program, Query, Variable,
+    Conflict, Instruction, Op, Program, Query, Variable, VariableKind,
 };
-use phantom_statement::routine::{Callee, Code, Loaded, Shape, fields_of, no_field};
+use phantom_statement::routine::{Callee, Code, LoadedRoutine, Shape, fields_of, no_field};
 use phantom_types::TypeId;
 
 use super::domains;
@@ -17,7 +17,7 @@ use crate::bind::access::check_usage;
 use crate::bind::expr::collation;
 use crate::bind::names::qualified;
 use crate::bind::stored::{domain_rules, parsed};
-use crate::bind::{BindContext, Binder, DeclaredType, Resolver, TypedExpr, strings_of, wrapped};
+use crate::bind::{BindContext, Binder, DeclaredType, Resolver, TypedExpr, strings_of, wrap_node};
 
 /// The program of a body in SQL: it runs each statement, and returns the rows of the last.
 fn program_of_sql(routine: &Routine, callee: &Callee) -> Result<Program> {
@@ -25,7 +25,7 @@ fn program_of_sql(routine: &Routine, callee: &Callee) -> Result<Program> {
     program.conflict = Conflict::UseColumn;
     program.add_name(&routine.name, None);
     for parameter in routine.inputs() {
-        program.declare(parameter.name.as_deref().unwrap_or_default(), Kind::Parameter);
+        program.declare(parameter.name.as_deref().unwrap_or_default(), VariableKind::Parameter);
     }
     let is_void = !callee.is_row && callee.columns.iter().all(|field| field.ty == TypeId::VOID);
     let statements =
@@ -47,8 +47,8 @@ fn program_of_sql(routine: &Routine, callee: &Callee) -> Result<Program> {
 /// The program of a trigger's WHEN, or of a foreign key's action. Both read `old` and `new`.
 fn program_over_rows(text: &str, is_condition: bool) -> Program {
     let mut program = Program::default();
-    program.declare("new", Kind::Special);
-    program.declare("old", Kind::Special);
+    program.declare("new", VariableKind::Special);
+    program.declare("old", VariableKind::Special);
     let sql = program.sql(text);
     let ops = if is_condition {
         vec![Op::Return { value: Some(sql) }]
@@ -108,7 +108,7 @@ impl Resolver<'_> {
         if let [.., schema, _] = names {
             check_usage(self, schema)?;
         }
-        let word = |name: &String| wrapped(Node::String(protobuf::String { sval: name.clone() }));
+        let word = |name: &String| wrap_node(Node::String(protobuf::String { sval: name.clone() }));
         let name = TypeName { names: names.iter().map(word).collect(), ..TypeName::default() };
         self.table_named(&name).ok_or_else(|| {
             let message = format!("relation \"{}\" does not exist", names.join("."));
@@ -119,7 +119,11 @@ impl Resolver<'_> {
 
 impl Binder<'_> {
     /// Loads a callee. `compiled` is the program of a DO.
-    pub(super) fn load(&mut self, callee: &Arc<Callee>, compiled: Option<&str>) -> Result<Loaded> {
+    pub(super) fn load(
+        &mut self,
+        callee: &Arc<Callee>,
+        compiled: Option<&str>,
+    ) -> Result<LoadedRoutine> {
         let routine = callee.routine();
         if let Some(routine) = routine {
             super::bound_names::check(routine, self.context.catalog)?;
@@ -176,7 +180,7 @@ impl Binder<'_> {
                     .extend(domain_rules::parameter_check(self, ty, None)?.map(|expr| (at, expr)));
             }
         }
-        Ok(Loaded {
+        Ok(LoadedRoutine {
             result_domains,
             element_checks: element_checks(self, callee)?,
             field_checks: field_checks(self, &declared)?,
@@ -226,14 +230,16 @@ impl Binder<'_> {
         earlier: &Map<usize, Expr>,
     ) -> Result<Option<Expr>> {
         let oid = match &variable.kind {
-            Kind::Type { text } => type_name_of(text)
+            VariableKind::Type { text } => type_name_of(text)
                 .ok()
                 .and_then(|name| domain_rules::domain_named(self, &name)?.domain),
-            Kind::ColumnType { names } => names.split_last().and_then(|(name, table)| {
+            VariableKind::ColumnType { names } => names.split_last().and_then(|(name, table)| {
                 let table = self.resolver().declared_table(table).ok()?;
                 table.column(table.attnum(name)?)?.domain
             }),
-            Kind::VariableType { slot, field: None } => return Ok(earlier.get(slot).cloned()),
+            VariableKind::VariableType { slot, field: None } => {
+                return Ok(earlier.get(slot).cloned());
+            }
             _ => None,
         };
         oid.map(|oid| domain_rules::parameter_as_domain(self, oid)).transpose()
@@ -246,7 +252,7 @@ impl Binder<'_> {
         earlier: &[Option<Shape>],
         callee: &Callee,
     ) -> Result<Option<Shape>> {
-        let of_field = |shape: &Shape, record: &str, name: &str| {
+        let result_field_collation = |shape: &Shape, record: &str, name: &str| {
             let Shape::Row(fields) = shape else { return Err(no_field(record, name)) };
             let found = fields.iter().find(|field| field.name == name);
             found
@@ -254,14 +260,16 @@ impl Binder<'_> {
                 .ok_or_else(|| no_field(record, name))
         };
         Ok(Some(match &variable.kind {
-            Kind::Parameter | Kind::Record | Kind::Inferred => return Ok(None),
-            Kind::Cursor => Shape::of(TypeId::REFCURSOR),
-            Kind::Special => special_shape(&variable.name, callee),
-            Kind::Type { text } => self.shape_named(text)?,
-            Kind::RowType { names } => {
+            VariableKind::Parameter | VariableKind::Record | VariableKind::Inferred => {
+                return Ok(None);
+            }
+            VariableKind::Cursor => Shape::of(TypeId::REFCURSOR),
+            VariableKind::Special => special_shape(&variable.name, callee),
+            VariableKind::Type { text } => self.shape_named(text)?,
+            VariableKind::RowType { names } => {
                 Shape::Row(fields_of(&*self.resolver().declared_table(names)?))
             }
-            Kind::ColumnType { names } => {
+            VariableKind::ColumnType { names } => {
                 let (name, table) =
                     names.split_last().ok_or_else(|| Error::internal("no column"))?;
                 let table = self.resolver().declared_table(table)?;
@@ -271,9 +279,11 @@ impl Binder<'_> {
                     Error::new(sqlstate::SYNTAX_ERROR, message)
                 })?
             }
-            Kind::VariableType { slot, field } => {
+            VariableKind::VariableType { slot, field } => {
                 match (earlier.get(*slot).cloned().flatten(), field) {
-                    (Some(shape), Some(name)) => of_field(&shape, &variable.name, name)?,
+                    (Some(shape), Some(name)) => {
+                        result_field_collation(&shape, &variable.name, name)?
+                    }
                     (shape, _) => return Ok(shape),
                 }
             }
@@ -367,27 +377,27 @@ fn collations(
     callee: &Callee,
     domains: &Map<usize, Expr>,
 ) -> Result<Map<usize, Collation>> {
-    // A body of the standard has had its collations since it was created.
+    // An SQL-standard body keeps the collations that it had when it was created.
     let is_bound = callee.routine().is_some_and(|routine| routine.standard_body.is_some());
     let mut all = Map::new();
     for (slot, variable) in program.variables.iter().enumerate() {
         let words: Vec<&str> = variable.collation.iter().map(String::as_str).collect();
-        let own = match &variable.kind {
+        let variable_collation = match &variable.kind {
             _ if !words.is_empty() => Some(collation::named(binder, &words)?),
-            Kind::ColumnType { names } => names.split_last().and_then(|(name, table)| {
+            VariableKind::ColumnType { names } => names.split_last().and_then(|(name, table)| {
                 let table = binder.resolver().declared_table(table).ok()?;
                 Some(table.column(table.attnum(name)?)?.collation)
             }),
-            Kind::VariableType { slot, field: None } => all.get(slot).copied(),
+            VariableKind::VariableType { slot, field: None } => all.get(slot).copied(),
             _ if is_bound || callee.collation.is_default() => {
                 domains.get(&slot).and_then(|expr| collation::of_domain_cast(&binder.context, expr))
             }
             _ => Some(callee.collation),
         };
-        let own = own.unwrap_or(Collation::Default);
+        let variable_collation = variable_collation.unwrap_or(Collation::Default);
         // In an inlined body, even the default must replace the collations of the arguments.
-        if !own.is_default() || !callee.collation.is_default() {
-            all.insert(slot, collation::resolved(&binder.context, own));
+        if !variable_collation.is_default() || !callee.collation.is_default() {
+            all.insert(slot, collation::resolved(&binder.context, variable_collation));
         }
     }
     Ok(all)

@@ -82,7 +82,7 @@ use super::expr::composites::named_row;
 use super::query::nested::BoundSelect;
 use super::row_types::row_of_table;
 use super::scope::NamedValue;
-use super::{Binder, Bound, BoundStatement, inner};
+use super::{Binder, Bound, BoundStatement, node_of};
 use crate::bind::query::populated::{after_checks, listed_fields, reads_json};
 use crate::bind::{RangeTable, TypedExpr, exprs_of};
 pub(super) use resolve::ResolvedCall;
@@ -98,7 +98,7 @@ pub struct Routines {
     /// The OIDs of all routines that the statement calls, inlined ones too.
     pub called: Set<u32>,
     /// The function numbers of the set-returning routines in select lists.
-    listed: Set<u32>,
+    target_set_functions: Set<u32>,
     /// See `Staged::fetch_refusal`.
     fetch_refusal: Option<Error>,
     /// The routines that the bodies of pure routines call.
@@ -114,7 +114,7 @@ pub struct Routines {
     /// See `Prepared::absent_routines`.
     pub absent: Set<phantom_statement::schema::TableName>,
     /// The calls in the statement's own text, by location: the number of words in the name, and the routine's OID.
-    pub written: Map<i32, (usize, u32)>,
+    pub calls_by_location: Map<i32, (usize, u32)>,
     /// The table and column behind each column of a function in FROM that returns a table's rows.
     pub table_columns: Map<(u16, u16), (u32, u16)>,
     /// While a standard body is defined: the names that it relies on.
@@ -153,7 +153,8 @@ pub struct Routines {
     pub is_explained: bool,
     /// Whether the statement calls `setseed`.
     sets_seed: bool,
-    /// Whether `current_user` and its kin become calls, because the statement may change their values.
+    /// Whether `current_user` and similar keywords become calls, because the statement may change their
+    /// values.
     pub calls_identity: bool,
     /// Whether the statement is the query of a cursor that WHERE CURRENT OF may name.
     pub is_named_cursor: bool,
@@ -218,9 +219,9 @@ impl Routines {
 impl Binder<'_> {
     /// Runs `bind` for an expression that is only printed. Its calls of routines cannot run.
     pub fn for_printing<T>(&mut self, bind: impl FnOnce(&mut Self) -> T) -> T {
-        let around = std::mem::replace(&mut self.routines.is_printed, true);
+        let was_printed = std::mem::replace(&mut self.routines.is_printed, true);
         let bound = bind(self);
-        self.routines.is_printed = around;
+        self.routines.is_printed = was_printed;
         bound
     }
 
@@ -293,7 +294,7 @@ impl Binder<'_> {
         };
         if is_set {
             self.check_set_allowed(call)?;
-            self.routines.listed.insert(rows.procedure);
+            self.routines.target_set_functions.insert(rows.procedure);
             let mut values = listed_fields(self, call, &rows, &columns)?;
             let selected = |(at, name): (usize, _)| NamedValue { name, value: values[at].clone() };
             let value = combined(names.iter().cloned().map(selected).collect());
@@ -305,14 +306,14 @@ impl Binder<'_> {
             if !is_whole {
                 return Ok(value);
             }
-            let presence = self.list_call(call, rows, columns.len())?;
+            let presence = self.add_target_set_call(call, rows, columns.len())?;
             return Ok(value.map(|row| inline::either(presence, row, Expr::null(TypeId::RECORD))));
         }
 
         // A single row is a scalar subquery.
         let aggregates = hand_in_aggregates(&mut self.range_table, &mut rows.arguments);
         let BoundSelect { mut query, columns } =
-            self.inside(|binder| presence::select_fields(binder, rows, columns))?;
+            self.in_subquery(|binder| presence::select_fields(binder, rows, columns))?;
         let selected = |(at, name): (usize, _)| NamedValue {
             name,
             value: TypedExpr::new(query.targets[at].expr.clone(), columns[at].declared),
@@ -359,7 +360,7 @@ impl Binder<'_> {
     /// Binds DO.
     pub(super) fn do_statement(block: &protobuf::DoStmt) -> Result<BoundStatement> {
         let option = |name: &str| {
-            let mut values = block.args.iter().filter_map(|node| match inner(Some(node))? {
+            let mut values = block.args.iter().filter_map(|node| match node_of(Some(node))? {
                 Node::DefElem(option) if option.defname == name => {
                     super::string_of(option.arg.as_deref()?)
                 }
@@ -421,7 +422,7 @@ fn hand_in_aggregates(range_table: &mut RangeTable, arguments: &mut [Expr]) -> V
     let mut values = Values::new();
     for argument in arguments {
         if argument.any(&mut |node| matches!(node.kind, ExprKind::AggregateRef(_))) {
-            let (placeholder, handed) = range_table.handed_in(argument.clone());
+            let (placeholder, handed) = range_table.pass_into_subquery(argument.clone());
             *argument = placeholder;
             values.extend(handed.map(|(relation, value)| ((relation, 1), value)));
         }

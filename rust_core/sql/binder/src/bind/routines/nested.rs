@@ -28,8 +28,8 @@ use crate::bind::scope::{NamedValue, RangeColumn};
 use crate::bind::stored::constants::TextOrigin;
 use crate::bind::stored::domain_rules::cast_target;
 use crate::bind::{
-    Binder, Bound as Statement, BoundStatement, DeclaredType, SessionContext, TypedExpr, execute,
-    explain, inner, locking_cursor,
+    Binder, Bound as Statement, BoundStatement, DeclaredType, NO_LOCATION, SessionContext,
+    TypedExpr, execute, explain, locking_cursor, node_of,
 };
 
 /// Answers a request of the interpreter.
@@ -119,7 +119,7 @@ fn prepare_nested(
     if environment.is_stored {
         binder.source.origin = TextOrigin::Stored;
     }
-    binder.literals.kept = environment
+    binder.literals.earlier_reading = environment
         .literals
         .clone()
         .filter(|reading| reading.is_current(context.catalog, context.settings));
@@ -138,7 +138,7 @@ fn prepare_nested(
             | Node::DeclareCursorStmt(_)
             | Node::CreateTableAsStmt(_)
     );
-    let sources = if takes_variables { binder.see_variables(environment)? } else { Vec::new() };
+    let sources = if takes_variables { binder.declare_variables(environment)? } else { Vec::new() };
 
     let ((mut body, columns), yields_row) =
         binder.nested_statement(node, usage, environment.target)?;
@@ -200,15 +200,15 @@ pub(super) fn only_value(select: &SelectStmt) -> Option<&Node> {
         && clauses.iter().all(|clause| clause.is_none())
         && select.with_clause.is_none()
         && select.into_clause.is_none();
-    match inner(Some(target)) {
-        Some(Node::ResTarget(target)) if is_bare => inner(target.val.as_deref()),
+    match node_of(Some(target)) {
+        Some(Node::ResTarget(target)) if is_bare => node_of(target.val.as_deref()),
         _ => None,
     }
 }
 
 impl Binder<'_> {
     /// Makes a parameter of each variable, and returns their origins.
-    pub fn see_variables(&mut self, environment: &Environment) -> Result<Vec<Source>> {
+    pub fn declare_variables(&mut self, environment: &Environment) -> Result<Vec<Source>> {
         let catalog = self.context.catalog;
         let mut sources = Vec::new();
         let mut parameter = |source, ty, typmod| {
@@ -218,7 +218,7 @@ impl Binder<'_> {
         };
 
         // A row takes one parameter per field, and one that says whether it is present.
-        let mut held = |(slot, shape): (usize, &Shape)| match shape {
+        let mut variable_of = |(slot, shape): (usize, &Shape)| match shape {
             Shape::Unassigned => VariableValue::Unassigned,
             Shape::Scalar(ty, typmod) => {
                 let domain = match environment.domains.get(&slot) {
@@ -233,8 +233,9 @@ impl Binder<'_> {
                 let values = fields.iter().enumerate();
                 let values = values.map(|(at, field)| {
                     let mut value = parameter(Source::Field(slot, at), field.ty, field.typmod);
-                    if let Some(own) = collation::of_field(catalog, field) {
-                        value = collation::implicit(value, own);
+                    if let Some(field_collation) = collation::result_field_collation(catalog, field)
+                    {
+                        value = collation::implicit(value, field_collation);
                     }
                     let domain = field.domain.or_else(|| {
                         catalog.table_by_oid(field.table)?.column(field.attnum)?.domain
@@ -247,7 +248,7 @@ impl Binder<'_> {
                 VariableValue::Row(RowValue { presence, values: values.collect(), table: None })
             }
         };
-        let values = environment.shapes.iter().enumerate().map(&mut held).collect();
+        let values = environment.shapes.iter().enumerate().map(&mut variable_of).collect();
 
         // Each transition table is one parameter, which holds its packed rows.
         let Environment { names, positional, conflict, tables, .. } = environment;
@@ -343,7 +344,7 @@ impl Binder<'_> {
     ) -> Result<BoundStatement> {
         let (mut targets, mut columns) = (Vec::new(), Vec::new());
         for NamedValue { name, value } in values {
-            let value = self.settle_typed(value, -1)?;
+            let value = self.resolve_unknown_typed(value, NO_LOCATION)?;
             columns.push(RangeColumn::of(&name, &value));
             targets.push(Target { name, ..Target::of(value.expr) });
         }
@@ -360,19 +361,19 @@ impl Binder<'_> {
         slot: usize,
         field: Option<&str>,
     ) -> Result<Expr> {
-        let Some(Node::ResTarget(target)) = inner(update.target_list.first()) else {
+        let Some(Node::ResTarget(target)) = node_of(update.target_list.first()) else {
             return Err(Error::internal("an assignment has no target"));
         };
         let old = self.variables().and_then(|variables| variables.target(slot, field));
         let old = old.ok_or_else(|| Error::unsupported("a subscript of a row"))??;
-        let mut value = self.child(target.val.as_deref())?;
+        let mut value = self.bind_operand(target.val.as_deref())?;
         let is_slice =
-            |node| matches!(inner(Some(node)), Some(Node::AIndices(index)) if index.is_slice);
+            |node| matches!(node_of(Some(node)), Some(Node::AIndices(index)) if index.is_slice);
         if let Some(element) = old.ty.element().filter(|_| !target.indirection.iter().any(is_slice))
         {
             value = self.assigned_value(value.expr, element, old.typmod)?.into();
         }
-        with_part(self, old.expr, target, (value, -1))
+        with_part(self, old.expr, target, (value, NO_LOCATION))
     }
 
     /// Converts a value as PL/pgSQL does: by an assignment cast, or else through its text.
@@ -387,12 +388,12 @@ impl Binder<'_> {
             let by_text =
                 |of, ty| Expr { kind: ExprKind::CastByText(Box::new(of)), ty, typmod: NO_TYPMOD };
             value = by_text(value, TypeId::TEXT);
-            return match self.cast(value.clone(), ty, -1) {
-                Ok(cast) => self.coerce(cast, ty, typmod, how, -1),
-                Err(_) => self.coerce(by_text(value, ty), ty, typmod, how, -1),
+            return match self.cast(value.clone(), ty, NO_LOCATION) {
+                Ok(cast) => self.coerce(cast, ty, typmod, how, NO_LOCATION),
+                Err(_) => self.coerce(by_text(value, ty), ty, typmod, how, NO_LOCATION),
             };
         }
-        self.coerce(value, ty, typmod, how, -1)
+        self.coerce(value, ty, typmod, how, NO_LOCATION)
     }
 }
 

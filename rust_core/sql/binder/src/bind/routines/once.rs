@@ -8,7 +8,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_ir::bound::{Expr, ExprKind, Nested, Outer, PureOp, Query, Rows, SubqueryKind, Target};
 use phantom_statement::internal_requests::is_internal_request;
-use phantom_statement::{SessionUse, is_asked};
+use phantom_statement::{SessionUse, is_session_call};
 use phantom_types::NO_TYPMOD;
 use phantom_types::signature::Volatility;
 
@@ -60,8 +60,9 @@ pub(crate) fn with_subjects_once(
 
     let mut body = marked.clone();
     extract(&mut body, &mut arguments);
-    let mut uses_session =
-        |expr: &Expr| is_asked(expr) || is_internal_request(expr) || SessionUse::of(expr).is_some();
+    let mut uses_session = |expr: &Expr| {
+        is_session_call(expr) || is_internal_request(expr) || SessionUse::of(expr).is_some()
+    };
     let is_pure = !body.has_call() && !body.has_subquery() && !body.any(&mut uses_session);
     if is_pure && depth_of(&body) <= DEPTH_MAX && arguments.len() <= ARGUMENTS_MAX {
         arguments.splice(..subjects.len(), subjects);

@@ -88,7 +88,7 @@ impl Candidate {
         let mut places = Vec::new();
         let mut types = Vec::new();
         let mut declared = Vec::new();
-        for (at, argument) in matching.places.iter().zip(arguments) {
+        for (at, argument) in matching.parameter_positions.iter().zip(arguments) {
             let (place, parameter) = parameters[*at];
             let ty = match (scalar_type(parameter.declared, catalog), &argument.value) {
                 (Some(ty), ArgumentValue::Value(_)) => matching.argument_type(*at, ty),
@@ -216,7 +216,7 @@ pub(super) fn shown_call(
         ArgumentValue::Value(value) => resolver.type_name(value.ty),
         ArgumentValue::Row(_) => "record".to_owned(),
     };
-    site.shown(arguments.iter().map(type_name).collect())
+    site.display_with_types(arguments.iter().map(type_name).collect())
 }
 
 /// The error for a procedure that is called as a function, or the reverse.

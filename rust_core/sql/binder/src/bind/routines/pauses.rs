@@ -10,12 +10,12 @@ use phantom_ir::bound::{
     Command, Cte, Derived, Expr, ExprKind, FIRST_VOLATILE_CALL, JoinTree, Nested, Outer, Query,
     Rows, Target, call_number, call_position,
 };
-use phantom_optimizer::simplify::{handed, overuses_sequence};
+use phantom_optimizer::simplify::{outer_values, overuses_sequence};
 use phantom_statement::SessionUse;
 use phantom_statement::internal_requests::{RowReader, has_unknown_argument, needs_pauses};
 use phantom_statement::routine::staged::Callable;
-use phantom_types::TypeId;
 use phantom_types::signature::Volatility;
+use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::inputs::try_operands;
 use super::lazy_sets::{has_expr, is_falsely_stable};
@@ -68,7 +68,7 @@ pub(super) fn has_built_ins(binder: &Binder<'_>, query: &mut Query) -> bool {
         || uses_session && has_late_effects(binder, query)
 }
 
-/// The freedom that stable calls have, given the settings that their statement may change.
+/// How freely stable calls may be reordered, given the settings that their statement may change.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum StableCalls {
     /// They may run ahead of the statement, or for whole batches.
@@ -79,7 +79,7 @@ pub(super) enum StableCalls {
     InOrder,
 }
 
-/// Makes calls of the session of those built-in functions that need it.
+/// Converts the built-in functions that need the session into calls that pause the executor.
 pub(super) fn convert_built_ins(
     binder: &mut Binder<'_>,
     query: &mut Query,
@@ -110,7 +110,7 @@ pub(super) fn convert_built_ins(
         binder,
         calls,
         changes,
-        known: Vec::new(),
+        converted_calls: Vec::new(),
         has_effects,
         has_volatile_call,
         converts_clock,
@@ -160,7 +160,7 @@ struct Converter<'b, 'a> {
     calls: &'b mut CallList,
     changes: &'b SettingChanges,
     /// The converted calls, over their parameters, and their positions.
-    known: Vec<(Expr, usize)>,
+    converted_calls: Vec<(Expr, usize)>,
     /// Whether the order of the statement's effects can be observed.
     has_effects: bool,
     has_volatile_call: bool,
@@ -233,39 +233,41 @@ impl Converter<'_, '_> {
             }
         });
 
-        let position =
-            if let Some((_, position)) = self.known.iter().find(|(known, _)| *known == call) {
-                *position
-            } else {
-                let function = match call.kind {
-                    ExprKind::Call(oid, _) => catalog::procedure(oid),
-                    _ => None,
-                };
-                let types: Vec<_> = arguments.iter().map(|argument| argument.ty).collect();
-                let part = value_part(
-                    self.binder,
-                    Query::select(Vec::new(), vec![Target::of(call.clone())]),
-                    &types,
-                )?;
-                let position = self
-                    .calls
-                    .add(function.map_or("", |function| function.name), Callable::BuiltIn(part));
-                self.known.push((call, position));
-                position
+        let position = if let Some((_, position)) =
+            self.converted_calls.iter().find(|(known, _)| *known == call)
+        {
+            *position
+        } else {
+            let function = match call.kind {
+                ExprKind::Call(oid, _) => catalog::procedure(oid),
+                _ => None,
             };
+            let types: Vec<_> = arguments.iter().map(|argument| argument.ty).collect();
+            let part = value_part(
+                self.binder,
+                Query::select(Vec::new(), vec![Target::of(call.clone())]),
+                &types,
+            )?;
+            let position = self
+                .calls
+                .add(function.map_or("", |function| function.name), Callable::BuiltIn(part));
+            self.converted_calls.push((call, position));
+            position
+        };
         expr.kind = ExprKind::Call(call_number(position, is_volatile), arguments);
         Ok(())
     }
 }
 
-/// Has the enclosing query compute each LIMIT and OFFSET that passes one of its columns to a call.
+/// Makes the enclosing query compute each LIMIT and OFFSET that passes one of the enclosing query's columns
+/// to a call.
 pub(super) fn pass_counts_in(binder: &mut Binder<'_>, query: &mut Query) {
     let mut pass_in = |nested: &mut Nested| {
-        let values = handed(nested);
+        let values = outer_values(nested);
         let counts = nested.query.offset.iter_mut().chain(&mut nested.query.limit);
         for count in counts.filter(|expr| expr.has_call() && expr.reads_columns()) {
             let relation = binder
-                .derived("", Rows::Values(Vec::new()), vec![column("", count.ty, -1)])
+                .derived("", Rows::Values(Vec::new()), vec![column("", count.ty, NO_TYPMOD)])
                 .relation;
             let value = std::mem::replace(count, Expr::column(relation, 1, count.ty));
             nested.outer.push(Outer { relation, attnum: 1, value: substituted(value, &values) });
@@ -354,18 +356,18 @@ fn is_function(rows: &Rows) -> bool {
 /// Whether a write into partitions, which become several writes, has a built-in function with an effect.
 pub(super) fn has_routed_effect(context: &BindContext<'_>, query: &mut Query) -> bool {
     let catalog = context.catalog;
-    let mut found = false;
+    let mut has_effect = false;
     if query
         .target_tables()
         .filter_map(|oid| catalog.table_by_oid(oid))
         .any(|table| table.partitioning.is_some() || table.has_children())
     {
         for_all_nodes(query, &mut |expr| {
-            found |=
+            has_effect |=
                 matches!(SessionUse::of(expr), Some(SessionUse::Request | SessionUse::SetSetting));
         });
     }
-    found
+    has_effect
 }
 
 /// Moves calls out of VALUES, which evaluates its rows without operators.

@@ -18,7 +18,7 @@ pub(super) fn guard_conditions(filter: &mut Expr) {
     let mut policies: Vec<Expr> = Vec::new();
     for condition in &mut conditions {
         let is_policy = condition.is_policy();
-        let own = (is_policy && condition.has_call()).then(|| condition.clone());
+        let policy_with_call = (is_policy && condition.has_call()).then(|| condition.clone());
 
         // A policy's mark stays outermost.
         let guarded = match condition {
@@ -32,7 +32,7 @@ pub(super) fn guard_conditions(filter: &mut Expr) {
                 *guarded = guarded.clone().only_if(policy.clone());
             }
         }
-        policies.extend(own);
+        policies.extend(policy_with_call);
     }
     *filter = Expr::all(conditions).expect("the filter has a policy");
 }

@@ -11,13 +11,13 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::inline::either;
 use super::rows::RowValue;
-use crate::bind::Binder;
 use crate::bind::expr::composites::named_row;
 use crate::bind::expr::int4;
 use crate::bind::query::nested::BoundSelect;
 use crate::bind::query::populated;
 use crate::bind::query::rows::column;
 use crate::bind::scope::{NamedValue, RangeColumn};
+use crate::bind::{Binder, NO_LOCATION};
 
 /// The name of the presence column.
 pub(crate) const PRESENCE: &str = "........pg.presence........";
@@ -50,7 +50,7 @@ fn mark_populated(binder: &mut Binder<'_>, call: &mut SetCall, base: RowValue) -
             _ => format!("{{\"{PRESENCE}\":null}}"),
         };
         let text = Expr::constant(Datum::text(&text), TypeId::TEXT);
-        let clearing = binder.cast(text, ty, -1)?;
+        let clearing = binder.cast(text, ty, NO_LOCATION)?;
         let substitute = either(base.presence, Expr::null(ty), clearing);
         call.arguments[1].kind = ExprKind::Coalesce(vec![source, substitute]);
     }
@@ -72,8 +72,11 @@ pub(super) fn select_fields(
 ) -> Result<BoundSelect> {
     let has_presence = call.types.len() > columns.len();
     columns.extend(has_presence.then(|| column(PRESENCE, TypeId::BOOL, NO_TYPMOD)));
-    let rows =
-        populated::checked(binder, Rows::Calls { of: vec![call], counted: false }, &columns)?;
+    let rows = populated::with_domain_checks(
+        binder,
+        Rows::Calls { of: vec![call], counted: false },
+        &columns,
+    )?;
     let mut selected = binder.select_from(rows, columns);
     if has_presence {
         selected.columns.pop();

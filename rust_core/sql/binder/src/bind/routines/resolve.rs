@@ -7,7 +7,7 @@ use phantom_catalog::{Collation, Declared, Mode, Parameter, Routine};
 use phantom_ir::bound::{Expr, ExprKind, SetCall};
 use phantom_statement::ResultColumn;
 use phantom_statement::routine::{Callee, Code, Fields, Shape, field, fields_of};
-use phantom_types::{KEPT_ROUTINES, NO_TYPMOD, TypeId, is_temporary};
+use phantom_types::{NO_TYPMOD, STORED_ROUTINE_SCHEMA, TypeId, is_temporary};
 
 use super::executable::executable_call;
 use super::overloads::{
@@ -26,7 +26,9 @@ use crate::bind::names::qualified;
 use crate::bind::query::rows::column;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::constants;
-use crate::bind::{BindContext, Binder, DeclaredType, TypedExpr, exprs_of, inner, strings_of};
+use crate::bind::{
+    BindContext, Binder, DeclaredType, NO_LOCATION, TypedExpr, exprs_of, node_of, strings_of,
+};
 
 /// A bound call of a function.
 pub(crate) enum ResolvedCall {
@@ -84,30 +86,30 @@ impl Binder<'_> {
             return Ok(Vec::new());
         }
         let mut words = strings_of(&call.funcname);
-        if let [KEPT_ROUTINES, _, _] = words[..] {
+        if let [STORED_ROUTINE_SCHEMA, _, _] = words[..] {
             // In a view, the name follows the OID, because it also names columns and FROM items.
             // In an index, a time zone may follow it.
             words.pop();
         }
         let is_allowed = |routine: &&Arc<Routine>| {
-            self.routines.pinned.as_ref().is_none_or(|of| of.contains(&routine.oid))
+            self.routines.pinned.as_ref().is_none_or(|pinned| pinned.contains(&routine.oid))
         };
         Ok(match self.at(call.location, qualified(&words, self.context.database()))? {
-            (Some(KEPT_ROUTINES), oid) => {
-                let found = oid.parse().ok().and_then(|oid| catalog.routine(oid));
-                found.map_or(Ok(()), |routine| check_usage(self.resolver(), &routine.schema))?;
-                found.into_iter().cloned().collect()
+            (Some(STORED_ROUTINE_SCHEMA), oid) => {
+                let routines = oid.parse().ok().and_then(|oid| catalog.routine(oid));
+                routines.map_or(Ok(()), |routine| check_usage(self.resolver(), &routine.schema))?;
+                routines.into_iter().cloned().collect()
             }
             (Some(schema), name) => {
-                let found: Vec<_> = catalog
-                    .routines(self.context.schema_meant(schema), name)
+                let routines: Vec<_> = catalog
+                    .routines(self.context.resolve_schema_alias(schema), name)
                     .filter(is_allowed)
                     .cloned()
                     .collect();
-                if !found.is_empty() {
+                if !routines.is_empty() {
                     self.at(call.location, check_usage(self.resolver(), schema))?;
                 }
-                found
+                routines
             }
 
             // Otherwise a session could put its own function in the place of one that a policy calls.
@@ -125,9 +127,9 @@ impl Binder<'_> {
                     .path()
                     .iter()
                     .filter(|schema| !is_temporary(schema) && seen.insert(*schema));
-                let found =
+                let routines =
                     schemas.flat_map(|schema| catalog.routines(schema, name)).filter(is_allowed);
-                found
+                routines
                     .filter(|routine| routine.aggregate.is_some() || !is_special(call, name))
                     .filter(|routine| may_use(self.resolver(), &routine.schema))
                     .cloned()
@@ -222,7 +224,10 @@ impl Binder<'_> {
     ) -> Result<(SetCall, Vec<RangeColumn>, Vec<Option<usize>>)> {
         if let (Some(schema), _) = qualified(&strings_of(&call.funcname), self.context.database())?
         {
-            self.at(call.location, self.context.check_schema(self.context.schema_meant(schema)))?;
+            self.at(
+                call.location,
+                self.context.check_schema(self.context.resolve_schema_alias(schema)),
+            )?;
         }
         let routines = self.routines_named(call)?;
         let arguments = self.given_arguments(call)?;
@@ -256,7 +261,7 @@ impl Binder<'_> {
         self.collations().assign_each(&mut arguments)?;
         let described = |(at, field): (usize, &ResultColumn)| RangeColumn {
             declared: domains::column_type(self.context.catalog, &callee, at),
-            collation: collation::of_field(self.context.catalog, field)
+            collation: collation::result_field_collation(self.context.catalog, field)
                 .unwrap_or(Collation::Default),
             ..column(&field.name, field.ty, field.typmod)
         };
@@ -267,7 +272,7 @@ impl Binder<'_> {
 
     fn given_arguments(&mut self, call: &FuncCall) -> Result<Vec<Argument>> {
         let mut arguments: Vec<Argument> = Vec::with_capacity(call.args.len());
-        for value in call.args.iter().filter_map(|node| inner(Some(value_of(node)))) {
+        for value in call.args.iter().filter_map(|node| node_of(Some(value_of(node)))) {
             let location = location_of(value);
             let value = match self.row_expression(value)? {
                 Some(row) => ArgumentValue::Row(row),
@@ -307,11 +312,13 @@ impl Binder<'_> {
             .filter_map(|routine| Candidate::of(routine, &site, arguments, self.context.catalog))
         {
             // Of two with the same types, the earlier schema wins, and then the one that is not variadic.
-            match candidates.iter_mut().find(|known| known.declared == new.declared) {
+            match candidates.iter_mut().find(|existing| existing.declared == new.declared) {
                 None => candidates.push(new),
-                Some(known) if known.routine.schema != new.routine.schema => {}
-                Some(known) if known.is_expanded == new.is_expanded => tied.push(new.declared),
-                Some(known) if known.is_expanded => *known = new,
+                Some(existing) if existing.routine.schema != new.routine.schema => {}
+                Some(existing) if existing.is_expanded == new.is_expanded => {
+                    tied.push(new.declared);
+                }
+                Some(existing) if existing.is_expanded => *existing = new,
                 Some(_) => {}
             }
         }
@@ -347,8 +354,10 @@ impl Binder<'_> {
             return Ok(Some(chosen));
         }
         self.routines.called.insert(chosen.routine.oid);
-        if self.source.views.is_empty() && words.first() != Some(&KEPT_ROUTINES) {
-            self.routines.written.insert(call.location, (words.len(), chosen.routine.oid));
+        if self.source.views.is_empty() && words.first() != Some(&STORED_ROUTINE_SCHEMA) {
+            self.routines
+                .calls_by_location
+                .insert(call.location, (words.len(), chosen.routine.oid));
         }
         super::executable::require_execute(self, chosen.routine.oid);
         Ok(Some(chosen))
@@ -389,7 +398,7 @@ impl Binder<'_> {
             ArgumentValue::Value(value) => Some((*place, *ty, value)),
             ArgumentValue::Row(_) => None,
         });
-        let collation = collation::of_call(
+        let collation = collation::call_collation(
             &mut self.collations(),
             scalars.clone().map(|(_, ty, value)| (ty, &value.expr)),
         )?;
@@ -451,7 +460,7 @@ impl Binder<'_> {
         // A row is one value for a composite parameter, and is otherwise passed field by field.
         let is_composite =
             scalar_type(declared, self.context.catalog).is_some_and(TypeId::is_composite);
-        values.extend(row.take_if(|_| is_composite).map(|row| (row.record().into(), -1)));
+        values.extend(row.take_if(|_| is_composite).map(|row| (row.record().into(), NO_LOCATION)));
         let Some(ty) = scalar_type(declared, self.context.catalog).filter(|_| row.is_none()) else {
             let fields = match (declared, &row) {
                 (Declared::Row(table), _) => self.context.fields_of_table(table)?,

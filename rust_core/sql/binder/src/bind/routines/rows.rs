@@ -23,7 +23,9 @@ use crate::bind::scope::{NamedValue, RangeColumn};
 use crate::bind::stored::constants::TextOrigin;
 use crate::bind::stored::domain_rules::as_domain;
 use crate::bind::stored::nested_domains::may_add_checks;
-use crate::bind::{Binder, DeclaredType, TypedExpr, inner, strings_of, view, word, wrapped};
+use crate::bind::{
+    Binder, DeclaredType, NO_LOCATION, TypedExpr, node_of, strings_of, view, word, wrap_node,
+};
 
 /// A row.
 #[derive(Clone, Debug)]
@@ -89,19 +91,19 @@ fn is_null(node: &Node) -> bool {
 
 /// The results of a CASE, ELSE last.
 fn results_of(case: &protobuf::CaseExpr) -> impl Iterator<Item = &Node> {
-    let results = case.args.iter().filter_map(|when| match inner(Some(when))? {
-        Node::CaseWhen(when) => inner(when.result.as_deref()),
+    let results = case.args.iter().filter_map(|when| match node_of(Some(when))? {
+        Node::CaseWhen(when) => node_of(when.result.as_deref()),
         _ => None,
     });
-    results.chain(inner(case.defresult.as_deref()))
+    results.chain(node_of(case.defresult.as_deref()))
 }
 
 impl Binder<'_> {
     /// Whether `row_expression` binds a node.
     fn yields_row(&self, node: &Node) -> bool {
         match node {
-            Node::CoalesceExpr(of) => {
-                inner(of.args.first()).is_some_and(|node| self.yields_row(node))
+            Node::CoalesceExpr(coalesce) => {
+                node_of(coalesce.args.first()).is_some_and(|node| self.yields_row(node))
             }
             Node::CaseExpr(case) => results_of(case).any(|node| self.yields_row(node)),
             Node::TypeCast(cast) => cast
@@ -150,7 +152,7 @@ impl Binder<'_> {
             "jsonb_populate_recordset" => (TypeId::JSONB, POPULATE_ROWS),
             _ => return Ok(None),
         };
-        let Some(base) = inner(Some(base)).filter(|node| self.yields_row(node)) else {
+        let Some(base) = node_of(Some(base)).filter(|node| self.yields_row(node)) else {
             return Ok(None);
         };
         self.context.check_clauses(call)?;
@@ -160,7 +162,7 @@ impl Binder<'_> {
         let mut base = self.row(base)?;
         let table = base.table.and_then(|table| self.context.catalog.table_by_oid(table));
         for NamedValue { name, value } in &mut base.values {
-            *value = self.settle_typed(value.clone(), call.location)?;
+            *value = self.resolve_unknown_typed(value.clone(), call.location)?;
             let declared = match table.and_then(|table| table.column(table.attnum(name)?)?.domain) {
                 Some(_) if !may_add_checks(self) => DeclaredType::Mixed,
                 domain => DeclaredType::of_domain(domain),
@@ -169,7 +171,7 @@ impl Binder<'_> {
         }
 
         // The arguments are the base row, the source, and each column's name and modifier.
-        let source = self.child(Some(source))?;
+        let source = self.bind_operand(Some(source))?;
         let mut arguments = vec![
             named_row(base.values.clone()),
             self.cast_implicitly(source.expr, ty, call.location)?,
@@ -191,7 +193,7 @@ impl Binder<'_> {
     fn row(&mut self, node: &Node) -> Result<RowValue> {
         match node {
             Node::CoalesceExpr(coalesce) => {
-                let rows = coalesce.args.iter().filter_map(|node| inner(Some(node)));
+                let rows = coalesce.args.iter().filter_map(|node| node_of(Some(node)));
                 let rows = rows.map(|node| self.row(node)).collect::<Result<Vec<_>>>()?;
                 let conditions =
                     rows.iter().map(|row| not(is_null_test(row.presence.clone()))).collect();
@@ -200,7 +202,7 @@ impl Binder<'_> {
             Node::CaseExpr(case) => self.row_case(case),
             Node::TypeCast(cast) if self.yields_row(node) => {
                 let TableRows { table, fields } = row_type(self, cast);
-                let operand = inner(cast.arg.as_deref()).filter(|node| !is_null(node));
+                let operand = node_of(cast.arg.as_deref()).filter(|node| !is_null(node));
                 let row = match operand {
                     Some(operand) if self.yields_row(operand) => {
                         let mut row = self.row(operand)?;
@@ -256,10 +258,10 @@ impl Binder<'_> {
     fn row_case(&mut self, case: &protobuf::CaseExpr) -> Result<RowValue> {
         let number = |ival| {
             let val = Some(Val::Ival(protobuf::Integer { ival }));
-            Some(Box::new(wrapped(Node::AConst(protobuf::AConst {
+            Some(Box::new(wrap_node(Node::AConst(protobuf::AConst {
                 val,
                 isnull: false,
-                location: -1,
+                location: NO_LOCATION,
             }))))
         };
         let mut numbered = case.clone();
@@ -335,8 +337,13 @@ impl Binder<'_> {
             let new_domain = DeclaredType::of_domain(field.domain)
                 .domain()
                 .filter(|oid| table != Some(field.table) && value.declared.domain() != Some(*oid));
-            let mut value =
-                self.coerce_typed(value, field.ty, field.typmod, CastContext::Assignment, -1)?;
+            let mut value = self.coerce_typed(
+                value,
+                field.ty,
+                field.typmod,
+                CastContext::Assignment,
+                NO_LOCATION,
+            )?;
             if let Some(domain) = new_domain.filter(|_| may_add_checks(self)) {
                 let is_present = not(is_null_test(self.range_table.copy(&arguments[0])?));
                 value = as_domain(self, Some(value.expr), domain)?
@@ -361,20 +368,20 @@ impl Binder<'_> {
 
     /// A reference to each field, if a node is `row.*`, `(row).*` or `($1).*`.
     pub(crate) fn expanded_row(&self, node: &Node) -> Option<Vec<protobuf::Node>> {
-        let is_star = |part: Option<&protobuf::Node>| matches!(inner(part), Some(Node::AStar(_)));
+        let is_star = |part: Option<&protobuf::Node>| matches!(node_of(part), Some(Node::AStar(_)));
         let row = match node {
             Node::ColumnRef(column) if is_star(column.fields.last()) => node,
             Node::AIndirection(of)
                 if of.indirection.len() == 1 && is_star(of.indirection.last()) =>
             {
-                inner(of.arg.as_deref())?
+                node_of(of.arg.as_deref())?
             }
             _ => return None,
         };
         let item = self.whole_row(Some(row))?;
         let reference = |name: &str| {
             let fields = vec![word(&item.name), word(name)];
-            wrapped(Node::ColumnRef(protobuf::ColumnRef { fields, location: location_of(row) }))
+            wrap_node(Node::ColumnRef(protobuf::ColumnRef { fields, location: location_of(row) }))
         };
         Some(item.columns.iter().map(|column| reference(&column.name)).collect())
     }

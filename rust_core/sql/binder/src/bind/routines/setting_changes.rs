@@ -1,8 +1,8 @@
 //! Finds the expressions that depend on a setting which their own statement may change.
 //!
-//! A query normally reads the settings once, at its start. `pauses` makes calls of the session of these expressions,
-//! so that each is evaluated at its turn. If a setting changes that was not predicted here, and the query depends on it,
-//! the statement fails (`Staged::fixed_settings`).
+//! A query normally reads the settings once, at its start. `pauses` turns these expressions into calls that
+//! the session runs, so that each is evaluated at its turn. If a setting changes that was not predicted here,
+//! and the query depends on it, the statement fails (`Staged::fixed_settings`).
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
@@ -28,11 +28,12 @@ pub(super) struct SettingChanges {
     pub by_calls: ChangedSettings,
     /// The changes by its calls and by its BEFORE ROW triggers.
     pub all: ChangedSettings,
-    /// Whether one of them, or a BEFORE STATEMENT trigger, may outdate a constant such as `current_user`.
+    /// Whether one of these changes, or a BEFORE STATEMENT trigger, may outdate a constant such as
+    /// `current_user`.
     pub outdates_identity: bool,
     /// Whether one of them may outdate the formats with which stored values are checked (`Routines::compares_formats`).
     outdates_formats: bool,
-    /// Whether a BEFORE STATEMENT trigger may do so.
+    /// Whether a BEFORE STATEMENT trigger may outdate those formats.
     starts_with_other_formats: bool,
 }
 
@@ -204,7 +205,7 @@ pub(crate) fn with_current_identity(bind: impl Fn(bool) -> Result<Prepared>) -> 
     Ok(prepared)
 }
 
-/// The settings whose values the binder has made constants of.
+/// The settings whose values the binder has replaced with constants.
 fn bound_identity(resolver: Resolver<'_>) -> impl Iterator<Item = &'static str> {
     let role = resolver.dependencies.asks_session.then_some("role");
     role.into_iter().chain(resolver.dependencies.asks_path.then_some("search_path"))

@@ -10,11 +10,11 @@ use phantom_types::TypeId;
 
 use crate::bind::Resolver;
 use crate::bind::calls::{CallSite, builtin};
-use crate::bind::query::rows::set_named;
+use crate::bind::query::rows::set_function_named;
 
 /// Whether a name is that of a built-in aggregate, window function or set-returning function.
 pub(super) fn is_special(call: &FuncCall, name: &str) -> bool {
-    set_named(call).is_some_and(|signature| {
+    set_function_named(call).is_some_and(|signature| {
         !signature.properties.is_of_extension && !signature.properties.is_yielding
     }) || builtin::aggregates(name).any(|signature| !signature.properties.is_yielding)
         || window_functions::named(name).next().is_some()
@@ -23,7 +23,7 @@ pub(super) fn is_special(call: &FuncCall, name: &str) -> bool {
 /// Whether a call has a meaning without any routine.
 pub(super) fn is_built_in(call: &FuncCall, name: &str) -> bool {
     catalog::procedures_named(name).next().is_some()
-        || set_named(call).is_some()
+        || set_function_named(call).is_some()
         || builtin::aggregates(name).next().is_some()
         || TypeId::from_name(name).is_some()
         || ["current_schema", "current_schemas", "pg_typeof"].contains(&name)

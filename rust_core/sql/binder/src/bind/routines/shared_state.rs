@@ -19,9 +19,9 @@ use crate::bind::routines::Routines;
 pub(super) struct SharedState {
     sequences: Set<u32>,
     tables: Set<u32>,
-    /// Whether it uses a sequence that its text does not name.
+    /// Whether the code uses a sequence that its text does not name.
     has_any_sequence: bool,
-    /// The same for a table.
+    /// Whether the code uses a table that its text does not name.
     has_any_table: bool,
     /// The routines and views that have been searched.
     searched: Set<u32>,
@@ -146,7 +146,8 @@ impl SharedState {
         texts.extend(view_text(table).map(|text| (text, true)));
     }
 
-    /// Searches texts, each with whether it is volatile. Only such code writes, or sees the writes of its statement.
+    /// Searches texts, each paired with whether it is volatile. Only volatile code can write, or see the
+    /// writes of its own statement.
     fn add_texts<'c>(&mut self, catalog: &'c CatalogSnapshot, mut texts: Vec<(&'c str, bool)>) {
         while let Some((text, is_volatile)) = texts.pop() {
             self.changed_settings.add_text(text);

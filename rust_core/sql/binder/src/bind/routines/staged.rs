@@ -6,7 +6,7 @@ use phantom_ir::bound::{Command, CursorLocks, Query, SessionCalls, Target, call_
 use phantom_optimizer::simplify::{drop_unread_columns, fold};
 use phantom_statement::cluster_calls::ClusterCall;
 use phantom_statement::routine::field;
-use phantom_statement::routine::staged::{Callable, Event, Part, Staged, Verb, Watched};
+use phantom_statement::routine::staged::{Callable, Event, Staged, StagedPart, Verb, WatchedTable};
 use phantom_statement::schema::{SchemaChange, Truncate};
 use phantom_statement::{Body, Prepared};
 use phantom_types::TypeId;
@@ -61,7 +61,7 @@ impl CallList {
 }
 
 /// Makes an ordinary statement of a query, whose parameters are those of the plan at `inputs`.
-fn part(binder: &mut Binder<'_>, query: Query, inputs: Vec<u16>) -> Result<Part> {
+fn part(binder: &mut Binder<'_>, query: Query, inputs: Vec<u16>) -> Result<StagedPart> {
     let parameters = query.parameters.clone();
     let column = |target: &Target| field(&target.name, target.expr.ty, target.expr.typmod);
     let columns = query.visible_targets().map(column).collect();
@@ -71,7 +71,7 @@ fn part(binder: &mut Binder<'_>, query: Query, inputs: Vec<u16>) -> Result<Part>
     let cluster_call = binder.extras.cluster_call.clone().filter(reads_view);
     let body = Body::Query(Arc::new(planned));
     names::refuse_system_writes(&binder.context, &body)?;
-    temporary::refuse_others(&body, *binder.context)?;
+    temporary::refuse_other_sessions_tables(&body, *binder.context)?;
     let statement = Prepared {
         plan_error,
         cluster_call,
@@ -79,7 +79,7 @@ fn part(binder: &mut Binder<'_>, query: Query, inputs: Vec<u16>) -> Result<Part>
         nested: Some(Arc::default()),
         ..Prepared::new(binder.context.text, body, parameters, columns)
     };
-    Ok(Part::new(statement, inputs))
+    Ok(StagedPart::new(statement, inputs))
 }
 
 /// Makes a statement of a query without tables. It takes only those of `parameters` that it reads.
@@ -87,7 +87,7 @@ pub(super) fn value_part(
     binder: &mut Binder<'_>,
     mut query: Query,
     parameters: &[TypeId],
-) -> Result<Part> {
+) -> Result<StagedPart> {
     let inputs = compact_parameters(&mut query);
     query.parameters = inputs.iter().map(|at| parameters[usize::from(*at)]).collect();
     part(binder, query, inputs)
@@ -175,7 +175,7 @@ fn staged(
         outputs: outputs.unwrap_or_default(),
         deferred: Set::new(),
         locking: binder.routines.locking.take().map(Arc::new),
-        listed_sets: binder.routines.listed.clone(),
+        listed_sets: binder.routines.target_set_functions.clone(),
         fetch_refusal: binder.routines.fetch_refusal.take(),
         fixed_settings,
         outdates_identity: changes.outdates_identity,
@@ -189,8 +189,8 @@ pub(crate) fn deferred_firings(
     deferred: Set<u32>,
 ) -> Body {
     routines.is_used = true;
-    let found = deferred.iter().filter_map(|oid| context.catalog.trigger_by_oid(*oid));
-    let tables: Map<u32, _> = found.map(|(table, _)| (table.oid, table)).collect();
+    let deferred_triggers = deferred.iter().filter_map(|oid| context.catalog.trigger_by_oid(*oid));
+    let tables: Map<u32, _> = deferred_triggers.map(|(table, _)| (table.oid, table)).collect();
     let mut watched = Vec::new();
     for table in tables.into_values() {
         for event in [Event::Insert, Event::Update, Event::Delete] {
@@ -269,7 +269,7 @@ impl Binder<'_> {
         }
         // A trigger that is created meanwhile must be seen.
         self.dependencies.relations.extend(tables.iter().copied().cloned());
-        let mut watched: Vec<Watched> = tables
+        let mut watched: Vec<WatchedTable> = tables
             .into_iter()
             .map(|table| {
                 TableChange::new(table, Event::Truncate, Set::new()).watched(*self.context)
@@ -284,7 +284,7 @@ impl Binder<'_> {
             nested: Some(Arc::default()),
             ..Prepared::new(self.context.text, body, Vec::new(), Vec::new())
         };
-        let main = Some(Part::new(statement, Vec::new()));
+        let main = Some(StagedPart::new(statement, Vec::new()));
         Body::Staged(Arc::new(Staged {
             main,
             watched,

@@ -14,7 +14,7 @@ use phantom_optimizer::simplify::fold::{fold_query, is_repeatable};
 use phantom_statement::needs::{self, Extent};
 use phantom_statement::routine::program::{self, Op};
 use phantom_statement::routine::{Callee, Shape};
-use phantom_statement::{SessionUse, is_asked};
+use phantom_statement::{SessionUse, is_session_call};
 use phantom_types::signature::Volatility;
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, is_temporary};
 
@@ -155,9 +155,11 @@ fn inlined(
         ddl: |_, _| Ok(None),
         ..*binder.context
     };
-    let mut inner =
-        Binder::in_context(BindContext { of_session, exemptions: None, ..binder.context }, &[])
-            .ok()?;
+    let mut inner = Binder::in_context(
+        BindContext { session_context: of_session, exemptions: None, ..binder.context },
+        &[],
+    )
+    .ok()?;
     inner.routines.calls_identity = binder.routines.calls_identity;
     inner.routines.definer = definer.map(|_| routine.oid);
 
@@ -203,7 +205,8 @@ fn is_self_contained(query: &mut Query) -> bool {
     for_all_nodes(query, &mut |expr| {
         let is_custom_setting = SessionUse::of(expr) == Some(SessionUse::ReadSetting)
             && matches!(&expr.operands()[0].kind, ExprKind::Const(Datum::Text(name)) if name.contains('.'));
-        is_dependent |= (is_asked(expr) || SessionUse::of(expr).is_some()) && !is_custom_setting
+        is_dependent |= (is_session_call(expr) || SessionUse::of(expr).is_some())
+            && !is_custom_setting
             || expr.ty.element().unwrap_or(expr.ty).is_registered()
             || matches!(expr.kind, ExprKind::Pure(..))
             || matches!(expr.kind, ExprKind::Call(oid, _) if asks_catalog(oid));
@@ -228,7 +231,7 @@ fn may_read(inner: &Binder<'_>, first: usize, role: u32) -> bool {
             return false;
         }
         needed.push(needs::Need {
-            of: table.oid,
+            object: table.oid,
             rights: phantom_types::Right::Select as u16,
             any: false,
             by,

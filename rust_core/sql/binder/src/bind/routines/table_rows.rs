@@ -19,7 +19,7 @@ use crate::bind::routines::Routines;
 use crate::bind::scope::{RangeColumn, Scope};
 use crate::bind::stored::constants::TextOrigin;
 use crate::bind::view::record_read;
-use crate::bind::{BindContext, Binder, DeclaredType, TextSource, inner, wrapped};
+use crate::bind::{BindContext, Binder, DeclaredType, TextSource, node_of, wrap_node};
 
 /// The `schema` of such a record. `phantomdb/control/catalog/stored_queries.py` has it too.
 const RETURNED: &str = "()";
@@ -124,7 +124,7 @@ impl TableRows {
         self.record_leading(binder, alias.colnames.len());
         let added = self.added(&binder.source);
         if alias.colnames.len() > added.start {
-            let unnamed = wrapped(Node::String(protobuf::String::default()));
+            let unnamed = wrap_node(Node::String(protobuf::String::default()));
             alias.colnames.splice(added.start..added.start, vec![unnamed; added.len()]);
         }
 
@@ -156,7 +156,9 @@ pub(super) fn row_type(binder: &mut Binder<'_>, cast: &protobuf::TypeCast) -> Ta
     let named = binder.resolver().table_named(name).expect("the row type's table exists");
     let current = binder.context.catalog.table_by_oid(named.oid).unwrap_or(&named);
     binder.dependencies.relations.push(Arc::clone(current));
-    binder.note(|notes| notes.row_types.extend([(name.location, (name.names.len(), named.oid))]));
+    binder.note_for_printing(|notes| {
+        notes.row_types.extend([(name.location, (name.names.len(), named.oid))]);
+    });
 
     let rows = TableRows { table: named.oid, fields: fields_of(current) };
     let is_new =
@@ -170,7 +172,7 @@ pub(super) fn row_type(binder: &mut Binder<'_>, cast: &protobuf::TypeCast) -> Ta
     let range = protobuf::RangeVar { schemaname, location: name.location, ..Default::default() };
     record_read(binder, &range, &named);
     rows.record_leading(binder, rows.fields.len());
-    if !matches!(inner(cast.arg.as_deref()), Some(Node::AConst(_))) {
+    if !matches!(node_of(cast.arg.as_deref()), Some(Node::AConst(_))) {
         bound_names::note_leading(binder, &named, usize::MAX);
     }
     rows

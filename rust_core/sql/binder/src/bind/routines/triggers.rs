@@ -11,10 +11,10 @@ use phantom_ir::bound::{Command, Expr, ExprKind, Insert, Query};
 use phantom_optimizer::simplify::fold::{fold_query, is_repeatable};
 use phantom_optimizer::simplify::{Values, replace};
 use phantom_statement::routine::program::Conflict;
-use phantom_statement::routine::staged::{Event, Firing, KeyAction, Watched};
+use phantom_statement::routine::staged::{Event, Firing, KeyAction, WatchedTable};
 use phantom_statement::routine::{Callee, Code, field, fields_of};
 use phantom_statement::schema::StepKind;
-use phantom_types::TypeId;
+use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::cascades::{add_cascades, late_checks};
 use super::domains::matter_to_trigger;
@@ -36,7 +36,7 @@ const OLD: u16 = u16::MAX - 1;
 /// The work that a statement's writes leave to its session.
 #[derive(Default)]
 pub(super) struct Triggers {
-    pub watched: Vec<Watched>,
+    pub watched: Vec<WatchedTable>,
     pub actions: Vec<KeyAction>,
     pub late_checks: Map<u32, Arc<Callee>>,
 }
@@ -46,7 +46,7 @@ impl Triggers {
         self.watched.is_empty() && self.actions.is_empty()
     }
 
-    /// Has a query report the changed rows that this work needs.
+    /// Makes a query report the changed rows that these triggers and actions need.
     pub fn request_events(&self, query: &mut Query) {
         let watched = self.watched.iter().filter(|watched| watched.needs_events());
         let tables = watched
@@ -72,7 +72,7 @@ pub(super) struct TableChange {
     pub is_cascade: bool,
     /// Whether a statement names the table, and not only one of its ancestors.
     pub is_named: bool,
-    /// See `Watched::has_moved_rows`.
+    /// See `WatchedTable::has_moved_rows`.
     pub has_moved_rows: bool,
     /// Whether its rows only leave or enter a partition because they are updated.
     pub is_move: bool,
@@ -159,7 +159,7 @@ impl TableChange {
     }
 
     /// The triggers that it fires. Partitions fire row triggers, and the named table fires statement triggers.
-    pub fn watched(&self, context: SessionContext<'_>) -> Watched {
+    pub fn watched(&self, context: SessionContext<'_>) -> WatchedTable {
         let Self { table, event, assigned, is_named, .. } = self;
         let is_replica = context.settings.is_replica();
         let fires = |trigger: &&Trigger| {
@@ -192,7 +192,7 @@ impl TableChange {
         &self,
         triggers: impl Iterator<Item = &'t Trigger>,
         context: SessionContext<'_>,
-    ) -> Watched {
+    ) -> WatchedTable {
         let Self { table, event, is_cascade, has_moved_rows, .. } = self;
         let fields = fields_of(table);
         let firing = |trigger: &Trigger| {
@@ -207,7 +207,7 @@ impl TableChange {
             let acting_role = is_in_action.then_some(table.access.owner);
             let condition = trigger.condition(table).map(|text| {
                 let code = Code::Condition(text.into(), Arc::clone(table));
-                let columns = Arc::new([field("", TypeId::BOOL, -1)]);
+                let columns = Arc::new([field("", TypeId::BOOL, NO_TYPMOD)]);
                 Arc::new(Callee {
                     caller: acting_role,
                     ..Callee::new(code, Vec::new(), columns, false)
@@ -229,7 +229,7 @@ impl TableChange {
         };
         let firings = triggers.map(firing).collect();
         let tree = context.catalog.family(table).into_iter().skip(1);
-        Watched {
+        WatchedTable {
             table: Arc::clone(table),
             partitions: tree.map(|table| (table.oid, Arc::clone(table))).collect(),
             has_moved_rows: *has_moved_rows,
@@ -271,27 +271,30 @@ impl Binder<'_> {
             }
         }
         let actions = add_cascades(&mut changes, *self.context)?;
-        let mut watched: Vec<Watched> =
+        let mut watched: Vec<WatchedTable> =
             changes.iter().map(|change| change.watched(*self.context)).collect();
 
         check_transition_tables(&changes, &watched)?;
 
         // Put the effects of BEFORE ROW triggers into the query. A moved row must pass them before the next is read.
         let moves_rows = changes.iter().any(|change| change.has_moved_rows);
-        for of in watched.iter_mut().filter(|watched| !watched.is_cascade) {
-            if !routed.contains(&of.table.oid) && !of.table.is_view() && !of.table.has_children() {
-                self.inline_triggers(of, query);
+        for change_triggers in watched.iter_mut().filter(|watched| !watched.is_cascade) {
+            if !routed.contains(&change_triggers.table.oid)
+                && !change_triggers.table.is_view()
+                && !change_triggers.table.has_children()
+            {
+                self.inline_triggers(change_triggers, query);
             }
-            assign_changeable(of, query, catalog);
-            if !moves_rows && !of.table.is_view() {
-                take_pure_triggers(self, of, query);
+            assign_changeable(change_triggers, query, catalog);
+            if !moves_rows && !change_triggers.table.is_view() {
+                take_pure_triggers(self, change_triggers, query);
             }
         }
         watched.retain(|watched| !watched.firings.is_empty());
 
         // The new assignments may concern further foreign keys.
         self.range_table.tables = std::mem::take(&mut query.relations);
-        self.connect(query);
+        self.add_foreign_key_tables(query);
         query.relations = std::mem::take(&mut self.range_table.tables);
         let late_checks =
             if actions.is_empty() { Map::new() } else { late_checks(&changes, *self.context) };
@@ -299,21 +302,23 @@ impl Binder<'_> {
     }
 
     /// Applies the BEFORE ROW triggers of a change to the query and removes them, if all can be inlined.
-    fn inline_triggers(&mut self, watched: &mut Watched, query: &mut Query) {
+    fn inline_triggers(&mut self, watched: &mut WatchedTable, query: &mut Query) {
         if watched.before_rows().next().is_none() || watched.event == Event::Delete {
             return;
         }
         let Some(changed) = self.changed_columns(watched) else { return };
         let mut new = query.clone();
-        let is_own = |write: &Query| {
+        let writes_table = |write: &Query| {
             write.command != Command::Select
                 && query.relations[usize::from(write.target)].table == watched.table.oid
         };
         let mut is_applied = true;
-        for write in new.with.iter_mut().map(|cte| &mut cte.query).filter(|query| is_own(query)) {
+        for write in
+            new.with.iter_mut().map(|cte| &mut cte.query).filter(|query| writes_table(query))
+        {
             is_applied &= apply(watched, &changed, write);
         }
-        is_applied &= !is_own(&new) || apply(watched, &changed, &mut new);
+        is_applied &= !writes_table(&new) || apply(watched, &changed, &mut new);
 
         // Folding may fail in a branch that the trigger would not take.
         if is_applied && fold_query(&mut new.clone(), self.context.eval).is_ok() {
@@ -323,7 +328,7 @@ impl Binder<'_> {
     }
 
     /// The columns that the BEFORE ROW triggers change, with their values over `NEW` and `OLD`.
-    fn changed_columns(&mut self, watched: &Watched) -> Option<Vec<(u16, Expr)>> {
+    fn changed_columns(&mut self, watched: &WatchedTable) -> Option<Vec<(u16, Expr)>> {
         if has_own_orders(&self.context, watched) {
             return None;
         }
@@ -423,11 +428,11 @@ pub(super) fn when_over(
     let variables = Variables::new(&names, rows, 0, Conflict::Error);
     let condition =
         binder.isolated(Some(variables), |binder| bind_stored(binder, text, Binder::expr))?;
-    binder.assigned_value(condition.expr, TypeId::BOOL, -1).map(Some)
+    binder.assigned_value(condition.expr, TypeId::BOOL, NO_TYPMOD).map(Some)
 }
 
 /// Moves the BEFORE ROW triggers of a change into the query, if all are pure.
-fn take_pure_triggers(binder: &mut Binder<'_>, watched: &mut Watched, query: &mut Query) {
+fn take_pure_triggers(binder: &mut Binder<'_>, watched: &mut WatchedTable, query: &mut Query) {
     // The limit on inlined bodies is not meant for the copies that partitions have of a trigger.
     let inlined = binder.routines.inlined;
     let all: Option<Vec<_>> =
@@ -439,7 +444,7 @@ fn take_pure_triggers(binder: &mut Binder<'_>, watched: &mut Watched, query: &mu
     }
 }
 
-fn forget_before_rows(watched: &mut Watched) {
+fn forget_before_rows(watched: &mut WatchedTable) {
     watched.firings.retain(|firing| {
         !firing.trigger.is_for_each_row || firing.trigger.timing != Timing::Before
     });
@@ -479,9 +484,9 @@ pub(super) fn add_change(changes: &mut Vec<TableChange>, new: TableChange) -> Op
 }
 
 /// Applies the columns that triggers change to a write. Returns false if that would repeat or drop a volatile value.
-fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool {
+fn apply(watched: &WatchedTable, changed: &[(u16, Expr)], write: &mut Query) -> bool {
     let (table, target) = (&watched.table, write.target);
-    let with = |given: &Values| -> Option<Vec<(u16, Expr)>> {
+    let substituted = |given: &Values| -> Option<Vec<(u16, Expr)>> {
         let is_unsafe = |key: (u16, u16)| given.get(&key).is_some_and(|expr| !is_repeatable(expr));
         let mut values = changed.to_vec();
         for (attnum, value) in &mut values {
@@ -500,7 +505,7 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
             return insert.rows.iter_mut().all(|row| {
                 let given =
                     (1..).zip(&*row).map(|(attnum, expr)| ((NEW, attnum), expr.clone())).collect();
-                with(&given)
+                substituted(&given)
                     .map(|values| {
                         for (at, value) in values {
                             row[usize::from(at) - 1] = value;
@@ -532,7 +537,7 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
     }
 
     // The triggers' values replace the statement's own.
-    let Some(values) = with(&given) else { return false };
+    let Some(values) = substituted(&given) else { return false };
     assignments.retain(|(attnum, _)| values.iter().all(|(other, _)| other != attnum));
     assignments.extend(values);
     generation::add_affected(assignments, table);
@@ -551,7 +556,7 @@ fn may_fire(catalog: &CatalogSnapshot, table: &Arc<Table>) -> bool {
 
 /// Lets the updates of a table assign each column that its BEFORE ROW triggers may change, so that indexes, foreign
 /// keys and partitions take it into account.
-fn assign_changeable(watched: &Watched, query: &mut Query, catalog: &CatalogSnapshot) {
+fn assign_changeable(watched: &WatchedTable, query: &mut Query, catalog: &CatalogSnapshot) {
     let changeable = if watched.event == Event::Update { watched.assignable() } else { Set::new() };
     let of_with = query.with.iter_mut().map(|cte| (&mut cte.query.command, cte.query.target));
     for (command, target) in of_with.chain([(&mut query.command, query.target)]) {
@@ -587,9 +592,9 @@ fn assign_changeable(watched: &Watched, query: &mut Query, catalog: &CatalogSnap
 }
 
 /// Refuses a statement in whose transition tables moved rows could not be told from inserted or deleted ones.
-fn check_transition_tables(changes: &[TableChange], watched: &[Watched]) -> Result<()> {
+fn check_transition_tables(changes: &[TableChange], watched: &[WatchedTable]) -> Result<()> {
     for update in watched.iter().filter(|watched| watched.has_moved_rows) {
-        let is_related = |watched: &Watched| {
+        let is_related = |watched: &WatchedTable| {
             watched.table.oid == update.table.oid
                 || update.partitions.contains_key(&watched.table.oid)
                 || watched.partitions.contains_key(&update.table.oid)
@@ -613,6 +618,6 @@ fn check_transition_tables(changes: &[TableChange], watched: &[Watched]) -> Resu
 }
 
 /// Whether a column sorts otherwise than the database. Only the session gives NEW and OLD such collations.
-pub(super) fn has_own_orders(context: &BindContext<'_>, watched: &Watched) -> bool {
+pub(super) fn has_own_orders(context: &BindContext<'_>, watched: &WatchedTable) -> bool {
     watched.table.columns.iter().any(|column| has_own_order(context.catalog, column.collation))
 }

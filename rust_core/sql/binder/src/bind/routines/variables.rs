@@ -8,6 +8,7 @@ use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_catalog::Collation;
 use phantom_functions::catalog::PACKED_ROWS;
 use phantom_ir::bound::{Expr, ExprKind, JoinTree, Rows, SetCall};
+use phantom_optimizer::collation::is_collatable;
 use phantom_statement::routine::Fields;
 use phantom_statement::routine::program::Conflict;
 use phantom_types::{Datum, TypeId};
@@ -63,7 +64,9 @@ impl Variables {
                     unlabelled.push((name, *slot));
                 }
                 None if labels.insert(name) => {
-                    unlabelled.drain(..).for_each(|(own, slot)| variables.add(name, own, slot));
+                    unlabelled
+                        .drain(..)
+                        .for_each(|(variable_name, slot)| variables.add(name, variable_name, slot));
                 }
                 None => unlabelled.clear(),
             }
@@ -74,11 +77,11 @@ impl Variables {
 
     /// Gives the scalar variables their `Loaded::collations`.
     pub(super) fn collated(mut self, collations: &Map<usize, Collation>) -> Self {
-        for (slot, own) in collations {
+        for (slot, variable_collation) in collations {
             if let Some(VariableValue::Scalar(value)) = self.values.get_mut(*slot)
-                && collation::is_collatable(value.ty)
+                && is_collatable(value.ty)
             {
-                value.expr = collation::implicit(value.expr.clone(), *own);
+                value.expr = collation::implicit(value.expr.clone(), *variable_collation);
             }
         }
         self
@@ -112,7 +115,7 @@ impl Variables {
             aliased: true,
             table: None,
             schema: None,
-            may_lack: !row.is_present(),
+            is_nullable_side: !row.is_present(),
             witness: Some(row.presence),
             is_scalar: false,
             is_join: false,
@@ -143,10 +146,13 @@ impl Variables {
 
     /// The value of the variable in a slot, or of its field.
     pub(super) fn target(&self, slot: usize, field: Option<&str>) -> Option<Result<TypedExpr>> {
-        let held = self.values.get(slot)?;
-        let name =
-            self.slots.iter().find(|(_, known)| **known == slot).map_or("", |((_, name), _)| name);
-        field.map_or_else(|| held.scalar().map(Ok), |field| held.field(name, field))
+        let variable = self.values.get(slot)?;
+        let name = self
+            .slots
+            .iter()
+            .find(|(_, named_slot)| **named_slot == slot)
+            .map_or("", |((_, name), _)| name);
+        field.map_or_else(|| variable.scalar().map(Ok), |field| variable.field(name, field))
     }
 }
 
@@ -161,9 +167,9 @@ impl VariableValue {
             Self::Scalar(_) => return None,
             Self::Unassigned => Err(phantom_statement::routine::not_assigned(name)),
             Self::Row(row) => {
-                let found = row.values.iter().find(|known| known.name == field);
+                let found = row.values.iter().find(|named_value| named_value.name == field);
                 found
-                    .map(|known| known.value.clone())
+                    .map(|named_value| named_value.value.clone())
                     .ok_or_else(|| phantom_statement::routine::no_field(name, field))
             }
         })
@@ -176,7 +182,7 @@ impl Routines {
         let variables = self.variables.as_ref()?;
         let slot = usize::try_from(number - 1).ok().filter(|slot| *slot < variables.positional);
         Some(match slot.and_then(|slot| variables.values.get(slot)) {
-            Some(held) => held.scalar().ok_or_else(|| Error::unsupported("a row value")),
+            Some(variable) => variable.scalar().ok_or_else(|| Error::unsupported("a row value")),
             None => Err(Error::new(
                 sqlstate::UNDEFINED_PARAMETER,
                 format!("there is no parameter ${number}"),
@@ -234,8 +240,9 @@ impl<'a> Binder<'a> {
                 ..column(&field.name, field.ty, field.typmod)
             })
             .collect();
-        let own = protobuf::Alias { aliasname: range.relname.clone(), colnames: Vec::new() };
-        self.range_of(rows, columns, Some(range.alias.as_ref().unwrap_or(&own))).map(Some)
+        let default_alias =
+            protobuf::Alias { aliasname: range.relname.clone(), colnames: Vec::new() };
+        self.range_of(rows, columns, Some(range.alias.as_ref().unwrap_or(&default_alias))).map(Some)
     }
 
     /// Runs `bind` for a text of its own, such as a routine's body. It sees `variables`, and nothing of the
@@ -247,7 +254,7 @@ impl<'a> Binder<'a> {
     ) -> Result<T> {
         use std::mem::{replace, take};
         let variables = replace(&mut self.routines.variables, variables);
-        let around = (
+        let saved_scopes = (
             take(&mut self.ctes.visible),
             take(&mut self.source.views),
             take(&mut self.outer.sublink_depths),
@@ -257,22 +264,22 @@ impl<'a> Binder<'a> {
             take(&mut self.level.scope),
             self.definition.notes.take(),
         );
-        let of_view = (
-            self.definition.tables.len(),
-            self.definition.unqualified.len(),
-            take(&mut self.source.origin),
-        );
-        let written = take(&mut self.routines.written);
-        let bound = self.inside(|binder| {
+        let table_count = self.definition.tables.len();
+        let unqualified_count = self.definition.unqualified.len();
+        let origin = take(&mut self.source.origin);
+        let written = take(&mut self.routines.calls_by_location);
+        let bound = self.in_subquery(|binder| {
             binder.level.no_aggregates_in = Some("a routine's body");
             bind(binder)
         });
-        self.routines.written = written;
-        self.definition.tables.truncate(of_view.0);
-        self.definition.unqualified.truncate(of_view.1);
-        (self.outer.levels, self.level.scope, self.definition.notes, self.source.origin) =
-            (outer, scope, notes, of_view.2);
-        (self.ctes.visible, self.source.views, self.outer.sublink_depths) = around;
+        self.routines.calls_by_location = written;
+        self.definition.tables.truncate(table_count);
+        self.definition.unqualified.truncate(unqualified_count);
+        self.outer.levels = outer;
+        self.level.scope = scope;
+        self.definition.notes = notes;
+        self.source.origin = origin;
+        (self.ctes.visible, self.source.views, self.outer.sublink_depths) = saved_scopes;
         self.routines.variables = variables;
         bound
     }

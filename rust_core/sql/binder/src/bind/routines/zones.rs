@@ -12,12 +12,14 @@ use phantom_functions::catalog::default_format;
 use phantom_ir::bound::{Expr, ExprKind, Pure, PureOp};
 use phantom_statement::routine::{Callee, Shape};
 use phantom_types::signature::Volatility;
-use phantom_types::{Datum, KEPT_ROUTINES, KEPT_ZONE, NO_TYPMOD, SessionFormat, TimeZone, TypeId};
+use phantom_types::{
+    Datum, NO_TYPMOD, STORED_ROUTINE_SCHEMA, STORED_ZONE_PREFIX, SessionFormat, TimeZone, TypeId,
+};
 
 use crate::bind::expr::variable;
 use crate::bind::{Binder, TypedExpr};
 
-/// The longest name of a zone that fits in an identifier after `KEPT_ZONE`.
+/// The longest name of a zone that fits in an identifier after `STORED_ZONE_PREFIX`.
 const NAME_BYTES_MAX: usize = 60;
 /// The OID of `texteq`.
 const TEXT_EQUAL: u32 = 67;
@@ -35,9 +37,9 @@ pub(super) fn immutable_call(
     let follows_writer = binder.routines.follows_writer;
     let zone = match name {
         _ if follows_writer => session.time_zone.clone(),
-        [KEPT_ROUTINES, _] if is_stored => utc.clone(),
-        [KEPT_ROUTINES, _, zone] if is_stored && zone.starts_with(KEPT_ZONE) => {
-            TimeZone::from_setting(zone.strip_prefix(KEPT_ZONE)?)?
+        [STORED_ROUTINE_SCHEMA, _] if is_stored => utc.clone(),
+        [STORED_ROUTINE_SCHEMA, _, zone] if is_stored && zone.starts_with(STORED_ZONE_PREFIX) => {
+            TimeZone::from_setting(zone.strip_prefix(STORED_ZONE_PREFIX)?)?
         }
         _ => session.time_zone.clone(),
     };

@@ -6,9 +6,9 @@ use phantom_base::{Result, sqlstate};
 use phantom_catalog::{Check, Table};
 use phantom_functions::catalog::DOMAIN_TEST;
 use phantom_ir::bound::{Checked, Command, Expr, ExprKind, Query, Test};
-use phantom_statement::needs::Seen;
+use phantom_statement::needs::PrivilegeFacts;
 use phantom_statement::schema::StepKind;
-use phantom_types::{Right, TypeId, kept_calls};
+use phantom_types::{Right, TypeId, stored_calls};
 
 use super::{domain_rules, row_scope};
 use crate::bind::routines::index_domains::{conflict_checks, key_checks};
@@ -69,7 +69,7 @@ pub(crate) fn checks_for_role(
     let role = catalog.role(binder.context.role).filter(|_| binder.context.step_kind().is_none());
     let Some(role) = role else { return Ok(checks) };
 
-    let calls = table.checks.iter().flat_map(|check| kept_calls(&check.condition));
+    let calls = table.checks.iter().flat_map(|check| stored_calls(&check.condition));
     for routine in calls.filter_map(|(_, oid)| catalog.routine(oid)) {
         binder.dependencies.follows_catalog = true;
         let execute = Right::Execute as u16;
@@ -86,13 +86,17 @@ pub(crate) fn checks_for_role(
     Ok(checks)
 }
 
-fn require_calls(seen: &mut Seen, checks: &[Check]) {
+fn require_calls(seen: &mut PrivilegeFacts, checks: &[Check]) {
     seen.routines
-        .extend(checks.iter().flat_map(|check| kept_calls(&check.condition)).map(|(_, oid)| oid));
+        .extend(checks.iter().flat_map(|check| stored_calls(&check.condition)).map(|(_, oid)| oid));
 }
 
 /// Requires EXECUTE on the routines that the constraints of a domain call, and those of the domains under it.
-pub(super) fn require_calls_of_domain(context: &BindContext<'_>, seen: &mut Seen, oid: u32) {
+pub(super) fn require_calls_of_domain(
+    context: &BindContext<'_>,
+    seen: &mut PrivilegeFacts,
+    oid: u32,
+) {
     let catalog = context.catalog;
     let named = |oid: u32| catalog.user_type_by_oid(TypeId(oid).user_type()?.0);
     for domain in std::iter::successors(named(oid), |user_type| named(user_type.base()?.domain?)) {
@@ -100,11 +104,11 @@ pub(super) fn require_calls_of_domain(context: &BindContext<'_>, seen: &mut Seen
     }
 }
 
-/// The same for the domains of the columns that a write assigns. The values of the `unconverted` ones have their
-/// domains already.
+/// Requires EXECUTE on the routines that the domains of a write's assigned columns call. `unconverted` lists
+/// the columns whose values already have the column's domain type.
 pub(crate) fn require_calls_of_write(
     context: &BindContext<'_>,
-    seen: &mut Seen,
+    seen: &mut PrivilegeFacts,
     table: &Table,
     command: &Command,
     unconverted: &[u16],

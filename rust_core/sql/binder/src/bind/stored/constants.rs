@@ -11,7 +11,7 @@ use phantom_catalog::REGCLASS_CAST;
 use phantom_functions::catalog::{DOMAIN_CAST, default_format};
 use phantom_ir::bound::{Expr, ExprKind, shown};
 use phantom_parser::editor::Editor;
-use phantom_types::{Datum, EvalContext, KEPT_ROUTINES, NO_TYPMOD, TypeId, format};
+use phantom_types::{Datum, EvalContext, NO_TYPMOD, STORED_ROUTINE_SCHEMA, TypeId, format};
 
 use super::defaults::{SELECT, text_of};
 use super::parsed;
@@ -19,7 +19,7 @@ use super::type_usage::storing;
 use crate::bind::access::is_step;
 use crate::bind::expr::location_of;
 use crate::bind::routines::bound_names;
-use crate::bind::{Binder, Resolver, TextSource, TypedExpr, inner, literals};
+use crate::bind::{Binder, Resolver, TextSource, TypedExpr, literals, node_of};
 
 /// The values of the literals that depend on the session, by byte offset. BETWEEN and IN can bind one literal
 /// as several types.
@@ -58,9 +58,9 @@ pub(crate) fn bind_stored<'a, T>(
     bind: impl FnOnce(&mut Binder<'a>, &Node) -> Result<T>,
 ) -> Result<T> {
     let node = parsed(text)?;
-    let around = std::mem::replace(&mut binder.source.origin, TextOrigin::Stored);
+    let outer_origin = std::mem::replace(&mut binder.source.origin, TextOrigin::Stored);
     let bound = bind(binder, &node);
-    binder.source.origin = around;
+    binder.source.origin = outer_origin;
     // Positions in the stored text mean nothing in this statement.
     bound.map_err(|error| error.with_position(0))
 }
@@ -95,9 +95,11 @@ fn with_literals<'a, T>(
     binder: &mut Binder<'a>,
     bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
 ) -> Result<(T, DefinitionLiterals)> {
-    let around = std::mem::replace(&mut binder.source.origin, TextOrigin::Definition(Map::new()));
+    let outer_origin =
+        std::mem::replace(&mut binder.source.origin, TextOrigin::Definition(Map::new()));
     let bound = binder.for_printing(bind);
-    let TextOrigin::Definition(literals) = std::mem::replace(&mut binder.source.origin, around)
+    let TextOrigin::Definition(literals) =
+        std::mem::replace(&mut binder.source.origin, outer_origin)
     else {
         unreachable!("a nested text restores the origin")
     };
@@ -153,7 +155,7 @@ fn literal_text(values: &[(TypeId, Datum)], cx: &EvalContext) -> Option<String> 
             fixed.time_zone = cx.format.time_zone.clone();
         }
         if ty.has_rows() {
-            fixed.names = cx.format.names.clone().along(Some(Vec::new().into()));
+            fixed.names = cx.format.names.clone().with_search_path(Some(Vec::new().into()));
         }
         let mut text = String::new();
         format::write_text(value, &fixed, &mut text);
@@ -200,16 +202,18 @@ pub fn written_text<'a>(
     bind: impl FnOnce(&mut Binder<'a>, &Node) -> Result<Expr>,
 ) -> Result<String> {
     let text = text_of(node)?;
-    let around = std::mem::take(&mut binder.routines.written);
+    let outer_calls = std::mem::take(&mut binder.routines.calls_by_location);
     let (_, literals) = bind_definition(binder, |binder| bind(binder, &parsed(&text)?))?;
     let statement = format!("{SELECT}{text}");
     let mut editor = Editor::new(&statement)?;
     write_literals(&mut editor, &literals, binder.context.eval)?;
-    for (location, (parts, oid)) in std::mem::replace(&mut binder.routines.written, around) {
+    for (location, (parts, oid)) in
+        std::mem::replace(&mut binder.routines.calls_by_location, outer_calls)
+    {
         if let Some(tokens) =
             editor.name_at(location, parts).filter(|span| editor.word(span.end) == "(")
         {
-            editor.replace(tokens, format!(" {KEPT_ROUTINES}.\"{oid}\""));
+            editor.replace(tokens, format!(" {STORED_ROUTINE_SCHEMA}.\"{oid}\""));
         }
     }
     for (location, values) in &literals {
@@ -223,9 +227,9 @@ pub fn written_text<'a>(
 
 /// Runs `bind` for an expression that is only printed, with placeholders that `keyword` names.
 pub fn with_keywords<'a, T>(binder: &mut Binder<'a>, bind: impl FnOnce(&mut Binder<'a>) -> T) -> T {
-    let around = std::mem::replace(&mut binder.definition.keeps_keywords, true);
+    let kept_keywords = std::mem::replace(&mut binder.definition.keeps_keywords, true);
     let bound = binder.for_printing(bind);
-    binder.definition.keeps_keywords = around;
+    binder.definition.keeps_keywords = kept_keywords;
     bound
 }
 
@@ -287,7 +291,7 @@ pub fn has_user_types(expr: &Expr) -> bool {
 /// Whether an expression is `ARRAY[..]`, with any casts.
 fn is_constructor(node: &Node) -> bool {
     match node {
-        Node::TypeCast(cast) => inner(cast.arg.as_deref()).is_some_and(is_constructor),
+        Node::TypeCast(cast) => node_of(cast.arg.as_deref()).is_some_and(is_constructor),
         node => matches!(node, Node::AArrayExpr(_)),
     }
 }

@@ -18,7 +18,7 @@ use super::{domain_rules, type_usage};
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::coerce::can_coerce;
 use crate::bind::expr::location_of;
-use crate::bind::{Binder, Resolver, wrapped};
+use crate::bind::{Binder, NO_LOCATION, Resolver, wrap_node};
 
 /// The prefix that turns an expression into a statement.
 pub(crate) const SELECT: &str = "SELECT ";
@@ -35,11 +35,11 @@ pub(crate) fn column_default(binder: &mut Binder<'_>, table: &Table, attnum: u16
             if matches!(identity, Identity::ByDefault | Identity::Always) {
                 binder.lookups.identities.insert(*sequence);
             }
-            binder.lookups.note(*sequence, false);
+            binder.lookups.note_relation(*sequence, false);
             let sequence = Datum::Registered(TypeId::REGCLASS, *sequence);
             let sequence = Expr::constant(sequence, TypeId::REGCLASS);
-            let next = call_by_name(binder, "nextval", vec![sequence], -1)?;
-            binder.coerce(next, column.ty, column.typmod, CastContext::Assignment, -1)
+            let next = call_by_name(binder, "nextval", vec![sequence], NO_LOCATION)?;
+            binder.coerce(next, column.ty, column.typmod, CastContext::Assignment, NO_LOCATION)
         }
         Some(ColumnDefault::Expression(text)) => default_of_text(binder, text, column),
     }
@@ -86,9 +86,9 @@ pub fn default_value(binder: &mut Binder<'_>, value: &Node, column: &Column) -> 
 fn uncast_default(binder: &mut Binder<'_>, value: &Node, column: &Column) -> Result<Expr> {
     let scope = std::mem::take(&mut binder.level.scope);
     let clause = binder.level.no_aggregates_in.replace("DEFAULT expressions");
-    let sets = binder.level.no_sets_in.replace("DEFAULT expressions");
+    let sets = binder.level.no_set_functions_in.replace("DEFAULT expressions");
     let bound = binder.expr(value);
-    (binder.level.scope, binder.level.no_aggregates_in, binder.level.no_sets_in) =
+    (binder.level.scope, binder.level.no_aggregates_in, binder.level.no_set_functions_in) =
         (scope, clause, sets);
     let location = location_of(value);
     let refused = |what: &str| {
@@ -150,11 +150,11 @@ pub fn typed_default(
 /// `XX000` if deparsing fails.
 pub fn text_of(expression: &Node) -> Result<String> {
     let target = protobuf::ResTarget {
-        val: Some(Box::new(wrapped(expression.clone()))),
+        val: Some(Box::new(wrap_node(expression.clone()))),
         ..protobuf::ResTarget::default()
     };
     let select = protobuf::SelectStmt {
-        target_list: vec![wrapped(Node::ResTarget(Box::new(target)))],
+        target_list: vec![wrap_node(Node::ResTarget(Box::new(target)))],
         limit_option: protobuf::LimitOption::Default as i32,
         op: protobuf::SetOperation::SetopNone as i32,
         ..protobuf::SelectStmt::default()

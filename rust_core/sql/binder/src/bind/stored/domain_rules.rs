@@ -7,6 +7,7 @@ use phantom_base::{Error, Result};
 use phantom_catalog::{CatalogSnapshot, Check, Column, Table, UserType};
 use phantom_functions::catalog::{DOMAIN_CAST, DOMAIN_TEST};
 use phantom_ir::bound::{Checked, Expr, ExprKind};
+use phantom_optimizer::collation::is_collatable;
 use phantom_statement::dependencies::Dependencies;
 use phantom_types::postgres::CastContext;
 use phantom_types::{Datum, TypeId, quoted};
@@ -19,7 +20,9 @@ use crate::bind::query::rows::rewrite;
 use crate::bind::scope::RangeEntry;
 use crate::bind::stored::checks::WHERE;
 use crate::bind::stored::constants::bind_stored;
-use crate::bind::{BindContext, Binder, DeclaredType, Resolver, TypedExpr, inner, strings_of};
+use crate::bind::{
+    BindContext, Binder, DeclaredType, NO_LOCATION, Resolver, TypedExpr, node_of, strings_of,
+};
 
 /// The value's name while a stored condition is bound. It is a Unicode noncharacter, so no variable has it.
 const VALUE: &str = "\u{FDD1}";
@@ -100,11 +103,9 @@ fn domain_arguments(binder: &mut Binder<'_>, value: Expr, domain: &UserType) -> 
     for check in checks {
         let stored = check.text_over(&quoted(VALUE), false);
         // The stored text is no part of the statement's, so its positions must not be recorded.
-        let around = (
-            std::mem::take(&mut binder.range_table.first_use),
-            binder.definition.notes.take(),
-            binder.definition.unqualified.len(),
-        );
+        let first_use = std::mem::take(&mut binder.range_table.first_use);
+        let notes = binder.definition.notes.take();
+        let unqualified_count = binder.definition.unqualified.len();
         binder.routines.domain_depth += 1;
         let bound = bind_stored(binder, &stored, |binder, node| {
             row_scope::over_table(binder, &table_of(base, VALUE), |binder| {
@@ -112,8 +113,9 @@ fn domain_arguments(binder: &mut Binder<'_>, value: Expr, domain: &UserType) -> 
             })
         });
         binder.routines.domain_depth -= 1;
-        (binder.range_table.first_use, binder.definition.notes) = (around.0, around.1);
-        binder.definition.unqualified.truncate(around.2);
+        binder.range_table.first_use = first_use;
+        binder.definition.notes = notes;
+        binder.definition.unqualified.truncate(unqualified_count);
         let mut condition = bound?;
         for _ in check.condition.matches("$1") {
             binder.range_table.copy(&value)?;
@@ -121,11 +123,14 @@ fn domain_arguments(binder: &mut Binder<'_>, value: Expr, domain: &UserType) -> 
         // As in PostgreSQL, VALUE has the collation of the base type, whatever that of the domain or the column.
         let mut checked = value.clone();
         if value.ty != TypeId::NAME
-            && collation::is_collatable(value.ty)
-            && !collation::common(&mut binder.collations(), [&mut value.clone()])?.is_default()
+            && is_collatable(value.ty)
+            && !collation::common_collation(&mut binder.collations(), [&mut value.clone()])?
+                .is_default()
         {
-            checked =
-                collation::implicit(checked, collation::of_new_column(&binder.context, value.ty));
+            checked = collation::implicit(
+                checked,
+                collation::new_column_collation(&binder.context, value.ty),
+            );
         }
         rewrite(&mut condition, &|kind| {
             matches!(kind, ExprKind::Column { .. }).then(|| checked.kind.clone())
@@ -199,11 +204,11 @@ pub(crate) fn domain_cast(
 ) -> Result<Option<TypedExpr>> {
     let named = cast.type_name.as_ref().and_then(|name| domain_named(binder, name));
     let Some(Column { domain: Some(oid), ty, typmod, .. }) = named else { return Ok(None) };
-    let value = match inner(cast.arg.as_deref()) {
+    let value = match node_of(cast.arg.as_deref()) {
         Some(Node::AArrayExpr(array)) if ty.is_array() => {
             binder.array(array, Some((ty, typmod)))?
         }
-        _ => binder.child(cast.arg.as_deref())?,
+        _ => binder.bind_operand(cast.arg.as_deref())?,
     };
 
     binder.parameters.infer_domain(&value, Some(oid));
@@ -226,13 +231,13 @@ pub(crate) fn as_domain(
     value: Option<Expr>,
     oid: u32,
 ) -> Result<TypedExpr> {
-    let found = binder.context.catalog.domain_column(oid);
+    let base_column = binder.context.catalog.domain_column(oid);
     let Column { ty, typmod, .. } =
-        found.ok_or_else(|| Error::internal(format!("domain {oid} does not exist")))?;
+        base_column.ok_or_else(|| Error::internal(format!("domain {oid} does not exist")))?;
     binder.dependencies.add_type(binder.context.catalog, TypeId(oid));
     let value = value.unwrap_or(variable(0, ty));
     binder.parameters.infer_domain(&value, Some(oid));
-    let value = binder.coerce(value, ty, typmod, CastContext::Assignment, -1)?;
+    let value = binder.coerce(value, ty, typmod, CastContext::Assignment, NO_LOCATION)?;
     let value = checked(binder, value, oid, nested_domains::may_add_checks(binder))?;
     Ok(TypedExpr::new(value, DeclaredType::Domain(oid)))
 }
@@ -250,7 +255,7 @@ pub(crate) fn checked_input(binder: &mut Binder<'_>, value: TypedExpr) -> Result
 /// The cast of the first parameter from a domain's base type to the domain, ready to run.
 pub(crate) fn parameter_as_domain(binder: &mut Binder<'_>, oid: u32) -> Result<Expr> {
     let cast = as_domain(binder, None, oid)?;
-    nested_domains::ready(binder, cast.expr)
+    nested_domains::ready_to_run(binder, cast.expr)
 }
 
 /// The check of the first parameter against the domains in a type, ready to run; `None` if they have no constraints.
@@ -264,7 +269,7 @@ pub(crate) fn parameter_check(
     }
     let value = variable(0, ty);
     let check = checked_input(binder, TypedExpr::new(value, DeclaredType::of_domain(domain)))?;
-    nested_domains::ready(binder, check.expr).map(Some)
+    nested_domains::ready_to_run(binder, check.expr).map(Some)
 }
 
 /// The conditions that check a table's columns against their domains, and those inside them.

@@ -26,16 +26,16 @@ pub fn over_row(binder: &mut Binder<'_>, node: &Node, clause: &'static str) -> R
     if clause == PREDICATES {
         return binder.condition(node, "WHERE", clause);
     }
-    let around =
+    let outer_clauses =
         (binder.level.no_aggregates_in.replace(clause), binder.level.no_windows_in.replace(clause));
-    let bound = binder.without_sets(clause, |binder| binder.expr(node));
-    (binder.level.no_aggregates_in, binder.level.no_windows_in) = around;
+    let bound = binder.forbidding_set_functions(clause, |binder| binder.expr(node));
+    (binder.level.no_aggregates_in, binder.level.no_windows_in) = outer_clauses;
     Ok(bound?.expr)
 }
 
 /// Normalizes an expression over relation 0 for comparison with others, and returns it with its
 /// collation.
-pub fn settled(binder: &mut Binder<'_>, mut expr: Expr) -> Result<(Expr, Collation)> {
+pub fn normalized(binder: &mut Binder<'_>, mut expr: Expr) -> Result<(Expr, Collation)> {
     let collation = binder.collations().settle_collations(&mut expr)?;
     fold::fold(&mut expr, binder.context.eval)?;
     depth::bound_alone(&mut expr)?;
@@ -52,12 +52,12 @@ pub fn bound_formula(
     let text = formula.text(table, false);
     // A later overload must not change the entries of the index.
     let pinned = (!binder.routines.follows_writer).then(|| formula.indirect_calls().collect());
-    let around = std::mem::replace(&mut binder.routines.pinned, pinned);
+    let outer_pinned = std::mem::replace(&mut binder.routines.pinned, pinned);
     let bound = row_scope::over_table(binder, table, |binder| {
         let bound = bind_stored(binder, &text, |binder, node| over_row(binder, node, clause))?;
-        settled(binder, bound)
+        normalized(binder, bound)
     });
-    binder.routines.pinned = around;
+    binder.routines.pinned = outer_pinned;
     // Positions in the stored text mean nothing in this statement.
     bound.map(|(expr, _)| expr).map_err(|error| error.with_position(0))
 }

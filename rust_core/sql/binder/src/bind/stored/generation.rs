@@ -4,14 +4,14 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{Column, Formula, Table, Timing};
 use phantom_ir::bound::{Command, Expr};
-use phantom_types::KEPT_ROUTINES;
+use phantom_types::STORED_ROUTINE_SCHEMA;
 use phantom_types::postgres::CastContext;
 
 use super::{formulas, row_scope};
-use crate::bind::Binder;
 use crate::bind::expr::coerce::can_coerce;
 use crate::bind::routines::zones::checked_against_writer;
 use crate::bind::stored::constants::bind_stored;
+use crate::bind::{Binder, NO_LOCATION};
 
 /// The clause name that PostgreSQL uses for these expressions in errors.
 pub const CLAUSE: &str = "column generation expressions";
@@ -45,7 +45,7 @@ pub(crate) fn add_recomputed(assignments: &mut Vec<(u16, Expr)>, table: &Table) 
         let Some(formula) = &column.generated else { continue };
         let is_watched =
             table.triggers.iter().any(|trigger| trigger.columns.contains(&usize::from(attnum - 1)));
-        if (is_watched || formula.text.contains(KEPT_ROUTINES))
+        if (is_watched || formula.text.contains(STORED_ROUTINE_SCHEMA))
             && assignments.iter().all(|(other, _)| *other != attnum)
         {
             assignments.push((attnum, Expr::null(column.ty)));
@@ -79,7 +79,7 @@ pub fn generated_value(
             return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
         }
         let mut value =
-            binder.coerce(bound, column.ty, column.typmod, CastContext::Assignment, -1)?;
+            binder.coerce(bound, column.ty, column.typmod, CastContext::Assignment, NO_LOCATION)?;
         binder.collations().assign_each([&mut value])?;
         Ok(value)
     });

@@ -19,7 +19,7 @@ use phantom_memory::Meter;
 use phantom_settings::{Settings, version_text};
 use phantom_types::{EvalContext, VolatileState};
 
-use crate::bind::{Binder, SessionContext, inner};
+use crate::bind::{Binder, SessionContext, node_of};
 
 /// Runs `body` with a binder that has the default settings and no role.
 pub(crate) fn with_binder<T>(
@@ -34,7 +34,7 @@ pub(crate) fn with_binder<T>(
         database: Arc::clone(settings.database()),
         server_version: version_text(),
         meter: Meter::folding(),
-        draws: VolatileState::default(),
+        volatile_state: VolatileState::default(),
     };
     body(&mut Binder::new(
         "",
@@ -66,8 +66,8 @@ pub fn index_formulas(catalog: &CatalogSnapshot, table: &Table) -> Result<Vec<In
 pub fn parsed(text: &str) -> Result<Node> {
     let parsed = phantom_parser::parse(&format!("SELECT {text}"))?;
     let value = match parsed.first().map(|statement| &statement.node) {
-        Some(Node::SelectStmt(select)) => match inner(select.target_list.first()) {
-            Some(Node::ResTarget(target)) => inner(target.val.as_deref()),
+        Some(Node::SelectStmt(select)) => match node_of(select.target_list.first()) {
+            Some(Node::ResTarget(target)) => node_of(target.val.as_deref()),
             _ => None,
         },
         _ => None,

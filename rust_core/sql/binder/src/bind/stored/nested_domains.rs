@@ -24,9 +24,9 @@ const POSITION: u16 = 2;
 /// Whether the binder may add checks that the text does not ask for. The text of a definition cannot express them,
 /// and the entries of an index must not change with a domain.
 pub(crate) fn may_add_checks(binder: &Binder<'_>) -> bool {
-    let is_written = is_stored(&binder.source)
+    let is_plain_values = is_stored(&binder.source)
         && matches!(binder.level.no_aggregates_in, Some(checks::WHERE | generation::CLAUSE));
-    !binder.routines.is_printed && (is_written || !binder.level.is_table_expression())
+    !binder.routines.is_printed && (is_plain_values || !binder.level.is_table_expression())
 }
 
 /// Whether a domain constrains any part of a type's values. The statement then depends on the types of all parts.
@@ -85,13 +85,15 @@ pub(crate) fn checked_parts(
     Ok(call(code, value, true))
 }
 
-/// Checks each element of an array, whose domain is `domain`. NULL elements pass unless it `checks_nulls`.
+/// Checks each element of an array, whose domain is `domain`. NULL elements are checked only if
+/// `checks_nulls`.
 pub(crate) fn checked_elements(
     binder: &mut Binder<'_>,
     array: Expr,
     domain: Option<u32>,
     checks_nulls: bool,
 ) -> Result<Expr> {
+    // Jump targets in `code`: the instruction that fetches the next element, and the one after the loop.
     const NEXT: u32 = 1;
     const END: u32 = 6;
     let element = variable(PART, array.ty.element().expect("an array has an element type"));
@@ -125,11 +127,11 @@ fn check_of(binder: &mut Binder<'_>, part: Expr, domain: Option<u32>) -> Result<
         Some(domain) => domain_rules::checked(binder, part, domain, true)?,
         None => checked_parts(binder, part, None)?,
     };
-    Ok(PureOp::Set { slot: PART, value: ready(binder, value)? })
+    Ok(PureOp::Set { slot: PART, value: ready_to_run(binder, value)? })
 }
 
 /// Makes an expression over parameters ready to run outside a query.
-pub(super) fn ready(binder: &mut Binder<'_>, mut value: Expr) -> Result<Expr> {
+pub(super) fn ready_to_run(binder: &mut Binder<'_>, mut value: Expr) -> Result<Expr> {
     binder.collations().assign_each([&mut value])?;
     collation::strip_from(&mut value);
     depth::bound_alone(&mut value)?;

@@ -5,7 +5,7 @@
 
 use phantom_base::{Result, Set};
 use phantom_catalog::types_in;
-use phantom_types::{KEPT_SCHEMA, TypeId};
+use phantom_types::{STORED_TYPE_SCHEMA, TypeId};
 
 use super::constants::is_stored;
 use crate::bind::Binder;
@@ -19,9 +19,9 @@ pub fn storing<'a, T>(
     binder: &mut Binder<'a>,
     bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
 ) -> Result<T> {
-    let around = binder.lookups.named_types.replace(Set::new());
+    let outer_types = binder.lookups.named_types.replace(Set::new());
     let bound = bind(binder);
-    let named = std::mem::replace(&mut binder.lookups.named_types, around);
+    let named = std::mem::replace(&mut binder.lookups.named_types, outer_types);
     let bound = bound?;
     check_types(binder, named.into_iter().flatten())?;
     Ok(bound)
@@ -59,7 +59,7 @@ pub(crate) fn may_name_by_oid(binder: &Binder<'_>) -> bool {
     }
     // A statement may bind the printed forms of its own parts. The name is from one if the statement cannot spell it.
     let text = binder.context.text.to_ascii_lowercase();
-    !text.contains(KEPT_SCHEMA) && !text.contains("u&\"")
+    !text.contains(STORED_TYPE_SCHEMA) && !text.contains("u&\"")
 }
 
 fn check_types(binder: &mut Binder<'_>, oids: impl Iterator<Item = u32>) -> Result<()> {

@@ -26,13 +26,13 @@ enum Slot {
 }
 
 /// A join with a list of column aliases.
-struct Aliased {
+struct AliasedJoin {
     name: String,
     slots: Vec<Slot>,
 }
 
 /// A column of USING.
-struct Merged {
+struct MergedColumn {
     name: String,
     origins: Set<ColumnOrigin>,
 }
@@ -42,8 +42,8 @@ struct Merged {
 pub struct JoinNotes {
     /// The columns of each FROM item, by its relations.
     slots: Map<Set<u16>, Vec<Slot>>,
-    aliased: Vec<Aliased>,
-    merged: Vec<Merged>,
+    aliased: Vec<AliasedJoin>,
+    merged: Vec<MergedColumn>,
     /// The relations whose column names an alias or NATURAL passes on.
     pinned: Set<u16>,
 }
@@ -116,7 +116,7 @@ impl JoinNotes {
         for name in merged {
             let columns =
                 sides.iter().flat_map(|scope| &scope.visible).filter(|column| column.name == *name);
-            self.merged.push(Merged {
+            self.merged.push(MergedColumn {
                 name: name.clone(),
                 origins: columns.flat_map(|column| origins_of(&column.value)).collect(),
             });
@@ -137,7 +137,7 @@ impl JoinNotes {
             .filter_map(|slot| if let Slot::Column(name, _) = slot { Some(name) } else { None });
         names.zip(&scope.visible).for_each(|(name, column)| name.clone_from(&column.name));
         self.slots.insert(relations_of(scope), slots.clone());
-        self.aliased.push(Aliased { name: name.to_owned(), slots });
+        self.aliased.push(AliasedJoin { name: name.to_owned(), slots });
     }
 
     /// The origins of a column, and all that USING merges with them.
@@ -188,7 +188,7 @@ pub fn names_apart(notes: &ViewNotes) -> Map<ColumnOrigin, String> {
     names
 }
 
-/// The tokens after the last of some relations, but for those in parentheses that open later.
+/// The tokens after the last of some relations, except those inside parentheses that open later.
 fn tokens_after(
     editor: &Editor<'_>,
     notes: &ViewNotes,
@@ -206,7 +206,7 @@ fn tokens_after(
 /// Writes the results of `names_apart` into USING.
 pub fn print_merged(editor: &mut Editor<'_>, notes: &ViewNotes, names: &Map<ColumnOrigin, String>) {
     let mut printed = Set::new();
-    for Merged { name, origins } in &notes.joins.merged {
+    for MergedColumn { name, origins } in &notes.joins.merged {
         let Some(new) = origins.first().and_then(|origin| names.get(origin)) else { continue };
         let token = tokens_after(editor, notes, origins.iter().map(|(relation, _)| *relation))
             .filter(|at| editor.word(*at) == "USING")
@@ -229,7 +229,7 @@ pub fn print_aliases<'n>(
     current: impl Fn(u16) -> Option<&'n Map<u16, String>>,
 ) {
     let mut printed = Set::new();
-    for Aliased { name, slots } in &notes.joins.aliased {
+    for AliasedJoin { name, slots } in &notes.joins.aliased {
         let old: Set<&String> = slots
             .iter()
             .filter_map(|slot| if let Slot::Column(name, _) = slot { Some(name) } else { None })

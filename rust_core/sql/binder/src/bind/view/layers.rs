@@ -4,7 +4,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{Event, Table};
 use phantom_ir::bound::{Derived, Expr, ExprKind, JoinTree, Query, Rows};
-use phantom_statement::needs::Seen;
+use phantom_statement::needs::PrivilegeFacts;
 
 use crate::bind::{BindContext, Binder};
 
@@ -21,11 +21,11 @@ pub(super) struct Layer {
 /// The view that a FROM item has expanded, if any.
 pub(super) fn view_of(
     context: &BindContext<'_>,
-    seen: &Seen,
+    seen: &PrivilegeFacts,
     derived: &Derived,
 ) -> Option<Arc<Table>> {
     let need = seen.views.get(*seen.view_places.get(&derived.relation)?)?;
-    context.catalog.table_by_oid(need.of).cloned()
+    context.catalog.table_by_oid(need.object).cloned()
 }
 
 /// Takes an expanded view apart. Returns its layers, outermost first, and the FROM item below them.

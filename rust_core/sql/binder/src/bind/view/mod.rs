@@ -37,7 +37,7 @@ const VIEW_BYTES_MAX: usize = 4 << 20;
 /// The maximum nesting depth of views, since they are bound recursively.
 const VIEWS_NESTED_MAX: usize = 64;
 
-/// The alias under which that step reads the view's query instead of its rows.
+/// The alias under which the step of REFRESH MATERIALIZED VIEW reads the view's query instead of its rows.
 pub const REFRESHED: &str = "........pg.query........";
 
 /// The record of the names in a definition, which is needed to store or to print it.
@@ -49,7 +49,7 @@ pub struct Definition {
     pub unqualified: Vec<(usize, String)>,
     /// How the names in a view resolve, if it is bound in order to print it.
     pub(super) notes: Option<std::cell::RefCell<ViewNotes>>,
-    /// Whether `current_user` and its like are bound as placeholders, in order to print them.
+    /// Whether `current_user` and similar keywords are bound as placeholders, in order to print them.
     pub(super) keeps_keywords: bool,
     /// Whether the statement is CREATE VIEW.
     pub is_view: bool,
@@ -89,12 +89,12 @@ pub(super) fn literal(binder: &Binder<'_>, ty: TypeId, text: &str, location: i32
     let view = binder.source.views.last()?.view.as_ref()?;
     let mut oid = None;
     if ty == TypeId::REGCLASS {
-        binder.note(|notes| {
+        binder.note_for_printing(|notes| {
             notes.literals.insert(location, ViewLiteral::Relation(text.into()));
         });
         oid = view.relation_of_literal(text);
     } else if depends_on_session(ty) {
-        binder.note(|notes| notes.constants.entry(location).or_default().push(ty));
+        binder.note_for_printing(|notes| notes.constants.entry(location).or_default().push(ty));
     }
     // The printer has no session to resolve names in, and needs no values.
     let is_name =
@@ -108,7 +108,7 @@ pub(super) fn literal(binder: &Binder<'_>, ty: TypeId, text: &str, location: i32
 /// Notes the labels that a literal names.
 pub(super) fn note_labels(binder: &Binder<'_>, location: i32, labels: &Expr) {
     if let ExprKind::Const(value) = &labels.kind {
-        binder.note(|notes| {
+        binder.note_for_printing(|notes| {
             notes.literals.insert(location, ViewLiteral::Labels(value.clone()));
         });
     }
@@ -200,7 +200,7 @@ pub fn expand(
     let rights = Right::Select as u16;
     let place = binder.seen.views.len();
     binder.seen.views.push(Need {
-        of: table.oid,
+        object: table.oid,
         rights,
         any: false,
         by,

@@ -14,7 +14,7 @@ use phantom_types::TypeId;
 use super::joins::{ColumnOrigin, JoinNotes, origins_of};
 use crate::bind::scope::{FromItem, NamedValue, Scope};
 use crate::bind::view::Definition;
-use crate::bind::{Binder, inner};
+use crate::bind::{Binder, node_of};
 
 /// The meanings of the names in one view.
 #[derive(Default)]
@@ -111,7 +111,7 @@ impl Definition {
 
 impl Binder<'_> {
     /// Adds to the notes, if the text that is bound is that of the printed view.
-    pub(crate) fn note(&self, add: impl FnOnce(&mut ViewNotes)) {
+    pub(crate) fn note_for_printing(&self, add: impl FnOnce(&mut ViewNotes)) {
         if let Some(notes) = self.definition.notes.as_ref().filter(|_| self.source.views.len() == 1)
         {
             add(&mut notes.borrow_mut());
@@ -120,7 +120,7 @@ impl Binder<'_> {
 
     /// Notes an item of FROM, and its name if it is a table, a view or a sequence.
     pub(crate) fn note_item(&self, range: Option<&protobuf::RangeVar>, scope: &Scope) {
-        self.note(|notes| {
+        self.note_for_printing(|notes| {
             notes.item_names.extend(scope.items.iter().map(|item| item.name.clone()));
             notes.column_names.extend(scope.visible.iter().map(|column| column.name.clone()));
             let Some((range, relation)) = range.zip(scope.relations.first()) else { return };
@@ -143,7 +143,7 @@ impl Binder<'_> {
 
     /// Notes the value that a column reference has.
     pub(crate) fn note_column(&self, words: &[&str], location: i32, value: &Expr) {
-        self.note(|notes| {
+        self.note_for_printing(|notes| {
             let reference = self.reference(words.last().copied().unwrap_or_default(), value);
             notes.columns.insert(location, (words.len(), reference));
         });
@@ -151,7 +151,7 @@ impl Binder<'_> {
 
     /// Notes the columns that `*` stands for.
     pub(crate) fn note_star(&self, star: &protobuf::ColumnRef, columns: &[NamedValue]) {
-        self.note(|notes| {
+        self.note_for_printing(|notes| {
             let all = columns.iter().map(|column| self.reference(&column.name, &column.value));
             notes.stars.insert(star.location, (star.fields.len(), all.collect()));
         });
@@ -159,7 +159,7 @@ impl Binder<'_> {
 
     /// Notes a reference to the whole row of an item.
     pub(crate) fn note_row(&self, reference: &protobuf::ColumnRef, item: &FromItem) {
-        self.note(|notes| {
+        self.note_for_printing(|notes| {
             if let Some((relation, _)) = item
                 .columns
                 .first()
@@ -176,7 +176,7 @@ impl Binder<'_> {
             ExprKind::Call(TID_OF_KEY, of) => of.first(),
             _ => None,
         };
-        let has_it = |item: &&FromItem| {
+        let has_column = |item: &&FromItem| {
             item.columns.iter().any(|column| column.name == name && column.value.expr == *value)
                 || key.is_some() && item.row_key().as_ref() == key
         };
@@ -184,7 +184,8 @@ impl Binder<'_> {
             let nearest = self.scopes().find_map(|scope| scope.item(&item.name));
             !item.name.is_empty() && nearest.is_some_and(|other| std::ptr::eq(other, *item))
         };
-        let item = self.scopes().flat_map(|scope| &scope.items).find(has_it).filter(is_nameable);
+        let item =
+            self.scopes().flat_map(|scope| &scope.items).find(has_column).filter(is_nameable);
         ColumnReference {
             name: name.to_owned(),
             item: item.map(|item| item.name.clone()),
@@ -203,14 +204,14 @@ pub(crate) fn note_join(
     sides: [&Scope; 2],
     merged: &[String],
 ) {
-    binder.note(|notes| {
+    binder.note_for_printing(|notes| {
         notes.joins.add(
             sides,
             merged,
             join.is_natural || join.alias.is_some() || join.join_using_alias.is_some(),
         );
         notes.fixed_names.extend(merged.iter().cloned());
-        if let Some(Node::RangeVar(right)) = inner(join.rarg.as_deref())
+        if let Some(Node::RangeVar(right)) = node_of(join.rarg.as_deref())
             && join.is_natural
             && !merged.is_empty()
             && notes.sources.values().any(|source| source.range.location == right.location)

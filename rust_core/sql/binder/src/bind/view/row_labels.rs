@@ -27,7 +27,7 @@ pub(crate) fn current_text(
         return None;
     };
     let text = renamed(binder.context.catalog, table.view.as_ref()?, ty, text)?;
-    binder.note(|notes| {
+    binder.note_for_printing(|notes| {
         notes.literals.insert(location, ViewLiteral::Row(text.clone()));
     });
     Some(text)
@@ -36,8 +36,10 @@ pub(crate) fn current_text(
 /// Makes the statement depend on the types of all fields, so that a new view records their labels.
 fn depend_on_fields(context: &BindContext<'_>, dependencies: &mut Dependencies, ty: TypeId) {
     let catalog = context.catalog;
-    let Some(of) = ty.user_type().and_then(|ty| catalog.user_type_by_oid(ty.0)) else { return };
-    for column in &of.columns {
+    let Some(composite) = ty.user_type().and_then(|ty| catalog.user_type_by_oid(ty.0)) else {
+        return;
+    };
+    for column in &composite.columns {
         dependencies.add_type(context.catalog, column.ty);
         depend_on_fields(context, dependencies, column.ty);
     }

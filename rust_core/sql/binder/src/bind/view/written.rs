@@ -13,7 +13,7 @@ use phantom_functions::catalog::TID_OF_KEY;
 use phantom_ir::bound::{
     Checked, Command, Expr, ExprKind, Insert, JoinTree, Query, Rows, SubqueryKind, Target, Test,
 };
-use phantom_statement::needs::Seen;
+use phantom_statement::needs::PrivilegeFacts;
 use phantom_types::Right;
 
 use super::layers::{Layer, base_column, unfold, view_of};
@@ -111,8 +111,8 @@ impl WrittenView {
     pub fn shows(&self, attnum: u16) -> bool {
         let Some(layer) = self.layers.last() else { return false };
         (1..).zip(&layer.view.columns).filter(|(_, column)| column.domain.is_some()).any(
-            |(own, _)| {
-                base_column(std::slice::from_ref(layer), own, self.event)
+            |(view_attnum, _)| {
+                base_column(std::slice::from_ref(layer), view_attnum, self.event)
                     .is_ok_and(|base| base == attnum)
             },
         )
@@ -125,8 +125,8 @@ impl WrittenView {
         column: &Column,
         attnum: u16,
     ) -> Result<Option<Expr>> {
-        for (at, own) in self.defaults() {
-            if base_column(&self.layers[at..], own, self.event).ok() != Some(attnum) {
+        for (at, view_attnum) in self.defaults() {
+            if base_column(&self.layers[at..], view_attnum, self.event).ok() != Some(attnum) {
                 continue;
             }
             if !column.is_writable()
@@ -141,21 +141,21 @@ impl WrittenView {
             if let Some(table) = binder.range_table.tables.get(usize::from(self.base)) {
                 binder.seen.columns.defaulted.insert((table.table, attnum));
             }
-            let mut below = own;
+            let mut below = view_attnum;
             for pair in self.layers[at..].windows(2) {
                 below = base_column(&pair[..1], below, self.event)?;
                 binder.seen.columns.defaulted.insert((pair[1].view.oid, below));
             }
-            return column_default(binder, &self.layers[at].view, own).map(Some);
+            return column_default(binder, &self.layers[at].view, view_attnum).map(Some);
         }
         Ok(None)
     }
 
     /// Refuses an INSERT for which a DEFAULT would assign a computed column, or a column twice.
     pub fn check_defaults(&self) -> Result<()> {
-        for (at, own) in self.defaults() {
+        for (at, view_attnum) in self.defaults() {
             let below = |attnum| base_column(&self.layers[at..], attnum, self.event);
-            let assigned = below(own)?;
+            let assigned = below(view_attnum)?;
             let all = (1..).take(self.layers[at].values.len());
             if all.filter(|attnum| below(*attnum).ok() == Some(assigned)).count() > 1 {
                 return Err(Error::unsupported("a DEFAULT of a column that its view shows twice"));
@@ -217,7 +217,7 @@ impl WrittenView {
             self.add_filters(write);
         }
 
-        // RETURNING reads the written row, and all else the row that was found.
+        // RETURNING reads the written row. Every other expression reads the existing row.
         let mut rewriter = Rewriter::new(self, binder, excluded);
         for target in &mut write.targets {
             rewriter.rewrite(&mut target.expr, write.target, None);
@@ -238,7 +238,7 @@ impl WrittenView {
     }
 
     /// Requires the same privileges on each view as on the target. A view's own conditions need none.
-    fn require_rights(&self, seen: &mut Seen, write: &Query, excluded: Option<u16>) {
+    fn require_rights(&self, seen: &mut PrivilegeFacts, write: &Query, excluded: Option<u16>) {
         let mut rights = match self.event {
             Event::Insert if excluded.is_some() => Right::Insert as u16 | Right::Update as u16,
             Event::Insert => Right::Insert as u16,
@@ -271,11 +271,13 @@ impl WrittenView {
         for (at, Layer { view, .. }) in
             self.layers.iter().enumerate().filter(|(_, layer)| layer.view.access.columns.is_some())
         {
-            for (own, _) in (1..).zip(&view.columns) {
-                let Ok(base) = base_column(&self.layers[at..], own, self.event) else { continue };
+            for (view_attnum, _) in (1..).zip(&view.columns) {
+                let Ok(base) = base_column(&self.layers[at..], view_attnum, self.event) else {
+                    continue;
+                };
                 for assigned in [&mut uses.inserted, &mut uses.updated] {
                     if assigned.contains(&(table, base)) {
-                        assigned.insert((view.oid, own));
+                        assigned.insert((view.oid, view_attnum));
                     }
                 }
             }
@@ -305,7 +307,7 @@ impl WrittenView {
 
     /// Limits an UPDATE or a DELETE to the rows of the views.
     fn add_filters(&self, write: &mut Query) {
-        let own = Expr::split_all(write.filter.take());
+        let statement_conditions = Expr::split_all(write.filter.take());
         let of_layers = self.layers.iter().rev().map(|layer| {
             (Expr::split_all(layer.filter.clone()), is_on(&layer.view, Hint::BARRIER))
         });
@@ -315,7 +317,7 @@ impl WrittenView {
         let mut passed: Option<Expr> = None;
         let mut guard: Option<Expr> = None;
         let mut repeats_effects = false;
-        for (conditions, is_barrier) in of_layers.chain([(own, false)]) {
+        for (conditions, is_barrier) in of_layers.chain([(statement_conditions, false)]) {
             for mut condition in conditions.iter().cloned() {
                 if let Some(guard) = &guard {
                     let given = condition.clone();
@@ -373,9 +375,11 @@ impl WrittenView {
         let mut checks = Vec::new();
         let mut is_cascaded = false;
         for Layer { view, filter, .. } in &self.layers {
-            let own = option(view, Hint::CHECK_OPTION);
-            is_cascaded |= own.is_some_and(|option| option.eq_ignore_ascii_case("cascaded"));
-            let Some(filter) = filter.clone().filter(|_| is_cascaded || own.is_some()) else {
+            let check_option = option(view, Hint::CHECK_OPTION);
+            is_cascaded |=
+                check_option.is_some_and(|option| option.eq_ignore_ascii_case("cascaded"));
+            let Some(filter) = filter.clone().filter(|_| is_cascaded || check_option.is_some())
+            else {
                 continue;
             };
             let message = format!("new row violates check option for view \"{}\"", view.name);
@@ -437,7 +441,7 @@ fn reads(expr: &Expr, is_meant: impl Fn(u16) -> bool) -> bool {
 
 /// Replaces the columns of layers with their values.
 struct Rewriter<'r> {
-    of: &'r WrittenView,
+    view: &'r WrittenView,
     next_subquery: &'r mut u16,
     /// The relation of `excluded`, which has the view's columns before and the target's afterwards.
     excluded: Option<u16>,
@@ -446,7 +450,12 @@ struct Rewriter<'r> {
 
 impl<'r> Rewriter<'r> {
     fn new(of: &'r WrittenView, binder: &'r mut Binder<'_>, excluded: Option<u16>) -> Self {
-        Self { of, next_subquery: &mut binder.range_table.next_subquery, excluded, copied_nodes: 0 }
+        Self {
+            view: of,
+            next_subquery: &mut binder.range_table.next_subquery,
+            excluded,
+            copied_nodes: 0,
+        }
     }
 
     fn is_exhausted(&self) -> bool {
@@ -457,13 +466,13 @@ impl<'r> Rewriter<'r> {
     fn rewrite(&mut self, expr: &mut Expr, row: u16, mut renumbered: Option<&mut Map<u16, u16>>) {
         match &mut expr.kind {
             _ if self.is_exhausted() => {}
-            ExprKind::Column { relation, .. } if *relation == self.of.base => *relation = row,
+            ExprKind::Column { relation, .. } if *relation == self.view.base => *relation = row,
             ExprKind::Column { relation, .. } if Some(*relation) == self.excluded => {
-                let excluded = std::mem::replace(relation, self.of.relation);
+                let excluded = std::mem::replace(relation, self.view.relation);
                 self.rewrite(expr, excluded, renumbered);
             }
             ExprKind::Column { relation, attnum } => {
-                let Some(layer) = self.of.layers.iter().find(|layer| layer.relation == *relation)
+                let Some(layer) = self.view.layers.iter().find(|layer| layer.relation == *relation)
                 else {
                     return;
                 };
@@ -490,7 +499,7 @@ impl<'r> Rewriter<'r> {
         if self.is_exhausted() {
             let message = format!(
                 "the columns of view \"{}\" are too complex for a write",
-                self.of.view.name
+                self.view.view.name
             );
             return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message));
         }

@@ -51,10 +51,11 @@ impl Hint {
     pub const CONVERTED: &str = "CONVERTED";
     /// The OID of the last partition that has left a table by DETACH CONCURRENTLY.
     pub const DETACHED: &str = "DETACHED";
-    /// The mark of an unlogged table. It is as durable as any other, but is published only by name.
+    /// The mark of an unlogged table. Such a table is unlogged only by name: it is as durable as any other.
     pub const UNLOGGED: &str = "UNLOGGED";
 
-    /// The mark of a table that CREATE TABLE AS is filling from the catalogs. Those omit it meanwhile.
+    /// The mark of a table that CREATE TABLE AS is filling from the system catalogs. The catalogs omit the
+    /// table meanwhile.
     pub const UNLISTED: &str = "UNLISTED";
     /// The mark of a column in the INCLUDE of the primary key, under which all columns are stored anyway.
     pub const INCLUDE: &str = "INCLUDE";
@@ -90,24 +91,27 @@ impl Hint {
 impl Table {
     /// The value of a hint.
     pub fn hint(&self, (of, column): (u32, u16), name: &str) -> Option<&str> {
-        let found =
-            self.hints.iter().find(|it| (it.of, it.column, &*it.name) == (of, column, name));
+        let found = self
+            .hints
+            .iter()
+            .find(|hint| (hint.of, hint.column, &*hint.name) == (of, column, name));
         found.map(|hint| hint.value.as_str())
     }
 
     /// The OID of its composite type, if it is a typed table.
     pub fn of_type(&self) -> Option<u32> {
-        self.hints.iter().find_map(|it| it.name.strip_prefix("OF ")?.parse().ok())
+        self.hints.iter().find_map(|hint| hint.name.strip_prefix("OF ")?.parse().ok())
     }
 
     /// The numbers of the columns in the INCLUDE of its primary key.
     pub fn included_in_key(&self) -> impl Iterator<Item = u16> {
-        self.hints.iter().filter(|it| it.name == Hint::INCLUDE).map(|it| it.column)
+        self.hints.iter().filter(|hint| hint.name == Hint::INCLUDE).map(|hint| hint.column)
     }
 
     /// Whether a column is in its primary key, or in that INCLUDE.
     pub fn is_in_key(&self, attnum: u16) -> bool {
-        self.primary_key.contains(&attnum) || self.included_in_key().any(|it| it == attnum)
+        self.primary_key.contains(&attnum)
+            || self.included_in_key().any(|included| included == attnum)
     }
 
     /// Whether it was declared UNLOGGED.
@@ -117,8 +121,8 @@ impl Table {
 
     /// The hints that are parameters, as in `WITH (name = value)`.
     pub fn parameters(&self, of: u32, column: u16) -> impl Iterator<Item = &Hint> {
-        self.hints.iter().filter(move |it| {
-            (it.of, it.column) == (of, column) && it.name.starts_with(char::is_lowercase)
+        self.hints.iter().filter(move |hint| {
+            (hint.of, hint.column) == (of, column) && hint.name.starts_with(char::is_lowercase)
         })
     }
 }

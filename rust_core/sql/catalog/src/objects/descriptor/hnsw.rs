@@ -84,7 +84,7 @@ impl Hnsw {
         };
         [TypeId::VECTOR, TypeId::HALFVEC]
             .into_iter()
-            .flat_map(move |ty| Metric::ALL.map(|it| class(ty, it)))
+            .flat_map(move |ty| Metric::ALL.map(|metric| class(ty, metric)))
             .chain([class(TypeId::BIT, Metric::L2)])
     }
 

@@ -92,7 +92,9 @@ impl Kind {
 
     /// The index methods that a database has.
     pub fn all_in(catalog: &CatalogSnapshot) -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().filter(|it| *it != Self::Bloom || catalog.has_schema(BLOOM_MARKER))
+        Self::ALL
+            .into_iter()
+            .filter(|kind| *kind != Self::Bloom || catalog.has_schema(BLOOM_MARKER))
     }
 
     /// The name of the access method.
@@ -240,7 +242,8 @@ cbor::converted!(Method as Option<Vec<Option<u16>>>, Method::numbers, |numbers| 
 impl Index {
     /// The access method that it was declared with.
     pub fn declared_method(&self, table: &Table) -> Cow<'_, Method> {
-        let Some((exclusion, kind)) = self.exclusion.as_ref().and_then(|it| Some((it, it.method?)))
+        let Some((exclusion, kind)) =
+            self.exclusion.as_ref().and_then(|exclusion| Some((exclusion, exclusion.method?)))
         else {
             return Cow::Borrowed(&self.method);
         };
@@ -287,8 +290,12 @@ impl Table {
     /// The feature word that the types of its columns and index keys need.
     pub fn additions(&self) -> u64 {
         let expressions = self.indexes.iter().flat_map(|index| &index.expressions);
-        let types = self.columns.iter().map(|it| it.ty).chain(expressions.map(|it| it.ty));
-        types.fold(0, |bits, ty| bits | ty.additions())
+        let types = self
+            .columns
+            .iter()
+            .map(|column| column.ty)
+            .chain(expressions.map(|expression| expression.ty));
+        types.fold(0, |bits, ty| bits | ty.required_features())
     }
 
     /// Checks that the columns of its indexes fit their methods, as they may not after ALTER COLUMN.

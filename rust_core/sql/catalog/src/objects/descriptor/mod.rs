@@ -18,7 +18,7 @@ use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::cbor::{self, Malformed, Read, Written, ensure, field};
 use phantom_base::{Error, Set, sqlstate};
 use phantom_types::codec::row::RowLayout;
-use phantom_types::{KEPT_SCHEMA, TypeId};
+use phantom_types::{STORED_TYPE_SCHEMA, TypeId};
 
 use super::codec::{Header, read_format, read_kind};
 use super::{
@@ -47,7 +47,7 @@ const VIEW: u8 = 4;
 
 /// The OIDs of the enum types that a stored expression references.
 pub fn types_in(text: &str) -> impl Iterator<Item = u32> {
-    let mut pieces = text.split(KEPT_SCHEMA);
+    let mut pieces = text.split(STORED_TYPE_SCHEMA);
     pieces.next();
     pieces.filter_map(|piece| piece.strip_prefix(".\"")?.split('"').next()?.parse().ok())
 }
@@ -190,7 +190,7 @@ impl Table {
     pub fn user_types(&self) -> Set<u32> {
         let columns = self.columns.iter().filter(|column| !column.is_dropped);
         let of_columns = columns
-            .flat_map(|it| [it.ty, it.declared_type()])
+            .flat_map(|column| [column.ty, column.declared_type()])
             .filter_map(|ty| Some(ty.user_type()?.0));
         let of_view = self.stored_queries().flat_map(|view| &view.types).map(|ty| ty.oid);
         of_columns

@@ -54,7 +54,8 @@ pub enum Distribution {
     Local,
     /// The same, marked by `create_reference_table`. Every node has a replica of that set.
     Reference,
-    /// Local, with children in homes. They lock its rows as those of a reference table; users see no difference.
+    /// A local table with referencing tables in homes. Those lock its rows as they would a reference table's;
+    /// users see no difference.
     Proxied,
     /// Spread over shards by the hash of a column, or whole in a home.
     Hash(Sharding),
@@ -80,7 +81,7 @@ enum EntryRoute {
     Column(Arc<[TypeId]>),
     /// By the hash bits of the hidden row id at the end.
     HiddenId,
-    /// By the whole key; these are the index columns.
+    /// By the entry's entire key. The types are those of the index columns.
     Global(Arc<[TypeId]>),
 }
 
@@ -183,7 +184,7 @@ impl CatalogSnapshot {
     /// The OID and the set of each schema and database with a home.
     pub fn homes(&self) -> impl Iterator<Item = (u32, u32)> {
         self.find(Term::HasHome).filter_map(|oid| {
-            let of_schema = self.namespace_by_oid(oid).and_then(|it| it.home);
+            let of_schema = self.namespace_by_oid(oid).and_then(|schema| schema.home);
             Some((oid, of_schema.or_else(|| self.database_by_oid(oid)?.home)?))
         })
     }
@@ -195,15 +196,16 @@ impl CatalogSnapshot {
         let of_locks = self
             .find(Term::HasHome)
             .filter_map(|oid| Some((oid, self.database_by_oid(oid)?.first_home?)));
-        let of_sequences =
-            self.tables_with(Term::HomeSequence).filter_map(|it| Some((it.oid, it.home()?)));
+        let of_sequences = self
+            .tables_with(Term::HomeSequence)
+            .filter_map(|sequence| Some((sequence.oid, sequence.home()?)));
         homes.extend(of_locks.chain(of_sequences).filter(|(_, set)| sets.insert(*set)));
         homes
     }
 
     /// The tables whose shards split together with those of this table, which may be among them.
     pub fn splitting_with<'a>(&'a self, table: &'a Table) -> impl Iterator<Item = &'a Arc<Table>> {
-        let hashed_type = |of: &Table| of.hashing().map(|it| of.column_type(it.column));
+        let hashed_type = |of: &Table| of.hashing().map(|hashing| of.column_type(hashing.column));
         self.tables_with(Term::NotLocal).filter(move |other| {
             other.may_split()
                 && other.shard_map() == table.shard_map()
@@ -215,7 +217,7 @@ impl CatalogSnapshot {
 
     /// The home of a schema's new tables and sequences.
     pub fn home_in(&self, schema: &str) -> Option<u32> {
-        self.namespace(schema).and_then(|it| it.home).or(self.database().home)
+        self.namespace(schema).and_then(|namespace| namespace.home).or(self.database().home)
     }
 }
 
@@ -239,7 +241,7 @@ impl Table {
 
     /// The map of its shards, if it is distributed.
     pub fn shard_map(&self) -> Option<&ShardMap> {
-        self.sharding().map(|it| &it.map)
+        self.sharding().map(|sharding| &sharding.map)
     }
 
     /// Whether one of its shards was split.
@@ -272,12 +274,14 @@ impl Table {
 
     /// Its shards, if it has a distribution column.
     pub fn hashing(&self) -> Option<&Sharding> {
-        self.sharding().filter(|it| it.column != 0)
+        self.sharding().filter(|sharding| sharding.column != 0)
     }
 
     /// The set that holds the whole table, if it is in a home.
     pub fn home(&self) -> Option<u32> {
-        self.sharding().filter(|it| it.column == 0).map(|it| it.map.initial_sets().start)
+        self.sharding()
+            .filter(|sharding| sharding.column == 0)
+            .map(|sharding| sharding.map.initial_sets().start)
     }
 
     /// Whether it is local or in a home, so that none of the rules for shards and reference tables apply.
@@ -297,7 +301,8 @@ impl Table {
 
     /// Whether this is the relation of a global index.
     pub fn is_global_index(&self) -> bool {
-        self.sharding().is_some_and(|it| matches!(it.entries, Some(EntryRoute::Global(_))))
+        self.sharding()
+            .is_some_and(|sharding| matches!(sharding.entries, Some(EntryRoute::Global(_))))
     }
 
     /// Whether each row lies in the shard of its parent under one of its foreign keys.
@@ -355,7 +360,7 @@ impl Table {
     /// Whether a query reads this set of it: all of `sets`, unless the descriptor is `narrowed`.
     pub fn reads_set(&self, set: u32) -> bool {
         let narrowed = self.sharding().and_then(|sharding| sharding.narrowed.as_ref());
-        narrowed.map_or_else(|| self.sets().contains(&set), |it| it.binary_search(&set).is_ok())
+        narrowed.map_or_else(|| self.sets().contains(&set), |sets| sets.binary_search(&set).is_ok())
     }
 
     /// The sets that a query reads of it, ascending.
@@ -390,7 +395,7 @@ impl Table {
             Some(route) => *route == EntryRoute::HiddenId,
         };
         if is_hidden {
-            return Some(key.last_chunk().map_or(0, |it| u16::from_be_bytes(*it)));
+            return Some(key.last_chunk().map_or(0, |bytes| u16::from_be_bytes(*bytes)));
         }
         let column = self.routing_column(sharding, key).and_then(|column| key.get(column));
         Some(high_bits(key::hash_encoded(column.unwrap_or(key))))
@@ -416,12 +421,14 @@ impl Table {
 
     /// Whether assigning a column may give a row another key.
     pub fn is_key_column(&self, attnum: u16) -> bool {
-        self.primary_key.contains(&attnum) || self.hashing().is_some_and(|it| it.column == attnum)
+        self.primary_key.contains(&attnum)
+            || self.hashing().is_some_and(|hashing| hashing.column == attnum)
     }
 
-    /// The key of a new row of a table without a primary key: its id, and the hash bits if it is distributed.
+    /// The storage key of a new row of a table without a primary key: its row ID, and the hash bits if the
+    /// table is distributed.
     #[inline]
-    pub fn hidden_key(&self, mut id: Vec<u8>, row: &[Datum]) -> Vec<u8> {
+    pub fn row_id_key(&self, mut id: Vec<u8>, row: &[Datum]) -> Vec<u8> {
         if let Some(sharding) = self.hashing() {
             let value = row.get(usize::from(sharding.column) - 1).expect("a row has all columns");
             id.extend(high_bits(key::hash(value)).to_be_bytes());
@@ -429,11 +436,11 @@ impl Table {
         id
     }
 
-    /// The key of such a row after an update: the same id, with the hash bits of the new values.
+    /// The storage key of such a row after an update: the same row ID, with the hash bits of the new values.
     #[inline]
-    pub fn updated_hidden_key(&self, key: &[u8], row: &[Datum]) -> Vec<u8> {
+    pub fn updated_row_id_key(&self, key: &[u8], row: &[Datum]) -> Vec<u8> {
         let id = key.split_last_chunk::<2>().filter(|_| self.hashing().is_some());
-        self.hidden_key(id.map_or(key, |(id, _)| id).to_vec(), row)
+        self.row_id_key(id.map_or(key, |(id, _)| id).to_vec(), row)
     }
 
     /// Where the distribution column lies in a key, if keys have it and this one is long enough.
@@ -459,7 +466,7 @@ impl Table {
 
 /// The home that holds all of these tables, if there is one.
 pub fn only_home(tables: &[Arc<Table>]) -> Option<u32> {
-    tables.first()?.home().filter(|set| tables.iter().all(|it| it.home() == Some(*set)))
+    tables.first()?.home().filter(|set| tables.iter().all(|table| table.home() == Some(*set)))
 }
 
 /// Checks the home of a decoded object, if it has one.

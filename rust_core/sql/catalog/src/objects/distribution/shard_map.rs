@@ -104,12 +104,15 @@ impl ShardMap {
 
     /// The splits, oldest first.
     pub fn splits(&self) -> &[Split] {
-        self.after_splits.as_ref().map_or(&[], |it| &it.splits)
+        self.after_splits.as_ref().map_or(&[], |layout| &layout.splits)
     }
 
     /// The splits in the stored form: [[parent, first set, [point..]]..].
     pub fn split_fields(&self) -> Vec<(u32, u32, Vec<u32>)> {
-        self.splits().iter().map(|it| (it.parent, it.first_set, it.points.clone())).collect()
+        self.splits()
+            .iter()
+            .map(|split| (split.parent, split.first_set, split.points.clone()))
+            .collect()
     }
 
     /// Whether any shard was split.
@@ -119,7 +122,7 @@ impl ShardMap {
 
     /// The present number of shards.
     pub fn count(&self) -> u32 {
-        self.after_splits.as_ref().map_or(self.initial_count, |it| it.shards.len() as u32)
+        self.after_splits.as_ref().map_or(self.initial_count, |layout| layout.shards.len() as u32)
     }
 
     /// The sets of the present shards.
@@ -127,13 +130,13 @@ impl ShardMap {
     pub fn sets(&self) -> Sets {
         self.after_splits
             .as_ref()
-            .map_or_else(|| self.initial_sets().into(), |it| Sets::listed(&it.sorted_sets))
+            .map_or_else(|| self.initial_sets().into(), |layout| Sets::listed(&layout.sorted_sets))
     }
 
     /// The present shards, in the order of their hash bits.
     pub fn shards(&self) -> Vec<Shard> {
         match &self.after_splits {
-            Some(it) => it.shards.clone(),
+            Some(layout) => layout.shards.clone(),
             None => (0..self.initial_count).map(|number| self.initial_shard(number)).collect(),
         }
     }
@@ -141,7 +144,7 @@ impl ShardMap {
     /// The shard in a set.
     pub fn shard_in(&self, set: u32) -> Option<Shard> {
         match &self.after_splits {
-            Some(it) => it.shards.iter().find(|shard| shard.set == set).cloned(),
+            Some(layout) => layout.shards.iter().find(|shard| shard.set == set).cloned(),
             None => self.sets().position_of(set).map(|number| self.initial_shard(number)),
         }
     }
@@ -156,7 +159,9 @@ impl ShardMap {
     pub fn set_of_bits(&self, bits: u16) -> u32 {
         let bits = u32::from(bits);
         match &self.after_splits {
-            Some(it) => it.shards[it.shards.partition_point(|shard| shard.end_bits <= bits)].set,
+            Some(layout) => {
+                layout.shards[layout.shards.partition_point(|shard| shard.end_bits <= bits)].set
+            }
             None => self.first_set + ((bits * self.initial_count) >> 16),
         }
     }

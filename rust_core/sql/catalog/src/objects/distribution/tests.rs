@@ -51,7 +51,7 @@ fn shards_divide_the_hash_bits_without_gaps() {
             .map
             .shards()
             .into_iter()
-            .flat_map(|shard| shard.bits().map(move |it| (shard.number, it)));
+            .flat_map(|shard| shard.bits().map(move |bits| (shard.number, bits)));
         assert!(bits.clone().map(|(_, bits)| bits).eq(0..65_536));
         assert!(
             bits.clone().all(|(shard, bits)| sharding.map.set_of_bits(bits as u16) == 2 + shard)
@@ -68,14 +68,15 @@ fn rows_and_their_entries_lie_in_the_shard_of_the_value() {
             let set = table.sharding().unwrap().set_of_value(&row[1]);
             let key = if table.primary_key.is_empty() {
                 let before = [Datum::Null, Datum::Int4(7), Datum::Null];
-                table.updated_hidden_key(&table.hidden_key(vec![9; 12], &before), &row)
+                table.updated_row_id_key(&table.row_id_key(vec![9; 12], &before), &row)
             } else {
                 encoded(&row[..2])
             };
             assert_eq!(table.set_of(&key), set);
             for (columns, is_unique) in [(&[3, 1][..], false), (&[3, 2], false), (&[1, 2], true)] {
                 let index = index(columns, is_unique);
-                let mut entry = encoded(columns.iter().map(|it| &row[usize::from(*it) - 1]));
+                let mut entry =
+                    encoded(columns.iter().map(|attnum| &row[usize::from(*attnum) - 1]));
                 entry.extend(if is_unique { &[] } else { key.as_slice() });
                 assert_eq!(index.relation(&table).set_of(&entry), set);
                 assert!(!index.is_global(&table));
@@ -156,7 +157,8 @@ fn splits_divide_only_their_parents_and_are_stored() {
     let map = ShardMap::even(10, 2)
         .with_splits(vec![split(10, 20, &[5, 6]), split(22, 3, &[32_767])])
         .unwrap();
-    let shards: Vec<_> = map.shards().iter().map(|it| (it.number, it.set, it.bits())).collect();
+    let shards: Vec<_> =
+        map.shards().iter().map(|shard| (shard.number, shard.set, shard.bits())).collect();
     assert_eq!(
         shards,
         [
@@ -168,7 +170,7 @@ fn splits_divide_only_their_parents_and_are_stored() {
         ]
     );
     for (_, set, mut bits) in shards {
-        assert!(bits.all(|it| map.set_of_bits(it as u16) == set));
+        assert!(bits.all(|hash_bits| map.set_of_bits(hash_bits as u16) == set));
     }
     assert_eq!(map.sets().collect::<Vec<_>>(), [3, 4, 11, 20, 21]);
     assert_eq!(map.next_number(), 7);

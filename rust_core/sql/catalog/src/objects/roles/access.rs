@@ -80,7 +80,7 @@ impl Access {
 
     /// The grants on the object and on its columns.
     pub fn all_grants(&self) -> impl Iterator<Item = &Grant> {
-        self.grants.iter().flatten().chain(self.columns.iter().flatten().map(|(_, it)| it))
+        self.grants.iter().flatten().chain(self.columns.iter().flatten().map(|(_, grant)| grant))
     }
 
     /// The access of a column. Its `grants` are `None` if there are none.
@@ -98,9 +98,9 @@ impl Access {
             None if oid == PUBLIC_ROLE => String::new(),
             None => oid.to_string(),
         };
-        let shown = |it: &Grant| {
-            let letters = Right::letters(it.rights, it.options);
-            format!("{}={letters}/{}", name(it.grantee), name(it.grantor))
+        let shown = |grant: &Grant| {
+            let letters = Right::letters(grant.rights, grant.options);
+            format!("{}={letters}/{}", name(grant.grantee), name(grant.grantor))
         };
         Some(self.grants.as_ref()?.iter().map(shown).collect())
     }
@@ -135,7 +135,8 @@ impl CatalogSnapshot {
         let roles = self.memberships(role, Role::inherits);
         let is_its =
             |grant: &&Grant| grant.grantee == PUBLIC_ROLE || roles.contains(&grant.grantee);
-        let mut held = access.grants(all).iter().filter(is_its).fold(0, |of, it| of | it.rights);
+        let mut held =
+            access.grants(all).iter().filter(is_its).fold(0, |of, grant| of | grant.rights);
         if roles.contains(&access.owner) || roles.contains(&Role::MAINTAIN) {
             held |= Right::Maintain as u16;
         }
@@ -164,10 +165,10 @@ impl CatalogSnapshot {
             .columns
             .iter()
             .flatten()
-            .filter(move |(number, _)| column.is_none_or(|it| it == *number));
+            .filter(move |(number, _)| column.is_none_or(|attnum| attnum == *number));
         grants
             .map(|(_, grant)| *grant)
-            .filter(move |it| it.grantee == PUBLIC_ROLE || roles.contains(&it.grantee))
+            .filter(move |grant| grant.grantee == PUBLIC_ROLE || roles.contains(&grant.grantee))
     }
 
     /// Whether a role has a privilege on a table or on one given column.
@@ -175,7 +176,7 @@ impl CatalogSnapshot {
         self.rights_of(role, &self.access_of(table), right as u16) != 0
             || self
                 .column_grants_to(role, table, Some(column))
-                .any(|it| it.rights & right as u16 != 0)
+                .any(|grant| grant.rights & right as u16 != 0)
     }
 
     /// Whether a role may vacuum, analyse, reindex and refresh a table.
@@ -191,7 +192,7 @@ impl CatalogSnapshot {
         let roles = self.memberships(role, Role::inherits);
         let grants = access.grants(all);
         let own = grants.iter().filter(|grant| roles.contains(&grant.grantee));
-        own.fold(0, |of, it| of | it.options)
+        own.fold(0, |of, grant| of | grant.options)
     }
 
     /// Describes the ownerships and grants that prevent dropping a role, for the error's detail.
@@ -202,7 +203,7 @@ impl CatalogSnapshot {
             }
             access
                 .all_grants()
-                .any(|it| it.grantee == role || it.grantor == role)
+                .any(|grant| grant.grantee == role || grant.grantor == role)
                 .then_some("privileges for")
         };
         let qualified = |schema: &str, name: &str| match schema_shown(schema) {
@@ -225,40 +226,43 @@ impl CatalogSnapshot {
         let types = self.user_types().filter_map(|of| {
             Some((of.oid, format!("{} type {}", how(&of.access)?, qualified(&of.schema, &of.name))))
         });
-        let databases = self
-            .databases()
-            .filter_map(|it| Some((it.oid, format!("{} database {}", how(&it.access)?, it.name))));
-        let routines = self.all_routines().filter_map(|it| {
-            Some((it.oid, format!("{} function {}", how(&it.access)?, it.signature(self))))
+        let databases = self.databases().filter_map(|database| {
+            Some((database.oid, format!("{} database {}", how(&database.access)?, database.name)))
+        });
+        let routines = self.all_routines().filter_map(|routine| {
+            Some((
+                routine.oid,
+                format!("{} function {}", how(&routine.access)?, routine.signature(self)),
+            ))
         });
         let objects = schemas.chain(tables).chain(types).chain(databases).chain(routines);
         let mut all: Vec<(u32, String)> = objects.collect();
 
         // Policies and default privileges that name the role.
         for table in self.tables() {
-            for it in table.statistics.iter().filter(|it| it.owner == role) {
-                all.push((
-                    it.oid,
-                    format!("owner of statistics object {}", qualified(&it.schema, &it.name)),
-                ));
+            for object in table.statistics.iter().filter(|object| object.owner == role) {
+                let name = qualified(&object.schema, &object.name);
+                all.push((object.oid, format!("owner of statistics object {name}")));
             }
-            let policies = table.security.policies.iter().filter(|it| it.roles.contains(&role));
-            all.extend(policies.map(|it| {
-                (it.oid, format!("target of policy {} on table {}", it.name, table.name))
+            let policies =
+                table.security.policies.iter().filter(|policy| policy.roles.contains(&role));
+            all.extend(policies.map(|policy| {
+                (policy.oid, format!("target of policy {} on table {}", policy.name, table.name))
             }));
         }
-        for default in self.databases().flat_map(|it| &it.default_access) {
+        for default in self.databases().flat_map(|database| &database.default_access) {
             let described = how(&default.access).zip(default.described(self));
-            all.extend(described.map(|(how, it)| (default.oid, format!("{how} {it}"))));
+            all.extend(
+                described.map(|(how, description)| (default.oid, format!("{how} {description}"))),
+            );
         }
-        for owned in self.databases().flat_map(|it| &it.collations).filter(|it| it.owner == role) {
-            all.push((
-                owned.collation.oid(),
-                format!("owner of collation {}", owned.collation.name()),
-            ));
+        let collations = self.databases().flat_map(|database| &database.collations);
+        for owned in collations.filter(|collation| collation.owner == role) {
+            let name = owned.collation.name();
+            all.push((owned.collation.oid(), format!("owner of collation {name}")));
         }
-        let publications = self.databases().flat_map(|it| &it.publications);
-        for owned in publications.filter(|it| it.owner == role) {
+        let publications = self.databases().flat_map(|database| &database.publications);
+        for owned in publications.filter(|publication| publication.owner == role) {
             all.push((owned.oid, format!("owner of publication {}", owned.name)));
         }
 
@@ -295,7 +299,7 @@ impl CatalogSnapshot {
 
     /// The access of a schema.
     pub fn access_of_schema(&self, name: &str) -> Access {
-        let stored = self.namespace(name).and_then(|it| it.access.clone());
+        let stored = self.namespace(name).and_then(|schema| schema.access.clone());
         stored.unwrap_or_else(|| Access::of_known_schema(name))
     }
 }

@@ -19,7 +19,7 @@ use crate::objects::{CatalogSnapshot, Collation, Publication, Table, UserCollati
 /// The OID of the database that every cluster has.
 pub const FIRST_DATABASE: u32 = 5;
 /// Separates a stored schema name from its database's number. No schema name contains it.
-pub const PLACE_MARK: char = '\u{1}';
+pub const DATABASE_SEPARATOR: char = '\u{1}';
 
 /// A database.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,8 +77,8 @@ impl DefaultAccess {
     pub fn built_in(kind: &str, owner: u32) -> Vec<Grant> {
         let grant = |grantee, rights| Grant { grantee, grantor: owner, rights, options: 0 };
         match kind {
-            "f" => [PUBLIC_ROLE, owner].map(|it| grant(it, Right::Execute as u16)).into(),
-            "T" => [PUBLIC_ROLE, owner].map(|it| grant(it, Right::Usage as u16)).into(),
+            "f" => [PUBLIC_ROLE, owner].map(|grantee| grant(grantee, Right::Execute as u16)).into(),
+            "T" => [PUBLIC_ROLE, owner].map(|grantee| grant(grantee, Right::Usage as u16)).into(),
             "S" => vec![grant(owner, Right::OF_SEQUENCES)],
             "n" => vec![grant(owner, Right::OF_SCHEMAS)],
             _ => vec![grant(owner, Right::OF_TABLES)],
@@ -158,23 +158,25 @@ impl Database {
     pub fn access_of_new(&self, kind: &str, owner: u32, schema: Option<u32>) -> Access {
         let stored = |schema| {
             let mut all = self.default_access.iter();
-            all.find(|it| (it.schema, &*it.kind, it.access.owner) == (schema, kind, owner))?
-                .access
-                .grants
-                .clone()
+            all.find(|default| {
+                (default.schema, &*default.kind, default.access.owner) == (schema, kind, owner)
+            })?
+            .access
+            .grants
+            .clone()
         };
         let built_in = DefaultAccess::built_in(kind, owner);
         let mut grants = stored(0).unwrap_or_else(|| built_in.clone());
         for added in schema.and_then(stored).unwrap_or_default() {
-            match grants.iter_mut().find(|it| it.grantee == added.grantee) {
-                Some(it) => {
-                    (it.rights, it.options) =
-                        (it.rights | added.rights, it.options | added.options);
+            match grants.iter_mut().find(|grant| grant.grantee == added.grantee) {
+                Some(grant) => {
+                    (grant.rights, grant.options) =
+                        (grant.rights | added.rights, grant.options | added.options);
                 }
                 None => grants.push(added),
             }
         }
-        grants.sort_by_key(|it| it.grantee);
+        grants.sort_by_key(|grant| grant.grantee);
         Access { owner, grants: (grants != built_in).then_some(grants), columns: None }
     }
 
@@ -277,14 +279,14 @@ impl StoredDatabase {
 
 /// A stored schema name without its database suffix.
 pub fn schema_shown(name: &str) -> &str {
-    name.split(PLACE_MARK).next().unwrap_or_default()
+    name.split(DATABASE_SEPARATOR).next().unwrap_or_default()
 }
 
 impl CatalogSnapshot {
     /// The OID of a table's database, in the catalog of all databases.
     pub fn database_of(&self, table: &Table) -> u32 {
         let marked =
-            table.schema.split_once(PLACE_MARK).and_then(|(_, number)| number.parse().ok());
+            table.schema.split_once(DATABASE_SEPARATOR).and_then(|(_, number)| number.parse().ok());
         marked.or_else(|| self.namespace(&table.schema)?.database).unwrap_or(FIRST_DATABASE)
     }
 }
@@ -306,7 +308,7 @@ impl Object {
     pub fn put_into(mut self, database: u32) -> Self {
         let place = self.place_mut().filter(|name| !is_temporary(name));
         if let (Some(name), true) = (place, database != FIRST_DATABASE) {
-            name.push(PLACE_MARK);
+            name.push(DATABASE_SEPARATOR);
             name.push_str(&database.to_string());
         }
         self
@@ -315,7 +317,7 @@ impl Object {
     /// Converts a stored object to its form within `database`; `None` if it belongs to another one.
     pub fn seen_from(mut self, database: u32) -> Option<Self> {
         if let Some(name) = self.place_mut().filter(|name| !is_temporary(name)) {
-            let of = name.split_once(PLACE_MARK);
+            let of = name.split_once(DATABASE_SEPARATOR);
             let of = of.map_or(Some(FIRST_DATABASE), |(_, number)| number.parse().ok());
             if of != Some(database) {
                 return None;

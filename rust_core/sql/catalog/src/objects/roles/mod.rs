@@ -145,7 +145,7 @@ impl Role {
     }
 
     /// Whether it is a built-in role.
-    pub fn is_known(&self) -> bool {
+    pub fn is_built_in(&self) -> bool {
         ROLES.iter().any(|(oid, _)| *oid == self.oid)
     }
 }
@@ -157,7 +157,11 @@ impl CatalogSnapshot {
         let mut found = Set::from([role]);
         let mut next = vec![role];
         while let Some(role) = next.pop().and_then(|oid| self.role_by_oid(oid)) {
-            let others = role.member_of.iter().filter(|it| follows(role, it)).map(|it| it.role);
+            let others = role
+                .member_of
+                .iter()
+                .filter(|membership| follows(role, membership))
+                .map(|membership| membership.role);
             next.extend(others.filter(|other| found.insert(*other)));
         }
         // The bootstrap superuser needs no such membership.
@@ -180,27 +184,29 @@ impl CatalogSnapshot {
     pub fn may_become(&self, role: u32, other: u32) -> bool {
         role == other
             || self.is_superuser(role)
-            || self.memberships(role, |_, it| it.may_set != Some(false)).contains(&other)
+            || self
+                .memberships(role, |_, membership| membership.may_set != Some(false))
+                .contains(&other)
     }
 
     /// Whether `role` belongs to `other`.
     pub fn is_member(&self, role: u32, other: u32, kind: MembershipKind) -> bool {
         let direct = |oid: u32| {
             let role = self.role_by_oid(oid)?;
-            Some((role, role.member_of.iter().find(|it| it.role == other)?))
+            Some((role, role.member_of.iter().find(|membership| membership.role == other)?))
         };
         let all = || self.memberships(role, |_, _| true);
         match kind {
             MembershipKind::DirectlyInherited => {
-                direct(role).is_some_and(|(role, it)| role.inherits(it))
+                direct(role).is_some_and(|(role, membership)| role.inherits(membership))
             }
             MembershipKind::DirectlySettable => {
-                direct(role).is_some_and(|(_, it)| it.may_set != Some(false))
+                direct(role).is_some_and(|(_, membership)| membership.may_set != Some(false))
             }
             _ if self.is_superuser(role) => true,
             MembershipKind::Any => all().contains(&other),
             MembershipKind::Admin => {
-                all().into_iter().filter_map(direct).any(|(_, it)| it.is_admin)
+                all().into_iter().filter_map(direct).any(|(_, membership)| membership.is_admin)
             }
         }
     }

@@ -84,7 +84,7 @@ impl Statistics {
     /// Replaces the figures that are given.
     pub fn set_size(&mut self, rows: Option<f32>, pages: Option<u32>) {
         self.rows = rows.map(f64::from).or(self.rows);
-        self.bytes = pages.map_or(self.bytes, |it| f64::from(it) * PAGE_BYTES);
+        self.bytes = pages.map_or(self.bytes, |pages| f64::from(pages) * PAGE_BYTES);
     }
 
     /// The statistics of a column, if they still match its type.

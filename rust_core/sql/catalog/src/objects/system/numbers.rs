@@ -38,7 +38,7 @@ pub const HEAP: u32 = 2;
 pub const BTREE: u32 = 403;
 /// The access method of vector indexes.
 pub const HNSW: u32 = 9460;
-/// The access method of those that were created `USING ivfflat`.
+/// The access method of vector indexes that were created `USING ivfflat`.
 pub const IVFFLAT: u32 = 9459;
 
 /// The index of a table's primary key.

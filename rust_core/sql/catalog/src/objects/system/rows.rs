@@ -164,15 +164,17 @@ impl Rows {
 
     /// An empty set of rows for a query. It ignores the rows that fail the request's filters.
     pub fn for_request(relation: &'static Relation, request: RowRequest<'_>) -> Self {
-        let role = request.eval.format.names.asker();
+        let role = request.eval.format.names.current_role();
         Self { relation, encoded: Vec::new(), role, filters: request.filters.to_vec() }
     }
 
     /// Whether the filters let a row have this value in a column.
     pub fn accepts(&self, column: &str, value: Cell<'_>) -> bool {
         let values = [(column, value)];
-        let mut own =
-            self.filters.iter().filter(|it| self.relation.table.columns[it.column].name == column);
+        let mut own = self
+            .filters
+            .iter()
+            .filter(|filter| self.relation.table.columns[filter.column].name == column);
         own.all(|filter| self.passes(filter, &values))
     }
 

@@ -5,7 +5,7 @@ use pg_query::protobuf::{self, DefElem, DefineStmt, TypeName};
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_binder::bind::expr::polymorphic;
 use phantom_binder::bind::resolver::Resolver;
-use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_binder::bind::{Binder, node_of, strings_of};
 use phantom_catalog::{
     Access, Declared, Language, Mode, Parameter, Routine, RoutineHints, UserAggregate,
 };
@@ -13,13 +13,13 @@ use phantom_functions::catalog;
 use phantom_statement::Body;
 use phantom_statement::schema::{RoutineAction, RoutineChange};
 use phantom_types::signature::Volatility;
-use phantom_types::{KEPT_ROUTINES, NO_TYPMOD, TypeId, format, quoted};
+use phantom_types::{NO_TYPMOD, STORED_ROUTINE_SCHEMA, TypeId, format, quoted};
 
 use super::options::{elements, value_of};
 use super::{Consulted, change, create, invalid, lookup, signature};
 
 /// The transition function or the final function.
-struct Support {
+struct SupportFunction {
     oid: u32,
     /// Its name in the generated body.
     name: String,
@@ -44,7 +44,7 @@ fn declared(ty: TypeId) -> Declared {
 
 /// An option whose value is a name, which may be quoted as a string.
 fn name_in(option: &DefElem) -> TypeName {
-    match inner(option.arg.as_deref()) {
+    match node_of(option.arg.as_deref()) {
         Some(Node::TypeName(name)) => name.clone(),
         _ => TypeName {
             names: option.arg.as_deref().cloned().into_iter().collect(),
@@ -60,12 +60,12 @@ fn support(
     option: &DefElem,
     given: &[TypeId],
     consulted: &mut Consulted,
-) -> Result<Support> {
+) -> Result<SupportFunction> {
     let name = name_in(option);
     let words = strings_of(&name.names);
     let mut candidates = Vec::new();
     if let [name] | ["pg_catalog", name] = words[..] {
-        candidates.extend(catalog::procedures_named(name).map(|signature| Support {
+        candidates.extend(catalog::procedures_named(name).map(|signature| SupportFunction {
             oid: signature.oid,
             name: format!("pg_catalog.{}", quoted(name)),
             parameters: signature.args.to_vec(),
@@ -80,9 +80,9 @@ fn support(
     {
         let parameters = overload.inputs().map(|parameter| type_of(parameter.declared)).collect();
         if let (Ok(parameters), Ok(result)) = (parameters, type_of(overload.result)) {
-            candidates.push(Support {
+            candidates.push(SupportFunction {
                 oid: overload.oid,
-                name: format!("{KEPT_ROUTINES}.\"{}\"", overload.oid),
+                name: format!("{STORED_ROUTINE_SCHEMA}.\"{}\"", overload.oid),
                 parameters,
                 result,
                 is_strict: overload.is_strict,
@@ -98,7 +98,7 @@ fn support(
 
     // An exact match precedes a polymorphic one.
     candidates.sort_by_key(|support| support.parameters != given);
-    let matched = |support: Support| {
+    let matched = |support: SupportFunction| {
         let fits = |(wanted, given): (&TypeId, &TypeId)| {
             wanted == given || wanted.is_pseudo() && !given.is_pseudo()
         };
@@ -107,7 +107,7 @@ fn support(
         if support.parameters == given {
             return Some(support);
         }
-        Some(Support {
+        Some(SupportFunction {
             result: polymorphic::resolve((&support.parameters, support.result), given).ok()?.1,
             ..support
         })
@@ -134,10 +134,10 @@ fn parameters(
         let declared = signature::declared_type(binder, &name, &mut Vec::new())?;
         return Ok(vec![Parameter { name: None, mode: Mode::In, declared, default: None }]);
     }
-    if matches!(inner(define.args.get(1)), Some(Node::Integer(direct)) if direct.ival >= 0) {
+    if matches!(node_of(define.args.get(1)), Some(Node::Integer(direct)) if direct.ival >= 0) {
         return Err(Error::unsupported("creating an ordered-set aggregate"));
     }
-    let Some(Node::List(list)) = inner(define.args.first()) else { return Ok(Vec::new()) };
+    let Some(Node::List(list)) = node_of(define.args.first()) else { return Ok(Vec::new()) };
     let function =
         protobuf::CreateFunctionStmt { parameters: list.items.clone(), ..Default::default() };
     let parameters = signature::routine_parameters(binder, &function, &mut Vec::new())?;
@@ -175,12 +175,12 @@ fn check_moving(
     Ok(())
 }
 
-/// The definition, while it is checked.
+/// The definition of an aggregate, while it is being checked.
 struct Fold {
     clauses: UserAggregate,
     arguments: Vec<TypeId>,
-    transition: Support,
-    finish: Option<Support>,
+    transition: SupportFunction,
+    finish: Option<SupportFunction>,
 }
 
 impl Fold {
@@ -202,7 +202,7 @@ impl Fold {
         if state.is_pseudo() && !arguments.iter().any(|ty| ty.is_pseudo()) {
             return Err(invalid("cannot determine transition data type"));
         }
-        let initial = options.get("initcond").map(|option| match inner(option.arg.as_deref()) {
+        let initial = options.get("initcond").map(|option| match node_of(option.arg.as_deref()) {
             Some(Node::TypeName(word)) => strings_of(&word.names).concat(),
             _ => value_of(option),
         });

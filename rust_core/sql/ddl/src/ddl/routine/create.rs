@@ -8,7 +8,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::names::qualified;
 use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::stored::defaults::text_of;
-use phantom_binder::bind::{BindContext, Binder, SessionContext, inner, strings_of};
+use phantom_binder::bind::{BindContext, Binder, SessionContext, node_of, strings_of};
 use phantom_catalog::{Access, Declared, Language, Routine, RoutineHints, Table};
 use phantom_statement::Body;
 use phantom_statement::dependencies::Dependencies;
@@ -47,22 +47,25 @@ fn language_of(create: &CreateFunctionStmt) -> Result<Language> {
 /// The statements in the nested lists of BEGIN ATOMIC.
 fn statements_of(node: &Node) -> Vec<&Node> {
     match node {
-        Node::List(list) => {
-            list.items.iter().filter_map(|node| inner(Some(node))).flat_map(statements_of).collect()
-        }
+        Node::List(list) => list
+            .items
+            .iter()
+            .filter_map(|node| node_of(Some(node)))
+            .flat_map(statements_of)
+            .collect(),
         statement => vec![statement],
     }
 }
 
-/// A body that is written as RETURN or BEGIN ATOMIC: as plain statements, and in its own form. `edit` rewrites
-/// each plain statement.
+/// Returns a body that is written as RETURN or BEGIN ATOMIC in two forms: as plain statements, and in the
+/// SQL-standard syntax. `edit` rewrites each plain statement.
 fn standard_body(body: &Node, edit: &dyn Fn(String) -> Result<String>) -> Result<(String, String)> {
-    let (mut plain, mut own) = (Vec::new(), Vec::new());
+    let (mut plain, mut standard) = (Vec::new(), Vec::new());
     for statement in statements_of(body) {
         let (text, shown) = match statement {
             Node::ReturnStmt(returned) => {
                 let value =
-                    text_of(inner(returned.returnval.as_deref()).expect("RETURN has a value"))?;
+                    text_of(node_of(returned.returnval.as_deref()).expect("RETURN has a value"))?;
                 let text = edit(format!("SELECT {value}"))?;
                 let shown = text.replacen("SELECT", "RETURN", 1);
                 (text, shown)
@@ -86,14 +89,14 @@ fn standard_body(body: &Node, edit: &dyn Fn(String) -> Result<String>) -> Result
             }
         };
         plain.push(text);
-        own.push(shown);
+        standard.push(shown);
     }
 
     // A lone RETURN needs no BEGIN ATOMIC.
     if matches!(body, Node::ReturnStmt(_)) {
-        return Ok((plain.concat(), own.concat()));
+        return Ok((plain.concat(), standard.concat()));
     }
-    let lines: Vec<String> = own.into_iter().map(|text| format!(" {text};\n")).collect();
+    let lines: Vec<String> = standard.into_iter().map(|text| format!(" {text};\n")).collect();
     Ok((plain.join(";\n"), format!("BEGIN ATOMIC\n{}END", lines.concat())))
 }
 
@@ -109,9 +112,9 @@ fn bind_standard_body(
     let is_dump = context.settings.path().iter().all(|schema| schema.starts_with("pg_"));
     match bound(CallNaming::ByOid) {
         Ok((source, _)) => {
-            let (_, own) = bound(CallNaming::ByName)?;
+            let (_, standard_text) = bound(CallNaming::ByName)?;
             routine.source = source;
-            routine.standard_body = Some(own);
+            routine.standard_body = Some(standard_text);
         }
         Err(error)
             if !checks_body && (is_dump || error.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED) => {}
@@ -121,12 +124,12 @@ fn bind_standard_body(
     Ok(())
 }
 
-/// The source of a body, and its own form if it is not a string.
+/// The source of a body, and its text in the SQL-standard syntax if the body is not a string.
 fn body_of(create: &CreateFunctionStmt, language: Language) -> Result<(String, Option<String>)> {
     let quoted = elements(&create.options).find(|option| option.defname == "as");
     match (
-        quoted.and_then(|option| inner(option.arg.as_deref())),
-        inner(create.sql_body.as_deref()),
+        quoted.and_then(|option| node_of(option.arg.as_deref())),
+        node_of(create.sql_body.as_deref()),
     ) {
         (Some(_), Some(_)) => Err(invalid("duplicate function body specified")),
         (Some(Node::List(list)), None) => match *strings_of(&list.items) {
@@ -139,7 +142,9 @@ fn body_of(create: &CreateFunctionStmt, language: Language) -> Result<(String, O
         (_, Some(_)) if language != Language::Sql => {
             Err(invalid("inline SQL function body only valid for language SQL"))
         }
-        (_, Some(body)) => standard_body(body, &Ok).map(|(source, own)| (source, Some(own))),
+        (_, Some(body)) => {
+            standard_body(body, &Ok).map(|(source, standard_text)| (source, Some(standard_text)))
+        }
         (_, None) => Err(invalid("no function body specified")),
     }
 }
@@ -221,14 +226,14 @@ pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStm
     check_pseudo_types(&routine)?;
     let checks_body = binder.context.settings.show("check_function_bodies")? == "on";
     let position = check_body(binder.resolver(), &routine, checks_body)?;
-    if let Some(body) = inner(create.sql_body.as_deref()) {
+    if let Some(body) = node_of(create.sql_body.as_deref()) {
         match &mut routine.standard_body {
             // The deparsed body has no comments, so a match in it is inside a string.
-            Some(own)
+            Some(standard_text)
                 if binder.context.text.contains(Routine::OUTDATED)
-                    && !own.contains(Routine::OUTDATED) =>
+                    && !standard_text.contains(Routine::OUTDATED) =>
             {
-                own.insert_str(0, Routine::OUTDATED);
+                standard_text.insert_str(0, Routine::OUTDATED);
             }
             _ => bind_standard_body(&mut routine, body, checks_body, *binder.context)?,
         }

@@ -8,7 +8,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::access::check_usage;
 use phantom_binder::bind::names::qualified;
 use phantom_binder::bind::resolver::Resolver;
-use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_binder::bind::{Binder, node_of, strings_of};
 use phantom_catalog::{Declared, Routine};
 use phantom_parser::unsupported;
 use phantom_statement::schema::TableName;
@@ -41,7 +41,7 @@ impl RoutineKind {
         }
     }
 
-    /// Whether it means procedures; `None` if it means both kinds.
+    /// Whether the keyword means procedures; `None` if it means both functions and procedures.
     pub fn is_procedure(self) -> Option<bool> {
         (self != Self::Any).then_some(self == Self::Procedure)
     }
@@ -73,7 +73,7 @@ impl RoutineKind {
 
 /// The notice of DROP .. IF EXISTS for a missing routine.
 pub(super) fn skipped(name: &ObjectWithArgs, kind: RoutineKind) -> String {
-    let types = name.objargs.iter().filter_map(|node| match inner(Some(node))? {
+    let types = name.objargs.iter().filter_map(|node| match node_of(Some(node))? {
         Node::TypeName(name) => Some(written_type(name)),
         _ => None,
     });
@@ -84,7 +84,7 @@ pub(super) fn skipped(name: &ObjectWithArgs, kind: RoutineKind) -> String {
 /// Whether all arguments are written without IN or OUT, so that they may include a procedure's outputs.
 fn has_no_modes(name: &ObjectWithArgs) -> bool {
     name.objfuncargs.iter().all(|node| {
-        matches!(inner(Some(node)), Some(Node::FunctionParameter(parameter))
+        matches!(node_of(Some(node)), Some(Node::FunctionParameter(parameter))
             if parameter.mode() == FunctionParameterMode::FuncParamDefault)
     })
 }
@@ -93,8 +93,8 @@ fn input_types(routine: &Routine) -> impl Iterator<Item = Declared> {
     routine.inputs().map(|parameter| parameter.declared)
 }
 
-/// The routines of a possibly qualified name. An earlier schema of the search path hides those with
-/// the same input types in later ones.
+/// The routines with a possibly qualified name. A routine in an earlier schema of the search path hides
+/// routines with the same input types in later schemas.
 pub(in crate::ddl) fn overloads_named(
     resolver: Resolver<'_>,
     words: &[&str],
@@ -110,23 +110,23 @@ pub(in crate::ddl) fn overloads_named(
         }
         None => resolver.path().into_iter().filter(|schema| !is_temporary(schema)).collect(),
     };
-    let mut found: Vec<Arc<Routine>> = Vec::new();
+    let mut overloads: Vec<Arc<Routine>> = Vec::new();
     for schema in schemas {
         let all: Vec<_> = resolver.context.catalog.routines(schema, name).cloned().collect();
         for routine in &all {
-            if !found.iter().any(|earlier| input_types(earlier).eq(input_types(routine))) {
-                found.push(Arc::clone(routine));
+            if !overloads.iter().any(|earlier| input_types(earlier).eq(input_types(routine))) {
+                overloads.push(Arc::clone(routine));
             }
         }
         consulted.push(((schema.to_owned(), name.to_owned()), all));
     }
-    Ok(found)
+    Ok(overloads)
 }
 
 fn argument_types(binder: &mut Binder<'_>, name: &ObjectWithArgs) -> Result<Vec<Declared>> {
     let mut types = Vec::with_capacity(name.objargs.len());
     for argument in &name.objargs {
-        let Some(Node::TypeName(argument)) = inner(Some(argument)) else { continue };
+        let Some(Node::TypeName(argument)) = node_of(Some(argument)) else { continue };
         types.push(signature::declared_type(binder, argument, &mut Vec::new())?);
     }
     Ok(types)
@@ -153,9 +153,9 @@ pub(super) fn find_routine(
     consulted: &mut Consulted,
 ) -> Result<Option<Arc<Routine>>> {
     let (words, types) = (strings_of(&name.objname), argument_types(binder, name)?);
-    let mut found = overloads_named(binder.resolver(), &words, consulted)?;
+    let mut candidates = overloads_named(binder.resolver(), &words, consulted)?;
     let with_outputs = kind != RoutineKind::Function && has_no_modes(name);
-    found.retain(|routine| {
+    candidates.retain(|routine| {
         if name.args_unspecified {
             return kind.admits(routine);
         }
@@ -163,13 +163,13 @@ pub(super) fn find_routine(
         input_types(routine).eq(types.iter().copied())
             || with_outputs && kind.admits(routine) && all.eq(types.iter().copied())
     });
-    if found.len() > 1 {
+    if candidates.len() > 1 {
         let (kind, name) = (kind.word(), words.join("."));
         let message = format!("{kind} name \"{name}\" is not unique");
         let hint = format!("Specify the argument list to select the {kind} unambiguously.");
         return Err(Error::new(sqlstate::AMBIGUOUS_FUNCTION, message).with_hint(hint));
     }
-    if found.iter().any(|routine| !kind.admits(routine)) {
+    if candidates.iter().any(|routine| !kind.admits(routine)) {
         let shown = shown_signature(binder, name)?;
         let message = match kind {
             RoutineKind::Aggregate => format!("function {shown} is not an aggregate"),
@@ -177,7 +177,7 @@ pub(super) fn find_routine(
         };
         return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
     }
-    Ok(found.pop())
+    Ok(candidates.pop())
 }
 
 /// The routine that a name means.

@@ -16,7 +16,7 @@ use pg_query::protobuf::{self, DropBehavior, ObjectType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::temporary::refuse_moves;
-use phantom_binder::bind::{Binder, inner, objects, strings_of};
+use phantom_binder::bind::{Binder, node_of, objects, strings_of};
 use phantom_catalog::Routine;
 use phantom_statement::Body;
 use phantom_statement::schema::{RoutineAction, RoutineChange, SchemaChange};
@@ -65,7 +65,7 @@ fn routine_action(
 ) -> Result<RoutineAction> {
     Ok(match node {
         Node::AlterFunctionStmt(_) if routine.aggregate.is_some() => {
-            return Err(is_aggregate(routine));
+            return Err(aggregate_error(routine));
         }
         Node::AlterFunctionStmt(alter) => RoutineAction::Alter(options::routine_options(
             &binder.context,
@@ -110,7 +110,7 @@ fn drop_routines(
         let absent = [sqlstate::INVALID_SCHEMA_NAME, sqlstate::UNDEFINED_OBJECT];
         match found {
             Ok(Some(routine)) if routine.aggregate.is_some() && kind == RoutineKind::Function => {
-                return Err(is_aggregate(&routine)
+                return Err(aggregate_error(&routine)
                     .with_hint("Use DROP AGGREGATE to drop aggregate functions."));
             }
             Ok(Some(routine)) if targets.contains(&routine) => {}
@@ -131,7 +131,7 @@ fn drop_routines(
 
 /// The routine's name in a statement.
 pub(super) fn with_arguments(node: Option<&protobuf::Node>) -> Option<&protobuf::ObjectWithArgs> {
-    match inner(node)? {
+    match node_of(node)? {
         Node::ObjectWithArgs(name) => Some(name),
         _ => None,
     }
@@ -145,7 +145,7 @@ fn invalid(message: impl Into<String>) -> Error {
     Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message)
 }
 
-fn is_aggregate(routine: &Routine) -> Error {
+fn aggregate_error(routine: &Routine) -> Error {
     Error::new(
         sqlstate::WRONG_OBJECT_TYPE,
         format!("\"{}\" is an aggregate function", routine.name),

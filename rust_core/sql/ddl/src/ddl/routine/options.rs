@@ -4,16 +4,16 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DefElem, VariableSetKind};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_binder::bind::utility::setting_words;
-use phantom_binder::bind::{BindContext, inner};
+use phantom_binder::bind::{BindContext, node_of};
 use phantom_settings::shown_name;
 use phantom_statement::schema::RoutineOption;
 
 /// The options that procedures accept.
-const OF_PROCEDURES: [&str; 5] = ["as", "language", "transform", "security", "set"];
+const PROCEDURE_OPTIONS: [&str; 5] = ["as", "language", "transform", "security", "set"];
 
 /// The options in a list of nodes.
 pub(super) fn elements(options: &[protobuf::Node]) -> impl Iterator<Item = &DefElem> {
-    options.iter().filter_map(|option| match inner(Some(option))? {
+    options.iter().filter_map(|option| match node_of(Some(option))? {
         Node::DefElem(option) => Some(&**option),
         _ => None,
     })
@@ -21,7 +21,7 @@ pub(super) fn elements(options: &[protobuf::Node]) -> impl Iterator<Item = &DefE
 
 /// An option's value as text.
 pub(super) fn value_of(option: &DefElem) -> String {
-    match inner(option.arg.as_deref()) {
+    match node_of(option.arg.as_deref()) {
         Some(Node::String(text)) => text.sval.clone(),
         Some(Node::Boolean(flag)) => flag.boolval.to_string(),
         Some(Node::Integer(number)) => number.ival.to_string(),
@@ -39,7 +39,7 @@ pub(super) fn routine_options(
     let (mut seen, mut bound) = (Vec::new(), Vec::new());
     for option in elements(options) {
         let name = option.defname.as_str();
-        if is_procedure && !OF_PROCEDURES.contains(&name) {
+        if is_procedure && !PROCEDURE_OPTIONS.contains(&name) {
             let message = "invalid attribute in procedure definition";
             let code = sqlstate::INVALID_FUNCTION_DEFINITION;
             return Err(context.error(code, option.location, message));
@@ -52,7 +52,7 @@ pub(super) fn routine_options(
         }
         seen.push(name);
 
-        match (name, inner(option.arg.as_deref())) {
+        match (name, node_of(option.arg.as_deref())) {
             ("as" | "language", _) => {}
             (_, Some(Node::VariableSetStmt(set))) => bound.push(routine_setting(context, set)?),
             ("window" | "transform" | "support", _) => {

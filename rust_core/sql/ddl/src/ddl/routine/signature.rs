@@ -11,7 +11,7 @@ use phantom_binder::bind::resolver::Resolver;
 use phantom_binder::bind::stored::constants::{has_user_types, stored_default, written_text};
 use phantom_binder::bind::stored::defaults::typed_default;
 use phantom_binder::bind::stored::{domain_rules, formulas};
-use phantom_binder::bind::{Binder, inner, objects, strings_of};
+use phantom_binder::bind::{Binder, node_of, objects, strings_of};
 use phantom_catalog::{Declared, Mode, Parameter};
 use phantom_types::postgres::CastContext;
 use phantom_types::{FIRST_USER_OID, NO_TYPMOD, TypeId};
@@ -180,9 +180,9 @@ pub(super) fn routine_parameters(
     create: &protobuf::CreateFunctionStmt,
     notices: &mut Vec<String>,
 ) -> Result<Vec<Parameter>> {
-    let mut all: Vec<Parameter> = Vec::with_capacity(create.parameters.len());
+    let mut parameters: Vec<Parameter> = Vec::with_capacity(create.parameters.len());
     for parameter in &create.parameters {
-        let Some(Node::FunctionParameter(parameter)) = inner(Some(parameter)) else { continue };
+        let Some(Node::FunctionParameter(parameter)) = node_of(Some(parameter)) else { continue };
         let ty = parameter.arg_type.as_ref().expect("a parameter has a type");
         let declared = declared_type(binder, ty, notices).map_err(|error| {
             let message = format!("type {} does not exist", written_type(ty));
@@ -193,23 +193,23 @@ pub(super) fn routine_parameters(
             let kind = if create.is_procedure { "procedures" } else { "functions" };
             return Err(invalid(format!("{kind} cannot accept set arguments")));
         }
-        let default = inner(parameter.defexpr.as_deref());
+        let default = node_of(parameter.defexpr.as_deref());
         let default = default.map(|node| parameter_default(binder, node, declared)).transpose()?;
         let name = Some(parameter.name.clone()).filter(|name| !name.is_empty());
         let new = Parameter { name, mode: mode_of(parameter), declared, default };
-        check_parameter(&all, &new, create.is_procedure)?;
-        all.push(new);
-        let inputs = all.iter().filter(|parameter| parameter.mode.is_input()).count();
+        check_parameter(&parameters, &new, create.is_procedure)?;
+        parameters.push(new);
+        let inputs = parameters.iter().filter(|parameter| parameter.mode.is_input()).count();
         if inputs > INPUTS_MAX {
             let message = format!("functions cannot have more than {INPUTS_MAX} arguments");
             return Err(Error::new(sqlstate::TOO_MANY_ARGUMENTS, message));
         }
-        if all.len() - inputs > phantom_types::codec::row::COLUMNS_MAX {
+        if parameters.len() - inputs > phantom_types::codec::row::COLUMNS_MAX {
             let message = "a routine has more outputs than a row can have columns";
             return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
         }
     }
-    Ok(all)
+    Ok(parameters)
 }
 
 /// The stored text of a parameter's default.

@@ -15,7 +15,7 @@ use phantom_catalog::{Declared, Routine};
 use phantom_parser::editor::Editor;
 use phantom_statement::routine::program::Conflict;
 use phantom_statement::routine::{Environment, Shape};
-use phantom_types::{Datum, KEPT_ROUTINES, SessionFormat, format, quoted};
+use phantom_types::{Datum, STORED_ROUTINE_SCHEMA, SessionFormat, format, quoted};
 
 /// How a body refers to the routines that it calls.
 #[derive(Clone, Copy)]
@@ -60,7 +60,7 @@ fn bind<'a>(
     let node = parsed(text)?;
     let mut binder = Binder::new(text, &[], context)?;
     let environment = parameters_of(&binder.context, routine)?;
-    binder.see_variables(&environment)?;
+    binder.declare_variables(&environment)?;
 
     binder.routines.bound_names = Some(Set::new().into());
     let (_, literals) = bind_definition(&mut binder, |binder| binder.statement(&node))?;
@@ -81,7 +81,7 @@ pub(super) fn bound_text(
     let (binder, mut literals) = bind(&expanded, routine, context).unwrap_or(written);
 
     // The text is also dumped, and a restore gives objects other OIDs, so literals keep names.
-    let names = context.eval.format.names.clone().along(Some(Vec::new().into()));
+    let names = context.eval.format.names.clone().with_search_path(Some(Vec::new().into()));
     let qualifying = SessionFormat::new(names);
     for (ty, value) in literals.values_mut().flatten() {
         if ty.element().unwrap_or(*ty).is_registered() {
@@ -96,12 +96,12 @@ pub(super) fn bound_text(
     for (at, schema) in &binder.definition.unqualified {
         editor.insert(*at, format!("{}.", quoted(schema)));
     }
-    for (location, (parts, oid)) in &binder.routines.written {
+    for (location, (parts, oid)) in &binder.routines.calls_by_location {
         // A call with special syntax has no name in the text.
         let tokens = editor.name_at(*location, *parts).filter(|span| editor.word(span.end) == "(");
         if let Some((tokens, called)) = tokens.zip(context.catalog.routine(*oid)) {
             let prefix = match calls {
-                CallNaming::ByOid => format!(" {KEPT_ROUTINES}.\"{oid}\""),
+                CallNaming::ByOid => format!(" {STORED_ROUTINE_SCHEMA}.\"{oid}\""),
                 CallNaming::ByName => quoted(&called.schema),
             };
             editor.replace(tokens, format!("{prefix}.{}", quoted(&called.name)));

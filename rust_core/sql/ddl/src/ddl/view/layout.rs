@@ -20,8 +20,8 @@ fn before_clause(previous: &str, word: &str) -> Option<&'static str> {
     })
 }
 
-/// Lays out a text that the deparser has written. The items of a list share a line as far as it stays within
-/// `width`, or always if that is negative.
+/// Lays out a text that the deparser has written. The items of a list share a line as long as the line stays
+/// within `width`. A negative `width` means no limit.
 pub(super) fn in_lines(text: &str, width: i32) -> Result<String> {
     let editor = Editor::new(text)?;
     let mut out = editor.word(0).to_owned();

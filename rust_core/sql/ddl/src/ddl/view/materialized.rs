@@ -12,22 +12,25 @@ use phantom_types::quoted;
 use crate::ddl::inherit::name_of;
 use crate::ddl::{trigger, view};
 
-fn filling(view: &str, owner: &str) -> Step {
+fn fill_step(view: &str, owner: &str) -> Step {
     let text = format!("INSERT INTO {view} SELECT * FROM {view} AS \"{REFRESHED}\"");
     Step { owner: Some(owner.to_owned()), ..Step::of(text) }
 }
 
 /// The step that writes only the differences. It returns a row, and so fails, if the query has duplicates.
-fn updating(table: &Table, owner: &str) -> Result<Step> {
+fn concurrent_refresh_step(table: &Table, owner: &str) -> Result<Step> {
     let view = name_of(table);
-    let index = table.indexes.iter().find(|index| index.keeps_columns()).ok_or_else(|| {
+    let index = table.indexes.iter().find(|index| index.is_referenceable()).ok_or_else(|| {
         Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("cannot refresh materialized view \"{view}\" concurrently"))
             .with_hint("Create a unique index with no WHERE clause on one or more columns of the materialized view.")
     })?;
     // Binary images also compare types without equality, and tell 1.0 from 1.00.
-    let image = |of: &str| {
-        let columns: Vec<_> =
-            table.columns.iter().map(|column| format!("{of}.{}", quoted(&column.name))).collect();
+    let image = |alias: &str| {
+        let columns: Vec<_> = table
+            .columns
+            .iter()
+            .map(|column| format!("{alias}.{}", quoted(&column.name)))
+            .collect();
         let parts: Vec<_> = columns
             .chunks(100)
             .map(|chunk| format!("pg_catalog.\"packed row\"({})", chunk.join(", ")))
@@ -78,7 +81,7 @@ pub(crate) fn create_materialized(
     let (schema, name) = &new.name;
     let fills = !into.skip_data && binder.context.catalog.holder(schema, name).is_none();
     let step = fills
-        .then(|| filling(&format!("{}.{}", quoted(schema), quoted(name)), binder.context.role));
+        .then(|| fill_step(&format!("{}.{}", quoted(schema), quoted(name)), binder.context.role));
     (new.filling, new.if_not_exists) = (Some(step.into_iter().collect()), create.if_not_exists);
     new.hints = crate::ddl::hints::of_new_table(&into.options)?;
     Ok(Body::Schema(SchemaChange::CreateView(Box::new(new))))
@@ -88,7 +91,7 @@ pub(crate) fn refresh(
     binder: &mut Binder<'_>,
     refresh: &protobuf::RefreshMatViewStmt,
 ) -> Result<Body> {
-    let table = trigger::triggered(binder.resolver(), refresh.relation.as_ref())?;
+    let table = trigger::target_relation(binder.resolver(), refresh.relation.as_ref())?;
     let owner =
         binder.context.catalog.role_by_oid(table.access.owner).map_or("", |role| &role.name);
     let refused = |message: &str| Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
@@ -109,10 +112,10 @@ pub(crate) fn refresh(
                 "CONCURRENTLY and WITH NO DATA options cannot be used together",
             ));
         }
-        (_, true, false) => vec![updating(&table, owner)?],
+        (_, true, false) => vec![concurrent_refresh_step(&table, owner)?],
         (_, false, true) => Vec::new(),
         (_, false, false) => {
-            vec![Step { emptied: Some(table.oid), ..filling(&name_of(&table), owner) }]
+            vec![Step { emptied: Some(table.oid), ..fill_step(&name_of(&table), owner) }]
         }
     };
 

@@ -16,13 +16,13 @@ use phantom_binder::bind::stored::constants::{
 };
 use phantom_binder::bind::view::layers::allow_check_option;
 use phantom_binder::bind::view::{Definition, columns_of, expand};
-use phantom_binder::bind::{BindContext, Binder, inner, string_of};
+use phantom_binder::bind::{BindContext, Binder, node_of, string_of};
 use phantom_catalog::{Column, Hint, Table, View, ViewTable};
 use phantom_ir::bound::{JoinTree, Query, ROW_KEY, Rows};
 use phantom_parser::editor::Editor;
 use phantom_statement::Body;
 use phantom_statement::schema::{CreateView, SchemaChange};
-use phantom_types::{KEPT_ROUTINES, TypeId, is_temporary, quoted};
+use phantom_types::{STORED_ROUTINE_SCHEMA, TypeId, is_temporary, quoted};
 
 use super::{hints, table, user_type};
 
@@ -40,7 +40,7 @@ fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Crea
         _ => None,
     };
     options.extend(check_option.map(|option| (Hint::CHECK_OPTION.to_owned(), option.to_owned())));
-    let node = inner(create.query.as_deref()).expect("the grammar gives a query");
+    let node = node_of(create.query.as_deref()).expect("the grammar gives a query");
     if matches!(node, Node::SelectStmt(select) if select.into_clause.is_some()) {
         return Err(Error::unsupported("SELECT INTO in a view"));
     }
@@ -49,10 +49,10 @@ fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Crea
     if binder.has_parameters() {
         return Err(Error::unsupported("a parameter in CREATE VIEW"));
     }
-    let is_lasting = range.relpersistence == "p";
-    let mut read =
+    let is_permanent = range.relpersistence == "p";
+    let mut tables_read =
         view.tables.iter().filter_map(|table| binder.context.catalog.table_by_oid(table.oid));
-    let becomes_temporary = is_lasting && read.any(|table| is_temporary(&table.schema));
+    let becomes_temporary = is_permanent && tables_read.any(|table| is_temporary(&table.schema));
     let mut range = range.clone();
     if becomes_temporary {
         "t".clone_into(&mut range.relpersistence);
@@ -63,24 +63,24 @@ fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Crea
         let message = "CREATE VIEW specifies more column names than columns";
         return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
     }
-    let mut made: Vec<Column> = Vec::with_capacity(columns.len());
+    let mut view_columns: Vec<Column> = Vec::with_capacity(columns.len());
     for (at, column) in columns.iter().enumerate() {
         let name = names.get(at).copied().unwrap_or(&column.name);
-        if made.iter().any(|known| known.name == name) {
+        if view_columns.iter().any(|earlier| earlier.name == name) {
             let message = format!("column \"{name}\" specified more than once");
             return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
         let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
         let (typmod, collation, domain) =
             (column.typmod, column.collation, column.declared.domain());
-        made.push(Column { typmod, collation, domain, ..Column::new(name, ty) });
+        view_columns.push(Column { typmod, collation, domain, ..Column::new(name, ty) });
     }
 
     let bound = binder.context.catalog.table(&name.0, &name.1).cloned();
     if let Some(old) = bound.as_ref().filter(|old| create.replace && old.is_view()) {
-        check_columns(binder.resolver(), &old.columns, &made)?;
+        check_columns(binder.resolver(), &old.columns, &view_columns)?;
     }
-    let (columns, replaces) = (made, create.replace);
+    let (columns, replaces) = (view_columns, create.replace);
     Ok(CreateView {
         name,
         columns,
@@ -123,7 +123,7 @@ pub(super) fn allow_new_options(
     Ok(())
 }
 
-/// Binds the statement's query, and returns it after its stored form.
+/// Binds the statement's query. Returns its stored form and the bound query.
 pub(super) fn stored_query(binder: &mut Binder<'_>, node: &Node) -> Result<(View, BoundSelect)> {
     let (BoundSelect { query, columns }, mut literals) =
         bind_definition(binder, |binder| binder.inner_select(node, true))?;
@@ -140,11 +140,11 @@ pub(super) fn stored_query(binder: &mut Binder<'_>, node: &Node) -> Result<(View
 
 /// The query of the statement that was bound.
 fn view_text(binder: &mut Binder<'_>, literals: &DefinitionLiterals) -> Result<String> {
-    let calls = std::mem::take(&mut binder.routines.written);
+    let calls = std::mem::take(&mut binder.routines.calls_by_location);
     let statement = with_schemas_and(&binder.context, &mut binder.definition, &calls, literals)?;
     let query = match &statement {
-        Node::ViewStmt(create) => inner(create.query.as_deref()),
-        Node::CreateTableAsStmt(create) => inner(create.query.as_deref()),
+        Node::ViewStmt(create) => node_of(create.query.as_deref()),
+        Node::CreateTableAsStmt(create) => node_of(create.query.as_deref()),
         query => Some(query),
     };
     let query = query.expect("the grammar gives a query");
@@ -174,7 +174,10 @@ fn with_schemas_and(
         // A call with special syntax has no name in the text.
         let tokens = editor.name_at(*location, *parts).filter(|span| editor.word(span.end) == "(");
         if let Some((tokens, routine)) = tokens.zip(context.catalog.routine(*oid)) {
-            editor.replace(tokens, format!(" {KEPT_ROUTINES}.\"{oid}\".{}", quoted(&routine.name)));
+            editor.replace(
+                tokens,
+                format!(" {STORED_ROUTINE_SCHEMA}.\"{oid}\".{}", quoted(&routine.name)),
+            );
         }
     }
     let statement = phantom_parser::parse(&editor.finish())?.into_iter().next();
@@ -185,7 +188,7 @@ fn with_schemas_and(
 
 /// The tables that a query reads, with the columns that it uses.
 fn seen_tables(binder: &mut Binder<'_>, query: &Query) -> Vec<ViewTable> {
-    // The bound query lacks what EXISTS ignores, but the text still names it.
+    // The bound query lacks the columns that EXISTS ignores, but the text still names them.
     let mut used = binder
         .range_table
         .first_use

@@ -13,13 +13,13 @@ use phantom_base::{Error, Map, Result, Set};
 use phantom_binder::bind::view::bind_with_notes;
 use phantom_binder::bind::view::joins::{self, ColumnOrigin, free_name};
 use phantom_binder::bind::view::notes::{ColumnReference, FromSource, ViewLiteral, ViewNotes};
-use phantom_binder::bind::{inner, strings_of};
+use phantom_binder::bind::{node_of, strings_of};
 use phantom_catalog::{CatalogSnapshot, Table};
 use phantom_functions::catalog::default_format;
 use phantom_parser::editor::Editor;
 use phantom_types::{
-    Array, CatalogView, Column, Datum, KEPT_ROUTINES, TypeId, always_quoted, format, quoted,
-    with_routine_names,
+    Array, CatalogView, Column, Datum, STORED_ROUTINE_SCHEMA, TypeId, always_quoted, format,
+    quoted, with_routine_names,
 };
 
 /// The query of a view, as `pg_get_viewdef` returns it; `None` for other relations. Without the `reader`'s search path,
@@ -56,13 +56,13 @@ pub fn view_definition(
         let text = Printer::new(&catalog, &view, &notes, visible)?.print(query, &names)?;
         if has_lines { super::layout::in_lines(&text, width) } else { Ok(text) }
     });
-    // A view that no longer binds shows its text, from which its owner can mend it.
+    // If a view no longer binds, show its stored text, from which its owner can repair it.
     let schema = |oid| schemas.routine(oid).map(|routine| quoted(&routine.schema));
     Some(format!(" {};", with_routine_names(printed.as_ref().unwrap_or(stored), &schema)))
 }
 
 /// The current names of a table in FROM.
-struct Renamed {
+struct CurrentNames {
     /// The name that qualifies its columns.
     item: String,
     /// Its columns, by number.
@@ -75,7 +75,7 @@ struct Printer<'a> {
     view: &'a Table,
     notes: &'a ViewNotes,
     editor: Editor<'a>,
-    renamed: Map<u16, Renamed>,
+    renamed: Map<u16, CurrentNames>,
     /// See `joins::names_apart`.
     apart: Map<ColumnOrigin, String>,
     /// The OIDs of the relations that the search path finds.
@@ -156,13 +156,13 @@ impl<'a> Printer<'a> {
             if is_natural {
                 taken.extend(columns.values().cloned());
             }
-            let renamed = Renamed { item: item.clone(), columns };
+            let renamed = CurrentNames { item: item.clone(), columns };
             self.print_source(source, table, &renamed);
             self.renamed.insert(*relation, renamed);
         }
     }
 
-    fn print_source(&mut self, source: &FromSource, table: &Table, renamed: &Renamed) {
+    fn print_source(&mut self, source: &FromSource, table: &Table, renamed: &CurrentNames) {
         let parts = if source.range.catalogname.is_empty() { 2 } else { 3 };
         let Some(mut tokens) = self.editor.name_at(source.range.location, parts) else { return };
         if let Some(alias) = &source.range.alias {
@@ -194,7 +194,7 @@ impl<'a> Printer<'a> {
         self.editor.replace(tokens, words.join(" "));
     }
 
-    /// The tokens of NATURAL before another one, the nearest first.
+    /// The NATURAL tokens before token `end`, the nearest first.
     fn natural_words(&self, end: usize) -> impl Iterator<Item = usize> {
         (0..end).rev().filter(|at| self.editor.word(*at) == "NATURAL")
     }
@@ -222,7 +222,7 @@ impl<'a> Printer<'a> {
         let mut changed = Map::new();
         for first in 0..self.editor.token_count() {
             let oid = self.editor.word(first + 2).trim_matches('"').parse().ok();
-            let oid = oid.filter(|_| self.editor.word(first) == KEPT_ROUTINES);
+            let oid = oid.filter(|_| self.editor.word(first) == STORED_ROUTINE_SCHEMA);
             let Some(routine) = oid.and_then(|oid| self.catalog.routine(oid)) else { continue };
             let old = self.editor.word(first + 4);
             if old == quoted(&routine.name) || old == always_quoted(&routine.name) {
@@ -313,7 +313,7 @@ impl<'a> Printer<'a> {
     /// star, whose meaning cannot change. Returns whether there is no such subquery.
     fn print_star(&mut self, location: i32, names: &[&str]) -> bool {
         let Some((parts, columns)) = self.notes.stars.get(&location) else { return false };
-        // So does a query with a merged column that no name would single out.
+        // A query also keeps its star if it has a merged column that no name would identify.
         let is_hidden = |bare: &ColumnReference| {
             let name = self.reference(bare).1;
             columns.iter().filter(|reference| self.reference(reference).1 == name).count() > 1
@@ -458,7 +458,7 @@ impl<'a> Printer<'a> {
         }
         let (mut at, mut has_places) = (0, true);
         for target in &first.target_list {
-            let Some(Node::ResTarget(target)) = inner(Some(target)) else { continue };
+            let Some(Node::ResTarget(target)) = node_of(Some(target)) else { continue };
             if let Some((_, columns)) = self.notes.stars.get(&target.location) {
                 has_places &=
                     self.print_star(target.location, wanted.get(at..).unwrap_or_default());
@@ -475,7 +475,8 @@ impl<'a> Printer<'a> {
         has_places
     }
 
-    /// Repeats those names in a later operand of a set operation, unless its clauses may use its own.
+    /// Repeats the view's column names in a later operand of a set operation, unless the operand's clauses
+    /// may use its own names.
     fn name_later_results(&mut self, query: &SelectStmt, wanted: &[&str]) {
         let has_star = query.target_list.len() != wanted.len();
         if has_star
@@ -486,12 +487,12 @@ impl<'a> Printer<'a> {
             return;
         }
         for (target, name) in query.target_list.iter().zip(wanted) {
-            let Some(Node::ResTarget(target)) = inner(Some(target)) else { continue };
+            let Some(Node::ResTarget(target)) = node_of(Some(target)) else { continue };
             let derived = self.notes.unnamed_targets.iter().find(|(at, _)| *at == target.location);
-            let own = derived.map_or(&target.name, |(_, name)| name);
+            let current_name = derived.map_or(&target.name, |(_, name)| name);
             // A constant with a name would get a cast when it is printed again.
-            if !own.is_empty()
-                && own != name
+            if !current_name.is_empty()
+                && current_name != name
                 && !self.notes.constants.contains_key(&target.location)
             {
                 self.name_target(target, name);

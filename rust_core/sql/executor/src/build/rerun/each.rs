@@ -46,7 +46,7 @@ pub(crate) struct LateralCall {
 /// The configuration of a `LateralJoin`.
 pub(crate) struct LateralParts {
     pub input: Box<dyn Operator>,
-    pub maker: LateralSource,
+    pub source: LateralSource,
     /// The positions of the input's columns that the output repeats, and their types.
     pub passed: Vec<usize>,
     pub left_types: Vec<TypeId>,
@@ -67,14 +67,14 @@ pub(crate) struct LateralJoin {
     memory: Memory,
     /// Pairs that are not returned yet.
     pairs: RowStore,
-    held: Reservation,
+    reservation: Reservation,
     _invariants: Option<Arc<Invariants>>,
 }
 
 /// The input batch whose rows are being joined, one at a time.
 struct OuterBatch {
     batch: Batch,
-    /// The values that the maker reads, for each row.
+    /// The values that the lateral source reads, for each row.
     arguments: Arc<[Column]>,
     row: usize,
 }
@@ -82,13 +82,13 @@ struct OuterBatch {
 /// The run for the current input row.
 struct Run {
     operator: Box<dyn Operator>,
-    has_found: bool,
+    has_match: bool,
 }
 
 impl LateralParts {
     /// Whether the produced rows can be returned unchanged.
     fn is_alone(&self) -> bool {
-        let is_called = matches!(self.maker, LateralSource::Calls { .. });
+        let is_called = matches!(self.source, LateralSource::Calls { .. });
         is_called
             && self.left_types.is_empty()
             && self.conditions.is_empty()
@@ -100,7 +100,7 @@ impl LateralJoin {
     /// Creates the operator.
     pub fn new(mut parts: LateralParts, memory: Memory) -> Self {
         let types: Vec<TypeId> = parts.left_types.iter().chain(&parts.types).copied().collect();
-        let invariants = match &mut parts.maker {
+        let invariants = match &mut parts.source {
             LateralSource::Query { inputs, .. } => Invariants::open(inputs),
             LateralSource::Calls { .. } => None,
         };
@@ -111,12 +111,12 @@ impl LateralJoin {
             run: None,
             memory,
             pairs: RowStore::new(&types),
-            held: Reservation::new("Lateral join"),
+            reservation: Reservation::new("Lateral join"),
         }
     }
 
     fn begin(&mut self, batch: Batch, cx: &StepContext<'_>) -> Result<()> {
-        let programs: Vec<&mut Program> = match &mut self.parts.maker {
+        let programs: Vec<&mut Program> = match &mut self.parts.source {
             LateralSource::Calls { of, .. } => {
                 of.iter_mut().flat_map(|call| &mut call.arguments).collect()
             }
@@ -134,26 +134,26 @@ impl LateralJoin {
         let left = self.left.as_ref().map_or(0, |left| {
             left.batch.size_bytes() + left.arguments.iter().map(Column::size_bytes).sum::<usize>()
         });
-        cx.memory.resize(&mut self.held, left + self.pairs.size_bytes())
+        cx.memory.resize(&mut self.reservation, left + self.pairs.size_bytes())
     }
 
     /// Builds the operator that produces the rows for the current input row.
-    fn made(&self, left: &OuterBatch, cx: &StepContext<'_>) -> Result<Box<dyn Operator>> {
+    fn build_run(&self, left: &OuterBatch, cx: &StepContext<'_>) -> Result<Box<dyn Operator>> {
         let mut values = left.arguments.iter().map(|column| column.datum(left.row));
-        match &self.parts.maker {
+        match &self.parts.source {
             LateralSource::Calls { of, counted } => {
                 let mut calls = Vec::with_capacity(of.len());
                 let mut pending = Vec::new();
                 for call in of {
                     let values: Vec<Datum> = values.by_ref().take(call.arguments.len()).collect();
                     let rows = match &call.function {
-                        SetFunction::BuiltIn(it)
-                            if it.strict && values.iter().any(Datum::is_null) =>
+                        SetFunction::BuiltIn(procedure)
+                            if procedure.strict && values.iter().any(Datum::is_null) =>
                         {
                             None
                         }
-                        SetFunction::BuiltIn(it) => {
-                            Some((it.function)(&call.types, &values, cx.eval)?)
+                        SetFunction::BuiltIn(procedure) => {
+                            Some((procedure.function)(&call.types, &values, cx.eval)?)
                         }
                         SetFunction::Session(queue, number) => {
                             pending.push((calls.len(), queue.post(*number, vec![values])));
@@ -163,10 +163,11 @@ impl LateralJoin {
                     };
                     calls.push((rows, call.types.clone()));
                 }
-                let held = Reservation::new("A function in FROM");
-                let end_row = of.iter().position(|it| matches!(it.function, SetFunction::EndRow));
+                let reservation = Reservation::new("A function in FROM");
+                let end_row =
+                    of.iter().position(|call| matches!(call.function, SetFunction::EndRow));
                 let counted = counted.then_some(0);
-                Ok(Box::new(CallRows { calls, pending, end_row, counted, held }))
+                Ok(Box::new(CallRows { calls, pending, end_row, counted, reservation }))
             }
             LateralSource::Query { query, inputs, exported, .. } => {
                 let inputs = inputs.with_row(&left.arguments, left.row);
@@ -176,21 +177,21 @@ impl LateralJoin {
     }
 
     /// Pairs the current input row with produced rows, and buffers the pairs that pass.
-    fn pair(&mut self, made: Batch, cx: &StepContext<'_>) -> Result<()> {
+    fn pair(&mut self, produced: Batch, cx: &StepContext<'_>) -> Result<()> {
         let left = self.left.as_ref().expect("an input batch is loaded");
-        let rows = made.rows();
+        let rows = produced.rows();
         let same = vec![left.row as u32; rows];
-        let of_left = self.parts.passed.iter().map(|at| left.batch.column(*at).gather(&same));
-        let made = made.into_columns().into_iter().zip(&self.parts.types);
-        let made = made.map(|(column, ty)| column.relabel(*ty));
-        let mut pairs = Batch::new(of_left.chain(made).collect(), rows);
+        let left_columns = self.parts.passed.iter().map(|at| left.batch.column(*at).gather(&same));
+        let produced = produced.into_columns().into_iter().zip(&self.parts.types);
+        let produced = produced.map(|(column, ty)| column.relabel(*ty));
+        let mut pairs = Batch::new(left_columns.chain(produced).collect(), rows);
         if let Some(kept) = narrow(&mut self.parts.conditions, pairs.columns(), rows, cx.eval)? {
             pairs.select(kept);
             pairs = pairs.compact();
         }
         if pairs.rows() > 0 {
             self.pairs.push(&pairs);
-            self.run.as_mut().expect("a run is active").has_found = true;
+            self.run.as_mut().expect("a run is active").has_match = true;
         }
         Ok(())
     }
@@ -199,11 +200,12 @@ impl LateralJoin {
     fn end_row(&mut self) {
         let run = self.run.take().expect("a run is active");
         let left = self.left.as_mut().expect("an input batch is loaded");
-        if self.parts.keeps_unmatched && !run.has_found {
+        if self.parts.keeps_unmatched && !run.has_match {
             let same = [left.row as u32];
-            let of_left = self.parts.passed.iter().map(|at| left.batch.column(*at).gather(&same));
-            let nothing = self.parts.types.iter().map(|ty| Column::constant(*ty, &Datum::Null, 1));
-            self.pairs.push(&Batch::new(of_left.chain(nothing).collect(), 1));
+            let left_columns =
+                self.parts.passed.iter().map(|at| left.batch.column(*at).gather(&same));
+            let nulls = self.parts.types.iter().map(|ty| Column::constant(*ty, &Datum::Null, 1));
+            self.pairs.push(&Batch::new(left_columns.chain(nulls).collect(), 1));
         }
         left.row += 1;
         if left.row == left.batch.rows() {
@@ -221,14 +223,14 @@ impl LateralJoin {
 
 impl Operator for LateralJoin {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         loop {
             // A LIMIT above may need no further input.
             if self.pairs.len() >= BATCH_ROWS || self.left.is_none() && self.pairs.len() > 0 {
                 return Ok(Progress::Batch(self.take()));
             }
             let Some(left) = &self.left else {
-                cx.eval.meter.settle(held);
+                cx.eval.meter.settle(metered_bytes);
                 match self.parts.input.step(cx)? {
                     Progress::Batch(batch) => self.begin(batch, cx)?,
                     other => return Ok(other),
@@ -240,16 +242,16 @@ impl Operator for LateralJoin {
                 if cx.take(1) == 0 {
                     return Ok(Progress::Yield);
                 }
-                let operator = self.made(left, cx)?;
-                self.run = Some(Run { operator, has_found: false });
+                let operator = self.build_run(left, cx)?;
+                self.run = Some(Run { operator, has_match: false });
             }
             let run = self.run.as_mut().expect("a run is active");
             match cx.within(&mut self.memory, |cx| run.operator.step(cx))? {
-                Progress::Batch(made) if self.parts.is_alone() && self.pairs.len() == 0 => {
-                    return Ok(Progress::Batch(made));
+                Progress::Batch(produced) if self.parts.is_alone() && self.pairs.len() == 0 => {
+                    return Ok(Progress::Batch(produced));
                 }
-                Progress::Batch(made) => {
-                    self.pair(made, cx)?;
+                Progress::Batch(produced) => {
+                    self.pair(produced, cx)?;
                     self.reserve(cx)?;
                 }
                 Progress::Yield => return Ok(Progress::Yield),
@@ -274,7 +276,7 @@ struct CallRows {
     end_row: Option<usize>,
     /// The number of rows so far, for WITH ORDINALITY.
     counted: Option<i64>,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl Operator for CallRows {
@@ -289,19 +291,23 @@ impl Operator for CallRows {
         }
 
         let waiting = self.calls.iter().flat_map(|(rows, _)| rows).map(|rows| rows.size_bytes());
-        cx.memory.resize(&mut self.held, waiting.sum())?;
-        let most = cx.take(BATCH_ROWS);
-        if most == 0 {
+        cx.memory.resize(&mut self.reservation, waiting.sum())?;
+        let max_rows = cx.take(BATCH_ROWS);
+        if max_rows == 0 {
             return Ok(Progress::Yield);
         }
 
         // Take the next rows of each function.
-        let mut made = Vec::with_capacity(self.calls.len());
+        let mut outputs = Vec::with_capacity(self.calls.len());
         for (rows, types) in &mut self.calls {
             let mut columns: Vec<Column> = types.iter().map(|ty| Column::new(*ty)).collect();
-            while let Some(some) = rows {
+            while let Some(function_rows) = rows {
                 let have = columns.first().map_or(0, Column::len);
-                let more = if have < most { some.next(most - have, cx.eval)? } else { break };
+                let more = if have < max_rows {
+                    function_rows.next(max_rows - have, cx.eval)?
+                } else {
+                    break;
+                };
                 if more.is_empty() {
                     *rows = None;
                 }
@@ -309,20 +315,21 @@ impl Operator for CallRows {
                     column.append(more);
                 }
             }
-            made.push(columns);
+            outputs.push(columns);
         }
-        let have_ended = made.iter().flatten().all(Column::is_empty);
-        if let Some(mark) = self.end_row.take_if(|_| have_ended).and_then(|at| made.get_mut(at)) {
+        let have_ended = outputs.iter().flatten().all(Column::is_empty);
+        if let Some(mark) = self.end_row.take_if(|_| have_ended).and_then(|at| outputs.get_mut(at))
+        {
             *mark = vec![Column::constant(TypeId::BOOL, &Datum::Bool(true), 1)];
         }
-        let count = made.iter().flatten().map(Column::len).max().unwrap_or(0);
-        cx.give_back(most - count);
+        let count = outputs.iter().flatten().map(Column::len).max().unwrap_or(0);
+        cx.give_back(max_rows - count);
         if count == 0 {
             return Ok(Progress::Done);
         }
 
         // Pad the shorter results with NULL.
-        let mut columns: Vec<Column> = made.into_iter().flatten().collect();
+        let mut columns: Vec<Column> = outputs.into_iter().flatten().collect();
         for column in &mut columns {
             while column.len() < count {
                 column.push_null();

@@ -1,7 +1,7 @@
 //! Shares a query's results between the runs of an enclosing query, if they do not depend on the run.
 //!
 //! Each run builds its operators anew. Without sharing, an uncorrelated subquery inside a correlated one
-//! would scan its tables, and draw its sequence values, once for each outer row.
+//! would scan its tables, and allocate its sequence values, once for each outer row.
 
 use std::sync::Weak;
 
@@ -14,7 +14,7 @@ use crate::op::{CteRows, MemberSet};
 
 /// The place of a query in its statement, by the number that it has there.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Place {
+pub(crate) enum QueryLocation {
     /// A subquery in an expression.
     Subquery(u16),
     /// A query of WITH.
@@ -28,16 +28,16 @@ pub(crate) enum Place {
 pub(crate) struct Invariants {
     pub rows: Results<CteRows>,
     pub sets: Results<MemberSet>,
-    seen: JobMutex<Set<Place>>,
+    seen: JobMutex<Set<QueryLocation>>,
 }
 
 /// Shared results of one kind.
-pub(crate) struct Results<T>(JobMutex<Map<Place, Entry<T>>>);
+pub(crate) struct Results<T>(JobMutex<Map<QueryLocation, Entry<T>>>);
 
 struct Entry<T> {
     queries: Vec<Query>,
-    /// The WITH queries outside that they read. The result holds only while those have the same rows.
-    common: Vec<(u16, Arc<CteRows>)>,
+    /// The outer WITH queries that `queries` read. The result is valid only while those have the same rows.
+    ctes: Vec<(u16, Arc<CteRows>)>,
     result: Arc<T>,
 }
 
@@ -54,7 +54,7 @@ impl Invariants {
     }
 
     /// Notes that a run has reached a place, and returns whether an earlier one did.
-    pub fn is_repeated(&self, place: Place) -> bool {
+    pub fn is_repeated(&self, place: QueryLocation) -> bool {
         !self.seen.lock().insert(place)
     }
 }
@@ -72,7 +72,7 @@ impl<T> Results<T> {
     /// Returns the error of `make`, and then keeps no result.
     pub fn get_or_make(
         &self,
-        place: Place,
+        place: QueryLocation,
         queries: &[&Query],
         inputs: &Inputs,
         make: impl FnOnce() -> Result<Arc<T>>,
@@ -88,12 +88,12 @@ impl<T> Results<T> {
         if !queries.iter().any(|query| reads_outer_values(query, inputs)) {
             let mut read = Set::new();
             for query in queries {
-                collect_common(query, &mut read);
+                collect_ctes(query, &mut read);
             }
-            let outside = |number| Some((number, Arc::clone(&inputs.common.get(&number)?.0)));
+            let outside = |number| Some((number, Arc::clone(&inputs.ctes.get(&number)?.0)));
             let entry = Entry {
                 queries: queries.iter().copied().cloned().collect(),
-                common: read.into_iter().filter_map(outside).collect(),
+                ctes: read.into_iter().filter_map(outside).collect(),
                 result: Arc::clone(&result),
             };
             self.0.lock().insert(place, entry);
@@ -105,9 +105,9 @@ impl<T> Results<T> {
 impl<T> Entry<T> {
     fn holds_for(&self, queries: &[&Query], inputs: &Inputs) -> bool {
         let is_current = |(number, rows): &(u16, Arc<CteRows>)| {
-            inputs.common.get(number).is_some_and(|(now, _)| Arc::ptr_eq(now, rows))
+            inputs.ctes.get(number).is_some_and(|(now, _)| Arc::ptr_eq(now, rows))
         };
-        self.common.iter().all(is_current) && self.queries.iter().eq(queries.iter().copied())
+        self.ctes.iter().all(is_current) && self.queries.iter().eq(queries.iter().copied())
     }
 }
 
@@ -115,19 +115,19 @@ fn reads_outer_values(query: &Query, inputs: &Inputs) -> bool {
     let Some(first) = inputs.first_outer else { return false };
     let mut found = false;
     query.for_each_expr(&mut |expr| {
-        found |=
-            expr.any(&mut |it| matches!(it.kind, ExprKind::Param(at) if usize::from(at) >= first));
+        found |= expr
+            .any(&mut |node| matches!(node.kind, ExprKind::Param(at) if usize::from(at) >= first));
     });
     query.for_each_query(&mut |inside| found = found || reads_outer_values(inside, inputs));
     found
 }
 
 /// Collects the numbers of the WITH queries that a query reads, at any depth.
-fn collect_common(query: &Query, into: &mut Set<u16>) {
+fn collect_ctes(query: &Query, into: &mut Set<u16>) {
     for derived in query.derived() {
         if let Rows::Cte(number) = derived.rows {
             into.insert(number);
         }
     }
-    query.for_each_query(&mut |inside| collect_common(inside, into));
+    query.for_each_query(&mut |inside| collect_ctes(inside, into));
 }

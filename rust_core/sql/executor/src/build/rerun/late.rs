@@ -43,9 +43,9 @@ impl LateScan {
         inputs: Inputs,
     ) -> Self {
         let order = plan.wanted.iter().flat_map(|wanted| &wanted.order);
-        let unordered = |it: &RowGoal<'_>| RowGoal {
-            presorted: it.presorted.clone(),
-            ..RowGoal::new(Vec::new(), it.rows)
+        let unordered = |goal: &RowGoal<'_>| RowGoal {
+            presorted: goal.presorted.clone(),
+            ..RowGoal::new(Vec::new(), goal.rows)
         };
         Self {
             subqueries,
@@ -80,12 +80,13 @@ impl LateScan {
         for condition in &mut conditions {
             self.substitute(condition);
         }
-        let conditions: Vec<&Expr> = conditions.iter().filter(|it| !it.has_subquery()).collect();
+        let conditions: Vec<&Expr> =
+            conditions.iter().filter(|condition| !condition.has_subquery()).collect();
         let order = self.order.iter().map(|(expr, key)| (expr, *key)).collect();
         let wanted = self.wanted.clone().map(|wanted| RowGoal { order, ..wanted });
         let parts = self.parts.take().expect("the scan is opened once");
-        let (table, with) = (&parts.table, &self.inputs.estimator(eval));
-        let finder = Finder { table, relation: self.relation, conditions: &conditions, with };
+        let (table, estimator) = (&parts.table, &self.inputs.estimator(eval));
+        let finder = Finder { table, relation: self.relation, conditions: &conditions, estimator };
         let (access, _) = finder.choose(wanted.as_ref(), false);
         self.scan = Some(open(parts, access, first_rows_of(wanted.as_ref()), &self.feeds));
     }

@@ -8,7 +8,7 @@ mod recursive;
 mod subquery;
 
 pub(super) use each::{LateralCall, LateralJoin, LateralParts, LateralSource, SetFunction};
-pub(super) use invariant::{Invariants, Place};
+pub(super) use invariant::{Invariants, QueryLocation};
 pub(super) use late::LateScan;
 pub(super) use recursive::{Recursive, RecursiveParts};
 pub(super) use subquery::{SubqueryColumn, SubqueryParts};

@@ -37,12 +37,12 @@ pub(crate) struct Recursive {
     inputs: Inputs,
     types: Vec<TypeId>,
     /// The rows of the current iteration.
-    made: Arc<CteRows>,
+    iteration_rows: Arc<CteRows>,
     /// The keys of all rows so far, unless it is UNION ALL.
     seen: Option<KeyTable>,
     /// The account of the inner operators, which are rebuilt for each iteration.
     memory: Memory,
-    held: Reservation,
+    reservation: Reservation,
     _invariants: Option<Arc<Invariants>>,
 }
 
@@ -55,11 +55,11 @@ impl Recursive {
             running: Some(first),
             number,
             query,
-            made: CteRows::empty(&types, &inputs.memory),
+            iteration_rows: CteRows::empty(&types, &inputs.memory),
             types,
             seen: (!all).then(KeyTable::default),
             memory: Memory::new(&inputs.memory),
-            held: Reservation::new("WITH RECURSIVE"),
+            reservation: Reservation::new("WITH RECURSIVE"),
             inputs,
         }
     }
@@ -73,9 +73,9 @@ impl Recursive {
         }
         self.memory.forget();
         let next = CteRows::empty(&self.types, &self.inputs.memory);
-        let working = std::mem::replace(&mut self.made, next);
+        let working = std::mem::replace(&mut self.iteration_rows, next);
         let mut inputs = self.inputs.clone();
-        inputs.common.insert(self.number, (working, self.types.clone()));
+        inputs.ctes.insert(self.number, (working, self.types.clone()));
         let builder = Builder { query: &self.query, inputs: &inputs, eval: cx.eval };
         self.running = Some(Box::new(Append::new(vec![builder.select()?], self.types.clone())));
         Ok(true)
@@ -98,9 +98,9 @@ impl Recursive {
 
 impl Operator for Recursive {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         loop {
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
             let Some(running) = &mut self.running else {
                 if self.begin(cx)? {
                     continue;
@@ -109,14 +109,14 @@ impl Operator for Recursive {
             };
             match cx.within(&mut self.memory, |cx| running.step(cx))? {
                 Progress::Yield => return Ok(Progress::Yield),
-                Progress::Done if self.made.is_empty() => return Ok(Progress::Done),
+                Progress::Done if self.iteration_rows.is_empty() => return Ok(Progress::Done),
                 Progress::Done => self.running = None,
                 Progress::Batch(batch) => {
                     let batch = self.new_rows(batch);
                     let seen = self.seen.as_ref().map_or(0, KeyTable::size_bytes);
-                    cx.memory.resize(&mut self.held, seen)?;
+                    cx.memory.resize(&mut self.reservation, seen)?;
                     if batch.rows() > 0 {
-                        self.made.append(batch.clone())?;
+                        self.iteration_rows.append(batch.clone())?;
                         return Ok(Progress::Batch(batch));
                     }
                 }

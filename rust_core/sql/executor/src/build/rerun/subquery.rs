@@ -14,7 +14,7 @@ use phantom_ir::key_table::{KeyTable, row_key};
 use phantom_ir::program::{Program, defer};
 use phantom_types::{Batch, Column, Datum, TypeId};
 
-use super::{Invariants, Place};
+use super::{Invariants, QueryLocation};
 use crate::build::{Builder, Inputs};
 use crate::memory::{Memory, Reservation};
 use crate::operator::{Operator, Progress, StepContext};
@@ -41,18 +41,19 @@ pub(crate) struct SubqueryParts {
 pub(crate) struct SubqueryColumn {
     parts: SubqueryParts,
     /// Whether the subquery is volatile or may read a changing setting, so that its results cannot be memoised.
-    draws: bool,
-    asking: Option<PendingBatch>,
+    is_volatile: bool,
+    pending: Option<PendingBatch>,
     run: Option<Run>,
     /// The account of the inner operators, which are rebuilt for each run.
     memory: Memory,
-    known: KeyTable,
-    /// Each with its outer values, because those with equal keys may still differ, as 1.0 and 1.00 do.
+    memo_keys: KeyTable,
+    /// The memoised results, each with its outer values, because values with equal keys may still differ, as
+    /// 1.0 and 1.00 do.
     answers: Vec<(Vec<Datum>, Answer)>,
     answer_bytes: usize,
     /// The size of its errors, which are kept until the statement ends.
     failure_bytes: usize,
-    held: Reservation,
+    reservation: Reservation,
     _invariants: Option<Arc<Invariants>>,
 }
 
@@ -81,17 +82,17 @@ impl SubqueryColumn {
         Self {
             _invariants: is_correlated.then(|| Invariants::open(&mut parts.inputs)).flatten(),
             // An uncorrelated subquery has one value for the whole statement.
-            draws: is_correlated
+            is_volatile: is_correlated
                 && (parts.query.is_volatile()
                     || parts.inputs.follows_settings() && parts.query.has_call()),
-            asking: None,
+            pending: None,
             run: None,
             memory: Memory::new(&parts.inputs.memory),
-            known: KeyTable::default(),
+            memo_keys: KeyTable::default(),
             answers: Vec::new(),
             answer_bytes: 0,
             failure_bytes: 0,
-            held: Reservation::new("Subquery"),
+            reservation: Reservation::new("Subquery"),
             parts,
         }
     }
@@ -103,31 +104,34 @@ impl SubqueryColumn {
         }
         let values = Column::with_capacity(self.parts.ty, batch.rows());
         let errors = Column::with_capacity(TypeId::INT4, batch.rows());
-        self.asking = Some(PendingBatch { batch, outer: outer.into(), values, errors });
+        self.pending = Some(PendingBatch { batch, outer: outer.into(), values, errors });
         self.reserve(cx)
     }
 
     fn reserve(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
-        let asking = self.asking.as_ref().map_or(0, |asking| {
-            asking.batch.size_bytes() + asking.outer.iter().map(Column::size_bytes).sum::<usize>()
+        let pending = self.pending.as_ref().map_or(0, |pending| {
+            pending.batch.size_bytes() + pending.outer.iter().map(Column::size_bytes).sum::<usize>()
         });
-        let known = self.known.size_bytes() + self.answers.len() * size_of::<Answer>();
-        cx.memory.resize(&mut self.held, asking + known + self.answer_bytes + self.failure_bytes)
+        let memo_bytes = self.memo_keys.size_bytes() + self.answers.len() * size_of::<Answer>();
+        cx.memory.resize(
+            &mut self.reservation,
+            pending + memo_bytes + self.answer_bytes + self.failure_bytes,
+        )
     }
 
     /// Computes more values, and returns whether the batch is complete.
-    fn ask(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
+    fn compute_values(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let mut key = Vec::with_capacity(32);
-        while let Some(asking) = &mut self.asking {
-            let row = asking.values.len();
-            if row == asking.batch.rows() {
+        while let Some(pending) = &mut self.pending {
+            let row = pending.values.len();
+            if row == pending.batch.rows() {
                 return Ok(true);
             }
-            row_key(asking.outer.iter(), row, &mut key);
-            let known = if self.run.is_some() { None } else { self.known.find(&key) };
-            let outer: Vec<Datum> = asking.outer.iter().map(|it| it.datum(row)).collect();
-            let known = known.and_then(|at| self.answers.get(at as usize));
-            let answer = match known.filter(|(of, _)| *of == outer) {
+            row_key(pending.outer.iter(), row, &mut key);
+            let memoised = if self.run.is_some() { None } else { self.memo_keys.find(&key) };
+            let outer: Vec<Datum> = pending.outer.iter().map(|column| column.datum(row)).collect();
+            let memoised = memoised.and_then(|at| self.answers.get(at as usize));
+            let answer = match memoised.filter(|(values, _)| *values == outer) {
                 Some((_, answer)) => answer.clone(),
                 None => match self.answer(row, cx)? {
                     Some(answer) => {
@@ -137,9 +141,9 @@ impl SubqueryColumn {
                     None => return Ok(false),
                 },
             };
-            let asking = self.asking.as_mut().expect("a subquery is pending");
-            asking.values.push(answer.as_ref().unwrap_or(&Datum::Null));
-            asking.errors.push(&answer.err().map_or(Datum::Null, Datum::Int4));
+            let pending = self.pending.as_mut().expect("a subquery is pending");
+            pending.values.push(answer.as_ref().unwrap_or(&Datum::Null));
+            pending.errors.push(&answer.err().map_or(Datum::Null, Datum::Int4));
         }
         Ok(false)
     }
@@ -151,18 +155,18 @@ impl SubqueryColumn {
         answer: &Answer,
         cx: &mut StepContext<'_>,
     ) -> Result<()> {
-        if self.draws {
+        if self.is_volatile {
             return Ok(());
         }
-        if self.known.size_bytes() + self.answer_bytes > MEMO_BYTES {
-            self.known = KeyTable::default();
+        if self.memo_keys.size_bytes() + self.answer_bytes > MEMO_BYTES {
+            self.memo_keys = KeyTable::default();
             self.answers.clear();
             self.answer_bytes = 0;
         }
-        if self.known.insert(key).1 {
+        if self.memo_keys.insert(key).1 {
             let values = outer.iter().chain(answer);
             self.answer_bytes +=
-                values.map(|it| size_of::<Datum>() + it.heap_bytes()).sum::<usize>();
+                values.map(|value| size_of::<Datum>() + value.heap_bytes()).sum::<usize>();
             self.answers.push((outer, answer.clone()));
         }
         self.reserve(cx)
@@ -170,14 +174,14 @@ impl SubqueryColumn {
 
     /// Runs the subquery for a row; `None` if the step ends first.
     fn answer(&mut self, row: usize, cx: &mut StepContext<'_>) -> Result<Option<Answer>> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         let answer = self.run(row, cx);
         if matches!(answer, Ok(None)) {
             return Ok(None);
         }
         self.run = None;
         self.memory.forget();
-        cx.eval.meter.settle(held);
+        cx.eval.meter.settle(metered_bytes);
         Ok(Some(match answer {
             Ok(answer) => Ok(answer.expect("the answer is known")),
             Err(error) => {
@@ -194,11 +198,11 @@ impl SubqueryColumn {
             if cx.take(1) == 0 {
                 return Ok(None);
             }
-            let asking = self.asking.as_ref().expect("a subquery is pending");
-            let inputs = self.parts.inputs.with_row(&asking.outer, row);
+            let pending = self.pending.as_ref().expect("a subquery is pending");
+            let inputs = self.parts.inputs.with_row(&pending.outer, row);
             let builder = Builder { query: &self.parts.query, inputs: &inputs, eval: cx.eval };
             let operator = if self.parts.outer.is_empty() {
-                builder.shared(Place::Subquery(self.parts.number))?
+                builder.shared_rows(QueryLocation::Subquery(self.parts.number))?
             } else {
                 builder.select()?
             };
@@ -222,7 +226,7 @@ impl SubqueryColumn {
 impl Run {
     /// Consumes rows of the subquery, and returns its value if they decide it.
     fn take(&mut self, kind: SubqueryKind, batch: &Batch) -> Result<Option<Datum>> {
-        let decides = match kind {
+        let deciding_value = match kind {
             SubqueryKind::Exists => return Ok(Some(Datum::Bool(true))),
             SubqueryKind::Scalar | SubqueryKind::Call(_) => {
                 if self.found.is_some() || batch.rows() > 1 {
@@ -237,7 +241,9 @@ impl Run {
         };
         for row in 0..batch.rows() {
             match batch.column(0).datum(row).as_bool() {
-                Some(value) if value == decides => return Ok(Some(Datum::Bool(decides))),
+                Some(value) if value == deciding_value => {
+                    return Ok(Some(Datum::Bool(deciding_value)));
+                }
                 Some(_) => {}
                 None => self.found = Some(Datum::Null),
             }
@@ -259,16 +265,16 @@ impl Run {
 impl Operator for SubqueryColumn {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         loop {
-            if self.asking.is_none() {
+            if self.pending.is_none() {
                 match self.parts.input.step(cx)? {
                     Progress::Batch(batch) => self.begin(batch, cx)?,
                     other => return Ok(other),
                 }
             }
-            if !self.ask(cx)? {
+            if !self.compute_values(cx)? {
                 return Ok(Progress::Yield);
             }
-            if let Some(PendingBatch { batch, values, errors, .. }) = self.asking.take() {
+            if let Some(PendingBatch { batch, values, errors, .. }) = self.pending.take() {
                 let rows = batch.rows();
                 let mut columns = batch.into_columns();
                 columns.extend([values, errors]);

@@ -130,7 +130,7 @@ impl PureTriggers {
 
 impl Operator for PureTriggers {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         loop {
             if let Some(error) = self.failed.take() {
                 return Err(error);
@@ -142,7 +142,7 @@ impl Operator for PureTriggers {
             if rows.rows() > 0 {
                 return Ok(Progress::Batch(rows));
             }
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
         }
     }
 }

@@ -21,7 +21,7 @@ pub(crate) struct CallColumn {
     arguments: Vec<Program>,
     ty: TypeId,
     waiting: Option<WaitingBatch>,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 struct WaitingBatch {
@@ -49,7 +49,7 @@ impl CallColumn {
             arguments,
             ty,
             waiting: None,
-            held: Reservation::new("Function call"),
+            reservation: Reservation::new("Function call"),
         }
     }
 
@@ -59,7 +59,7 @@ impl CallColumn {
             |argument: &mut Program| argument.run(batch.columns(), batch.selection(), cx.eval);
         let arguments =
             Batch::new(self.arguments.iter_mut().map(run).collect::<Result<_>>()?, batch.rows());
-        cx.memory.resize(&mut self.held, batch.size_bytes() + arguments.size_bytes())?;
+        cx.memory.resize(&mut self.reservation, batch.size_bytes() + arguments.size_bytes())?;
 
         let exact = SessionFormat::new(cx.eval.format.names.clone());
         let mut calls = Vec::new();
@@ -108,7 +108,8 @@ impl Operator for CallColumn {
                 other => return Ok(other),
             },
         };
-        let Some(results) = waiting.pending.as_ref().map_or(Some(Vec::new()), |it| it.poll(cx))
+        let Some(results) =
+            waiting.pending.as_ref().map_or(Some(Vec::new()), |pending| pending.poll(cx))
         else {
             self.waiting = Some(waiting);
             return Ok(Progress::Yield);
@@ -121,7 +122,7 @@ impl Operator for CallColumn {
             self.queue.remember(key, result(at));
         }
         let values: Vec<Datum> =
-            waiting.values.into_iter().map(|it| it.unwrap_or_else(result)).collect();
+            waiting.values.into_iter().map(|value| value.unwrap_or_else(result)).collect();
         let mut columns = waiting.batch.into_columns();
         columns.push(Column::from_datums(self.ty, &values));
         columns.push(Column::constant(TypeId::INT4, &Datum::Null, values.len()));

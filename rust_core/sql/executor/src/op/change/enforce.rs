@@ -1,4 +1,5 @@
-//! Applies new rules to existing rows: backfills indexes and validates foreign keys.
+//! Applies new indexes and constraints to existing rows: backfills the indexes and validates the foreign
+//! keys.
 //!
 //! The indexes have never been written, so entries are written without reading first. They are
 //! written in key order, so that replicas can ingest them.
@@ -10,7 +11,7 @@ use phantom_catalog::{ForeignKey, Table, layout_of};
 use phantom_types::{Batch, Datum, ValueRef};
 
 use crate::backfill::{DrainStep, SortedEntries};
-use crate::entries::{Indexes, names_no_row};
+use crate::entries::{Indexes, dangling_entry};
 use crate::foreign::{ParentKey, missing_parent, mixed_nulls, referenced_partition};
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext, Writer};
@@ -18,7 +19,8 @@ use crate::parents::ConnectedTables;
 use crate::run::SortedRun;
 use crate::storage::{RowWrite, Seen};
 
-/// The size of the entries that one step turns into single writes.
+/// The bytes of index entries that one step turns into `RowWrite`s, if they are not handed over as sorted
+/// runs.
 const WRITTEN_BYTES: usize = 256 << 10;
 
 /// The configuration of an `Enforce`.
@@ -28,14 +30,15 @@ pub(crate) struct EnforceParts {
     pub input: Box<dyn Operator>,
     /// Which column of the input has their keys.
     pub key: usize,
-    /// The positions, in the table and in the input, of the columns that the rules read.
+    /// The positions, in the table and in the input, of the columns that the indexes and foreign keys read.
     pub columns: Vec<(usize, usize)>,
     /// The indexes to backfill.
     pub indexes: Indexes,
     /// The foreign keys to validate.
     pub foreign_keys: Vec<ForeignKey>,
     pub tables: ConnectedTables,
-    /// The partitions that have left the parent. If there are any, rows must only not reference those.
+    /// The partitions that are being detached from a referenced table. If there are any, the only check is
+    /// that no row references one of them.
     pub detached: Vec<Arc<Table>>,
 }
 
@@ -43,13 +46,13 @@ pub(crate) struct EnforceParts {
 pub(crate) struct Enforce {
     parts: EnforceParts,
     entries: SortedEntries,
-    is_read: bool,
+    is_input_exhausted: bool,
     /// The size limit of a run, if the entries are handed over as runs instead of writes.
     run_bytes: Option<usize>,
     run: Option<SortedRun>,
     writes: Vec<RowWrite>,
     written_bytes: usize,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl Enforce {
@@ -58,12 +61,12 @@ impl Enforce {
         Self {
             entries: SortedEntries::new(parts.indexes.clone()),
             parts,
-            is_read: false,
+            is_input_exhausted: false,
             run_bytes: None,
             run: None,
             writes: Vec::new(),
             written_bytes: 0,
-            held: Reservation::new("Index maintenance"),
+            reservation: Reservation::new("Index maintenance"),
         }
     }
 
@@ -85,14 +88,14 @@ impl Enforce {
 
     fn check_parents(&mut self, row: &[Datum], cx: &StepContext<'_>) -> Result<()> {
         let EnforceParts { table, foreign_keys, tables, detached, .. } = &mut self.parts;
-        // `None` for a row with a NULL.
-        let has_parent = |place: &ParentKey| -> Result<Option<bool>> {
-            let key = place.converted_key(row, cx.eval)?;
-            key.map(|key| Ok(cx.storage.get(&place.relation, &key)?.is_some())).transpose()
+        // Looks up the referenced row. Returns `None` if a referencing column is NULL.
+        let has_parent = |lookup: &ParentKey| -> Result<Option<bool>> {
+            let key = lookup.converted_key(row, cx.eval)?;
+            key.map(|key| Ok(cx.storage.get(&lookup.relation, &key)?.is_some())).transpose()
         };
         for key in &*foreign_keys {
             for partition in &*detached {
-                if has_parent(&*tables.place(key, partition)?)? == Some(true) {
+                if has_parent(&*tables.parent_key(key, partition)?)? == Some(true) {
                     return Err(referenced_partition(partition, table, key, row, &cx.eval.format));
                 }
             }
@@ -102,7 +105,8 @@ impl Enforce {
             if key.refuses_nulls(row) {
                 return Err(mixed_nulls(table, key));
             }
-            if has_parent(&tables.locate(key, row, cx.eval)?.1)? == Some(false) {
+            let (_, parent_key) = tables.locate(key, row, cx.eval)?;
+            if has_parent(&parent_key)? == Some(false) {
                 let parent = tables.get(key.parent)?;
                 return Err(missing_parent(table, key, &parent, row, &cx.eval.format));
             }
@@ -117,7 +121,7 @@ impl Enforce {
             DrainStep::Done => return Ok(Progress::Done),
             DrainStep::Duplicate(index, key) => {
                 let (table, layout) = (&self.parts.table, layout_of(&self.parts.table));
-                let row = cx.storage.get(table, &key)?.ok_or_else(|| names_no_row(table))?;
+                let row = cx.storage.get(table, &key)?.ok_or_else(|| dangling_entry(table))?;
                 let values = layout.open(&row.bytes)?.values(layout.defaults())?;
                 return Err(self.entries.duplicate(table, index, &values, cx.eval));
             }
@@ -126,13 +130,14 @@ impl Enforce {
         }
         let bytes = self.written_bytes + self.writes.capacity() * size_of::<RowWrite>();
         let run_bytes = self.run.as_ref().map_or(0, |run| run.pairs.len());
-        cx.memory.resize(&mut self.held, bytes + run_bytes)?;
+        cx.memory.resize(&mut self.reservation, bytes + run_bytes)?;
         Ok(Progress::Yield)
     }
 
     fn write(&mut self, run: SortedRun) {
         let mut pairs = SortedReader::new(run.pairs);
         while pairs.advance().expect("the pairs were just encoded") {
+            // The index has never been written, so the entry needs no conflict check (`Seen::Covered`).
             let write = RowWrite {
                 table: Arc::clone(&run.relation),
                 key: pairs.key().to_vec(),
@@ -147,17 +152,18 @@ impl Enforce {
 
 impl Operator for Enforce {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
-        while !self.is_read {
+        let metered_bytes = cx.eval.meter.held();
+        while !self.is_input_exhausted {
             match self.parts.input.step(cx)? {
                 Progress::Batch(batch) => self.add(&batch, cx)?,
                 Progress::Yield => return Ok(Progress::Yield),
                 Progress::Done => {
-                    self.is_read = true;
+                    self.is_input_exhausted = true;
                     self.entries.finish(cx.memory)?;
                 }
             }
-            cx.eval.meter.settle(held);
+            // Release the memory that expressions have used for this batch.
+            cx.eval.meter.settle(metered_bytes);
         }
         self.drain(cx)
     }

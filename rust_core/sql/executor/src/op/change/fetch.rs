@@ -15,7 +15,7 @@ use crate::operator::{Operator, Progress, RowState, StepContext};
 use crate::pause::{CallQueue, PendingCalls};
 use crate::storage::LockedRow;
 
-/// A buffered batch of fewer rows takes in the next one.
+/// A buffered batch with fewer rows than this is merged with the next one.
 const JOINED_ROWS_MAX: usize = 64;
 
 /// The configuration of a `FetchRows`.
@@ -54,8 +54,8 @@ pub(crate) struct FetchRows {
     /// The number of rows that fetches have returned or skipped.
     rows_passed: u64,
     bytes: usize,
-    held: Reservation,
-    is_read: bool,
+    reservation: Reservation,
+    is_input_exhausted: bool,
     rows_read: u64,
     /// The next row of the first batch.
     row: usize,
@@ -77,8 +77,8 @@ impl FetchRows {
             calls: 0,
             rows_passed: 0,
             bytes: 0,
-            held: Reservation::new("Row buffer"),
-            is_read: false,
+            reservation: Reservation::new("Row buffer"),
+            is_input_exhausted: false,
             rows_read: 0,
             row: 0,
             wanted: 0,
@@ -90,14 +90,14 @@ impl FetchRows {
 
     fn needs_input(&self) -> bool {
         let is_below_limit =
-            self.parts.limit.is_none_or(|it| self.rows_read - self.rows_skipped < it);
+            self.parts.limit.is_none_or(|limit| self.rows_read - self.rows_skipped < limit);
         // A replacement is locked only by the fetch that returns it, so that no ROLLBACK TO comes between the two.
         let is_due = if self.rows_skipped > 0 && self.parts.limit.is_some() {
             self.batches.is_empty() && self.wanted > 0
         } else {
             self.parts.reads_ahead || self.batches.is_empty()
         };
-        !self.is_read && is_below_limit && is_due
+        !self.is_input_exhausted && is_below_limit && is_due
     }
 
     /// Attributes the latest volatile calls to the next row of the input.
@@ -108,7 +108,8 @@ impl FetchRows {
         }
     }
 
-    /// Attributes the calls to the end of the input, if they have all preceded its first row and need not.
+    /// Attributes the volatile calls to the end of the input, if all were made before its first row although
+    /// PostgreSQL may make them row by row.
     fn postpone_calls(&mut self) {
         let is_cut = self.parts.cut_after.is_some_and(|bound| self.rows_read >= bound);
         if self.parts.may_call_later && self.calls > 1 && self.early_calls == [(0, 0)] {
@@ -125,18 +126,18 @@ impl FetchRows {
 
     /// Whether a row may follow, or the error of `lacks_rows`.
     fn may_have_rows(&self) -> bool {
-        let is_replaceable = !self.is_read
-            && self.parts.limit.is_some_and(|it| self.rows_read - self.rows_skipped < it);
+        let is_replaceable = !self.is_input_exhausted
+            && self.parts.limit.is_some_and(|limit| self.rows_read - self.rows_skipped < limit);
         !self.batches.is_empty() || is_replaceable || self.lacks_rows()
     }
 
     /// Adds a batch to the buffer. Watched rows arrive singly, and are joined into batches again.
     fn buffer(&mut self, mut batch: Batch) {
         let first = self.rows_read;
-        self.watched.extend(self.parts.locked.take_watched().into_iter().map(|it| (first, it)));
+        self.watched.extend(self.parts.locked.take_watched().into_iter().map(|row| (first, row)));
         self.rows_read += batch.rows() as u64;
 
-        if self.batches.back().is_some_and(|it| it.rows() < JOINED_ROWS_MAX)
+        if self.batches.back().is_some_and(|buffered| buffered.rows() < JOINED_ROWS_MAX)
             && let Some(last) = self.batches.pop_back()
         {
             self.bytes -= last.size_bytes();
@@ -149,40 +150,42 @@ impl FetchRows {
         self.batches.push_back(batch);
     }
 
-    /// Buffers rows of the input. Returns false if that must yield first.
+    /// Buffers rows of the input. Returns false if the input yields first.
     fn fill(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         while self.needs_input() {
             match self.parts.input.step(cx)? {
                 Progress::Batch(batch) => {
                     self.note_calls();
                     self.buffer(batch);
                     if self.parts.skips_locked
-                        && self.parts.limit.is_some_and(|it| self.rows_read > it)
+                        && self.parts.limit.is_some_and(|limit| self.rows_read > limit)
                     {
                         self.attempt =
                             Some(self.parts.queue.post(TRY_LOCKS, vec![vec![Datum::Bool(true)]]));
                     }
-                    cx.memory.resize(&mut self.held, self.bytes)?;
-                    cx.eval.meter.settle(held);
+                    cx.memory.resize(&mut self.reservation, self.bytes)?;
+                    cx.eval.meter.settle(metered_bytes);
                 }
                 Progress::Yield => return Ok(false),
                 Progress::Done => {
                     self.note_calls();
                     self.postpone_calls();
-                    self.is_read = true;
+                    self.is_input_exhausted = true;
                 }
             }
         }
         Ok(true)
     }
 
-    /// Drops a replacement that could not be locked. Returns false if it has, or if the attempt is still under way.
+    /// Drops a replacement row that could not be locked. Returns false if it has dropped the row, or if the
+    /// attempt is still under way.
     fn await_locks(&mut self, cx: &mut StepContext<'_>) -> bool {
         let Some(attempt) = &self.attempt else { return true };
         let Some(results) = attempt.poll(cx) else { return false };
         self.attempt = None;
-        let is_locked = results.iter().flatten().flatten().any(|it| *it == Datum::Bool(true));
+        let is_locked =
+            results.iter().flatten().flatten().any(|result| *result == Datum::Bool(true));
         if !is_locked {
             self.batches.clear();
             self.bytes = 0;
@@ -201,7 +204,7 @@ impl FetchRows {
         let post = || self.parts.queue.post(NEXT_FETCH, vec![vec![ahead]]);
         if let Some(results) = self.next_fetch.get_or_insert_with(post).poll(cx) {
             let count = results.iter().flatten().flatten().find_map(Datum::as_i64);
-            self.wanted = count.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX);
+            self.wanted = count.and_then(|rows| usize::try_from(rows).ok()).unwrap_or(usize::MAX);
             self.next_fetch = None;
         }
     }
@@ -219,7 +222,7 @@ impl FetchRows {
 
     /// Whether PostgreSQL might replace a skipped row with one beyond the limit, which is not locked here.
     fn lacks_rows(&self) -> bool {
-        self.is_read
+        self.is_input_exhausted
             && self.rows_skipped > 0
             && self.parts.cut_after.is_some_and(|bound| self.rows_read >= bound)
     }
@@ -276,7 +279,8 @@ impl Operator for FetchRows {
             }
         }
         let columns = batch.columns().iter().take(self.parts.width);
-        let mut fetched = Batch::new(columns.map(|it| it.slice(rows.clone())).collect(), count);
+        let mut fetched =
+            Batch::new(columns.map(|column| column.slice(rows.clone())).collect(), count);
         self.rows_skipped += (count - kept.len()) as u64;
         self.wanted -= kept.len();
 
@@ -285,7 +289,7 @@ impl Operator for FetchRows {
             self.row = 0;
             self.bytes -= batch.size_bytes();
             self.batches.pop_front();
-            cx.memory.resize(&mut self.held, self.bytes)?;
+            cx.memory.resize(&mut self.reservation, self.bytes)?;
         }
         if kept.is_empty() {
             return Ok(Progress::Yield);

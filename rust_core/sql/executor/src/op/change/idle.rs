@@ -26,7 +26,7 @@ impl IdleWriter for InsertParts {
     fn rewind(&mut self) -> bool {
         insert_programs(self).for_each(Program::expire);
         self.parameters = Arc::default();
-        if matches!(self.taken, ConflictAction::Update { subqueries: Some(_), .. }) {
+        if matches!(self.on_conflict, ConflictAction::Update { subqueries: Some(_), .. }) {
             return false;
         }
         match &mut self.rows {
@@ -66,7 +66,7 @@ fn insert_programs(parts: &mut InsertParts) -> impl Iterator<Item = &mut Program
         NewRows::Found { row, .. } => row.as_mut_slice(),
         NewRows::Written { .. } | NewRows::Loaded(_) => &mut [],
     };
-    let on_conflict = match &mut parts.taken {
+    let on_conflict = match &mut parts.on_conflict {
         ConflictAction::Update { assignments, filter, .. } => {
             Some(assignments.iter_mut().map(|(_, program)| program).chain(filter))
         }

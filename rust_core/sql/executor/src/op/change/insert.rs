@@ -15,7 +15,7 @@ use phantom_types::{BATCH_ROWS, Batch, Datum};
 
 use super::references::ExclusionArbiters;
 use crate::check::{as_error_of_upsert, check_row, generate};
-use crate::entries::{Entry, EntryWrites, Holder, Indexes, names_no_row};
+use crate::entries::{Entry, EntryWrites, Holder, Indexes, dangling_entry};
 use crate::errors::{changed_by_routine, changed_twice, duplicate_key};
 use crate::events::event;
 use crate::keys::{key_of, updated_key};
@@ -62,7 +62,7 @@ pub(crate) struct InsertParts {
     pub table: Arc<Table>,
     pub indexes: Indexes,
     pub rows: NewRows,
-    pub taken: ConflictAction,
+    pub on_conflict: ConflictAction,
     /// The conflict target: index OIDs, with 0 for the primary key; empty means any. Other
     /// conflicts are errors.
     pub arbiters: Vec<u32>,
@@ -99,16 +99,16 @@ pub(crate) struct InsertRows {
     /// The old keys of rows that DO UPDATE has moved to another shard, by their new ones.
     came_from: Map<TableKey, Arc<[u8]>>,
     /// Rows of the query that are not inserted yet, and the position of the next.
-    found: Option<(Batch, usize)>,
+    pending_rows: Option<(Batch, usize)>,
     /// The row whose DO UPDATE waits for its subqueries.
     conflict: Option<Conflict>,
     entries: EntryWrites,
     exclusions: Option<ExclusionArbiters>,
     written_bytes: usize,
     /// How many written rows were taken before the end.
-    taken: u64,
-    held: Reservation,
-    held_entries: Reservation,
+    taken_rows: u64,
+    reservation: Reservation,
+    entries_reservation: Reservation,
 }
 
 /// A stored row that DO UPDATE is about to change.
@@ -128,7 +128,7 @@ impl InsertRows {
         Self {
             layout: layout_of(&parts.table),
             entries: EntryWrites::after(parts.earlier.clone(), parts.indexes.clone()),
-            exclusions: match parts.taken {
+            exclusions: match parts.on_conflict {
                 ConflictAction::Skip => {
                     ExclusionArbiters::of(&parts.table, &parts.indexes, &parts.arbiters)
                 }
@@ -140,12 +140,12 @@ impl InsertRows {
             vacated: KeyTable::default(),
             writes: Vec::new(),
             came_from: Map::new(),
-            found: None,
+            pending_rows: None,
             conflict: None,
             written_bytes: 0,
-            taken: 0,
-            held: Reservation::new("Insert"),
-            held_entries: Reservation::new("Index maintenance"),
+            taken_rows: 0,
+            reservation: Reservation::new("Insert"),
+            entries_reservation: Reservation::new("Index maintenance"),
         }
     }
 
@@ -165,16 +165,20 @@ impl InsertRows {
 
         // ON CONFLICT handles only a conflict on an arbiter.
         let find_conflict = self.find_conflict(&key, &entries, cx)?;
-        let judged = find_conflict.iter().find(|(at, _)| self.is_arbiter(*at));
-        match (judged, &self.parts.taken) {
+        let arbiter_conflict = find_conflict.iter().find(|(at, _)| self.is_arbiter(*at));
+        match (arbiter_conflict, &self.parts.on_conflict) {
             (Some((index, Holder::Stored(holder))), ConflictAction::Skip) => {
-                self.seen_row(holder, cx)?;
-                self.await_removal(&key, entries.iter().find(|it| Some(it.index) == *index), cx);
+                self.visible_row(holder, cx)?;
+                self.await_removal(
+                    &key,
+                    entries.iter().find(|candidate| Some(candidate.index) == *index),
+                    cx,
+                );
                 return Ok(None);
             }
             (Some(_), ConflictAction::Skip) => return Ok(None),
             (Some((_, holder)), ConflictAction::Update { .. }) => {
-                return self.change(&values, holder, cx);
+                return self.begin_update(&values, holder, cx);
             }
             _ => {}
         }
@@ -195,7 +199,7 @@ impl InsertRows {
             exclusions.add(&key, &values, &entries)?;
         }
         for entry in entries {
-            self.entries.arrive(entry, key.as_slice().into());
+            self.entries.put_entry(entry, key.as_slice().into());
         }
         self.parts.earlier.note_change(&table, None, Some((&values, &key)));
         self.write(key, &values, Seen::Nothing, cx)?;
@@ -209,7 +213,7 @@ impl InsertRows {
         let Some(exclusions) = &mut self.exclusions else { return Ok(false) };
         let holder = exclusions.holder(key, row, &self.parts.earlier, cx)?;
         if let Some((Holder::Stored(holder), entry)) = &holder {
-            self.seen_row(holder, cx)?;
+            self.visible_row(holder, cx)?;
             self.await_removal(holder, Some(entry), cx);
         }
         Ok(holder.is_some())
@@ -217,8 +221,8 @@ impl InsertRows {
 
     /// Makes DO NOTHING wait for a transaction that is removing the conflicting entry, or else the row under `key`.
     fn await_removal(&self, key: &[u8], entry: Option<&Entry>, cx: &StepContext<'_>) {
-        let (table, key) = entry.map_or((&self.parts.table, key), |it| {
-            (&self.entries.indexes.get(it.index).relation, &it.key)
+        let (table, key) = entry.map_or((&self.parts.table, key), |conflicting| {
+            (&self.entries.indexes.get(conflicting.index).relation, &conflicting.key)
         });
         if cx.storage.may_be_removed(table, key) {
             self.parts.locked.note(LockedRow {
@@ -243,18 +247,18 @@ impl InsertRows {
                 "reusing a key that DO UPDATE has changed in the same statement",
             ));
         }
-        let mut found = Vec::new();
+        let mut conflicts = Vec::new();
         let earlier = self.parts.earlier.has_row(&self.parts.table, key);
         if self.keys.find(key).is_some() || earlier == Some(true) {
-            found.push((None, Holder::Own));
+            conflicts.push((None, Holder::Own));
         } else if earlier.is_none() && cx.newest().get(&self.parts.table, key)?.is_some() {
-            found.push((None, Holder::Stored(key.to_vec())));
+            conflicts.push((None, Holder::Stored(key.to_vec())));
         }
         for entry in entries {
             let holder = self.entries.holder(entry, cx.newest())?;
-            found.extend(holder.map(|holder| (Some(entry.index), holder)));
+            conflicts.extend(holder.map(|holder| (Some(entry.index), holder)));
         }
-        Ok(found)
+        Ok(conflicts)
     }
 
     /// Whether ON CONFLICT covers an index; `None` is the primary key.
@@ -280,7 +284,7 @@ impl InsertRows {
                 key
             }
         };
-        Ok(self.parts.table.hidden_key(id, values))
+        Ok(self.parts.table.row_id_key(id, values))
     }
 
     fn write(
@@ -292,12 +296,13 @@ impl InsertRows {
     ) -> Result<()> {
         let mut row = Vec::new();
         self.layout.encode(values, &mut row)?;
-        let of_exclusions = self.exclusions.as_ref().map_or(0, ExclusionArbiters::size_bytes);
-        cx.memory.resize(&mut self.held_entries, self.entries.size_bytes() + of_exclusions)?;
+        let exclusion_bytes = self.exclusions.as_ref().map_or(0, ExclusionArbiters::size_bytes);
+        cx.memory
+            .resize(&mut self.entries_reservation, self.entries.size_bytes() + exclusion_bytes)?;
         self.written_bytes += RowWrite::OWN_BYTES + key.len() + row.len();
         self.keys.insert(&key);
         let writes = (self.writes.len() + 1) * 2 * size_of::<RowWrite>() + self.written_bytes;
-        cx.memory.resize(&mut self.held, writes + self.keys.size_bytes())?;
+        cx.memory.resize(&mut self.reservation, writes + self.keys.size_bytes())?;
         let table = self.parts.table.clone();
         self.writes.push(RowWrite { table, key, row: Some(row), seen });
 
@@ -314,12 +319,12 @@ impl InsertRows {
     }
 
     /// The row that is to be changed instead of inserting one.
-    fn held_row(&self, holder: &Holder, cx: &StepContext<'_>) -> Result<(Vec<u8>, StoredRow)> {
+    fn row_to_update(&self, holder: &Holder, cx: &StepContext<'_>) -> Result<(Vec<u8>, StoredRow)> {
         let Holder::Stored(key) = holder else { return Err(changed_twice()) };
         if self.keys.find(key).is_some() || self.parts.earlier.has_changed(&self.parts.table, key) {
             return Err(changed_twice());
         }
-        let row = self.seen_row(key, cx)?;
+        let row = self.visible_row(key, cx)?;
         match cx.row_state(&self.parts.table, key, row.version)? {
             RowState::Unchanged(_) => Ok((key.clone(), row)),
             RowState::ChangedByStatement | RowState::ChangedByRoutine => Err(changed_twice()),
@@ -327,28 +332,28 @@ impl InsertRows {
     }
 
     /// Reads a conflicting row. Fails unless the transaction's snapshot has its newest version.
-    fn seen_row(&self, key: &[u8], cx: &StepContext<'_>) -> Result<StoredRow> {
+    fn visible_row(&self, key: &[u8], cx: &StepContext<'_>) -> Result<StoredRow> {
         let stored = cx.newest().get(&self.parts.table, key)?;
-        let stored = stored.ok_or_else(|| names_no_row(&self.parts.table))?;
+        let stored = stored.ok_or_else(|| dangling_entry(&self.parts.table))?;
         cx.check_seen(&self.parts.table, key, stored.version)?;
         Ok(stored)
     }
 
     /// Starts DO UPDATE on a conflicting row. Returns the new row, unless it is unchanged or waits
     /// for subqueries.
-    fn change(
+    fn begin_update(
         &mut self,
         excluded: &[Datum],
         holder: &Holder,
         cx: &mut StepContext<'_>,
     ) -> Result<Option<Vec<Datum>>> {
-        let (key, stored) = self.held_row(holder, cx)?;
+        let (key, stored) = self.row_to_update(holder, cx)?;
         let old = self.layout.open(&stored.bytes)?.values(self.layout.defaults())?;
         let types = self.layout.types();
         let mut both = Batch::with_types(&[types, types].concat());
         both.push_row(&[old.as_slice(), excluded].concat());
         // A row that is updated is locked by its write, but one that WHERE rejects must be locked too.
-        let has_filter = matches!(&self.parts.taken, ConflictAction::Update { filter, subqueries, .. } if !filter.is_empty() || subqueries.is_some());
+        let has_filter = matches!(&self.parts.on_conflict, ConflictAction::Update { filter, subqueries, .. } if !filter.is_empty() || subqueries.is_some());
         if self.parts.earlier.is_incremental || has_filter {
             self.parts.locked.note(LockedRow {
                 table: self.parts.table.clone(),
@@ -359,7 +364,8 @@ impl InsertRows {
             });
         }
         let conflict = Conflict { key, version: stored.version, old };
-        let ConflictAction::Update { subqueries: Some(subqueries), .. } = &mut self.parts.taken
+        let ConflictAction::Update { subqueries: Some(subqueries), .. } =
+            &mut self.parts.on_conflict
         else {
             return self.update(conflict, &both, cx);
         };
@@ -371,7 +377,7 @@ impl InsertRows {
     /// Continues a DO UPDATE that waits for its subqueries. Returns the new row, once there is one.
     fn resume_conflict(&mut self, cx: &mut StepContext<'_>) -> Result<Option<Vec<Datum>>> {
         let (ConflictAction::Update { subqueries: Some(subqueries), .. }, Some(_)) =
-            (&mut self.parts.taken, &self.conflict)
+            (&mut self.parts.on_conflict, &self.conflict)
         else {
             return Ok(None);
         };
@@ -398,7 +404,7 @@ impl InsertRows {
     ) -> Result<Option<Vec<Datum>>> {
         // Compute the new row, unless the WHERE clause rejects the update.
         let mut new = old.clone();
-        let ConflictAction::Update { assignments, filter, .. } = &mut self.parts.taken else {
+        let ConflictAction::Update { assignments, filter, .. } = &mut self.parts.on_conflict else {
             unreachable!("the action is DO UPDATE");
         };
         if narrow(filter, both.columns(), 1, cx.eval)?.is_some_and(|kept| kept.is_empty()) {
@@ -449,7 +455,7 @@ impl InsertRows {
         if !self.parts.is_watched {
             return Ok(());
         }
-        cx.eval.draws.report(event((self.parts.table.oid, &self.layout), old, Some(new))?)
+        cx.eval.volatile_state.report(event((self.parts.table.oid, &self.layout), old, Some(new))?)
     }
 
     /// Inserts the next rows, and returns them for RETURNING; `None` at the end.
@@ -457,7 +463,7 @@ impl InsertRows {
         let types = if self.parts.returning.is_empty() { &[] } else { self.layout.types() };
         let mark = self.parts.marks_updates.then_some(phantom_types::TypeId::BOOL);
         let mut returned = Batch::with_types(&[types, mark.as_slice()].concat());
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         if let Some(row) = self.resume_conflict(cx)?.filter(|_| !self.parts.returning.is_empty()) {
             returned.push_row(&row);
         }
@@ -477,8 +483,8 @@ impl InsertRows {
                 let exprs = insert.rows.get(at).expect("the row index is in range");
                 let values = values(exprs, &parameters, cx)?;
                 // The encoded row has a reservation, so release it from the meter.
-                cx.eval.meter.settle(held);
-                self.keep(values, &mut returned, cx)?;
+                cx.eval.meter.settle(metered_bytes);
+                self.insert_returning(values, &mut returned, cx)?;
                 at += 1;
             }
             if let NewRows::Written { next, .. } = &mut self.parts.rows {
@@ -489,22 +495,22 @@ impl InsertRows {
         }
 
         // Other rows arrive in batches. A conflict suspends the batch.
-        let (new, mut at) = match self.found.take() {
+        let (new, mut at) = match self.pending_rows.take() {
             Some(rest) => rest,
             None if self.conflict.is_some() || returned.rows() > 0 => return Ok(Some(returned)),
-            None => match self.next_found(cx)? {
+            None => match self.next_query_rows(cx)? {
                 Progress::Batch(new) => (new, 0),
                 Progress::Yield => return Ok(Some(returned)),
                 Progress::Done => return Ok(None),
             },
         };
         while at < new.rows() && self.conflict.is_none() {
-            self.keep(new.row(at), &mut returned, cx)?;
+            self.insert_returning(new.row(at), &mut returned, cx)?;
             cx.take(1);
             at += 1;
         }
-        self.found = (at < new.rows()).then_some((new, at));
-        cx.eval.meter.settle(held);
+        self.pending_rows = (at < new.rows()).then_some((new, at));
+        cx.eval.meter.settle(metered_bytes);
         Ok(Some(returned))
     }
 
@@ -521,7 +527,7 @@ impl InsertRows {
     }
 
     /// The next rows of the query, as rows of the table.
-    fn next_found(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+    fn next_query_rows(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let NewRows::Found { input, row } = &mut self.parts.rows else {
             unreachable!("the rows come from a query");
         };
@@ -538,7 +544,8 @@ impl InsertRows {
         Ok(Progress::Batch(rows))
     }
 
-    fn keep(
+    /// Inserts a row, and adds the resulting row to `returned` if there is a RETURNING.
+    fn insert_returning(
         &mut self,
         values: Vec<Datum>,
         returned: &mut Batch,
@@ -577,14 +584,14 @@ impl Writer for InsertRows {
 
     fn take_writes(&mut self) -> Vec<RowWrite> {
         self.written_bytes = 0;
-        self.taken += self.writes.iter().filter(|write| write.row.is_some()).count() as u64;
+        self.taken_rows += self.writes.iter().filter(|write| write.row.is_some()).count() as u64;
         std::mem::take(&mut self.writes)
     }
 
     fn finish(&mut self) -> (u64, Vec<RowWrite>) {
         let mut writes = self.take_writes();
         writes.extend(self.entries.finish());
-        (self.taken, writes)
+        (self.taken_rows, writes)
     }
 
     fn into_idle(self: Box<Self>) -> Option<Box<dyn IdleWriter>> {

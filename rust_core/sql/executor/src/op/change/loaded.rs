@@ -50,7 +50,7 @@ impl LoadedRows {
     /// # Errors
     /// Errors from the chunk's parser, and from casts and defaults.
     pub fn next_row(&mut self, eval: &EvalContext) -> Result<Option<Vec<Datum>>> {
-        let held = eval.meter.held();
+        let metered_bytes = eval.meter.held();
         self.current.clear();
         if !self.source.read(eval, &mut self.current)? {
             return Ok(None);
@@ -63,7 +63,7 @@ impl LoadedRows {
             values.push(scope.value(expr, &NoColumns)?);
         }
         // The encoded row gets a reservation.
-        eval.meter.settle(held);
+        eval.meter.settle(metered_bytes);
         Ok(Some(values))
     }
 }

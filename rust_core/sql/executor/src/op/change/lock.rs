@@ -46,16 +46,16 @@ pub(crate) struct LockedColumns {
 
 impl LockedRows {
     pub(super) fn note(&self, row: LockedRow) {
-        let mut noted = self.0.lock();
+        let mut locks = self.0.lock();
         let name = (row.table.oid, Arc::clone(&row.key));
-        if let Some(known) = noted.rows.get_mut(&name) {
-            known.strength = known.strength.max(row.strength);
-            known.taken = known.taken.max(row.taken);
-            known.version = known.version.or(row.version);
+        if let Some(recorded) = locks.rows.get_mut(&name) {
+            recorded.strength = recorded.strength.max(row.strength);
+            recorded.taken = recorded.taken.max(row.taken);
+            recorded.version = recorded.version.or(row.version);
             return;
         }
-        noted.bytes += row.key.len() + ROW_BYTES;
-        noted.rows.insert(name, row);
+        locks.bytes += row.key.len() + ROW_BYTES;
+        locks.rows.insert(name, row);
     }
 
     /// Records that the statement has searched for rows that reference a removed key.
@@ -99,7 +99,7 @@ impl LockedColumns {
         let partition = self.partition.and_then(|at| batch.column(at).datum(row).as_i64());
         let relation = usize::try_from(partition.unwrap_or(self.lock.relation.into())).ok();
         relation
-            .and_then(|it| self.tables.get(it))
+            .and_then(|position| self.tables.get(position))
             .ok_or_else(|| Error::internal("locked table is missing"))
     }
 
@@ -115,39 +115,43 @@ impl LockedColumns {
 /// The operator of SKIP LOCKED, which drops the rows that other transactions have locked.
 pub(crate) struct SkipLocked {
     input: Box<dyn Operator>,
-    of: Vec<LockedColumns>,
+    relations: Vec<LockedColumns>,
 }
 
 impl SkipLocked {
     /// A joined row is dropped if any of its source rows is locked.
-    pub fn new(input: Box<dyn Operator>, mut of: Vec<LockedColumns>) -> Self {
-        of.retain(|rows| rows.lock.taken == WaitPolicy::Skip);
-        Self { input, of }
+    pub fn new(input: Box<dyn Operator>, mut relations: Vec<LockedColumns>) -> Self {
+        relations.retain(|rows| rows.lock.wait_policy == WaitPolicy::Skip);
+        Self { input, relations }
     }
 }
 
 impl Operator for SkipLocked {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         loop {
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
             let mut batch = match self.input.step(cx)? {
                 Progress::Batch(batch) => batch,
                 other => return Ok(other),
             };
-            let mut free = Vec::with_capacity(batch.rows());
+            let mut unlocked = Vec::with_capacity(batch.rows());
             for row in 0..batch.rows() {
-                let mut is_taken = false;
-                for of in &self.of {
-                    let (key, _) = of.identity(&batch, row)?;
-                    is_taken |= cx.storage.is_taken(of.table(&batch, row)?, &key, of.lock.strength);
+                let mut is_locked = false;
+                for relation in &self.relations {
+                    let (key, _) = relation.identity(&batch, row)?;
+                    is_locked |= cx.storage.is_taken(
+                        relation.table(&batch, row)?,
+                        &key,
+                        relation.lock.strength,
+                    );
                 }
-                if !is_taken {
-                    free.push(row as u32);
+                if !is_locked {
+                    unlocked.push(row as u32);
                 }
             }
-            if free.len() < batch.rows() {
-                batch.select(free);
+            if unlocked.len() < batch.rows() {
+                batch.select(unlocked);
                 batch = batch.compact();
             }
             if batch.rows() > 0 {
@@ -160,10 +164,10 @@ impl Operator for SkipLocked {
 /// Records the rows to lock, and returns the leading columns of its input.
 pub(crate) struct LockRows {
     input: Box<dyn Operator>,
-    of: Vec<LockedColumns>,
+    relations: Vec<LockedColumns>,
     /// The number of columns returned.
     width: usize,
-    into: LockedRows,
+    locked: LockedRows,
     /// Whether it also returns the rows that the statement has changed.
     keeps_changed: bool,
     /// Whether a `FetchRows` further up watches its rows for changes.
@@ -174,11 +178,11 @@ impl LockRows {
     /// The first `width` columns of `input`.
     pub fn new(
         input: Box<dyn Operator>,
-        of: Vec<LockedColumns>,
+        relations: Vec<LockedColumns>,
         width: usize,
-        into: LockedRows,
+        locked: LockedRows,
     ) -> Self {
-        Self { input, of, width, into, keeps_changed: false, is_watched: false }
+        Self { input, relations, width, locked, keeps_changed: false, is_watched: false }
     }
 
     /// Sets whether a `FetchRows` further up watches its rows for changes.
@@ -187,27 +191,31 @@ impl LockRows {
     }
 
     /// Returns all rows and columns of `input`, for a `FetchRows` that counts the changed rows.
-    pub fn for_cursor(input: Box<dyn Operator>, of: Vec<LockedColumns>, into: LockedRows) -> Self {
-        Self { keeps_changed: true, ..Self::new(input, of, usize::MAX, into) }
+    pub fn for_cursor(
+        input: Box<dyn Operator>,
+        relations: Vec<LockedColumns>,
+        locked: LockedRows,
+    ) -> Self {
+        Self { keeps_changed: true, ..Self::new(input, relations, usize::MAX, locked) }
     }
 
     /// Records the locks of a row. Returns false if the statement has changed the row, which is then left out.
     fn note_locks(&self, batch: &Batch, row: usize, cx: &StepContext<'_>) -> Result<bool> {
-        for of in &self.of {
-            let (key, version) = of.identity(batch, row)?;
-            let table = Arc::clone(of.table(batch, row)?);
+        for relation in &self.relations {
+            let (key, version) = relation.identity(batch, row)?;
+            let table = Arc::clone(relation.table(batch, row)?);
             let version = match cx.row_state(&table, &key, version)? {
                 RowState::Unchanged(version) => Some(version),
                 RowState::ChangedByStatement => return Ok(false),
                 // The routine's write has locked the row.
                 RowState::ChangedByRoutine => continue,
             };
-            let RowLock { strength, taken, .. } = of.lock;
+            let RowLock { strength, wait_policy: taken, .. } = relation.lock;
             let locked = LockedRow { table, key, version, strength, taken };
             if self.is_watched {
-                self.into.watch(locked.clone());
+                self.locked.watch(locked.clone());
             }
-            self.into.note(locked);
+            self.locked.note(locked);
         }
         Ok(true)
     }

@@ -78,12 +78,12 @@ pub(crate) struct Merge {
     parts: MergeParts,
     /// The join's current batch, and the next row in it.
     joined: Option<(Batch, usize)>,
-    is_read: bool,
+    is_join_exhausted: bool,
     /// The action whose turn it is.
-    busy: Option<i64>,
+    current_action: Option<i64>,
     count: u64,
     moved: Map<TableKey, Arc<[u8]>>,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl Merge {
@@ -91,11 +91,11 @@ impl Merge {
         Self {
             parts,
             joined: None,
-            is_read: false,
-            busy: None,
+            is_join_exhausted: false,
+            current_action: None,
             count: 0,
             moved: Map::new(),
-            held: Reservation::new("Merge"),
+            reservation: Reservation::new("Merge"),
         }
     }
 
@@ -105,7 +105,7 @@ impl Merge {
             self.parts
                 .target
                 .table(&batch, row)
-                .map(|it| (batch.column(0).datum(row).as_i64(), it.oid))
+                .map(|partition| (batch.column(0).datum(row).as_i64(), partition.oid))
         };
         let (action, table) = destination(first)?;
         let mut end = first + 1;
@@ -116,12 +116,13 @@ impl Merge {
             end += 1;
         }
 
-        let columns: Vec<_> = batch.columns().iter().map(|it| it.slice(first..end)).collect();
+        let columns: Vec<_> =
+            batch.columns().iter().map(|column| column.slice(first..end)).collect();
         let returned_with = if self.parts.has_returning { columns.clone() } else { Vec::new() };
         let rows = Some(Batch::new(columns, end - first));
         *self.parts.rows.0.lock() =
             Turn { rows, returned_with, table: Some(table), is_drained: false };
-        self.busy = action;
+        self.current_action = action;
         self.joined = (end < batch.rows()).then_some((batch, end));
         Ok(())
     }
@@ -133,17 +134,19 @@ impl Merge {
         };
         let progress = writer.step(cx)?;
         if !self.parts.earlier.is_incremental {
-            cx.memory.resize(&mut self.held, self.parts.earlier.size_bytes())?;
+            cx.memory.resize(&mut self.reservation, self.parts.earlier.size_bytes())?;
         }
 
         match progress {
             Progress::Batch(returned) => return Ok(Some(returned)),
-            Progress::Yield => _ = self.busy.take_if(|_| self.parts.rows.0.lock().is_drained),
+            Progress::Yield => {
+                _ = self.current_action.take_if(|_| self.parts.rows.0.lock().is_drained);
+            }
             Progress::Done => {
                 self.count += writer.finish().0;
                 self.moved.append(&mut writer.moved());
                 self.parts.actions.remove(&action);
-                self.busy = None;
+                self.current_action = None;
             }
         }
         Ok(None)
@@ -152,10 +155,10 @@ impl Merge {
 
 impl Operator for Merge {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         loop {
-            cx.eval.meter.settle(held);
-            if let Some(action) = self.busy {
+            cx.eval.meter.settle(metered_bytes);
+            if let Some(action) = self.current_action {
                 if let Some(returned) = self.run(action, cx)? {
                     return Ok(Progress::Batch(returned));
                 }
@@ -164,18 +167,18 @@ impl Operator for Merge {
                 }
             } else if let Some((batch, next)) = self.joined.take() {
                 self.begin_turn(batch, next)?;
-            } else if self.is_read {
+            } else if self.is_join_exhausted {
                 // Each action runs once more, to its end.
                 *self.parts.rows.0.lock() = Turn::default();
                 let Some(action) = self.parts.actions.keys().next() else {
                     return Ok(Progress::Done);
                 };
-                self.busy = Some(*action);
+                self.current_action = Some(*action);
             } else {
                 match self.parts.join.step(cx)? {
                     Progress::Batch(batch) => self.joined = Some((batch, 0)),
                     Progress::Yield => return Ok(Progress::Yield),
-                    Progress::Done => self.is_read = true,
+                    Progress::Done => self.is_join_exhausted = true,
                 }
             }
         }

@@ -32,5 +32,5 @@ pub(crate) use partitioned::{
 };
 pub(crate) use references::References;
 pub(crate) use returning::Returning;
-pub(crate) use several::{Part, SeveralWrites};
+pub(crate) use several::{SeveralWrites, StatementPart};
 pub(crate) use view::{CheckOptions, ViewWrite};

@@ -48,12 +48,12 @@ struct MovedRow {
 }
 
 /// A new index entry that awaits insertion, and the key of its row.
-struct Arrival {
+struct PendingEntry {
     entry: Entry,
     row: Arc<[u8]>,
 }
 
-impl Arrival {
+impl PendingEntry {
     fn size_bytes(&self) -> usize {
         size_of::<Self>() + self.entry.key.len()
     }
@@ -98,7 +98,7 @@ pub(crate) struct Modify {
     parts: ModifyParts,
     layout: RowLayout,
     changes_key: bool,
-    is_read: bool,
+    is_input_exhausted: bool,
     count: u64,
     writes: Map<Arc<[u8]>, RowChange>,
     moved: Vec<MovedRow>,
@@ -107,15 +107,15 @@ pub(crate) struct Modify {
     /// The old keys of moved rows, by their new keys. Only kept if other tables reference this one.
     came_from: Map<TableKey, Arc<[u8]>>,
     entries: EntryWrites,
-    arriving: Vec<Arrival>,
-    arriving_bytes: usize,
+    pending_entries: Vec<PendingEntry>,
+    pending_entry_bytes: usize,
     written_bytes: usize,
     /// The keys of writes that were taken before the end.
-    taken: KeyTable,
+    taken_keys: KeyTable,
     /// The size of the writes, including the rows that await their new keys.
     writes_bytes: usize,
-    held: Reservation,
-    held_entries: Reservation,
+    reservation: Reservation,
+    entries_reservation: Reservation,
 }
 
 impl Modify {
@@ -129,21 +129,21 @@ impl Modify {
         Self {
             layout: layout_of(&parts.table),
             entries: EntryWrites::after(parts.rule.earlier.clone(), parts.indexes.clone()),
-            arriving: Vec::new(),
-            arriving_bytes: 0,
+            pending_entries: Vec::new(),
+            pending_entry_bytes: 0,
             parts,
             changes_key,
-            is_read: false,
+            is_input_exhausted: false,
             count: 0,
             writes: Map::new(),
             moved: Vec::new(),
             leaving_row: None,
             came_from: Map::new(),
             written_bytes: 0,
-            taken: KeyTable::default(),
+            taken_keys: KeyTable::default(),
             writes_bytes: 0,
-            held: Reservation::new("Modify"),
-            held_entries: Reservation::new("Index maintenance"),
+            reservation: Reservation::new("Modify"),
+            entries_reservation: Reservation::new("Index maintenance"),
         }
     }
 
@@ -160,8 +160,8 @@ impl Modify {
             batch = updated(batch, &mut self.parts.generated, &self.parts.columns, cx)?;
         }
 
-        let reads_keys =
-            self.changes_key || self.entries.indexes.iter().any(|it| it.index.is_unique);
+        let reads_keys = self.changes_key
+            || self.entries.indexes.iter().any(|maintained| maintained.index.is_unique);
         if reads_keys && batch.rows() > 1 && cx.newest().is_disk_bound() {
             let reads =
                 |row| self.keys_to_read(&batch, row, old.get(row).map_or(&[], Vec::as_slice), cx);
@@ -178,7 +178,8 @@ impl Modify {
                 return Err(Error::internal("row to change has no key or version"));
             };
             let old = old.get(row).map_or(&[][..], Vec::as_slice);
-            let version = if self.writes.contains_key(&key) || self.taken.find(&key).is_some() {
+            let version = if self.writes.contains_key(&key) || self.taken_keys.find(&key).is_some()
+            {
                 self.parts.rule.second_change()?
             } else {
                 self.parts.rule.claim(
@@ -195,11 +196,11 @@ impl Modify {
             if self.parts.is_watched {
                 let new = (!is_delete).then(|| self.values(&batch, row));
                 let table = (self.parts.table.oid, &self.layout);
-                cx.eval.draws.report(event(table, Some(old), new.as_deref())?)?;
+                cx.eval.volatile_state.report(event(table, Some(old), new.as_deref())?)?;
             }
             if is_delete {
                 self.written_bytes += RowWrite::OWN_BYTES + key.len();
-                self.hold(key.len() + WRITE_BYTES, cx)?;
+                self.reserve_more(key.len() + WRITE_BYTES, cx)?;
                 self.move_entries((old, &key), None, cx)?;
                 self.parts.rule.earlier.note_change(&self.parts.table, Some((old, &key)), None);
                 self.writes.insert(key, (None, seen));
@@ -239,10 +240,10 @@ impl Modify {
     /// Completes the rows so far, and moves their writes to those that the statement shares.
     fn hand_over(&mut self, cx: &StepContext<'_>) -> Result<()> {
         while let Some(moved) = self.moved.pop() {
-            self.arrive(moved, cx)?;
+            self.insert_moved_row(moved, cx)?;
         }
-        while let Some(arrival) = self.arriving.pop() {
-            self.enter(arrival, cx)?;
+        while let Some(arrival) = self.pending_entries.pop() {
+            self.insert_entry(arrival, cx)?;
         }
         for write in self.drain_writes() {
             self.parts.rule.earlier.add(write);
@@ -300,7 +301,7 @@ impl Modify {
         cx: &mut StepContext<'_>,
     ) -> Result<bool> {
         let Some(leaving) = &self.parts.leaving else { return Ok(false) };
-        let Some(bound) = self.parts.checks.iter().find(|it| it.is_partition_bound()) else {
+        let Some(bound) = self.parts.checks.iter().find(|check| check.is_partition_bound()) else {
             return Ok(false);
         };
         let values = self.values(batch, row);
@@ -309,15 +310,15 @@ impl Modify {
         {
             return Ok(false);
         }
-        let bytes = values.iter().map(|it| size_of::<Datum>() + it.heap_bytes()).sum();
+        let bytes = values.iter().map(|value| size_of::<Datum>() + value.heap_bytes()).sum();
         self.parts.rule.earlier.note_departure(&self.parts.table, key, &values);
         leaving.push(values);
-        self.hold(bytes, cx).map(|()| true)
+        self.reserve_more(bytes, cx).map(|()| true)
     }
 
-    fn hold(&mut self, bytes: usize, cx: &mut StepContext<'_>) -> Result<()> {
+    fn reserve_more(&mut self, bytes: usize, cx: &mut StepContext<'_>) -> Result<()> {
         self.writes_bytes += bytes;
-        cx.memory.resize(&mut self.held, self.writes_bytes + self.taken.size_bytes())
+        cx.memory.resize(&mut self.reservation, self.writes_bytes + self.taken_keys.size_bytes())
     }
 
     fn values(&self, batch: &Batch, row: usize) -> Vec<Datum> {
@@ -326,7 +327,7 @@ impl Modify {
 
     /// The memory use of the entries in bytes.
     fn entry_bytes(&self) -> usize {
-        self.entries.size_bytes() + self.arriving_bytes
+        self.entries.size_bytes() + self.pending_entry_bytes
     }
 
     /// Deletes the entries of a row that change, and queues their replacements.
@@ -342,25 +343,26 @@ impl Modify {
         let changed = new.map(|(values, key)| (values, &**key));
         let (before, after) = self.entries.indexes.difference(old, changed, cx.eval)?;
         for entry in before {
-            self.entries.leave(entry, (&self.parts.table, cx.current()))?;
+            self.entries.delete_entry(entry, (&self.parts.table, cx.current()))?;
         }
         if let Some((_, key)) = new {
-            let first = self.arriving.len();
-            self.arriving
-                .extend(after.into_iter().map(|it| Arrival { entry: it, row: key.clone() }));
-            self.arriving_bytes +=
-                self.arriving[first..].iter().map(Arrival::size_bytes).sum::<usize>();
+            let first = self.pending_entries.len();
+            self.pending_entries.extend(
+                after.into_iter().map(|added| PendingEntry { entry: added, row: key.clone() }),
+            );
+            self.pending_entry_bytes +=
+                self.pending_entries[first..].iter().map(PendingEntry::size_bytes).sum::<usize>();
         }
         let bytes = self.entry_bytes();
-        cx.memory.resize(&mut self.held_entries, bytes)
+        cx.memory.resize(&mut self.entries_reservation, bytes)
     }
 
     /// Inserts a queued entry, after checking that its key is free.
-    fn enter(&mut self, arrival: Arrival, cx: &StepContext<'_>) -> Result<()> {
-        self.arriving_bytes -= arrival.size_bytes();
-        let Arrival { entry, row } = arrival;
+    fn insert_entry(&mut self, arrival: PendingEntry, cx: &StepContext<'_>) -> Result<()> {
+        self.pending_entry_bytes -= arrival.size_bytes();
+        let PendingEntry { entry, row } = arrival;
         if self.entries.holder(&entry, cx.newest())?.is_none() {
-            self.entries.arrive(entry, row);
+            self.entries.put_entry(entry, row);
             return Ok(());
         }
         let Some((Some(bytes), _)) = self.writes.get(&row) else {
@@ -381,7 +383,7 @@ impl Modify {
         check_row(&table, (&self.parts.checks, &self.parts.parameters), &values, cx.eval)?;
         let mut bytes = Vec::new();
         self.layout.encode(&values, &mut bytes)?;
-        self.hold(key.len() + bytes.len() + WRITE_BYTES, cx)?;
+        self.reserve_more(key.len() + bytes.len() + WRITE_BYTES, cx)?;
         self.written_bytes += RowWrite::OWN_BYTES + key.len() + bytes.len();
         let new_key = if self.changes_key {
             updated_key(&table, &key, &values)?.into()
@@ -394,14 +396,14 @@ impl Modify {
             self.writes.insert(key, (Some(bytes), seen));
             return Ok(());
         }
-        self.hold(new_key.len() + values.len() * size_of::<Datum>() + WRITE_BYTES, cx)?;
+        self.reserve_more(new_key.len() + values.len() * size_of::<Datum>() + WRITE_BYTES, cx)?;
         self.writes.insert(Arc::clone(&key), (None, seen));
         self.moved.push(MovedRow { from: key, key: new_key, values, row: bytes });
         Ok(())
     }
 
     /// Puts a row under its new key.
-    fn arrive(&mut self, moved: MovedRow, cx: &StepContext<'_>) -> Result<()> {
+    fn insert_moved_row(&mut self, moved: MovedRow, cx: &StepContext<'_>) -> Result<()> {
         let is_taken = || match self.parts.rule.earlier.has_row(&self.parts.table, &moved.key) {
             Some(is_taken) => Ok(is_taken),
             None => cx.newest().get(&self.parts.table, &moved.key).map(|row| row.is_some()),
@@ -422,7 +424,7 @@ impl Modify {
 
 impl Operator for Modify {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         let written_before = self.written_bytes;
 
         if let Some(row) = self.leaving_row.take().and_then(|row| self.moved_row(row))
@@ -432,8 +434,8 @@ impl Operator for Modify {
         }
 
         // Change all input rows.
-        while !self.is_read {
-            cx.eval.meter.settle(held);
+        while !self.is_input_exhausted {
+            cx.eval.meter.settle(metered_bytes);
             match self.parts.input.step(cx)? {
                 Progress::Batch(batch) => {
                     let changed = self.change(batch, cx)?;
@@ -457,7 +459,7 @@ impl Operator for Modify {
                     }
                 }
                 Progress::Yield => return Ok(Progress::Yield),
-                Progress::Done => self.is_read = true,
+                Progress::Done => self.is_input_exhausted = true,
             }
         }
 
@@ -467,18 +469,18 @@ impl Operator for Modify {
                 self.moved.push(moved);
                 return Ok(Progress::Yield);
             }
-            self.arrive(moved, cx)?;
+            self.insert_moved_row(moved, cx)?;
         }
-        while let Some(arrival) = self.arriving.pop() {
+        while let Some(arrival) = self.pending_entries.pop() {
             if cx.take(1) == 0 {
-                self.arriving.push(arrival);
+                self.pending_entries.push(arrival);
                 return Ok(Progress::Yield);
             }
-            self.enter(arrival, cx)?;
+            self.insert_entry(arrival, cx)?;
         }
 
         let bytes = self.entry_bytes();
-        cx.memory.resize(&mut self.held_entries, bytes)?;
+        cx.memory.resize(&mut self.entries_reservation, bytes)?;
         Ok(Progress::Done)
     }
 }
@@ -489,22 +491,23 @@ impl Writer for Modify {
     }
 
     fn take_writes(&mut self) -> Vec<RowWrite> {
-        let is_through = self.is_read && self.moved.is_empty() && self.arriving.is_empty();
+        let is_complete =
+            self.is_input_exhausted && self.moved.is_empty() && self.pending_entries.is_empty();
         // A moved row may still take any other row's key, and a queued entry needs its row.
-        if !is_through && (self.changes_key || !self.arriving.is_empty()) {
+        if !is_complete && (self.changes_key || !self.pending_entries.is_empty()) {
             return Vec::new();
         }
-        if !self.is_read {
+        if !self.is_input_exhausted {
             for key in self.writes.keys() {
-                self.taken.insert(key);
+                self.taken_keys.insert(key);
             }
         }
         self.drain_writes()
     }
 
     fn finish(&mut self) -> (u64, Vec<RowWrite>) {
-        let is_through = self.moved.is_empty() && self.arriving.is_empty();
-        assert!(self.is_read && is_through, "the statement has ended");
+        let is_complete = self.moved.is_empty() && self.pending_entries.is_empty();
+        assert!(self.is_input_exhausted && is_complete, "the statement has ended");
         let mut writes = self.take_writes();
         writes.extend(self.entries.finish());
         (self.count, writes)

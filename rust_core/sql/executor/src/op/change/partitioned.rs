@@ -81,7 +81,8 @@ impl PartitionWriter {
     /// Tells an updater how another partition has stored the row that it has passed on.
     fn note_stored(&self, other: &Table, row: &Batch) {
         let value = |name: &str| Some(row.column(usize::from(other.attnum(name)?) - 1).datum(0));
-        let values = self.partition.columns.iter().map(|it| value(&it.name).unwrap_or(Datum::Null));
+        let values =
+            self.partition.columns.iter().map(|column| value(&column.name).unwrap_or(Datum::Null));
         self.queue.0.lock().stored = Some(values.collect());
     }
 
@@ -121,10 +122,11 @@ impl PartitionedParts {
     fn check_move(&self, from: &Table) -> Result<()> {
         let parent_of = |table: &Table| {
             let oid = table.partition.as_ref()?.parent;
-            self.parents.iter().find(|it| it.oid == oid && oid != self.table.oid)
+            self.parents.iter().find(|parent| parent.oid == oid && oid != self.table.oid)
         };
-        let mut ancestors = std::iter::successors(parent_of(from), |it| parent_of(it));
-        let Some(referenced) = ancestors.find(|it| self.referenced.contains(&it.oid)) else {
+        let mut ancestors = std::iter::successors(parent_of(from), |ancestor| parent_of(ancestor));
+        let Some(referenced) = ancestors.find(|ancestor| self.referenced.contains(&ancestor.oid))
+        else {
             return Ok(());
         };
         let what = format!(
@@ -149,7 +151,7 @@ pub(crate) struct PartitionedWrite {
     inserters: Map<u32, PartitionWriter>,
     unrouted: VecDeque<Vec<Datum>>,
     /// The inserter that has rows left.
-    busy: Option<u32>,
+    busy_inserter: Option<u32>,
     /// The inserters that have not ended.
     open: Vec<u32>,
     count: u64,
@@ -165,14 +167,17 @@ impl PartitionedWrite {
             modifiers: Map::new(),
             inserters: Map::new(),
             unrouted: VecDeque::new(),
-            busy: None,
+            busy_inserter: None,
             open: Vec::new(),
             count: 0,
         }
     }
 
     fn writers(&mut self) -> impl Iterator<Item = &mut Box<dyn Writer>> {
-        self.modifiers.values_mut().chain(self.inserters.values_mut()).map(|it| &mut it.writer)
+        self.modifiers
+            .values_mut()
+            .chain(self.inserters.values_mut())
+            .map(|partition| &mut partition.writer)
     }
 
     /// Opens the modifier whose turn it is, and returns its number.
@@ -181,14 +186,14 @@ impl PartitionedWrite {
         // Once one modifier of a MERGE has ended, no more rows come.
         while self.parts.merged.is_some()
             && self.ended > 0
-            && in_order(self.ended).is_some_and(|it| !self.modifiers.contains_key(&it))
+            && in_order(self.ended).is_some_and(|number| !self.modifiers.contains_key(&number))
         {
             self.ended += 1;
         }
 
         let chosen = self.parts.merged.as_ref().and_then(|rows| self.numbers.get(&rows.table()?));
         let next = chosen.copied().or_else(|| in_order(self.ended));
-        if let Some(number) = next.filter(|it| !self.modifiers.contains_key(it)) {
+        if let Some(number) = next.filter(|candidate| !self.modifiers.contains_key(candidate)) {
             self.modifiers.insert(number, (self.parts.open)(number, cx.eval)?);
         }
         Ok(next)
@@ -203,7 +208,7 @@ impl PartitionedWrite {
             else {
                 return Err(outside_partition(&self.parts.table, row, cx.eval));
             };
-            if *self.busy.get_or_insert(oid) != oid {
+            if *self.busy_inserter.get_or_insert(oid) != oid {
                 break;
             }
             if let Some(number) = self.parts.inserters.remove(&oid) {
@@ -220,10 +225,15 @@ impl PartitionedWrite {
 
     fn no_partition(&self, parent: u32, row: &[Datum], cx: &StepContext<'_>) -> Error {
         let table = &self.parts.table;
-        let parent = self.parts.parents.iter().find(|it| it.oid == parent).unwrap_or(table);
-        let keys =
-            parent.partitioning.iter().flat_map(|it| &it.keys).flat_map(|it| it.formula.columns());
-        let columns: Vec<u16> = keys.filter_map(|it| table.column_like(parent, it)).collect();
+        let parent =
+            self.parts.parents.iter().find(|candidate| candidate.oid == parent).unwrap_or(table);
+        let keys = parent
+            .partitioning
+            .iter()
+            .flat_map(|partitioning| &partitioning.keys)
+            .flat_map(|part| part.formula.columns());
+        let columns: Vec<u16> =
+            keys.filter_map(|attnum| table.column_like(parent, attnum)).collect();
         let key = shown_values(table, &columns, row, &cx.eval.format).replacen(")=(", ") = (", 1);
         Error::new(
             sqlstate::CHECK_VIOLATION,
@@ -236,19 +246,21 @@ impl PartitionedWrite {
 
 impl Operator for PartitionedWrite {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let moves_at_once = self.parts.shared.as_ref().is_some_and(|it| it.is_eager);
+        let moves_at_once = self.parts.shared.as_ref().is_some_and(|shared| shared.is_eager);
 
         // By priority: drain the busy inserter, route rows, change rows, read new rows, close the inserters.
         loop {
-            let modifier = self.next_modifier(cx)?.and_then(|it| self.modifiers.get_mut(&it));
-            if let Some(inserter) = self.busy.and_then(|oid| self.inserters.get_mut(&oid)) {
+            let modifier =
+                self.next_modifier(cx)?.and_then(|number| self.modifiers.get_mut(&number));
+            if let Some(inserter) = self.busy_inserter.and_then(|oid| self.inserters.get_mut(&oid))
+            {
                 if let Progress::Batch(batch) = inserter.writer.step(cx)? {
                     match modifier {
                         Some(updater) => updater.note_stored(&inserter.partition, &batch),
                         None => return Ok(Progress::Batch(batch)),
                     }
                 }
-                self.busy.take_if(|_| inserter.queue.0.lock().is_drained);
+                self.busy_inserter.take_if(|_| inserter.queue.0.lock().is_drained);
                 if cx.take(1) == 0 {
                     return Ok(Progress::Yield);
                 }
@@ -300,7 +312,7 @@ impl Writer for PartitionedWrite {
         self.modifiers
             .values()
             .chain(self.inserters.values())
-            .map(|it| it.writer.written_bytes())
+            .map(|partition| partition.writer.written_bytes())
             .sum()
     }
 
@@ -308,23 +320,24 @@ impl Writer for PartitionedWrite {
         if self.parts.shared.is_some() {
             return Vec::new();
         }
-        self.writers().flat_map(|it| it.take_writes()).collect()
+        self.writers().flat_map(|writer| writer.take_writes()).collect()
     }
 
     fn finish(&mut self) -> (u64, Vec<RowWrite>) {
         let Some(shared) = &self.parts.shared else {
-            let (counts, writes): (Vec<u64>, Vec<_>) = self.writers().map(|it| it.finish()).unzip();
+            let (counts, writes): (Vec<u64>, Vec<_>) =
+                self.writers().map(|writer| writer.finish()).unzip();
             return (counts.iter().sum(), writes.into_iter().flatten().collect());
         };
         // The updaters have counted the moved rows.
         self.inserters
             .values_mut()
-            .flat_map(|it| it.writer.finish().1)
-            .for_each(|it| shared.add(it));
+            .flat_map(|inserter| inserter.writer.finish().1)
+            .for_each(|write| shared.add(write));
         (self.count, if shared.is_eager { Vec::new() } else { shared.take() })
     }
 
     fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {
-        self.writers().flat_map(|it| it.moved()).collect()
+        self.writers().flat_map(|writer| writer.moved()).collect()
     }
 }

@@ -21,7 +21,7 @@ use crate::storage::RowWrite;
 const WRITE_BYTES: usize = 160;
 
 /// A query of the statement.
-pub(crate) enum Part {
+pub(crate) enum StatementPart {
     /// A write of WITH, where its rows go, and its counter for EXPLAIN ANALYZE.
     Cte(Box<dyn Writer>, Arc<CteRows>, Option<Watch>),
     /// The statement's own write.
@@ -32,18 +32,18 @@ pub(crate) enum Part {
 
 /// Runs the parts of a statement in order. Its rows and its count are those of the main query.
 pub(crate) struct SeveralWrites {
-    parts: VecDeque<Part>,
+    parts: VecDeque<StatementPart>,
     written: EarlierWrites,
     written_bytes: usize,
     count: u64,
     moved: Map<TableKey, Arc<[u8]>>,
 
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl SeveralWrites {
     /// `parts` are in the order in which they run, and consult `written`.
-    pub fn new(parts: Vec<Part>, written: EarlierWrites) -> Self {
+    pub fn new(parts: Vec<StatementPart>, written: EarlierWrites) -> Self {
         Self {
             parts: parts.into(),
             written,
@@ -51,7 +51,7 @@ impl SeveralWrites {
             count: 0,
             moved: Map::new(),
 
-            held: Reservation::new("Writes in WITH"),
+            reservation: Reservation::new("Writes in WITH"),
         }
     }
 
@@ -64,34 +64,36 @@ impl SeveralWrites {
 
             self.written.add(write);
         }
-        cx.memory.resize(&mut self.held, self.written_bytes)?;
+        cx.memory.resize(&mut self.reservation, self.written_bytes)?;
         Ok(count)
     }
 }
 
 impl Operator for SeveralWrites {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         while let Some(part) = self.parts.front_mut() {
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
             let progress = match part {
-                Part::Cte(writer, _, Some(watch)) => watch.step(&mut **writer, cx)?,
-                Part::Cte(writer, _, None) | Part::Write(writer) => writer.step(cx)?,
-                Part::Select(select) => select.step(cx)?,
+                StatementPart::Cte(writer, _, Some(watch)) => watch.step(&mut **writer, cx)?,
+                StatementPart::Cte(writer, _, None) | StatementPart::Write(writer) => {
+                    writer.step(cx)?
+                }
+                StatementPart::Select(select) => select.step(cx)?,
             };
             match (progress, part) {
-                (Progress::Batch(batch), Part::Cte(_, rows, _)) => rows.append(batch)?,
+                (Progress::Batch(batch), StatementPart::Cte(_, rows, _)) => rows.append(batch)?,
                 (Progress::Batch(batch), _) => {
                     self.count += batch.rows() as u64;
                     return Ok(Progress::Batch(batch));
                 }
                 (Progress::Yield, _) => return Ok(Progress::Yield),
                 (Progress::Done, _) => match self.parts.pop_front() {
-                    Some(Part::Write(writer)) => self.count = self.adopt(writer, cx)?,
-                    Some(Part::Cte(writer, ..)) => {
+                    Some(StatementPart::Write(writer)) => self.count = self.adopt(writer, cx)?,
+                    Some(StatementPart::Cte(writer, ..)) => {
                         self.adopt(writer, cx)?;
                     }
-                    Some(Part::Select(_)) | None => {}
+                    Some(StatementPart::Select(_)) | None => {}
                 },
             }
         }

@@ -16,7 +16,7 @@ pub(crate) struct CheckOptions {
     pub table: Arc<Table>,
     /// The input positions of the table's columns.
     pub columns: Vec<usize>,
-    /// They raise their own errors.
+    /// The views' conditions. A false one raises the error itself.
     pub conditions: Vec<Program>,
 }
 
@@ -27,7 +27,8 @@ impl Operator for CheckOptions {
             other => return Ok(other),
         };
         for row in 0..batch.rows() {
-            let columns: Vec<_> = batch.columns().iter().map(|it| it.slice(row..row + 1)).collect();
+            let columns: Vec<_> =
+                batch.columns().iter().map(|column| column.slice(row..row + 1)).collect();
             let Err(error) = narrow(&mut self.conditions, &columns, 1, cx.eval) else { continue };
             if error.sqlstate != sqlstate::WITH_CHECK_OPTION_VIOLATION {
                 return Err(error);

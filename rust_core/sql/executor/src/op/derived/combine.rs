@@ -25,12 +25,12 @@ pub(crate) struct Combine {
     keys: KeyTable,
     /// How many rows of each key are left on the right.
     counts: Vec<u64>,
-    is_read: bool,
+    is_right_exhausted: bool,
     overflow: Option<Sides<Partitions>>,
     /// The level at which the inputs would be partitioned.
     level: u32,
     pending: Vec<Sides<Partition>>,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 struct Sides<T> {
@@ -53,11 +53,11 @@ impl Combine {
             all,
             keys: KeyTable::default(),
             counts: Vec::new(),
-            is_read: false,
+            is_right_exhausted: false,
             overflow: None,
             level: 0,
             pending: Vec::new(),
-            held: Reservation::new("SetOperation"),
+            reservation: Reservation::new("SetOperation"),
         }
     }
 
@@ -68,8 +68,8 @@ impl Combine {
     /// The number of a key, which is added if it is needed and may fit.
     fn number_of(&mut self, key: &[u8], bytes_max: usize) -> Option<usize> {
         // Of the left side, only EXCEPT without ALL must remember keys.
-        if self.overflow.is_some() || self.is_read && (self.all || self.intersects) {
-            return self.keys.find(key).map(|it| it as usize);
+        if self.overflow.is_some() || self.is_right_exhausted && (self.all || self.intersects) {
+            return self.keys.find(key).map(|number| number as usize);
         }
         let (number, _) = self.keys.insert(key);
         self.counts.resize(self.keys.len(), 0);
@@ -83,25 +83,27 @@ impl Combine {
     }
 
     /// Whether a row of the left side with the key of this number is kept.
-    fn keeps(&mut self, number: usize) -> bool {
+    fn admit_left_row(&mut self, number: usize) -> bool {
         /// Without ALL: marks a key that was already seen on the left.
-        const MET: u64 = u64::MAX;
+        const SEEN_ON_LEFT: u64 = u64::MAX;
         let count = &mut self.counts[number];
         let before = *count;
-        *count = if self.all { before.saturating_sub(1) } else { MET };
-        before != MET && (before > 0) == self.intersects
+        *count = if self.all { before.saturating_sub(1) } else { SEEN_ON_LEFT };
+        before != SEEN_ON_LEFT && (before > 0) == self.intersects
     }
 
     /// Counts a batch of the right side, or filters one of the left side. Returns the rows of the result.
     fn absorb(&mut self, batch: &Batch, cx: &mut StepContext<'_>) -> Result<Vec<u32>> {
-        let bytes_max = cx.memory.bytes_before_spilling(&self.held);
+        let bytes_max = cx.memory.bytes_before_spilling(&self.reservation);
         let mut key = Vec::new();
         let mut kept = Vec::new();
         let mut spilled = Vec::new();
         for row in 0..batch.rows() as u32 {
             row_key(batch.columns(), row as usize, &mut key);
             match self.number_of(&key, bytes_max) {
-                Some(number) if self.is_read => kept.extend(self.keeps(number).then_some(row)),
+                Some(number) if self.is_right_exhausted => {
+                    kept.extend(self.admit_left_row(number).then_some(row));
+                }
                 Some(number) => self.counts[number] += 1,
                 None if self.overflow.is_some() => spilled.push(row),
                 None => kept.extend((!self.intersects).then_some(row)),
@@ -109,9 +111,9 @@ impl Combine {
         }
 
         let bytes = self.size_bytes();
-        cx.memory.resize(&mut self.held, bytes)?;
+        cx.memory.resize(&mut self.reservation, bytes)?;
         if let Some(Sides { left, right }) = &mut self.overflow {
-            let side = if self.is_read { left } else { right };
+            let side = if self.is_right_exhausted { left } else { right };
             side.push((batch.columns(), batch.columns()), spilled, cx.memory)?;
         }
         Ok(kept)
@@ -129,13 +131,13 @@ impl Combine {
         }
         self.keys = KeyTable::default();
         self.counts = Vec::new();
-        cx.memory.resize(&mut self.held, 0)?;
+        cx.memory.resize(&mut self.reservation, 0)?;
 
         let Some(Sides { left, right }) = self.pending.pop() else { return Ok(false) };
         self.level = left.level;
         self.left = rows_of(left);
         self.right = rows_of(right);
-        self.is_read = false;
+        self.is_right_exhausted = false;
         Ok(true)
     }
 }
@@ -149,10 +151,10 @@ fn rows_of(partition: Partition) -> Box<dyn Operator> {
 
 impl Operator for Combine {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         loop {
-            cx.eval.meter.settle(held);
-            let input = if self.is_read { &mut self.left } else { &mut self.right };
+            cx.eval.meter.settle(metered_bytes);
+            let input = if self.is_right_exhausted { &mut self.left } else { &mut self.right };
             match input.step(cx)? {
                 Progress::Batch(mut batch) => {
                     let kept = self.absorb(&batch, cx)?;
@@ -161,7 +163,7 @@ impl Operator for Combine {
                         return Ok(Progress::Batch(batch.compact()));
                     }
                 }
-                Progress::Done if !self.is_read => self.is_read = true,
+                Progress::Done if !self.is_right_exhausted => self.is_right_exhausted = true,
                 Progress::Done if self.next_partition(cx)? => {}
                 other => return Ok(other),
             }

@@ -21,7 +21,7 @@ struct Members {
     failures: Failures,
     failure: Option<i32>,
     memory: Memory,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl MemberSet {
@@ -34,7 +34,7 @@ impl MemberSet {
             failures,
             failure: None,
             memory: Memory::new(memory),
-            held: Reservation::new("Subquery"),
+            reservation: Reservation::new("Subquery"),
         })))
     }
 }
@@ -50,12 +50,12 @@ impl Members {
                 self.keys.insert(&key);
             }
         }
-        self.memory.resize(&mut self.held, self.keys.size_bytes())
+        self.memory.resize(&mut self.reservation, self.keys.size_bytes())
     }
 
     /// Continues building the set, and returns whether that has ended.
     fn build(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         while let Some(query) = &mut self.query {
             match cx.within(&mut self.memory, |cx| query.step(cx)) {
                 Ok(Progress::Batch(batch)) => self.add(&batch)?,
@@ -66,14 +66,14 @@ impl Members {
                     self.query = None;
                 }
             }
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
         }
         Ok(true)
     }
 
     /// Probes with the three-valued logic of IN: a miss is NULL if the set has a NULL.
     fn probe(&self, needles: &Column, rows: usize) -> Column {
-        let is_empty = self.keys.len() == 0 && !self.has_null;
+        let is_empty = self.keys.is_empty() && !self.has_null;
         let mut found = Column::with_capacity(TypeId::BOOL, rows);
         let mut key = Vec::with_capacity(16);
         for row in 0..rows {
@@ -98,13 +98,13 @@ pub(crate) struct MemberColumn {
     set: Arc<MemberSet>,
     /// The first input batch, while the set is built. Without input, the query does not run.
     first: Option<Batch>,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl MemberColumn {
     /// Creates the operator.
     pub fn new(input: Box<dyn Operator>, needle: Program, set: Arc<MemberSet>) -> Self {
-        Self { input, needle, set, first: None, held: Reservation::new("Subquery") }
+        Self { input, needle, set, first: None, reservation: Reservation::new("Subquery") }
     }
 }
 
@@ -121,12 +121,12 @@ impl Operator for MemberColumn {
         // Build the whole set before the first probe.
         let mut set = self.set.0.lock();
         if set.query.is_some() {
-            cx.memory.resize(&mut self.held, batch.size_bytes())?;
+            cx.memory.resize(&mut self.reservation, batch.size_bytes())?;
             if !set.build(cx)? {
                 self.first = Some(batch);
                 return Ok(Progress::Yield);
             }
-            cx.memory.resize(&mut self.held, 0)?;
+            cx.memory.resize(&mut self.reservation, 0)?;
         }
 
         let rows = batch.rows();

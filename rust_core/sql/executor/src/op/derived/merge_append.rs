@@ -18,7 +18,7 @@ pub(crate) struct MergeAppend {
     /// The batches of the other inputs; the one with the next row is last.
     heads: Vec<Head>,
     bytes: usize,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 struct Head {
@@ -37,11 +37,11 @@ impl MergeAppend {
             drained,
             heads: Vec::new(),
             bytes: 0,
-            held: Reservation::new("Merge Append"),
+            reservation: Reservation::new("Merge Append"),
         }
     }
 
-    fn place(&mut self, head: Head) {
+    fn insert_head(&mut self, head: Head) {
         let comes_later = |other: &Head| {
             let order = compare_across(
                 &self.keys,
@@ -60,8 +60,8 @@ impl Operator for MergeAppend {
             match self.inputs.get_mut(input).expect("the input exists").step(cx)? {
                 Progress::Batch(batch) => {
                     self.bytes += batch.size_bytes();
-                    cx.memory.resize(&mut self.held, self.bytes)?;
-                    self.place(Head { input, batch, row: 0 });
+                    cx.memory.resize(&mut self.reservation, self.bytes)?;
+                    self.insert_head(Head { input, batch, row: 0 });
                 }
                 Progress::Yield => return Ok(Progress::Yield),
                 Progress::Done => {}
@@ -83,7 +83,7 @@ impl Operator for MergeAppend {
             rows += 1;
             head.row += 1;
             if head.row < head.batch.rows() {
-                self.place(head);
+                self.insert_head(head);
             } else {
                 self.bytes -= head.batch.size_bytes();
                 self.drained.push(head.input);

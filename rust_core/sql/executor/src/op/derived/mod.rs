@@ -14,6 +14,6 @@ pub(crate) use combine::Combine;
 pub(crate) use gathered::GatheredRows;
 pub(crate) use member::{MemberColumn, MemberSet};
 pub(crate) use merge_append::MergeAppend;
-pub(crate) use shared_rows::{CommonReader, CteRows};
+pub(crate) use shared_rows::{CteReader, CteRows};
 pub(crate) use supplied::SubqueryValues;
 pub(crate) use values::{ValueRows, values};

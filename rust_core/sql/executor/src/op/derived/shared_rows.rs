@@ -13,9 +13,9 @@ use crate::operator::{Operator, Progress, StepContext};
 use crate::spill::Spool;
 
 /// The rows of a WITH query, computed on demand.
-pub(crate) struct CteRows(JobMutex<State>);
+pub(crate) struct CteRows(JobMutex<CteState>);
 
-struct State {
+struct CteState {
     /// The producer of the remaining rows.
     input: Option<Box<dyn Operator>>,
     /// The error that ended the producer. A subquery may discard it, so each reader gets it after the last row.
@@ -27,25 +27,25 @@ struct State {
 impl CteRows {
     /// The rows of `input`, whose columns have these types.
     pub fn new(input: Box<dyn Operator>, types: &[TypeId], memory: &QueryMemory) -> Arc<Self> {
-        let common = Self::empty(types, memory);
-        common.0.lock().input = Some(input);
-        common
+        let cte = Self::empty(types, memory);
+        cte.0.lock().input = Some(input);
+        cte
     }
 
     /// The rows of a write or of a round of a recursion, which appends all of them before any is read.
     pub fn empty(types: &[TypeId], memory: &QueryMemory) -> Arc<Self> {
         let rows = Spool::new(types, "WITH");
         let memory = Memory::new(memory);
-        Arc::new(Self(JobMutex::new(State { input: None, failure: None, rows, memory })))
+        Arc::new(Self(JobMutex::new(CteState { input: None, failure: None, rows, memory })))
     }
 
-    /// Appends such rows.
+    /// Appends rows to a set that was made with `empty`.
     ///
     /// # Errors
     /// Errors from the memory account and the disk.
     pub fn append(&self, batch: Batch) -> Result<()> {
         let mut state = self.0.lock();
-        let State { rows, memory, .. } = &mut *state;
+        let CteState { rows, memory, .. } = &mut *state;
         let count = batch.rows();
         let columns = batch.into_columns().into_iter().zip(rows.types());
         let columns = columns.map(|(column, ty)| column.relabel(*ty)).collect();
@@ -59,27 +59,27 @@ impl CteRows {
 }
 
 /// An operator that reads the rows of a WITH query.
-pub(crate) struct CommonReader {
-    common: Arc<CteRows>,
+pub(crate) struct CteReader {
+    cte: Arc<CteRows>,
     next: usize,
 }
 
-impl CommonReader {
+impl CteReader {
     /// A reader that starts at the first row.
-    pub fn new(common: Arc<CteRows>) -> Self {
-        Self { common, next: 0 }
+    pub fn new(cte: Arc<CteRows>) -> Self {
+        Self { cte, next: 0 }
     }
 }
 
-impl Operator for CommonReader {
+impl Operator for CteReader {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         // The lock is uncontended: a statement runs on one thread at a time, and no query reads
         // itself.
-        let mut state = self.common.0.lock();
-        let State { input, failure, rows, memory } = &mut *state;
+        let mut state = self.cte.0.lock();
+        let CteState { input, failure, rows, memory } = &mut *state;
         while self.next == rows.len() {
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
             let Some(source) = input else {
                 return failure.clone().map_or(Ok(Progress::Done), Err);
             };

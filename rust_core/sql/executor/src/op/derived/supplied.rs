@@ -58,7 +58,7 @@ impl SubqueryValues {
     /// # Errors
     /// Errors from storage and memory. A subquery's own error is raised where its value is read.
     pub fn poll(&mut self, cx: &mut StepContext<'_>) -> Result<Option<Batch>> {
-        while self.returned.as_ref().is_none_or(|it| it.rows() < self.rows) {
+        while self.returned.as_ref().is_none_or(|output| output.rows() < self.rows) {
             match (self.output.step(cx)?, &mut self.returned) {
                 (Progress::Batch(batch), None) => self.returned = Some(batch),
                 (Progress::Batch(batch), Some(returned)) => {

@@ -54,12 +54,12 @@ pub(crate) fn values(
     let mut values = Vec::with_capacity(exprs.len());
     for expr in exprs {
         // Most values in a long list are constants or parameters, and need no program.
-        if let Some(value) = known(expr, parameters) {
+        if let Some(value) = constant_value(expr, parameters) {
             values.push(value.clone());
             continue;
         }
         // Nor do calls on such values, like the casts that fit them to their columns.
-        let is_known = |expr: &Expr| known(expr, parameters).is_some();
+        let is_known = |expr: &Expr| constant_value(expr, parameters).is_some();
         if matches!(&expr.kind, ExprKind::Call(_, arguments) if arguments.iter().all(is_known)) {
             values.push(Scope::new(parameters, cx.eval).value(expr, &NoColumns)?);
             continue;
@@ -74,7 +74,7 @@ pub(crate) fn values(
 }
 
 /// The value of a constant or a parameter.
-fn known<'a>(expr: &'a Expr, parameters: &'a [Datum]) -> Option<&'a Datum> {
+fn constant_value<'a>(expr: &'a Expr, parameters: &'a [Datum]) -> Option<&'a Datum> {
     let value = match &expr.kind {
         ExprKind::Const(value) => Some(value),
         ExprKind::Param(index) => parameters.get(usize::from(*index)),

@@ -4,7 +4,7 @@ use phantom_base::Result;
 use phantom_optimizer::path::{Path, Place, Ranges};
 
 use super::matches::Matches;
-use crate::op::{Cursor, Returned};
+use crate::op::{Cursor, ReturnedKeys};
 use crate::operator::StepContext;
 
 /// The most bytes of row keys that are kept, for each row that may be looked up.
@@ -75,7 +75,7 @@ impl Entries {
     pub fn read(
         &mut self,
         enough: usize,
-        returned: &Returned,
+        returned: &ReturnedKeys,
         cx: &mut StepContext<'_>,
     ) -> Result<()> {
         let Some(source) = self.sources.last_mut() else { return Ok(()) };

@@ -94,18 +94,18 @@ pub(crate) struct FedScan {
     scan: PathScan,
     is_open: bool,
     /// The paths of the scan's conditions.
-    own: Vec<Path>,
+    own_paths: Vec<Path>,
     feeds: Vec<Arc<RuntimeFilter>>,
     /// The position of the feed whose keys are looked up, and their number.
     looked_up: Option<(usize, u64)>,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl FedScan {
     /// Creates the operator.
-    pub fn new(parts: ScanParts, own: Vec<Path>, feeds: Vec<Arc<RuntimeFilter>>) -> Self {
-        let (scan, held) = (PathScan::new(parts), Reservation::new("Join keys"));
-        Self { scan, is_open: false, own, feeds, looked_up: None, held }
+    pub fn new(parts: ScanParts, own_paths: Vec<Path>, feeds: Vec<Arc<RuntimeFilter>>) -> Self {
+        let (scan, reservation) = (PathScan::new(parts), Reservation::new("Join keys"));
+        Self { scan, is_open: false, own_paths, feeds, looked_up: None, reservation }
     }
 
     fn open(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
@@ -118,12 +118,13 @@ impl FedScan {
         let filter =
             |(at, keys): &(usize, FedKeys)| KeyFilter::new(&feed(*at).columns, &keys.hashes);
         let filters: Vec<KeyFilter> = received.iter().map(filter).collect();
-        let mut bytes = filters.iter().map(|it| it.words.len() * size_of::<u64>()).sum();
+        let mut bytes =
+            filters.iter().map(|key_filter| key_filter.words.len() * size_of::<u64>()).sum();
         let lookups = received.into_iter().filter_map(|(at, keys)| {
             let (lookup, prefixes) = (feed(at).lookup.as_ref()?, keys.prefixes?);
             Some((prefixes.len() as f64 * lookup.key_cost, at, lookup, prefixes, keys.prefix_bytes))
         });
-        let mut paths = self.own.clone();
+        let mut paths = self.own_paths.clone();
         if let Some((_, at, lookup, keys, size)) = lookups.min_by(|a, b| a.0.total_cmp(&b.0)) {
             bytes += size;
             let before = self.looked_up.map_or(0, |(_, keys)| keys);
@@ -131,7 +132,7 @@ impl FedScan {
             paths.insert(0, path_of(feed(at), lookup, keys));
         }
         self.scan.start(paths, filters);
-        cx.memory.resize(&mut self.held, bytes)
+        cx.memory.resize(&mut self.reservation, bytes)
     }
 }
 
@@ -150,8 +151,8 @@ impl Operator for FedScan {
     }
 
     fn key_use(&self) -> KeyUse {
-        let of_scan = self.scan.key_use();
-        let (feed, keys) = self.looked_up.filter(|_| of_scan.switched_to.is_none()).unzip();
-        KeyUse { feed, keys: keys.unwrap_or(0), ..of_scan }
+        let scan_use = self.scan.key_use();
+        let (feed, keys) = self.looked_up.filter(|_| scan_use.switched_to.is_none()).unzip();
+        KeyUse { feed, keys: keys.unwrap_or(0), ..scan_use }
     }
 }

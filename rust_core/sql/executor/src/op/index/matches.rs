@@ -54,13 +54,13 @@ struct Node {
     /// No match lies from the last target up to this key; `None` if no match is left. If it equals
     /// the target, that is a match.
     bound: Option<Vec<u8>>,
-    kind: Kind,
+    kind: NodeKind,
     /// As a part of an AND: the rows that it has accepted in a row, and the next ones that it will not check.
     accepted: u8,
     unchecked: u8,
 }
 
-enum Kind {
+enum NodeKind {
     /// The beginning of an item's entries, and the scan that is at `bound`.
     Item(Vec<u8>, Option<Box<dyn RowSource>>),
     /// A position in `Matches::lists`.
@@ -89,7 +89,7 @@ fn span_of(search: &Search) -> Option<Place> {
 impl Matches {
     /// A search among the rows with these keys.
     pub fn new(relation: Arc<Table>, search: &Search, rows: Span) -> Self {
-        let root = Node::new(Kind::AtLeast(0, Vec::new()));
+        let root = Node::new(NodeKind::AtLeast(0, Vec::new()));
         let (unread, lists, rest) = (Vec::new(), Vec::new(), Some(rows));
         let mut matches =
             Self { relation, root, rest, unread, lists, open: 0, bytes: 0, keys_read: 0 };
@@ -101,16 +101,16 @@ impl Matches {
         let places = match search {
             Search::Item(prefix) if self.open < OPEN_MAX => {
                 self.open += 1;
-                return Node::new(Kind::Item(prefix.clone(), None));
+                return Node::new(NodeKind::Item(prefix.clone(), None));
             }
-            Search::Item(_) => return Node::new(Kind::AtLeast(0, Vec::new())),
+            Search::Item(_) => return Node::new(NodeKind::AtLeast(0, Vec::new())),
             Search::Span(..) => span_of(search).into_iter().collect(),
             Search::AtLeast(count, parts) => {
                 let is_long_or = *count == 1 && parts.len() > MERGED_MAX;
                 let places = is_long_or.then(|| parts.iter().map(span_of).collect()).flatten();
                 let Some(places) = places else {
                     let parts = parts.iter().map(|part| self.node(part)).collect();
-                    return Node::new(Kind::AtLeast(*count, parts));
+                    return Node::new(NodeKind::AtLeast(*count, parts));
                 };
                 places
             }
@@ -118,7 +118,7 @@ impl Matches {
         let cursor = Cursor::new(Ranges::of_table(&self.relation, places));
         self.unread.push((self.lists.len(), cursor));
         self.lists.push(Some(Vec::new()));
-        Node::new(Kind::Listed(self.lists.len() - 1))
+        Node::new(NodeKind::Listed(self.lists.len() - 1))
     }
 
     pub fn is_done(&self) -> bool {
@@ -158,6 +158,7 @@ impl Matches {
                 None => self.rest = None,
                 Some(bound) if *bound == rest.start => {
                     has_room &= take(bound);
+                    // Appending a zero byte gives the smallest key after the match.
                     rest.start.push(0);
                 }
                 Some(bound) => rest.start.clone_from(bound),
@@ -202,15 +203,15 @@ fn set_bound(bound: &mut Option<Vec<u8>>, key: Option<&[u8]>) {
 }
 
 impl Node {
-    fn new(kind: Kind) -> Self {
+    fn new(kind: NodeKind) -> Self {
         Self { bound: Some(Vec::new()), kind, accepted: 0, unchecked: 0 }
     }
 
     fn is_always_true(&self, lists: &[Option<Vec<Vec<u8>>>]) -> bool {
         match &self.kind {
-            Kind::Item(..) => false,
-            Kind::Listed(at) => lists[*at].is_none(),
-            Kind::AtLeast(count, parts) => {
+            NodeKind::Item(..) => false,
+            NodeKind::Listed(at) => lists[*at].is_none(),
+            NodeKind::AtLeast(count, parts) => {
                 parts.iter().filter(|part| part.is_always_true(lists)).count() >= *count
             }
         }
@@ -223,25 +224,25 @@ impl Node {
             return Ok(());
         }
         match kind {
-            Kind::Item(_, Some(_)) if bound.as_deref() == Some(target) => {}
-            Kind::Item(prefix, source) => reader.seek((prefix, source), target, bound)?,
-            Kind::Listed(at) => match &reader.lists[*at] {
+            NodeKind::Item(_, Some(_)) if bound.as_deref() == Some(target) => {}
+            NodeKind::Item(prefix, source) => reader.seek((prefix, source), target, bound)?,
+            NodeKind::Listed(at) => match &reader.lists[*at] {
                 Some(keys) => {
                     let next = keys.get(keys.partition_point(|key| key.as_slice() < target));
                     set_bound(bound, next.map(Vec::as_slice));
                 }
                 None => set_bound(bound, Some(target)),
             },
-            Kind::AtLeast(0, _) => set_bound(bound, Some(target)),
-            Kind::AtLeast(count, parts) if *count == parts.len() => {
+            NodeKind::AtLeast(0, _) => set_bound(bound, Some(target)),
+            NodeKind::AtLeast(count, parts) if *count == parts.len() => {
                 Self::advance_all(parts, target, reader)?;
                 set_bound(bound, parts[0].bound.as_deref());
             }
-            Kind::AtLeast(1, parts) => {
+            NodeKind::AtLeast(1, parts) => {
                 parts.iter_mut().try_for_each(|part| part.advance(target, reader))?;
                 set_bound(bound, parts.iter().filter_map(|part| part.bound.as_deref()).min());
             }
-            Kind::AtLeast(count, parts) => {
+            NodeKind::AtLeast(count, parts) => {
                 parts.iter_mut().try_for_each(|part| part.advance(target, reader))?;
                 let mut bounds: Vec<&[u8]> =
                     parts.iter().filter_map(|part| part.bound.as_deref()).collect();
@@ -255,7 +256,7 @@ impl Node {
     /// Advances the parts of an AND until one rules out the target, and moves that one to the front.
     fn advance_all(parts: &mut [Self], target: &[u8], reader: &mut Reader<'_>) -> Result<()> {
         // Only an item proves that the target is the key of a row.
-        let may_skip = matches!(parts[0].kind, Kind::Item(..));
+        let may_skip = matches!(parts[0].kind, NodeKind::Item(..));
         for at in 0..parts.len() {
             let part = &mut parts[at];
             if may_skip && at > 0 && part.unchecked > 0 {
@@ -273,7 +274,7 @@ impl Node {
                 let last = UNCHECKED_ROWS.len() - 1;
                 part.unchecked = UNCHECKED_ROWS[usize::from(part.accepted).min(last)];
                 part.accepted = part.accepted.saturating_add(1);
-                if let (Kind::Item(_, source), 1..) = (&mut part.kind, part.unchecked) {
+                if let (NodeKind::Item(_, source), 1..) = (&mut part.kind, part.unchecked) {
                     // Its next row is too far ahead to step to.
                     *source = None;
                 }

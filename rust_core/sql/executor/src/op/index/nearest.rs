@@ -19,7 +19,7 @@ use phantom_types::{BATCH_ROWS, vector_elements};
 
 use super::entries::Entries;
 use crate::memory::Reservation;
-use crate::op::{Cursor, Returned, Scan, ScanParts};
+use crate::op::{Cursor, ReturnedKeys, Scan, ScanParts};
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
 use crate::storage::{Neighbours, VectorSearch};
 
@@ -56,15 +56,15 @@ pub(crate) struct NearestScan {
     paths: Vec<Path>,
     entries: Option<Entries>,
     /// The keys of all rows that can pass, if an index has named them.
-    among: Option<Vec<Vec<u8>>>,
+    allowed_keys: Option<Vec<Vec<u8>>>,
     /// The last search: its count, and its result with the nearest row last.
     count: usize,
-    found: Neighbours,
+    neighbours: Neighbours,
     /// The keys that were read, and the greatest distance among them.
-    returned: Returned,
-    reach: f32,
+    returned: ReturnedKeys,
+    farthest_distance: f32,
     method: &'static str,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl NearestScan {
@@ -89,13 +89,13 @@ impl NearestScan {
             sort,
             paths: access.paths,
             entries: None,
-            among: None,
+            allowed_keys: None,
             count: 0,
-            found: Neighbours::default(),
-            returned: Returned::default(),
-            reach: f32::NEG_INFINITY,
+            neighbours: Neighbours::default(),
+            returned: ReturnedKeys::default(),
+            farthest_distance: f32::NEG_INFINITY,
             method: "",
-            held: Reservation::new("Index Scan"),
+            reservation: Reservation::new("Index Scan"),
         }
     }
 
@@ -105,7 +105,7 @@ impl NearestScan {
             Phase::Vector(input) => match input.step(cx)? {
                 Progress::Batch(batch) => {
                     if let Some(found) =
-                        batch.columns().first().and_then(|it| vector_elements(&it.datum(0)))
+                        batch.columns().first().and_then(|column| vector_elements(&column.datum(0)))
                     {
                         self.vector = found;
                     }
@@ -122,7 +122,7 @@ impl NearestScan {
 
     /// Collects keys through the access paths of the conditions, and then starts the search.
     fn collect(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
-        while self.among.is_none() && (self.entries.is_some() || self.paths.len() > 1) {
+        while self.allowed_keys.is_none() && (self.entries.is_some() || self.paths.len() > 1) {
             let Some(entries) = &mut self.entries else {
                 let path = Path { rows_max: LOOKED_UP_MAX, ..self.paths.remove(0) };
                 self.entries = cx.storage.is_as_new_as(&self.table)?.then(|| Entries::new(path));
@@ -131,14 +131,14 @@ impl NearestScan {
             if entries.are_too_many(0, cx) {
                 self.entries = None;
             } else if entries.are_read() {
-                self.among = Some(entries.take_keys());
+                self.allowed_keys = Some(entries.take_keys());
             } else if cx.take(1) == 0 {
                 return Ok(());
             } else {
                 entries.read(usize::MAX, &self.returned, cx)?;
             }
         }
-        if self.among.is_none() && self.is_range_small(cx)? {
+        if self.allowed_keys.is_none() && self.is_range_small(cx)? {
             self.read_rest();
         } else {
             self.search(self.wanted.max(cx.eval.format.hnsw.ef_search as usize), cx);
@@ -162,17 +162,20 @@ impl NearestScan {
     }
 
     fn search(&mut self, count: usize, cx: &mut StepContext<'_>) {
-        let among = self.among.as_deref();
+        let among = self.allowed_keys.as_deref();
         let search = VectorSearch { index: self.index, vector: &self.vector, count, among };
         let Some(mut found) = cx.storage.nearest(&self.table, search) else {
             return self.read_rest();
         };
         cx.take(count);
-        self.method =
-            if self.among.is_some() { "exact, among the rows of another index" } else { "hnsw" };
+        self.method = if self.allowed_keys.is_some() {
+            "exact, among the rows of another index"
+        } else {
+            "hnsw"
+        };
         found.ranked.retain(|(_, key)| !self.returned.contains(key));
         found.ranked.reverse();
-        (self.count, self.found, self.phase) = (count, found, Phase::Candidates);
+        (self.count, self.neighbours, self.phase) = (count, found, Phase::Candidates);
     }
 
     /// Starts reading the next candidates, or decides what follows them.
@@ -181,25 +184,26 @@ impl NearestScan {
         let missing = self.wanted.saturating_sub(passed);
         // The rows that passed so far predict how many candidates the missing ones take.
         let expected = missing * read.max(1) / passed.max(1);
-        let ranked = &mut self.found.ranked;
+        let ranked = &mut self.neighbours.ranked;
         let from = ranked.len().saturating_sub(expected.min(read.max(self.wanted)).max(missing));
         if let Some((farthest, _)) = ranked.get(from) {
-            self.reach = self.reach.max(*farthest);
+            self.farthest_distance = self.farthest_distance.max(*farthest);
         }
         // A wider search may find rows that are nearer than those already read. They, and ties, are always read.
-        let reach = self.reach + self.reach.abs() * TIE;
+        let reach = self.farthest_distance + self.farthest_distance.abs() * TIE;
         let from = from.min(ranked.partition_point(|(distance, _)| *distance > reach));
         let mut keys: Vec<Vec<u8>> = ranked.drain(from..).map(|(_, key)| key).collect();
         if keys.is_empty() && missing > 0 {
             let count = (self.count * 4).max((read + expected) * 3 / 2);
-            let count_max = (self.found.rows / usize::from(CANDIDATE_COST))
+            let count_max = (self.neighbours.rows / usize::from(CANDIDATE_COST))
                 .min(cx.eval.format.hnsw.max_scan_tuples as usize);
-            let is_worthwhile = self.found.has_more && (self.among.is_some() || count <= count_max);
+            let is_worthwhile =
+                self.neighbours.has_more && (self.allowed_keys.is_some() || count <= count_max);
             return if is_worthwhile { self.search(count, cx) } else { self.read_rest() };
         }
         if keys.is_empty() {
             // Changed rows come last, because their distances are unknown and they must not count as found.
-            keys = std::mem::take(&mut self.found.changed);
+            keys = std::mem::take(&mut self.neighbours.changed);
             keys.retain(|key| !self.returned.contains(key));
             self.phase = Phase::End;
         } else {
@@ -223,7 +227,7 @@ impl NearestScan {
             "exact, after too few candidates"
         };
         self.phase = Phase::End;
-        if let Some(mut keys) = self.among.take() {
+        if let Some(mut keys) = self.allowed_keys.take() {
             keys.retain(|key| !self.returned.contains(key));
             return self.read_keys(keys);
         }
@@ -232,9 +236,10 @@ impl NearestScan {
     }
 
     fn size_bytes(&self) -> usize {
-        let found = self.found.ranked.iter().map(|(_, key)| key).chain(&self.found.changed);
+        let found =
+            self.neighbours.ranked.iter().map(|(_, key)| key).chain(&self.neighbours.changed);
         let found = found.take(1).map(|key| size_of::<Vec<u8>>() + key.len()).sum::<usize>();
-        let found = found * (self.found.ranked.len() + self.found.changed.len());
+        let found = found * (self.neighbours.ranked.len() + self.neighbours.changed.len());
         self.entries.as_ref().map_or(0, Entries::size_bytes) + self.returned.size_bytes() + found
     }
 }
@@ -265,7 +270,7 @@ impl Operator for NearestScan {
             let was_computing = matches!(self.phase, Phase::Vector(_));
             self.advance(cx)?;
             let bytes = self.size_bytes();
-            cx.memory.resize(&mut self.held, bytes)?;
+            cx.memory.resize(&mut self.reservation, bytes)?;
             if was_computing && self.vector.is_empty() {
                 // A subquery has yielded, perhaps to wait for other nodes.
                 return Ok(Progress::Yield);

@@ -19,22 +19,22 @@ use phantom_types::BATCH_ROWS;
 
 use super::entries::Entries;
 use crate::memory::Reservation;
-use crate::op::{Cursor, KeyFilter, Returned, Scan, ScanParts};
+use crate::op::{Cursor, KeyFilter, ReturnedKeys, Scan, ScanParts};
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
 use crate::storage::RowSource;
 
 /// Looking up one row takes as long as scanning this many consecutive rows.
-const CLOSE: usize = 4;
+const ROWS_PER_LOOKUP: usize = 4;
 /// The number of rows read before judging whether rows are clustered. Fewer keys are always looked
 /// up.
-const CLOSE_FROM: usize = 64;
+const CLUSTERING_SAMPLE_ROWS: usize = 64;
 
 /// A scan of the table from the first collected key to the last, which tests for clustering.
 struct Walk {
     source: Box<dyn RowSource>,
     /// The rows passed so far, and how many of them were among the collected keys.
     rows: usize,
-    named: usize,
+    collected_rows: usize,
 }
 
 /// The operator that reads a table by the paths of an `Access`.
@@ -48,16 +48,16 @@ pub(crate) struct PathScan {
     /// The entries of the current path, if that is not the table's.
     entries: Option<Entries>,
     walk: Option<Walk>,
-    returned: Returned,
+    returned: ReturnedKeys,
     /// Receives the order of the rows, if only the first ones are wanted.
     presorted: Option<Presorted>,
     /// The sort keys by which all paths so far have ordered their rows.
     sorted_keys: usize,
     /// The size of the next batch of lookups; `None` if unordered keys are all collected first.
-    few: Option<usize>,
+    lookup_batch_rows: Option<usize>,
     takes_any_rows: bool,
     usage: KeyUse,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl PathScan {
@@ -74,13 +74,13 @@ impl PathScan {
             paths: VecDeque::new(),
             entries: None,
             walk: None,
-            returned: Returned::default(),
+            returned: ReturnedKeys::default(),
             presorted: None,
             sorted_keys: usize::MAX,
-            few: None,
+            lookup_batch_rows: None,
             takes_any_rows: false,
             usage: KeyUse::default(),
-            held: Reservation::new("Index Scan"),
+            reservation: Reservation::new("Index Scan"),
         }
     }
 
@@ -90,7 +90,7 @@ impl PathScan {
         let mut scan = Self::with_batches(parts, access.first_rows);
         if let Some((presorted, takes_any_rows)) = first {
             (scan.presorted, scan.takes_any_rows) = (Some(presorted), takes_any_rows);
-            scan.few = Some(access.first_rows);
+            scan.lookup_batch_rows = Some(access.first_rows);
         }
         scan.start(access.paths, Vec::new());
         scan
@@ -99,12 +99,12 @@ impl PathScan {
     /// Begins to read by these paths. An earlier reading must have ended.
     pub fn start(&mut self, paths: Vec<Path>, filters: Vec<KeyFilter>) {
         self.paths = if self.scan.passes_no_row() { VecDeque::new() } else { paths.into() };
-        self.returned = Returned::default();
+        self.returned = ReturnedKeys::default();
         self.scan.filter_by(filters);
     }
 
     /// Reports to the sort the order that holds with the rows of one more path.
-    fn come_sorted(&mut self, keys: usize) {
+    fn report_order(&mut self, keys: usize) {
         self.sorted_keys = self.sorted_keys.min(keys);
         if let Some(presorted) = &self.presorted {
             presorted.set(self.sorted_keys);
@@ -143,13 +143,14 @@ impl PathScan {
                 self.switch();
                 continue;
             }
-            let few = self.few.filter(|_| entries.presorted > 0 || self.takes_any_rows);
+            let few =
+                self.lookup_batch_rows.filter(|_| entries.presorted > 0 || self.takes_any_rows);
             if entries.are_read()
                 && few.is_none()
-                && entries.keys.len() >= CLOSE_FROM
+                && entries.keys.len() >= CLUSTERING_SAMPLE_ROWS
                 && !cx.storage.records_reads()
             {
-                return self.read_close(cx);
+                return self.read_if_clustered(cx);
             }
             if entries.are_read() || few.is_some_and(|few| entries.keys.len() >= few) {
                 self.look_up();
@@ -168,15 +169,15 @@ impl PathScan {
         let (keys, presorted) = (entries.take_keys(), entries.presorted);
         if !entries.are_read() {
             self.returned.add(&keys);
-            self.few = self.few.map(|few| (few * 2).min(BATCH_ROWS));
+            self.lookup_batch_rows = self.lookup_batch_rows.map(|few| (few * 2).min(BATCH_ROWS));
         }
-        self.come_sorted(presorted);
+        self.report_order(presorted);
         self.scan.read(Cursor::new(Ranges::of_keys(&self.table, keys)));
     }
 
     /// Starts reading the collected keys, as a range if they are clustered. Returns false if the
     /// step's budget is spent before that is decided.
-    fn read_close(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
+    fn read_if_clustered(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let entries = self.entries.as_mut().expect("entries were collected");
         if self.walk.is_none() {
             entries.sort();
@@ -190,23 +191,26 @@ impl PathScan {
         if self.walk.is_none() {
             let (start, end) = span.bounds();
             let source = cx.storage.scan(&self.table, start, end)?;
-            self.walk = Some(Walk { source, rows: 0, named: 0 });
+            self.walk = Some(Walk { source, rows: 0, collected_rows: 0 });
         }
         let walk = self.walk.as_mut().expect("the walk has begun");
-        let mut is_close = false;
-        while !is_close && walk.rows <= CLOSE * walk.named + CLOSE_FROM {
+        let mut is_clustered = false;
+        while !is_clustered
+            && walk.rows <= ROWS_PER_LOOKUP * walk.collected_rows + CLUSTERING_SAMPLE_ROWS
+        {
             if cx.take(1) == 0 {
                 return Ok(false);
             }
             let row = walk.source.next()?;
-            is_close = row.is_none();
-            walk.rows += usize::from(!is_close);
-            walk.named +=
-                usize::from(keys.get(walk.named).map(Vec::as_slice) == row.map(|it| it.key));
+            is_clustered = row.is_none();
+            walk.rows += usize::from(!is_clustered);
+            walk.collected_rows += usize::from(
+                keys.get(walk.collected_rows).map(Vec::as_slice) == row.map(|scanned| scanned.key),
+            );
         }
         self.usage.read += walk.rows as u64 + walk.source.skipped();
         self.walk = None;
-        if is_close {
+        if is_clustered {
             self.read_table(Path::of(Ranges::of_table(&self.table, vec![Place::Span(span)])));
         } else {
             self.look_up();
@@ -216,7 +220,7 @@ impl PathScan {
 
     /// Starts reading the table itself, skipping the rows already returned.
     fn read_table(&mut self, mut path: Path) {
-        self.come_sorted(path.presorted);
+        self.report_order(path.presorted);
         let cursor = Cursor::new(path.ranges.swap_remove(0)).at_most(path.rows_max);
         self.scan.read(cursor.without(self.returned.clone()));
     }
@@ -240,10 +244,10 @@ impl Operator for PathScan {
     }
 
     fn key_use(&self) -> KeyUse {
-        let of_scan = self.scan.key_use();
+        let scan_use = self.scan.key_use();
         let read =
-            of_scan.read + self.usage.read + self.entries.as_ref().map_or(0, Entries::keys_read);
-        KeyUse { read, switched_to: self.usage.switched_to, ..of_scan }
+            scan_use.read + self.usage.read + self.entries.as_ref().map_or(0, Entries::keys_read);
+        KeyUse { read, switched_to: self.usage.switched_to, ..scan_use }
     }
 
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
@@ -254,7 +258,7 @@ impl Operator for PathScan {
                 }
                 self.is_reading = self.find(cx)?;
                 let entries = self.entries.as_ref().map_or(0, Entries::size_bytes);
-                cx.memory.resize(&mut self.held, entries + self.returned.size_bytes())?;
+                cx.memory.resize(&mut self.reservation, entries + self.returned.size_bytes())?;
                 if !self.is_reading {
                     return Ok(Progress::Yield);
                 }

@@ -51,10 +51,10 @@ pub(crate) struct TransientIndex {
     entries: Option<Entries>,
     is_too_large: bool,
     /// The values that the index is restricted to, if a full index is too large.
-    only: Option<KeyTable>,
+    restricted_to: Option<KeyTable>,
     /// The index outlives the runs, and so has its own account.
     memory: Memory,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 #[derive(Default)]
@@ -69,7 +69,7 @@ struct Entries {
 }
 
 impl Entries {
-    /// Adds a batch of the compared columns, followed by keys and versions. `only` lists the
+    /// Adds a batch of the compared columns, followed by keys and versions. `restricted_to` lists the
     /// values to keep.
     fn add(&mut self, batch: &Batch, only: Option<&KeyTable>) {
         let [compared @ .., keys, _] = batch.columns() else {
@@ -112,15 +112,15 @@ impl TransientIndex {
             filling: None,
             entries: None,
             is_too_large: false,
-            only: None,
+            restricted_to: None,
             memory: Memory::new(memory),
-            held: Reservation::new("Transient index"),
+            reservation: Reservation::new("Transient index"),
         }
     }
 
     /// Begins to build the index for a run, if that pays and it lacks the run's value.
     fn prepare(&mut self, run: &Correlated<'_>) {
-        let has_value = match &self.only {
+        let has_value = match &self.restricted_to {
             Some(only) => only.find(&run.value).is_some(),
             None => self.entries.is_some(),
         };
@@ -132,7 +132,7 @@ impl TransientIndex {
             for value in (run.upcoming)().iter().chain([&run.value]) {
                 only.insert(value);
             }
-            self.only = Some(only);
+            self.restricted_to = Some(only);
         }
         let (table, output) = (Arc::clone(&self.table), run.name.1.clone());
         let parts = ScanParts { table, conditions: Vec::new(), output, with_identity: true };
@@ -143,7 +143,7 @@ impl TransientIndex {
 
     fn release(&mut self) {
         (self.filling, self.entries) = (None, None);
-        self.held = Reservation::new("Transient index");
+        self.reservation = Reservation::new("Transient index");
         self.memory.forget();
     }
 
@@ -151,11 +151,11 @@ impl TransientIndex {
     fn fill(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         while let (Some(scan), Some(entries)) = (&mut self.filling, &mut self.entries) {
             match cx.within(&mut self.memory, |cx| scan.step(cx))? {
-                Progress::Batch(batch) => entries.add(&batch, self.only.as_ref()),
+                Progress::Batch(batch) => entries.add(&batch, self.restricted_to.as_ref()),
                 Progress::Yield => return Ok(false),
                 Progress::Done => break,
             }
-            if !self.memory.try_resize(&mut self.held, entries.size_bytes())? {
+            if !self.memory.try_resize(&mut self.reservation, entries.size_bytes())? {
                 self.is_too_large = true;
                 self.release();
             }
@@ -166,7 +166,7 @@ impl TransientIndex {
 
     /// The keys of the rows with a value, if it knows them and they are few.
     fn keys_of(&self, value: &[u8]) -> Option<Vec<Vec<u8>>> {
-        let has_value = self.only.as_ref().is_none_or(|only| only.find(value).is_some());
+        let has_value = self.restricted_to.as_ref().is_none_or(|only| only.find(value).is_some());
         let mut keys = self.entries.as_ref().filter(|_| has_value)?.keys_of(value)?;
         keys.sort_unstable();
         Some(keys)
@@ -204,8 +204,8 @@ impl TransientScan {
 impl Operator for TransientScan {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         if let Some(value) = &self.value {
-            let mut all = self.indexes.lock();
-            let index = all.get_mut(&self.name).expect("the transient index was built");
+            let mut indexes = self.indexes.lock();
+            let index = indexes.get_mut(&self.name).expect("the transient index was built");
             if !index.fill(cx)? {
                 return Ok(Progress::Yield);
             }

@@ -75,23 +75,25 @@ impl RowFrame {
     /// As in PostgreSQL, they never move back.
     pub(super) fn rows(
         &self,
-        of: &Position,
+        current: &Position,
         edges: &mut [usize; 2],
         input: &mut SortedInput,
         cx: &mut StepContext<'_>,
     ) -> Result<Option<FrameRows>> {
         for (is_end, edge) in [false, true].into_iter().zip(edges.iter_mut()) {
-            if !self.move_edge(is_end, of, edge, input, cx)? {
+            if !self.move_edge(is_end, current, edge, input, cx)? {
                 return Ok(None);
             }
         }
         let [start, end] = *edges;
         let excluded = match self.exclusion {
             Exclusion::Nothing => [0..0, 0..0],
-            Exclusion::Row => [0..0, of.row..of.row + 1],
-            Exclusion::Group => [0..0, of.peers.clone()],
-            Exclusion::Ties if of.peers.len() == 1 => [0..0, 0..0],
-            Exclusion::Ties => [of.peers.start..of.row, of.row + 1..of.peers.end],
+            Exclusion::Row => [0..0, current.row..current.row + 1],
+            Exclusion::Group => [0..0, current.peers.clone()],
+            Exclusion::Ties if current.peers.len() == 1 => [0..0, 0..0],
+            Exclusion::Ties => {
+                [current.peers.start..current.row, current.row + 1..current.peers.end]
+            }
         };
         Ok(Some(FrameRows { span: start..end.max(start), excluded }))
     }
@@ -100,23 +102,23 @@ impl RowFrame {
     fn move_edge(
         &self,
         is_end: bool,
-        of: &Position,
+        current: &Position,
         edge: &mut usize,
         input: &mut SortedInput,
         cx: &mut StepContext<'_>,
     ) -> Result<bool> {
-        let Range { start, end } = of.partition;
+        let Range { start, end } = current.partition;
         let side = |rows: &Range<usize>| if is_end { rows.end } else { rows.start };
         *edge = start.max(*edge);
         match if is_end { &self.end } else { &self.start } {
-            Edge::Unbounded => *edge = side(&of.partition),
+            Edge::Unbounded => *edge = side(&current.partition),
             Edge::Count(count) if self.mode == FrameMode::Rows => {
-                let place = (of.row as i64 + i64::from(is_end)).saturating_add(*count);
+                let place = (current.row as i64 + i64::from(is_end)).saturating_add(*count);
                 *edge = usize::try_from(place).unwrap_or(0).clamp(start, end);
             }
-            Edge::Count(0) => *edge = side(&of.peers),
+            Edge::Count(0) => *edge = side(&current.peers),
             Edge::Count(count) => {
-                let group = (of.group + i64::from(is_end)).saturating_add(*count);
+                let group = (current.group + i64::from(is_end)).saturating_add(*count);
                 return input.seek_group(group, edge, end, cx);
             }
             Edge::Distance { offset, precedes } => {
@@ -124,9 +126,9 @@ impl RowFrame {
                     .order
                     .first()
                     .ok_or_else(|| Error::internal("a RANGE frame has no sort key"))?;
-                let base = input.rows.datum(key.target.into(), of.row)?;
+                let base = input.rows.datum(key.target.into(), current.row)?;
                 if base.is_null() {
-                    *edge = side(&of.peers);
+                    *edge = side(&current.peers);
                     return Ok(true);
                 }
                 while *edge < end {
@@ -134,9 +136,10 @@ impl RowFrame {
                         Datum::Null if key.nulls_first => Ordering::Less,
                         Datum::Null => Ordering::Greater,
                         value if key.descending => {
-                            beside(&value, &base, offset, !precedes, cx.eval)?.reverse()
+                            compare_with_offset(&value, &base, offset, !precedes, cx.eval)?
+                                .reverse()
                         }
-                        value => beside(&value, &base, offset, *precedes, cx.eval)?,
+                        value => compare_with_offset(&value, &base, offset, *precedes, cx.eval)?,
                     };
                     if order.is_gt() || order.is_eq() && !is_end {
                         break;
@@ -153,7 +156,7 @@ impl RowFrame {
 }
 
 /// Compares `value` with `base + offset`, or with `base - offset`. An infinite distance from infinity reaches every number.
-fn beside(
+fn compare_with_offset(
     value: &Datum,
     base: &Datum,
     offset: &Datum,
@@ -163,14 +166,14 @@ fn beside(
     let order = |a: &Datum, b: &Datum| ValueRef::from(a).compare(b.into());
     let invalid =
         || Error::new(INVALID_OFFSET, "invalid preceding or following size in window function");
-    let of_integers = |value: i64, base: i64, offset: i64| {
+    let compare_integers = |value: i64, base: i64, offset: i64| {
         let offset = i128::from(u64::try_from(offset).map_err(|_| invalid())?);
         Ok((i128::from(value) - i128::from(base)).cmp(&if subtracts { -offset } else { offset }))
     };
     let no_time = Datum::Interval(Interval::default());
 
     match (value, base, offset) {
-        (Datum::Float4(value), Datum::Float4(base), _) => beside(
+        (Datum::Float4(value), Datum::Float4(base), _) => compare_with_offset(
             &Datum::Float8((*value).into()),
             &Datum::Float8((*base).into()),
             offset,
@@ -178,32 +181,32 @@ fn beside(
             eval,
         ),
         (_, _, Datum::Float8(offset)) if offset.is_nan() || *offset < 0.0 => Err(invalid()),
-        (Datum::Float8(own), Datum::Float8(from), Datum::Float8(offset)) => {
+        (Datum::Float8(number), Datum::Float8(from), Datum::Float8(offset)) => {
             let bound = if subtracts { from - offset } else { from + offset };
-            Ok(if own.is_nan() || from.is_nan() {
+            Ok(if number.is_nan() || from.is_nan() {
                 order(value, base)
             } else {
-                own.partial_cmp(&bound).unwrap_or(Ordering::Equal)
+                number.partial_cmp(&bound).unwrap_or(Ordering::Equal)
             })
         }
         (_, _, Datum::Numeric(offset)) if offset.is_nan() || offset.signum() < 0 => Err(invalid()),
-        (Datum::Numeric(own), Datum::Numeric(from), _) if own.is_nan() || from.is_nan() => {
+        (Datum::Numeric(number), Datum::Numeric(from), _) if number.is_nan() || from.is_nan() => {
             Ok(order(value, base))
         }
-        (Datum::Numeric(own), Datum::Numeric(from), Datum::Numeric(offset)) => {
+        (Datum::Numeric(number), Datum::Numeric(from), Datum::Numeric(offset)) => {
             let bound = if subtracts { from.subtract(offset) } else { from.add(offset) }?;
-            Ok(if bound.is_nan() { Ordering::Equal } else { own.compare(&bound) })
+            Ok(if bound.is_nan() { Ordering::Equal } else { number.compare(&bound) })
         }
         // A frame does not wrap around midnight.
         (Datum::Time(value), Datum::Time(base), Datum::Interval(offset)) => {
-            of_integers(*value, *base, offset.micros)
+            compare_integers(*value, *base, offset.micros)
         }
         // A packed `timetz` is its time in UTC, followed by the zone that breaks ties.
         (Datum::Packed(TypeId::TIMETZ, value), Datum::Packed(_, base), Datum::Interval(offset)) => {
             let ((value, zone), (base, base_zone)) =
                 value.split_first_chunk().zip(base.split_first_chunk()).ok_or_else(mismatch)?;
-            let [value, base] = [value, base].map(|it| i64::from_be_bytes(*it) ^ i64::MIN);
-            Ok(of_integers(value, base, offset.micros)?.then(zone.cmp(base_zone)))
+            let [value, base] = [value, base].map(|bytes| i64::from_be_bytes(*bytes) ^ i64::MIN);
+            Ok(compare_integers(value, base, offset.micros)?.then(zone.cmp(base_zone)))
         }
         (_, _, Datum::Interval(_)) if order(offset, &no_time).is_lt() => Err(invalid()),
         (_, _, Datum::Interval(_)) => {
@@ -212,7 +215,7 @@ fn beside(
             Ok(order(&shifted(value, "+", &no_time, eval)?, &bound))
         }
         _ => match [value, base, offset].map(Datum::as_i64) {
-            [Some(value), Some(base), Some(offset)] => of_integers(value, base, offset),
+            [Some(value), Some(base), Some(offset)] => compare_integers(value, base, offset),
             _ => Err(mismatch()),
         },
     }
@@ -222,7 +225,9 @@ fn shifted(time: &Datum, operator: &str, interval: &Datum, eval: &EvalContext) -
     static SHIFTS: LazyLock<Vec<&phantom_types::postgres::Operator>> = LazyLock::new(|| {
         catalog::OPERATORS
             .iter()
-            .filter(|it| it.right == TypeId::INTERVAL && matches!(it.name, "+" | "-"))
+            .filter(|candidate| {
+                candidate.right == TypeId::INTERVAL && matches!(candidate.name, "+" | "-")
+            })
             .collect()
     });
     let ty = match time {
@@ -232,9 +237,10 @@ fn shifted(time: &Datum, operator: &str, interval: &Datum, eval: &EvalContext) -
         Datum::Interval(_) => TypeId::INTERVAL,
         _ => return Err(mismatch()),
     };
-    let found = SHIFTS.iter().find(|it| it.left == Some(ty) && it.name == operator);
+    let found =
+        SHIFTS.iter().find(|candidate| candidate.left == Some(ty) && candidate.name == operator);
     found
-        .and_then(|it| catalog::procedure(it.procedure))
+        .and_then(|shift| catalog::procedure(shift.procedure))
         .ok_or_else(mismatch)?
         .call(&[time.clone(), interval.clone()], eval)
 }

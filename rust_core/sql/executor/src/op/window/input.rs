@@ -74,7 +74,7 @@ impl SortedInput {
 
     /// Reads until a partition is complete, or the input has ended. Returns false if the step's budget is spent.
     pub fn read_partition(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         while self.partition_ends.is_empty()
             && let Some(input) = &mut self.input
         {
@@ -86,7 +86,7 @@ impl SortedInput {
                     self.partition_ends.extend(self.last_row.take().map(|_| self.rows.len()));
                 }
             }
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
         }
         Ok(true)
     }
@@ -95,7 +95,7 @@ impl SortedInput {
         let count = batch.rows();
         let previous = self
             .last_row
-            .replace(batch.columns().iter().map(|it| it.slice(count - 1..count)).collect());
+            .replace(batch.columns().iter().map(|column| column.slice(count - 1..count)).collect());
         let starts = first_of_runs(&self.partition, previous.as_deref(), &batch)
             .zip(first_of_runs(&self.order, previous.as_deref(), &batch));
         let mut groups = Vec::with_capacity(count);
@@ -126,7 +126,7 @@ impl SortedInput {
             let Some(Values::Int8(groups)) = columns.last().map(Column::values) else {
                 unreachable!("the last column holds the group numbers");
             };
-            let passed = groups[rows.clone()].iter().take_while(|it| **it < group).count();
+            let passed = groups[rows.clone()].iter().take_while(|number| **number < group).count();
             *position += passed;
             if passed < rows.len() {
                 break;

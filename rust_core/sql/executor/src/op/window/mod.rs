@@ -30,7 +30,7 @@ use crate::operator::{Operator, Progress, StepContext};
 use crate::spill::Spool;
 
 /// The size of computed values from which they are returned, in bytes.
-const MADE_BYTES: usize = 1 << 20;
+const COMPUTED_BYTES: usize = 1 << 20;
 
 /// `22014`
 const INVALID_ARGUMENT_FOR_NTILE: SqlState = SqlState(*b"22014");
@@ -92,10 +92,10 @@ pub(crate) struct WindowRows {
     edges: [usize; 2],
     accumulators: Vec<Option<Accumulator>>,
     /// The computed values of the rows not yet returned, and the position of the first such row.
-    made: Vec<Column>,
-    made_bytes: usize,
+    computed: Vec<Column>,
+    computed_bytes: usize,
     emitted: usize,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 impl WindowRows {
@@ -109,17 +109,17 @@ impl WindowRows {
             position: Position::default(),
             edges: [0, 0],
             accumulators: calls.iter().map(|_| None).collect(),
-            made: calls.iter().map(|call| Column::new(call.ty)).collect(),
-            made_bytes: 0,
+            computed: calls.iter().map(|call| Column::new(call.ty)).collect(),
+            computed_bytes: 0,
             calls,
             emitted: 0,
-            held: Reservation::new("WindowAgg"),
+            reservation: Reservation::new("WindowAgg"),
         }
     }
 
     fn reserve(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
         let states: usize = self.accumulators.iter().flatten().map(Accumulator::size_bytes).sum();
-        cx.memory.resize(&mut self.held, states + self.made_bytes)
+        cx.memory.resize(&mut self.reservation, states + self.computed_bytes)
     }
 
     /// Enters the next partition and peer group where they begin. Returns false if no complete partition is left.
@@ -139,7 +139,7 @@ impl WindowRows {
     }
 
     /// Computes the remaining values of the current row. Returns false if the step's budget is spent.
-    fn make(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
+    fn compute_row(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let at = &mut self.position;
         if at.row == at.peers.start
             && !self.input.seek_group(at.group + 1, &mut at.peers.end, at.partition.end, cx)?
@@ -153,10 +153,10 @@ impl WindowRows {
         let Some(frame) = frame else { return Ok(false) };
 
         let rows = &mut self.input.rows;
-        for ((call, accumulator), made) in
-            self.calls.iter().zip(&mut self.accumulators).zip(&mut self.made)
+        for ((call, accumulator), computed) in
+            self.calls.iter().zip(&mut self.accumulators).zip(&mut self.computed)
         {
-            if self.emitted + made.len() > at.row {
+            if self.emitted + computed.len() > at.row {
                 continue;
             }
             let value = match &call.over {
@@ -168,8 +168,8 @@ impl WindowRows {
                     .value(call, empty, &frame, rows, cx)?,
             };
             let Some(value) = value else { return Ok(false) };
-            self.made_bytes += value.heap_bytes();
-            made.push(&value);
+            self.computed_bytes += value.heap_bytes();
+            computed.push(&value);
         }
         Ok(true)
     }
@@ -178,12 +178,12 @@ impl WindowRows {
     fn emit(&mut self) -> Result<Batch> {
         let (columns, rows) = self.input.rows.read(self.emitted..self.position.row)?;
         let mut columns: Vec<Column> =
-            columns[..self.width].iter().map(|it| it.slice(rows.clone())).collect();
-        for made in &mut self.made {
-            let empty = Column::new(made.ty());
-            columns.push(std::mem::replace(made, empty));
+            columns[..self.width].iter().map(|column| column.slice(rows.clone())).collect();
+        for computed in &mut self.computed {
+            let empty = Column::new(computed.ty());
+            columns.push(std::mem::replace(computed, empty));
         }
-        self.made_bytes = 0;
+        self.computed_bytes = 0;
         self.emitted = self.position.row;
         self.input.rows.forget_before(self.position.partition.start);
         Ok(Batch::new(columns, rows.len()))
@@ -201,7 +201,7 @@ fn value_of(
     let Range { start, end } = at.partition;
     let count = end - start;
     let mut argument = |number: usize, position: Option<usize>| {
-        position.map_or(Ok(Datum::Null), |it| rows.datum(arguments.start + number, it))
+        position.map_or(Ok(Datum::Null), |row| rows.datum(arguments.start + number, row))
     };
     Ok(match function {
         Function::RowNumber => Datum::Int8((at.row - start + 1) as i64),
@@ -275,13 +275,13 @@ impl Operator for WindowRows {
 
         let (_, in_page) = self.input.rows.read(self.emitted..self.emitted + BATCH_ROWS)?;
         loop {
-            if !self.make(cx)? {
+            if !self.compute_row(cx)? {
                 self.reserve(cx)?;
                 return Ok(Progress::Yield);
             }
             self.position.row += 1;
-            let is_full =
-                self.position.row == self.emitted + in_page.len() || self.made_bytes >= MADE_BYTES;
+            let is_full = self.position.row == self.emitted + in_page.len()
+                || self.computed_bytes >= COMPUTED_BYTES;
             // Each row uses budget, even if no call reads other rows.
             if cx.take(1) == 0 || is_full || !self.enter_row() {
                 self.reserve(cx)?;

@@ -8,7 +8,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_types::value::array::{Array, DIMENSIONS_MAX, Dimension, count, too_deep};
 use phantom_types::{Column, Datum, TypeId};
 
-use super::{array, given, is_same, made};
+use super::{array, array_datum, is_same, strict_array};
 use crate::Kernel;
 use crate::builtins::definition::{Function, function};
 use crate::builtins::lanes::{Int4, Kind};
@@ -22,13 +22,14 @@ fn mismatch(message: &str, detail: &str) -> Error {
 }
 
 /// `ARRAY[a, b]`
-const OF_ELEMENTS: Kernel = Kernel::typed(|ty, arguments, _| Ok(made(Array::of(ty, arguments))));
+const OF_ELEMENTS: Kernel =
+    Kernel::typed(|ty, arguments, _| Ok(array_datum(Array::of(ty, arguments))));
 
 /// `ARRAY[[a, b], [c, d]]`: stacks arrays of the same type and shape.
 const OF_ARRAYS: Kernel = Kernel::typed(|ty, arguments, _| {
     let parts = arguments.iter().filter_map(array).filter(|part| !part.is_empty());
     let parts: Vec<&Arc<Array>> = parts.collect();
-    let Some(first) = parts.first() else { return Ok(made(Array::empty(ty))) };
+    let Some(first) = parts.first() else { return Ok(array_datum(Array::empty(ty))) };
     let is_alike = |part: &&Arc<Array>| part.dimensions() == first.dimensions();
     if parts.len() < arguments.len() || !parts.iter().all(is_alike) {
         let message =
@@ -45,7 +46,7 @@ const OF_ARRAYS: Kernel = Kernel::typed(|ty, arguments, _| {
     for part in &parts {
         elements.append(part.elements());
     }
-    Array::new(ty, dimensions, elements).map(made)
+    Array::new(ty, dimensions, elements).map(array_datum)
 });
 
 pub(crate) const ARRAY_APPEND: Kernel =
@@ -54,25 +55,25 @@ const ARRAY_PREPEND: Kernel =
     Kernel::typed(|ty, arguments, _| extended(ty, &arguments[1], &arguments[0], false));
 
 /// Appends or prepends an element. A NULL array counts as empty.
-fn extended(ty: TypeId, whole: &Datum, element: &Datum, at_end: bool) -> Result<Datum> {
+fn extended(ty: TypeId, source: &Datum, element: &Datum, at_end: bool) -> Result<Datum> {
     let empty = Arc::new(Array::empty(ty));
-    let whole = array(whole).unwrap_or(&empty);
-    if whole.dimensions().len() > 1 {
+    let source = array(source).unwrap_or(&empty);
+    if source.dimensions().len() > 1 {
         let message = "argument must be empty or one-dimensional array";
         return Err(Error::new(sqlstate::DATA_EXCEPTION, message));
     }
-    let mut elements = Column::with_capacity(element_of(ty), whole.len() + 1);
+    let mut elements = Column::with_capacity(element_of(ty), source.len() + 1);
     if !at_end {
         elements.push(element);
     }
-    elements.append(whole.elements());
+    elements.append(source.elements());
     if at_end {
         elements.push(element);
     }
-    let lower = whole.dimensions().first().map_or(1, |dimension| dimension.lower);
+    let lower = source.dimensions().first().map_or(1, |dimension| dimension.lower);
     let dimensions = vec![Dimension { length: elements.len() as i32, lower }];
     count(&dimensions)?;
-    Array::new(ty, dimensions, elements).map(made)
+    Array::new(ty, dimensions, elements).map(array_datum)
 }
 
 /// Concatenates two arrays. If one has a dimension less, it becomes an element of the other.
@@ -111,7 +112,7 @@ const ARRAY_CAT: Kernel = Kernel::typed(|ty, arguments, _| {
     count(&dimensions)?;
     let mut elements = a.elements().clone();
     elements.append(b.elements());
-    Array::new(ty, dimensions, elements).map(made)
+    Array::new(ty, dimensions, elements).map(array_datum)
 });
 
 const ARRAY_REMOVE: Kernel = Kernel::typed(|ty, arguments, _| {
@@ -125,9 +126,9 @@ const ARRAY_REMOVE: Kernel = Kernel::typed(|ty, arguments, _| {
     let lower = whole.dimensions().first().map_or(1, |dimension| dimension.lower);
     let elements = whole.elements().gather(&rows);
     if rows.is_empty() {
-        return Ok(made(Array::empty(ty)));
+        return Ok(array_datum(Array::empty(ty)));
     }
-    Array::new(ty, vec![Dimension { length: rows.len() as i32, lower }], elements).map(made)
+    Array::new(ty, vec![Dimension { length: rows.len() as i32, lower }], elements).map(array_datum)
 });
 
 const ARRAY_REPLACE: Kernel = Kernel::typed(|ty, arguments, _| {
@@ -140,7 +141,7 @@ const ARRAY_REPLACE: Kernel = Kernel::typed(|ty, arguments, _| {
             elements.push_from(whole.elements(), row);
         }
     }
-    Array::new(ty, whole.dimensions().to_vec(), elements).map(made)
+    Array::new(ty, whole.dimensions().to_vec(), elements).map(array_datum)
 });
 
 /// `array_fill(value, lengths[, lower bounds])`
@@ -178,13 +179,13 @@ const ARRAY_FILL: Kernel = Kernel::typed(|ty, arguments, cx| {
     cx.meter.afford(bytes)?;
     cx.meter.spend(bytes)?;
     let elements = Column::constant(element_of(ty), &arguments[0], elements);
-    Array::new(ty, dimensions, elements).map(made)
+    Array::new(ty, dimensions, elements).map(array_datum)
 });
 
 /// `array[i, ..]`
 const SUBSCRIPT: Kernel = Kernel::scalar(|arguments, _| {
     let subscripts: Vec<i32> = arguments[1..].iter().map(Int4::of).collect();
-    Ok(given(&arguments[0]).element(&subscripts))
+    Ok(strict_array(&arguments[0]).element(&subscripts))
 });
 
 /// `array[i:j, ..]`: the array, a bitmask of the bounds that are given (two bits per dimension),
@@ -197,11 +198,11 @@ pub(crate) const SLICE: Kernel = Kernel::scalar(|arguments, _| {
     };
     let bounds: Vec<_> =
         (0..arguments.len() - 2).step_by(2).map(|at| (end(at), end(at + 1))).collect();
-    Ok(made(given(&arguments[0]).slice(&bounds)))
+    Ok(array_datum(strict_array(&arguments[0]).slice(&bounds)))
 });
 
 const TRIM_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
-    let (whole, n) = (given(&arguments[0]), Int4::of(&arguments[1]));
+    let (whole, n) = (strict_array(&arguments[0]), Int4::of(&arguments[1]));
     let length = whole.dimensions().first().map_or(0, |dimension| dimension.length);
     if !(0..=length).contains(&n) {
         let message = format!("number of elements to trim must be between 0 and {length}");
@@ -209,9 +210,9 @@ const TRIM_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
     }
     let Some(dimension) = whole.dimensions().first() else { return Ok(arguments[0].clone()) };
     if n == length {
-        return Ok(made(Array::empty(whole.ty())));
+        return Ok(array_datum(Array::empty(whole.ty())));
     }
-    Ok(made(whole.slice(&[(None, Some(dimension.upper() - n))])))
+    Ok(array_datum(whole.slice(&[(None, Some(dimension.upper() - n))])))
 });
 
 #[rustfmt::skip] // A line a function.

@@ -28,11 +28,12 @@ pub(super) fn array(datum: &Datum) -> Option<&Arc<Array>> {
     }
 }
 
-pub(crate) fn given(datum: &Datum) -> &Arc<Array> {
+/// An array argument of a strict kernel, which cannot be NULL.
+pub(crate) fn strict_array(datum: &Datum) -> &Arc<Array> {
     array(datum).expect("a strict kernel has no NULL")
 }
 
-pub(crate) fn made(array: Array) -> Datum {
+pub(crate) fn array_datum(array: Array) -> Datum {
     Datum::Array(array.into())
 }
 
@@ -44,7 +45,7 @@ fn number(value: Option<i32>) -> Datum {
 macro_rules! comparisons {
     ($($name:ident = $test:ident;)+) => { $(
         pub(crate) const $name: Kernel = Kernel::scalar(|arguments, _| {
-            let order = given(&arguments[0]).compare(given(&arguments[1]));
+            let order = strict_array(&arguments[0]).compare(strict_array(&arguments[1]));
             Ok(Datum::Bool(order.$test()))
         });
     )+ };
@@ -61,8 +62,8 @@ comparisons! {
 
 /// The dimensions that functions report. An `int2vector` or `oidvector` has one even if it is empty.
 fn shown_dimensions(datum: &Datum) -> &[Dimension] {
-    match given(datum).dimensions() {
-        [] if given(datum).ty().is_vector() => &[Dimension { length: 0, lower: 0 }],
+    match strict_array(datum).dimensions() {
+        [] if strict_array(datum).ty().is_vector() => &[Dimension { length: 0, lower: 0 }],
         all => all,
     }
 }
@@ -80,7 +81,7 @@ const ARRAY_LOWER: Kernel =
 const ARRAY_UPPER: Kernel =
     Kernel::scalar(|arguments, _| Ok(number(dimension(arguments).map(Dimension::upper))));
 const ARRAY_CARDINALITY: Kernel =
-    Kernel::scalar(|arguments, _| Ok(Datum::Int4(given(&arguments[0]).len() as i32)));
+    Kernel::scalar(|arguments, _| Ok(Datum::Int4(strict_array(&arguments[0]).len() as i32)));
 const ARRAY_NDIMS: Kernel = Kernel::scalar(|arguments, _| {
     let dimensions = shown_dimensions(&arguments[0]).len() as i32;
     Ok(number((dimensions > 0).then_some(dimensions)))
@@ -110,13 +111,13 @@ fn contains(whole: &Array, part: &Array, meter: &Meter) -> Result<bool> {
 }
 
 const ARRAYCONTAINS: Kernel = Kernel::scalar(|arguments, cx| {
-    contains(given(&arguments[0]), given(&arguments[1]), &cx.meter).map(Datum::Bool)
+    contains(strict_array(&arguments[0]), strict_array(&arguments[1]), &cx.meter).map(Datum::Bool)
 });
 const ARRAYCONTAINED: Kernel = Kernel::scalar(|arguments, cx| {
-    contains(given(&arguments[1]), given(&arguments[0]), &cx.meter).map(Datum::Bool)
+    contains(strict_array(&arguments[1]), strict_array(&arguments[0]), &cx.meter).map(Datum::Bool)
 });
 const ARRAYOVERLAP: Kernel = Kernel::scalar(|arguments, cx| {
-    let (a, b) = (given(&arguments[0]), given(&arguments[1]));
+    let (a, b) = (strict_array(&arguments[0]), strict_array(&arguments[1]));
     for row in 0..b.len() {
         if !b.elements().is_null(row) && has(a.elements(), (b.elements(), row), &cx.meter)? {
             return Ok(Datum::Bool(true));
@@ -126,11 +127,11 @@ const ARRAYOVERLAP: Kernel = Kernel::scalar(|arguments, cx| {
 });
 
 const ARRAY_LARGER: Kernel = Kernel::scalar(|arguments, _| {
-    let is_larger = given(&arguments[0]).compare(given(&arguments[1])).is_ge();
+    let is_larger = strict_array(&arguments[0]).compare(strict_array(&arguments[1])).is_ge();
     Ok(arguments[usize::from(!is_larger)].clone())
 });
 const ARRAY_SMALLER: Kernel = Kernel::scalar(|arguments, _| {
-    let is_smaller = given(&arguments[0]).compare(given(&arguments[1])).is_le();
+    let is_smaller = strict_array(&arguments[0]).compare(strict_array(&arguments[1])).is_le();
     Ok(arguments[usize::from(!is_smaller)].clone())
 });
 
@@ -145,18 +146,21 @@ const ARRAY_POSITION: Kernel = Kernel::scalar(|arguments, _| {
         }
         Some(first) => Int4::of(first),
     };
-    let found = places(whole, &arguments[1])?.find(|at| *at >= first);
+    let found = matching_subscripts(whole, &arguments[1])?.find(|at| *at >= first);
     Ok(number(found))
 });
 
 const ARRAY_POSITIONS: Kernel = Kernel::scalar(|arguments, _| {
     let Some(whole) = array(&arguments[0]) else { return Ok(Datum::Null) };
-    let found: Vec<Datum> = places(whole, &arguments[1])?.map(Datum::Int4).collect();
-    Ok(made(Array::of(TypeId::INT4_ARRAY, &found)))
+    let found: Vec<Datum> = matching_subscripts(whole, &arguments[1])?.map(Datum::Int4).collect();
+    Ok(array_datum(Array::of(TypeId::INT4_ARRAY, &found)))
 });
 
 /// The subscripts of elements that are not distinct from a value.
-fn places<'a>(whole: &'a Array, wanted: &'a Datum) -> Result<impl Iterator<Item = i32> + 'a> {
+fn matching_subscripts<'a>(
+    whole: &'a Array,
+    wanted: &'a Datum,
+) -> Result<impl Iterator<Item = i32> + 'a> {
     if whole.dimensions().len() > 1 {
         let message = "searching for elements in multidimensional arrays is not supported";
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
@@ -173,7 +177,7 @@ pub(super) fn is_same(elements: &Column, row: usize, wanted: &Datum) -> bool {
 
 /// `width_bucket(value, thresholds)`: the number of sorted thresholds that the value has reached.
 const WIDTH_BUCKET_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
-    let thresholds = given(&arguments[1]);
+    let thresholds = strict_array(&arguments[1]);
     if thresholds.dimensions().len() > 1 {
         let message = "thresholds must be one-dimensional array";
         return Err(Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message));
@@ -237,7 +241,7 @@ const TEXT_TO_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
         Some("") => push(text),
         Some(separator) => text.split(separator).for_each(push),
     }
-    Ok(made(Array::list(TypeId::TEXT_ARRAY, elements)))
+    Ok(array_datum(Array::list(TypeId::TEXT_ARRAY, elements)))
 });
 
 #[rustfmt::skip] // A line a function.

@@ -1,5 +1,5 @@
-//! Percentiles of a sorted array without NULLs. The binder makes such calls of `percentile_cont` and
-//! `percentile_disc`. The first argument is a fraction, or an array of them.
+//! Percentiles of a sorted array without NULLs. The binder rewrites `percentile_cont` and `percentile_disc`
+//! into calls of these functions. The first argument is a fraction, or an array of fractions.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{Array, Column, Datum, TypeId};
@@ -10,29 +10,35 @@ use crate::builtins::definition::{Function, function};
 /// Picks the value at a fraction of a sorted, non-empty column.
 type Pick = fn(&Column, f64) -> Result<Datum>;
 
-const CONTINUOUS: Kernel = Kernel::typed(|ty, it, _| percentiles(ty, it, continuous));
-const DISCRETE: Kernel = Kernel::typed(|ty, it, _| percentiles(ty, it, discrete));
+const CONTINUOUS: Kernel = Kernel::typed(|ty, arguments, _| percentiles(ty, arguments, continuous));
+const DISCRETE: Kernel = Kernel::typed(|ty, arguments, _| percentiles(ty, arguments, discrete));
 
 /// `mode()`: the first of the most frequent values.
 const MODE: Kernel = Kernel::scalar(|arguments, _| {
-    let Some(values) = super::array(&arguments[0]).map(|it| it.elements()) else {
+    let Some(values) = super::array(&arguments[0]).map(|array| array.elements()) else {
         return Ok(Datum::Null);
     };
-    let (mut best, mut run) = ((Datum::Null, 0), (Datum::Null, 0));
+    let mut best = Datum::Null;
+    let mut best_count = 0;
+    let mut run = Datum::Null;
+    let mut run_count = 0;
     for value in (0..values.len()).map(|at| values.datum(at)) {
-        if run.1 == 0 || run.0.compare(&value).is_ne() {
-            run = (value, 0);
+        if run_count == 0 || run.compare(&value).is_ne() {
+            run = value;
+            run_count = 0;
         }
-        run.1 += 1;
-        if run.1 > best.1 {
+        run_count += 1;
+        if run_count > best_count {
             best = run.clone();
+            best_count = run_count;
         }
     }
-    Ok(best.0)
+    Ok(best)
 });
 
 fn percentiles(ty: TypeId, arguments: &[Datum], pick: Pick) -> Result<Datum> {
-    let values = super::array(&arguments[1]).filter(|it| !it.is_empty()).map(|it| it.elements());
+    let values =
+        super::array(&arguments[1]).filter(|array| !array.is_empty()).map(|array| array.elements());
     let one = |fraction: &Datum| {
         let Datum::Float8(fraction) = *fraction else { return Ok(Datum::Null) };
         if !(0.0..=1.0).contains(&fraction) {

@@ -5,14 +5,14 @@ use std::cmp::Ordering;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{Array, Datum, Dimension, EvalContext};
 
-use super::given;
+use super::strict_array;
 use crate::Kernel;
 use crate::builtins::definition::{Function, function};
 use crate::builtins::lanes::{Bool, Int4, Kind};
 use crate::builtins::random::up_to;
 
 fn items(array: &Array) -> Vec<usize> {
-    (0..array.dimensions().first().map_or(0, |it| it.length as usize)).collect()
+    (0..array.dimensions().first().map_or(0, |dimension| dimension.length as usize)).collect()
 }
 
 /// The positions of an item's elements.
@@ -27,7 +27,7 @@ fn picked(array: &Array, items: &[usize], lower: Option<i32>) -> Result<Datum> {
         return Ok(Datum::Array(Array::empty(array.ty()).into()));
     }
     let rows: Vec<u32> =
-        items.iter().flat_map(|it| elements_of(array, *it)).map(|it| it as u32).collect();
+        items.iter().flat_map(|item| elements_of(array, *item)).map(|row| row as u32).collect();
     let mut dimensions = array.dimensions().to_vec();
     dimensions[0] =
         Dimension { length: items.len() as i32, lower: lower.unwrap_or(dimensions[0].lower) };
@@ -44,7 +44,7 @@ fn shuffled(array: &Array, cx: &EvalContext) -> Vec<usize> {
 
 fn sample(array: &Array, count: i32, cx: &EvalContext) -> Result<Datum> {
     let items = shuffled(array, cx);
-    let Some(sample) = usize::try_from(count).ok().and_then(|it| items.get(..it)) else {
+    let Some(sample) = usize::try_from(count).ok().and_then(|length| items.get(..length)) else {
         let message = format!("sample size must be between 0 and {}", items.len());
         return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     };
@@ -53,7 +53,7 @@ fn sample(array: &Array, count: i32, cx: &EvalContext) -> Result<Datum> {
 
 /// `array_sort(array[, descending[, nulls_first]])`
 fn sorted(arguments: &[Datum]) -> Result<Datum> {
-    let array = given(&arguments[0]);
+    let array = strict_array(&arguments[0]);
     let values = array.elements();
     let is_descending = arguments.get(1).is_some_and(Bool::of);
     let has_nulls_first = arguments.get(2).map_or(is_descending, Bool::of);
@@ -66,7 +66,8 @@ fn sorted(arguments: &[Datum]) -> Result<Datum> {
 
     items.sort_by(|a, b| {
         let pairs = elements_of(array, *a).zip(elements_of(array, *b));
-        let difference = pairs.map(|(a, b)| values.compare(a, values, b)).find(|it| it.is_ne());
+        let difference =
+            pairs.map(|(a, b)| values.compare(a, values, b)).find(|order| order.is_ne());
         let order = difference.unwrap_or(Ordering::Equal);
         let has_null = array.dimensions().len() == 1 && (values.is_null(*a) || values.is_null(*b));
         let is_reversed = if has_null { has_nulls_first } else { is_descending };
@@ -76,14 +77,14 @@ fn sorted(arguments: &[Datum]) -> Result<Datum> {
 }
 
 kernels! {
-    REVERSE = |it, _| {
-        let mut items = items(given(&it[0]));
+    REVERSE = |arguments, _| {
+        let mut items = items(strict_array(&arguments[0]));
         items.reverse();
-        picked(given(&it[0]), &items, None)
+        picked(strict_array(&arguments[0]), &items, None)
     };
-    SHUFFLE = |it, cx| picked(given(&it[0]), &shuffled(given(&it[0]), cx), None);
-    SAMPLE = |it, cx| sample(given(&it[0]), Int4::of(&it[1]), cx);
-    SORT = |it, _| sorted(it);
+    SHUFFLE = |arguments, cx| picked(strict_array(&arguments[0]), &shuffled(strict_array(&arguments[0]), cx), None);
+    SAMPLE = |arguments, cx| sample(strict_array(&arguments[0]), Int4::of(&arguments[1]), cx);
+    SORT = |arguments, _| sorted(arguments);
 }
 
 #[rustfmt::skip] // A line a function.

@@ -10,7 +10,8 @@ use crate::builtins::format::TRANSLATE as TRANSLATE_TEXT;
 use crate::builtins::lanes::{Int4, Kind, Text};
 use crate::builtins::packed;
 
-/// The parts of a text between the occurrences of another in any case. Folding keeps the number of characters.
+/// Splits a text at a separator, ignoring case. Case folding keeps the number of characters, so the parts can
+/// be cut from the original text.
 fn split(text: &Datum, separator: &Datum) -> Vec<String> {
     let (mut letters, separator) = (text_of(text).chars(), lower(text_of(separator)));
     let skipped = separator.chars().count();
@@ -23,33 +24,33 @@ fn split(text: &Datum, separator: &Datum) -> Vec<String> {
 }
 
 kernels! {
-    OF_VALUE = |it, cx| {
+    OF_VALUE = |arguments, cx| {
         let mut text = String::new();
-        match &it[0] {
+        match &arguments[0] {
             Datum::Bool(value) => text = value.to_string(),
             Datum::Padded(padded) => text += padded.trim_end_matches(' '),
             other => format::write_text(other, &cx.format, &mut text),
         }
         Ok(Datum::packed(TypeId::CITEXT, text.into_bytes()))
     };
-    TO_TEXT = |it, _| Ok(Datum::text(text_of(&it[0])));
-    STRPOS = |it, _| {
-        let text = lower(text_of(&it[0]));
-        Ok(Datum::Int4(text.find(&lower(text_of(&it[1]))).map_or(0, |at| text[..at].chars().count() as i32 + 1)))
+    TO_TEXT = |arguments, _| Ok(Datum::text(text_of(&arguments[0])));
+    STRPOS = |arguments, _| {
+        let text = lower(text_of(&arguments[0]));
+        Ok(Datum::Int4(text.find(&lower(text_of(&arguments[1]))).map_or(0, |at| text[..at].chars().count() as i32 + 1)))
     };
-    REPLACE = |it, cx| {
-        let (parts, new) = (split(&it[0], &it[1]), text_of(&it[2]));
+    REPLACE = |arguments, cx| {
+        let (parts, new) = (split(&arguments[0], &arguments[1]), text_of(&arguments[2]));
         cx.meter.afford(parts.len().saturating_mul(new.len()))?;
         Ok(Datum::text(&parts.join(new)))
     };
-    SPLIT_PART = |it, _| {
-        let at = usize::try_from(Int4::of(&it[2])).ok().and_then(|number| number.checked_sub(1));
-        let mut parts = split(&it[0], &it[1]);
-        parts.retain(|part| !part.is_empty() || !text_of(&it[1]).is_empty());
+    SPLIT_PART = |arguments, _| {
+        let at = usize::try_from(Int4::of(&arguments[2])).ok().and_then(|number| number.checked_sub(1));
+        let mut parts = split(&arguments[0], &arguments[1]);
+        parts.retain(|part| !part.is_empty() || !text_of(&arguments[1]).is_empty());
         Ok(at.and_then(|at| parts.get(at)).map_or(Datum::Null, |part| Datum::text(part)))
     };
-    TRANSLATE = |it, cx| [lower, upper].iter().try_fold(Datum::text(text_of(&it[0])), |text, fold| {
-        TRANSLATE_TEXT.call((true, TypeId::TEXT), &[text, Text::datum(fold(text_of(&it[1]))), it[2].clone()], cx)
+    TRANSLATE = |arguments, cx| [lower, upper].iter().try_fold(Datum::text(text_of(&arguments[0])), |text, fold| {
+        TRANSLATE_TEXT.call((true, TypeId::TEXT), &[text, Text::datum(fold(text_of(&arguments[1]))), arguments[2].clone()], cx)
     });
 }
 

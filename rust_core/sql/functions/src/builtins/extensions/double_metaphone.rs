@@ -1,4 +1,5 @@
-//! Double Metaphone. Where the library's rules differ from PostgreSQL's, it gets a spelling with the wanted sound.
+//! Double Metaphone. Where the library's rules differ from PostgreSQL's, the input is respelled so that the
+//! library produces PostgreSQL's code.
 
 use phantom_base::{Error, Result};
 use rphonetic::DoubleMetaphone;
@@ -23,7 +24,7 @@ pub(super) fn codes(text: &str) -> Result<[String; 2]> {
     } else {
         encoded(&word)
     };
-    Ok(codes.map(|it| it.chars().filter(|it| *it != ' ').take(CODE_LENGTH).collect()))
+    Ok(codes.map(|code| code.chars().filter(|letter| *letter != ' ').take(CODE_LENGTH).collect()))
 }
 
 fn encoded(word: &str) -> [String; 2] {
@@ -37,8 +38,9 @@ fn letters(text: &str) -> Result<String> {
         return Err(Error::unsupported(format!("dmetaphone of more than {TEXT_BYTES_MAX} bytes")));
     }
     // PostgreSQL reads the first bytes of these characters as Ç and Ñ in Latin-1.
-    if let Some(letter) =
-        text.chars().find(|it| matches!(it, '\u{1C0}'..='\u{1FF}' | '\u{440}'..='\u{47F}'))
+    if let Some(letter) = text
+        .chars()
+        .find(|character| matches!(character, '\u{1C0}'..='\u{1FF}' | '\u{440}'..='\u{47F}'))
     {
         return Err(Error::unsupported(format!("dmetaphone of a text with \"{letter}\"")));
     }
@@ -58,11 +60,13 @@ fn with_hard_gier(word: &str) -> String {
 
 /// CH is hard after VAN and VON, and before S or T even at the start.
 fn with_hard_ch(word: &str) -> Result<String> {
-    // These join a following C in rules of their own, unless the letter before has joined them.
+    // These letters have rules that consume a following C, unless the rule of the previous letter has
+    // consumed them.
     const JOINING: [char; 4] = ['C', 'S', 'T', 'X'];
     let is_germanic = word.starts_with("VAN ") || word.starts_with("VON ");
     let unclear = ["CCCH", "DTCH", "SCCH", "SSCH", "TTCH", "XCCH", "XXCH"];
-    if is_germanic && let Some(letters) = unclear.iter().find(|it| word.contains(**it)) {
+    if is_germanic && let Some(letters) = unclear.iter().find(|sequence| word.contains(**sequence))
+    {
         return Err(Error::unsupported(format!("dmetaphone of {letters} after VAN or VON")));
     }
     Ok(replaced(word, "CH", |before, after| {

@@ -26,7 +26,7 @@ fn check_length(what: &str, length: usize, unit: &str) -> Result<()> {
 /// `(source, target[, insertion, deletion, substitution][, limit])`
 const LEVENSHTEIN: Kernel = Kernel::scalar(|arguments, cx| {
     let [source, target] = [0, 1].map(|at| Text::of(&arguments[at]));
-    let [rows, columns] = [source, target].map(|it| it.chars().count());
+    let [rows, columns] = [source, target].map(|text| text.chars().count());
     let numbers: Vec<i64> = arguments[2..].iter().filter_map(Datum::as_i64).collect();
     let (&[insertion, deletion, substitution], limit) =
         numbers.split_first_chunk().unwrap_or((&[1; 3], &numbers));
@@ -39,7 +39,7 @@ const LEVENSHTEIN: Kernel = Kernel::scalar(|arguments, cx| {
     cx.meter.spend(rows * columns)?;
 
     // The cost of reaching each prefix of the target, from the source so far.
-    let mut costs: Vec<i64> = (0..=columns as i64).map(|it| it * insertion).collect();
+    let mut costs: Vec<i64> = (0..=columns as i64).map(|length| length * insertion).collect();
     for from in source.chars() {
         let mut diagonal = costs[0];
         costs[0] += deletion;
@@ -63,23 +63,29 @@ fn capitals(text: &str) -> Vec<u8> {
 fn soundex(text: &str) -> String {
     const GROUPS: [&[u8]; 7] = [b"AEHIOUWY", b"BFPV", b"CGJKQSXZ", b"DT", b"L", b"MN", b"R"];
     let digit = |letter| {
-        GROUPS.iter().position(|it| it.contains(&letter)).map_or(letter, |it| b'0' + it as u8)
+        GROUPS
+            .iter()
+            .position(|group| group.contains(&letter))
+            .map_or(letter, |index| b'0' + index as u8)
     };
     let letters = capitals(text);
     let Some(first) = letters.first() else { return String::new() };
-    let changes =
-        letters.windows(2).filter(|it| it[1].is_ascii_alphabetic() && digit(it[0]) != digit(it[1]));
-    let digits = changes.map(|it| digit(it[1])).filter(|it| *it != b'0');
+    let changes = letters
+        .windows(2)
+        .filter(|pair| pair[1].is_ascii_alphabetic() && digit(pair[0]) != digit(pair[1]));
+    let digits = changes.map(|pair| digit(pair[1])).filter(|code| *code != b'0');
     [*first].into_iter().chain(digits).chain(*b"000").take(4).map(char::from).collect()
 }
 
 /// The sound of the letters at a position, and the number of letters that it stands for.
 fn sound(word: &[u8], at: usize) -> (&str, usize) {
-    let letter = |by| at.checked_add_signed(by).and_then(|it| word.get(it)).copied().unwrap_or(0);
+    let letter = |by| {
+        at.checked_add_signed(by).and_then(|position| word.get(position)).copied().unwrap_or(0)
+    };
     let is = |by, among: &str| among.as_bytes().contains(&letter(by));
     let is_end = |by| !letter(by).is_ascii_alphabetic();
-    let own = str::from_utf8(&word[at..=at]).unwrap_or("");
-    let only_if = |is_heard| (if is_heard { own } else { "" }, 1);
+    let same_letter = str::from_utf8(&word[at..=at]).unwrap_or("");
+    let only_if = |is_heard| (if is_heard { same_letter } else { "" }, 1);
 
     match [letter(0), letter(1)] {
         [b'A', b'E'] if at == 0 => ("E", 2),
@@ -110,7 +116,7 @@ fn sound(word: &[u8], at: usize) -> (&str, usize) {
         [b'W' | b'Y', _] => only_if(is(1, "AEIOU")),
         [b'X', _] => ("KS", 1),
         [b'Z', _] => ("S", 1),
-        _ => (own, 1),
+        _ => (same_letter, 1),
     }
 }
 
@@ -141,7 +147,7 @@ by_row! {
     DMETAPHONE(Text) -> Text = |text| codes(text).map(|[primary, _]| primary);
     DMETAPHONE_ALT(Text) -> Text = |text| codes(text).map(|[_, alternate]| alternate);
     DIFFERENCE(Text, Text) -> Int4 = |a, b| {
-        let [a, b] = [a, b].map(|it| soundex(it).into_bytes());
+        let [a, b] = [a, b].map(|text| soundex(text).into_bytes());
         Ok((0..4).filter(|at| a.get(*at) == b.get(*at)).count() as i32)
     };
     METAPHONE(Text, Int4) -> Text = |text, length| metaphone(text, length.max(0) as usize);

@@ -92,7 +92,7 @@ fn index(arguments: &[Datum]) -> Option<usize> {
     let offset = number(arguments, 2);
     let start = if offset < 0 { (offset + labels.len() as i64).max(0) } else { offset } as usize;
     let rest = format!(".{}.", labels.get(start..)?.join("."));
-    let part = Some(text_of(&arguments[1])).filter(|it| !it.is_empty())?;
+    let part = Some(text_of(&arguments[1])).filter(|text| !text.is_empty())?;
     Some(start + rest[..rest.find(&format!(".{part}."))?].matches('.').count())
 }
 
@@ -108,16 +108,16 @@ fn common_ancestor(paths: &[Datum]) -> Option<Datum> {
 }
 
 kernels! {
-    MATCHES = |it, cx| Ok(Datum::Bool(first_match(&it[0], &it[1], &cx.meter)?.is_some()));
-    IS_MATCHED = |it, cx| Ok(Datum::Bool(first_match(&it[1], &it[0], &cx.meter)?.is_some()));
-    FIRST_MATCH = |it, cx| Ok(first_match(&it[0], &it[1], &cx.meter)?.map_or(Datum::Null, |[path, _]| path));
-    FIRST_ANCESTOR = |it, cx| Ok(first_match(&it[1], &it[0], &cx.meter)?.map_or(Datum::Null, |[_, query]| query));
-    CONCAT = |it, _| concat(it);
-    NLEVEL = |it, _| Ok(Datum::Int4(labels(text_of(&it[0])).len() as i32));
-    SUBLTREE = |it, _| slice(&labels(text_of(&it[0])), number(it, 1), number(it, 2));
-    SUBPATH = |it, _| subpath(it);
-    INDEX = |it, _| Ok(Datum::Int4(index(it).map_or(-1, |at| at as i32)));
-    LCA = |it, _| Ok(common_ancestor(&[&listed(&it[0])?, &it[1..]].concat()).unwrap_or(Datum::Null));
+    MATCHES = |arguments, cx| Ok(Datum::Bool(first_match(&arguments[0], &arguments[1], &cx.meter)?.is_some()));
+    IS_MATCHED = |arguments, cx| Ok(Datum::Bool(first_match(&arguments[1], &arguments[0], &cx.meter)?.is_some()));
+    FIRST_MATCH = |arguments, cx| Ok(first_match(&arguments[0], &arguments[1], &cx.meter)?.map_or(Datum::Null, |[path, _]| path));
+    FIRST_ANCESTOR = |arguments, cx| Ok(first_match(&arguments[1], &arguments[0], &cx.meter)?.map_or(Datum::Null, |[_, query]| query));
+    CONCAT = |arguments, _| concat(arguments);
+    NLEVEL = |arguments, _| Ok(Datum::Int4(labels(text_of(&arguments[0])).len() as i32));
+    SUBLTREE = |arguments, _| slice(&labels(text_of(&arguments[0])), number(arguments, 1), number(arguments, 2));
+    SUBPATH = |arguments, _| subpath(arguments);
+    INDEX = |arguments, _| Ok(Datum::Int4(index(arguments).map_or(-1, |at| at as i32)));
+    LCA = |arguments, _| Ok(common_ancestor(&[&listed(&arguments[0])?, &arguments[1..]].concat()).unwrap_or(Datum::Null));
 }
 
 #[rustfmt::skip] // A line a function.

@@ -24,7 +24,7 @@ use super::digest::Algorithm;
 static RANDOM_KEY: OnceLock<[u8; 32]> = OnceLock::new();
 
 /// Sets the process's secret, from which unpredictable bytes are derived. Only the first call counts. A
-/// simulation sets none, and so replays.
+/// simulation sets no secret, so that its runs are reproducible.
 pub fn set_random_key(key: [u8; 32]) {
     RANDOM_KEY.get_or_init(|| key);
 }
@@ -33,7 +33,8 @@ pub fn set_random_key(key: [u8; 32]) {
 pub(super) fn fill_random(out: &mut [u8], cx: &EvalContext) {
     let key = RANDOM_KEY.get().copied().unwrap_or_default();
     for block in out.chunks_mut(32) {
-        let nonce = [cx.draws.next_u64(), cx.draws.next_u64()].map(u64::to_le_bytes);
+        let nonce =
+            [cx.volatile_state.next_u64(), cx.volatile_state.next_u64()].map(u64::to_le_bytes);
         let bytes = Algorithm::Sha256.digest(&[&key, nonce.as_flattened()]);
         block.copy_from_slice(&bytes[..block.len()]);
     }

@@ -31,7 +31,7 @@ fn read_setting(text: &str) -> Option<(i32, [u8; 16])> {
     let (cost, salt) = text.split_once('$').filter(|(cost, _)| cost.len() == 2)?;
     // The last digit has spare bits, which need not be zero.
     let salt = Base64Bcrypt::decode_vec(&format!("{}..", salt.get(..22)?)).ok()?;
-    Some((cost.parse().ok().filter(|it| COSTS.contains(it))?, *salt.first_chunk()?))
+    Some((cost.parse().ok().filter(|rounds| COSTS.contains(rounds))?, *salt.first_chunk()?))
 }
 
 fn crypt(password: &str, given: &str, cx: &EvalContext) -> Result<Datum> {
@@ -53,10 +53,10 @@ fn crypt(password: &str, given: &str, cx: &EvalContext) -> Result<Datum> {
 }
 
 kernels! {
-    CRYPT = |it, cx| crypt(Text::of(&it[0]), Text::of(&it[1]), cx);
-    GEN_SALT = |it, cx| {
-        let cost = it.get(1).map(Int4::of).filter(|cost| *cost != 0).unwrap_or(COST_DEFAULT);
-        match Text::of(&it[0]).to_ascii_lowercase().as_str() {
+    CRYPT = |arguments, cx| crypt(Text::of(&arguments[0]), Text::of(&arguments[1]), cx);
+    GEN_SALT = |arguments, cx| {
+        let cost = arguments.get(1).map(Int4::of).filter(|cost| *cost != 0).unwrap_or(COST_DEFAULT);
+        match Text::of(&arguments[0]).to_ascii_lowercase().as_str() {
             "bf" if COSTS.contains(&cost) => {
                 let mut salt = [0; 16];
                 fill_random(&mut salt, cx);

@@ -47,25 +47,25 @@ pub(crate) fn trigrams(text: &Datum, cx: &EvalContext) -> Result<Vec<Trigram>> {
 }
 
 fn show(text: &Datum, cx: &EvalContext) -> Result<Datum> {
-    let shown = trigrams(text, cx)?.into_iter().map(|it| Datum::text(&trigram::shown(it)));
+    let shown = trigrams(text, cx)?.into_iter().map(|gram| Datum::text(&trigram::shown(gram)));
     Ok(Datum::Array(Array::of(TypeId::TEXT_ARRAY, &shown.collect::<Vec<_>>()).into()))
 }
 
 kernels! {
-    SIMILARITY = |it, cx| Measure::Whole.of(&it[0], &it[1], cx).map(Datum::Float4);
-    WORD_SIMILARITY = |it, cx| Measure::Word.of(&it[0], &it[1], cx).map(Datum::Float4);
-    STRICT_SIMILARITY = |it, cx| Measure::StrictWord.of(&it[0], &it[1], cx).map(Datum::Float4);
-    SIMILARITY_OP = |it, cx| Measure::Whole.is_reached(&it[0], &it[1], cx);
-    WORD_OP = |it, cx| Measure::Word.is_reached(&it[0], &it[1], cx);
-    WORD_COMMUTATOR_OP = |it, cx| Measure::Word.is_reached(&it[1], &it[0], cx);
-    STRICT_OP = |it, cx| Measure::StrictWord.is_reached(&it[0], &it[1], cx);
-    STRICT_COMMUTATOR_OP = |it, cx| Measure::StrictWord.is_reached(&it[1], &it[0], cx);
-    SIMILARITY_DIST = |it, cx| Measure::Whole.distance(&it[0], &it[1], cx);
-    WORD_DIST_OP = |it, cx| Measure::Word.distance(&it[0], &it[1], cx);
-    WORD_DIST_COMMUTATOR_OP = |it, cx| Measure::Word.distance(&it[1], &it[0], cx);
-    STRICT_DIST_OP = |it, cx| Measure::StrictWord.distance(&it[0], &it[1], cx);
-    STRICT_DIST_COMMUTATOR_OP = |it, cx| Measure::StrictWord.distance(&it[1], &it[0], cx);
-    SHOW_TRGM = |it, cx| show(&it[0], cx);
+    SIMILARITY = |arguments, cx| Measure::Whole.of(&arguments[0], &arguments[1], cx).map(Datum::Float4);
+    WORD_SIMILARITY = |arguments, cx| Measure::Word.of(&arguments[0], &arguments[1], cx).map(Datum::Float4);
+    STRICT_SIMILARITY = |arguments, cx| Measure::StrictWord.of(&arguments[0], &arguments[1], cx).map(Datum::Float4);
+    SIMILARITY_OP = |arguments, cx| Measure::Whole.is_reached(&arguments[0], &arguments[1], cx);
+    WORD_OP = |arguments, cx| Measure::Word.is_reached(&arguments[0], &arguments[1], cx);
+    WORD_COMMUTATOR_OP = |arguments, cx| Measure::Word.is_reached(&arguments[1], &arguments[0], cx);
+    STRICT_OP = |arguments, cx| Measure::StrictWord.is_reached(&arguments[0], &arguments[1], cx);
+    STRICT_COMMUTATOR_OP = |arguments, cx| Measure::StrictWord.is_reached(&arguments[1], &arguments[0], cx);
+    SIMILARITY_DIST = |arguments, cx| Measure::Whole.distance(&arguments[0], &arguments[1], cx);
+    WORD_DIST_OP = |arguments, cx| Measure::Word.distance(&arguments[0], &arguments[1], cx);
+    WORD_DIST_COMMUTATOR_OP = |arguments, cx| Measure::Word.distance(&arguments[1], &arguments[0], cx);
+    STRICT_DIST_OP = |arguments, cx| Measure::StrictWord.distance(&arguments[0], &arguments[1], cx);
+    STRICT_DIST_COMMUTATOR_OP = |arguments, cx| Measure::StrictWord.distance(&arguments[1], &arguments[0], cx);
+    SHOW_TRGM = |arguments, cx| show(&arguments[0], cx);
     SHOW_LIMIT = |_, cx| Ok(Datum::Float4(Measure::Whole.threshold(cx) as f32));
     // The session replaces the call before the statement runs, unless it is in a stored expression.
     SET_LIMIT = |_, _| Err(Error::unsupported("set_limit in a stored expression"));

@@ -69,11 +69,13 @@ const EXCEPTIONS: &[(u32, &str)] = &[
 fn push_unaccented(letter: char, out: &mut String) {
     let code = u32::from(letter);
     if letter.is_ascii()
-        || CHANGED.get(CHANGED.partition_point(|it| it.1 < code)).is_none_or(|it| code < it.0)
+        || CHANGED
+            .get(CHANGED.partition_point(|&(_, last)| last < code))
+            .is_none_or(|&(first, _)| code < first)
     {
         return out.push(letter);
     }
-    if let Ok(at) = EXCEPTIONS.binary_search_by_key(&code, |it| it.0) {
+    if let Ok(at) = EXCEPTIONS.binary_search_by_key(&code, |exception| exception.0) {
         return out.push_str(EXCEPTIONS[at].1);
     }
     decompose_compatible(letter, |part| match part {

@@ -12,6 +12,7 @@ const GREGORIAN_TICKS: i64 = 131_659_776_000_000_000;
 /// The namespace of DNS. The others differ in the fourth byte.
 const NAMESPACE: u128 = 0x6ba7_b810_9dad_11d1_80b4_00c0_4fd4_30c8;
 
+/// Sets the version and variant bits of a UUID.
 pub(crate) fn versioned(mut uuid: [u8; 16], version: u8) -> Datum {
     uuid[6] = uuid[6] & 0x0F | version << 4;
     uuid[8] = uuid[8] & 0x3F | 0x80;
@@ -40,14 +41,14 @@ const V1: Kernel = Kernel::scalar(|_, cx| {
     uuid[10] |= 0x03;
     Ok(versioned(uuid, 1))
 });
-const V3: Kernel = Kernel::scalar(|it, _| Ok(of_name(it, Algorithm::Md5, 3)));
+const V3: Kernel = Kernel::scalar(|arguments, _| Ok(of_name(arguments, Algorithm::Md5, 3)));
 /// All but six bits are random. This is `gen_random_uuid` too.
 pub(crate) const V4: Kernel = Kernel::scalar(|_, cx| {
     let mut uuid = [0; 16];
     fill_random(&mut uuid, cx);
     Ok(versioned(uuid, 4))
 });
-const V5: Kernel = Kernel::scalar(|it, _| Ok(of_name(it, Algorithm::Sha1, 5)));
+const V5: Kernel = Kernel::scalar(|arguments, _| Ok(of_name(arguments, Algorithm::Sha1, 5)));
 const NIL: Kernel = Kernel::scalar(|_, _| Ok(Datum::Uuid([0; 16])));
 const NS_DNS: Kernel = Kernel::scalar(|_, _| Ok(namespace(0)));
 const NS_URL: Kernel = Kernel::scalar(|_, _| Ok(namespace(1)));

@@ -1,4 +1,5 @@
-//! `to_char` of numbers, and `to_number`. A number's characters are dealt to the template's positions.
+//! `to_char` of numbers, and `to_number`. A number's characters fill the template's positions from left to
+//! right.
 //!
 //! Odd templates give PostgreSQL's odd results: `99.` prints no point, and nothing after it.
 
@@ -134,7 +135,7 @@ impl<'a> Writer<'a> {
             Some(shown) => self.out.extend(self.prefix.take().into_iter().chain([shown])),
             None => self.blank(),
         }
-        self.follows_digit = !is_lone_zero && shown.is_some_and(|it| it != '.');
+        self.follows_digit = !is_lone_zero && shown.is_some_and(|character| character != '.');
 
         self.at += 1;
         if self.at == self.suffix_at {
@@ -144,7 +145,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-fn roman(value: i64, is_large: bool, is_fill_mode: bool) -> String {
+fn roman(value: i64, is_upper: bool, is_fill_mode: bool) -> String {
     const PARTS: [(i64, &str); 13] = [
         (1000, "M"),
         (900, "CM"),
@@ -170,7 +171,7 @@ fn roman(value: i64, is_large: bool, is_fill_mode: bool) -> String {
             left -= part;
         }
     }
-    let out = if is_large { out } else { out.to_ascii_lowercase() };
+    let out = if is_upper { out } else { out.to_ascii_lowercase() };
     if is_fill_mode { out } else { format!("{out:>15}") }
 }
 

@@ -70,11 +70,13 @@ impl Template {
     pub fn parse(mut rest: &str, locales: Locales) -> Result<Self> {
         let mut template = Self::default();
         while !rest.is_empty() {
-            let found = WORDS.iter().find_map(|word| Some((*word, after_keyword(rest, word)?)));
-            if let Some((word, behind)) = found {
-                template.check(word).map_err(|it| Error::new(sqlstate::SYNTAX_ERROR, it))?;
+            let keyword = WORDS.iter().find_map(|word| Some((*word, after_keyword(rest, word)?)));
+            if let Some((word, after)) = keyword {
+                template
+                    .check(word)
+                    .map_err(|problem| Error::new(sqlstate::SYNTAX_ERROR, problem))?;
                 template.add(word, rest.starts_with(word), locales)?;
-                rest = behind;
+                rest = after;
             } else {
                 template.places.push(Place::Text(literal(&mut rest)));
             }

@@ -154,7 +154,7 @@ impl Moment {
             return Err(Error::unsupported("to_char of an interval as an ISO or Julian date"));
         }
         if let Some((value, width)) = self.number(field) {
-            // The sign of these fields takes no digit's place.
+            // For these fields, a minus sign does not count toward the width.
             let is_wider = match field {
                 Field::Hour12 | Field::Hour24 => self.hour < 0,
                 Field::Year(2..) => self.year() < 0,
@@ -172,8 +172,8 @@ impl Moment {
                 write!(out, "{fraction:0digits$}").expect(TO_STRING);
             }
             Field::HalfOfDay(has_dots) => {
-                let is_late = self.hour % 24 >= 12;
-                let half = dotted(if is_late { "PM" } else { "AM" }, has_dots);
+                let is_pm = self.hour % 24 >= 12;
+                let half = dotted(if is_pm { "PM" } else { "AM" }, has_dots);
                 out.push_str(&in_case(&half, case));
             }
             Field::Era(has_dots) => {

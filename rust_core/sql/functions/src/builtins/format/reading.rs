@@ -1,6 +1,7 @@
 //! Reads a date and a time by a template, for `to_date` and `to_timestamp`, by PostgreSQL's rules.
 //!
-//! As there, a field that is 0 counts as not given, and a field may be given twice only with the same value.
+//! As in PostgreSQL, a field that is 0 counts as not given, and a field may be given twice only with the same
+//! value.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_datetime::{Civil, days_of_civil, days_of_month};
@@ -207,7 +208,7 @@ fn is_numeric(piece: &Piece) -> bool {
         ZoneOffset,
     };
     match piece {
-        Piece::Text(text, _) => text.starts_with(|it: char| it.is_ascii_digit()),
+        Piece::Text(text, _) => text.starts_with(|character: char| character.is_ascii_digit()),
         Piece::Field { field, .. } => !matches!(
             field,
             DayName
@@ -233,7 +234,7 @@ pub(super) fn read(text: &str, template: &str, locales: Locales) -> Result<Field
 pub(crate) fn check_separators(template: &str, locales: Locales) -> Result<()> {
     for piece in pieces(template, locales)? {
         if let Piece::Text(text, false) = piece
-            && let Some(other) = text.chars().find(|it| !"-./,':; ".contains(*it))
+            && let Some(other) = text.chars().find(|character| !"-./,':; ".contains(*character))
         {
             return Err(unreadable(format!("invalid datetime format separator: \"{other}\"")));
         }
@@ -325,7 +326,7 @@ impl Fields {
 
     fn read(&mut self, field: Field, word: &str, reader: &mut Reader<'_>) -> Result<()> {
         self.has_half_days |= matches!(field, Field::Hour12 | Field::HalfOfDay(_));
-        let (place, width) = match field {
+        let (target, width) = match field {
             Field::Hour12 | Field::Hour24 => (&mut self.hour, 2),
             Field::Minute => (&mut self.minute, 2),
             Field::Second => (&mut self.second, 2),
@@ -349,10 +350,10 @@ impl Fields {
             }
             Field::Fraction(digits) => {
                 self.precision = word.starts_with("FF").then_some(digits).or(self.precision);
-                let (place, all) =
+                let (target, all) =
                     if word == "MS" { (&mut self.millis, 3_usize) } else { (&mut self.micros, 6) };
-                let length = reader.number(place, digits)?;
-                *place *= 10_i64.pow(all.saturating_sub(length) as u32);
+                let length = reader.number(target, digits)?;
+                *target *= 10_i64.pow(all.saturating_sub(length) as u32);
                 return Ok(());
             }
             Field::IsoDayOfWeek => {
@@ -364,7 +365,7 @@ impl Fields {
             Field::YearWithComma => return self.read_year_with_comma(reader),
             _ => return self.read_word(field, reader),
         };
-        reader.number(place, width).map(drop)
+        reader.number(target, width).map(drop)
     }
 
     /// A year of fewer than four digits is the one nearest to 2020.
@@ -394,7 +395,7 @@ impl Fields {
     fn read_word(&mut self, field: Field, reader: &mut Reader<'_>) -> Result<()> {
         let letters =
             if matches!(field, Field::MonthShort | Field::DayShort) { 3 } else { usize::MAX };
-        let (place, value) = match field {
+        let (target, value) = match field {
             Field::HalfOfDay(true) => (&mut self.half, reader.word(&["A.M.", "P.M."], letters)?),
             Field::HalfOfDay(false) => (&mut self.half, reader.word(&["AM", "PM"], letters)?),
             Field::Era(true) => (&mut self.era, reader.word(&["A.D.", "B.C."], letters)?),
@@ -412,17 +413,17 @@ impl Fields {
                 return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
         };
-        reader.store(place, value)
+        reader.store(target, value)
     }
 
     /// The day, counted from 2000-01-01, and the microseconds since its midnight.
     pub fn moment(&self, text: &str) -> Result<(i64, i64)> {
-        let wrong = || {
+        let out_of_range = || {
             let message = format!("date/time field value out of range: \"{text}\"");
             Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, message)
         };
         let time = self.time()?;
-        Ok((self.days()?.ok_or_else(wrong)?, time.ok_or_else(wrong)?))
+        Ok((self.days()?.ok_or_else(out_of_range)?, time.ok_or_else(out_of_range)?))
     }
 
     /// Microseconds since midnight; `None` if a field is out of range.

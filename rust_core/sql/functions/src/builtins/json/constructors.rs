@@ -23,10 +23,12 @@ fn value_text<'v>(value: &'v Datum, omits_nulls: &Datum) -> Option<&'v str> {
     }
 }
 
-/// `(values, omits_nulls)`. The binder begins an aggregated row or array with a line break, which the first one loses.
+/// The arguments are `(values, omits_nulls)`. In an aggregate, the binder puts a line break before each row
+/// or array. The first element's line break is removed here.
 const ARRAY: Kernel = Kernel::scalar(|arguments, _| {
     let values = elements(&arguments[0]);
-    let texts: Vec<_> = values.iter().filter_map(|it| value_text(it, &arguments[1])).collect();
+    let texts: Vec<_> =
+        values.iter().filter_map(|value| value_text(value, &arguments[1])).collect();
     let list = texts.join(", ");
     Ok(Datum::Json(format!("[{}]", list.strip_prefix("\n ").unwrap_or(&list)).into()))
 });
@@ -47,7 +49,7 @@ fn key_text(key: &Datum) -> Result<String> {
     }
 }
 
-/// `(keys and values, omits_nulls, has_unique_keys, is_aggregate)`
+/// `(keys and values, omits_nulls, has_unique_keys, aggregate_error)`
 const OBJECT: Kernel = Kernel::scalar(|arguments, _| {
     let mut keys = Set::new();
     let mut members = Vec::new();

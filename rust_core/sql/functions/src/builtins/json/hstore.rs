@@ -1,4 +1,5 @@
-//! The functions of `hstore`. Those that only read it are the ones of `jsonb`.
+//! The functions of `hstore`. An `hstore` is stored like a `jsonb` object, so the functions that only read
+//! one reuse the kernels of `jsonb`.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::json::Json;
@@ -6,33 +7,33 @@ use phantom_types::packed::bytes_of;
 use phantom_types::packed::hstore::{null_key, pack, unpack};
 use phantom_types::{Array, Column, Datum, Dimension, EvalContext, TypeId, format, json, record};
 
-use super::{jsonb, made, part, texts};
+use super::{jsonb, jsonb_datum, part, texts};
 use crate::builtins::definition::{Function, function, set_function};
 use crate::builtins::packed;
-use crate::builtins::sets::{RowsFn, Whole};
+use crate::builtins::sets::{MaterializedRows, RowsFn};
 use crate::{Kernel, oids};
 
 fn pairs(value: &Datum) -> impl ExactSizeIterator<Item = (&str, Option<&str>)> {
     unpack(bytes_of(value))
 }
 
-fn found<'a>(store: &'a Datum, key: Option<&Datum>) -> Option<Json<'a>> {
+fn lookup<'a>(store: &'a Datum, key: Option<&Datum>) -> Option<Json<'a>> {
     jsonb(store).step(key?.as_str()?)
 }
 
 fn column<'a>(texts: impl Iterator<Item = Option<&'a str>>) -> Column {
     Column::from_datums(
         TypeId::TEXT,
-        &texts.map(|it| it.map_or(Datum::Null, Datum::text)).collect::<Vec<_>>(),
+        &texts.map(|text| text.map_or(Datum::Null, Datum::text)).collect::<Vec<_>>(),
     )
 }
 
 fn keys(store: &Datum) -> Column {
-    column(pairs(store).map(|it| Some(it.0)))
+    column(pairs(store).map(|(key, _)| Some(key)))
 }
 
 fn values(store: &Datum) -> Column {
-    column(pairs(store).map(|it| it.1))
+    column(pairs(store).map(|(_, value)| value))
 }
 
 fn alternating(store: &Datum) -> Column {
@@ -69,7 +70,7 @@ fn of_array(array: &Datum) -> Result<Datum> {
         [only] if only.length % 2 == 1 => wrong_shape("array must have even number of elements"),
         [_, inner] if inner.length != 2 => wrong_shape("array must have two columns"),
         [_, _, _, ..] => wrong_shape("wrong number of array subscripts"),
-        _ => of_pairs(texts(array).chunks(2).map(|it| (it[0].as_ref(), it[1].as_ref()))),
+        _ => of_pairs(texts(array).chunks(2).map(|pair| (pair[0].as_ref(), pair[1].as_ref()))),
     }
 }
 
@@ -100,17 +101,17 @@ fn of_row(row: &Datum, cx: &EvalContext) -> Datum {
     }))
 }
 
-/// The pairs whose keys an array lists, or else those whose keys it lacks.
+/// The pairs whose keys are in the array `keys` if `are_listed`, and otherwise the pairs whose keys are not.
 fn selected(store: &Datum, keys: &Datum, are_listed: bool) -> Datum {
     let keys = texts(keys);
     let keys: phantom_base::Set<&str> = keys.iter().flatten().filter_map(Datum::as_str).collect();
-    pack(pairs(store).filter(|it| keys.contains(it.0) == are_listed))
+    pack(pairs(store).filter(|pair| keys.contains(pair.0) == are_listed))
 }
 
 /// JSON in which `t`, `f` and numbers have no quotes.
 fn loose(store: &Datum) -> String {
     let is_number = |text: &str| {
-        text.trim_start_matches('-').starts_with(|it: char| it.is_ascii_digit())
+        text.trim_start_matches('-').starts_with(|character: char| character.is_ascii_digit())
             && text.trim_end() == text
             && json::check(text).is_ok()
     };
@@ -131,44 +132,45 @@ fn loose(store: &Datum) -> String {
 }
 
 kernels! {
-    FROM_TEXT = |it, _| Ok(it[0].as_str().map_or(Datum::Null, |key| pack([(key, it[1].as_str())])));
-    FROM_ARRAY = |it, _| of_array(&it[0]);
-    FROM_ARRAYS = |it, _| of_arrays(&it[0], &it[1]);
-    FROM_RECORD = |it, cx| Ok(of_row(&it[0], cx));
-    DEFINED = |it, _| Ok(Datum::Bool(found(&it[0], it.get(1)).is_some_and(|value| value.kind() != "null")));
-    SLICE = |it, _| Ok(selected(&it[0], &it[1], true));
-    SLICE_ARRAY = |it, cx| {
+    FROM_TEXT = |arguments, _| Ok(arguments[0].as_str().map_or(Datum::Null, |key| pack([(key, arguments[1].as_str())])));
+    FROM_ARRAY = |arguments, _| of_array(&arguments[0]);
+    FROM_ARRAYS = |arguments, _| of_arrays(&arguments[0], &arguments[1]);
+    FROM_RECORD = |arguments, cx| Ok(of_row(&arguments[0], cx));
+    DEFINED = |arguments, _| Ok(Datum::Bool(lookup(&arguments[0], arguments.get(1)).is_some_and(|value| value.kind() != "null")));
+    SLICE = |arguments, _| Ok(selected(&arguments[0], &arguments[1], true));
+    SLICE_ARRAY = |arguments, cx| {
         let mut all = Column::new(TypeId::TEXT);
-        for key in texts(&it[1]) {
-            all.push(&part(found(&it[0], key.as_ref()), true));
+        for key in texts(&arguments[1]) {
+            all.push(&part(lookup(&arguments[0], key.as_ref()), true));
             cx.meter.afford(all.size_bytes())?;
         }
-        shaped(dimensions(&it[1]), all)
+        shaped(dimensions(&arguments[1]), all)
     };
-    DELETE = |it, _| Ok(pack(pairs(&it[0]).filter(|pair| Some(pair.0) != it[1].as_str())));
-    DELETE_ARRAY = |it, _| Ok(selected(&it[0], &it[1], false));
-    DELETE_HSTORE = |it, _| {
-        let others: phantom_base::Set<_> = pairs(&it[1]).collect();
-        Ok(pack(pairs(&it[0]).filter(|pair| !others.contains(pair))))
+    DELETE = |arguments, _| Ok(pack(pairs(&arguments[0]).filter(|pair| Some(pair.0) != arguments[1].as_str())));
+    DELETE_ARRAY = |arguments, _| Ok(selected(&arguments[0], &arguments[1], false));
+    DELETE_HSTORE = |arguments, _| {
+        let others: phantom_base::Set<_> = pairs(&arguments[1]).collect();
+        Ok(pack(pairs(&arguments[0]).filter(|pair| !others.contains(pair))))
     };
-    CONCAT = |it, _| Ok(pack(pairs(&it[1]).chain(pairs(&it[0]))));
-    ASSIGN = |it, _| {
+    CONCAT = |arguments, _| Ok(pack(pairs(&arguments[1]).chain(pairs(&arguments[0]))));
+    ASSIGN = |arguments, _| {
         let message = "hstore subscript in assignment must not be null";
-        let key = it[2].as_str().ok_or_else(|| Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message))?;
-        Ok(pack([(key, it[1].as_str())].into_iter().chain(it[..1].iter().filter(|old| !old.is_null()).flat_map(pairs))))
+        let key = arguments[2].as_str().ok_or_else(|| Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message))?;
+        Ok(pack([(key, arguments[1].as_str())].into_iter().chain(arguments[..1].iter().filter(|old| !old.is_null()).flat_map(pairs))))
     };
-    AKEYS = |it, _| Ok(list(keys(&it[0])));
-    AVALS = |it, _| Ok(list(values(&it[0])));
-    TO_ARRAY = |it, _| Ok(list(alternating(&it[0])));
-    TO_MATRIX = |it, _| shaped(&[pairs(&it[0]).len() as i32, 2].map(|length| Dimension { length, lower: 1 }), alternating(&it[0]));
-    TO_JSONB = |it, _| Ok(Datum::Jsonb(jsonb(&it[0]).to_owned()));
-    TO_JSON_LOOSE = |it, _| Ok(Datum::Json(loose(&it[0]).into()));
-    TO_JSONB_LOOSE = |it, _| json::parse(&loose(&it[0])).map(made);
+    AKEYS = |arguments, _| Ok(list(keys(&arguments[0])));
+    AVALS = |arguments, _| Ok(list(values(&arguments[0])));
+    TO_ARRAY = |arguments, _| Ok(list(alternating(&arguments[0])));
+    TO_MATRIX = |arguments, _| shaped(&[pairs(&arguments[0]).len() as i32, 2].map(|length| Dimension { length, lower: 1 }), alternating(&arguments[0]));
+    TO_JSONB = |arguments, _| Ok(Datum::Jsonb(jsonb(&arguments[0]).to_owned()));
+    TO_JSON_LOOSE = |arguments, _| Ok(Datum::Json(loose(&arguments[0]).into()));
+    TO_JSONB_LOOSE = |arguments, _| json::parse(&loose(&arguments[0])).map(jsonb_datum);
 }
 
-const SKEYS: RowsFn = |_, it, _| Ok(Whole::of(vec![keys(&it[0])]));
-const SVALS: RowsFn = |_, it, _| Ok(Whole::of(vec![values(&it[0])]));
-const EACH: RowsFn = |_, it, _| Ok(Whole::of(vec![keys(&it[0]), values(&it[0])]));
+const SKEYS: RowsFn = |_, arguments, _| Ok(MaterializedRows::of(vec![keys(&arguments[0])]));
+const SVALS: RowsFn = |_, arguments, _| Ok(MaterializedRows::of(vec![values(&arguments[0])]));
+const EACH: RowsFn =
+    |_, arguments, _| Ok(MaterializedRows::of(vec![keys(&arguments[0]), values(&arguments[0])]));
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[

@@ -40,13 +40,13 @@ fn json_text(datum: &Datum) -> &str {
     }
 }
 
-fn made(bytes: Vec<u8>) -> Datum {
+fn jsonb_datum(bytes: Vec<u8>) -> Datum {
     Datum::Jsonb(bytes.into())
 }
 
 /// The casts between `json` and `jsonb`.
 const JSON_JSONB: Kernel =
-    Kernel::scalar(|arguments, _| json::parse(json_text(&arguments[0])).map(made));
+    Kernel::scalar(|arguments, _| json::parse(json_text(&arguments[0])).map(jsonb_datum));
 pub(crate) const JSONB_JSON: Kernel = Kernel::scalar(|arguments, _| {
     let mut out = String::new();
     json::write_text(jsonb(&arguments[0]), &mut out);
@@ -153,9 +153,9 @@ fn parts(text: &str) -> Result<Parts<'_>> {
             tokens.next()?;
             next = tokens.next()?;
         }
-        let (start, _) = tokens.place();
+        let (start, _) = tokens.last_span();
         tokens.value(next, 0, false)?;
-        let value = &text[start..tokens.place().1];
+        let value = &text[start..tokens.last_span().1];
         match name {
             Some(name) => members.push((name, value)),
             None => elements.push(value),
@@ -224,9 +224,10 @@ fn text_along_path(arguments: &[Datum], as_text: bool) -> Result<Datum> {
     text_part(found, as_text)
 }
 
-fn length(of: Option<usize>, is_scalar: bool) -> Result<Datum> {
+fn length(array_length: Option<usize>, is_scalar: bool) -> Result<Datum> {
     let what = if is_scalar { "scalar" } else { "non-array" };
-    let count = of.ok_or_else(|| invalid(format!("cannot get array length of a {what}")))?;
+    let count =
+        array_length.ok_or_else(|| invalid(format!("cannot get array length of a {what}")))?;
     Ok(Datum::Int4(count as i32))
 }
 
@@ -304,21 +305,21 @@ pub(crate) const JSONB_EXISTS_ALL: Kernel = Kernel::scalar(|arguments, _| {
 });
 
 const JSONB_CONCAT: Kernel = Kernel::scalar(|arguments, _| {
-    Ok(made(json::concat(jsonb(&arguments[0]), jsonb(&arguments[1]))))
+    Ok(jsonb_datum(json::concat(jsonb(&arguments[0]), jsonb(&arguments[1]))))
 });
 const JSONB_DELETE: Kernel = Kernel::scalar(|arguments, _| {
-    json::without(jsonb(&arguments[0]), &[Text::of(&arguments[1])]).map(made)
+    json::without(jsonb(&arguments[0]), &[Text::of(&arguments[1])]).map(jsonb_datum)
 });
 const JSONB_DELETE_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
     let names = texts(&arguments[1]);
     let names: Vec<&str> = names.iter().flatten().map(Text::of).collect();
-    json::without(jsonb(&arguments[0]), &names).map(made)
+    json::without(jsonb(&arguments[0]), &names).map(jsonb_datum)
 });
 const JSONB_DELETE_IDX: Kernel = Kernel::scalar(|arguments, _| {
-    json::without_element(jsonb(&arguments[0]), Int4::of(&arguments[1])).map(made)
+    json::without_element(jsonb(&arguments[0]), Int4::of(&arguments[1])).map(jsonb_datum)
 });
 const JSONB_STRIP_NULLS: Kernel =
-    Kernel::scalar(|arguments, _| Ok(made(json::without_nulls(jsonb(&arguments[0])))));
+    Kernel::scalar(|arguments, _| Ok(jsonb_datum(json::without_nulls(jsonb(&arguments[0])))));
 const JSONB_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
     let mut out = String::new();
     json::write_pretty(jsonb(&arguments[0]), &mut out);
@@ -337,7 +338,7 @@ fn with_path<T>(datum: &Datum, f: impl FnOnce(&[&str]) -> Result<T>) -> Result<T
 }
 
 const JSONB_DELETE_PATH: Kernel = Kernel::scalar(|arguments, _| {
-    with_path(&arguments[1], |path| json::without_path(jsonb(&arguments[0]), path)).map(made)
+    with_path(&arguments[1], |path| json::without_path(jsonb(&arguments[0]), path)).map(jsonb_datum)
 });
 
 /// `jsonb_set(target, path, value[, create])` and `jsonb_insert(.., behind)`
@@ -354,7 +355,7 @@ fn changed<'a>(
         if path.is_empty() {
             return Ok(arguments[0].clone());
         }
-        json::change(whole, path, change(value, option)).map(made)
+        json::change(whole, path, change(value, option)).map(jsonb_datum)
     })
 }
 
@@ -365,9 +366,9 @@ const JSONB_INSERT: Kernel = Kernel::scalar(|arguments, _| {
     changed(arguments, |value, behind| Change::Insert(value, behind.unwrap_or(false)))
 });
 
-fn cast<T>(datum: &Datum, name: &str, of: impl FnOnce(&View<'_>) -> Option<T>) -> Result<T> {
+fn cast<T>(datum: &Datum, name: &str, extract: impl FnOnce(&View<'_>) -> Option<T>) -> Result<T> {
     let whole = jsonb(datum);
-    of(&whole.view()).ok_or_else(|| {
+    extract(&whole.view()).ok_or_else(|| {
         let kind = if whole.kind() == "number" { "numeric" } else { whole.kind() };
         invalid(format!("cannot cast jsonb {kind} to type {name}"))
     })
@@ -482,7 +483,7 @@ fn to_json(value: &Datum, cx: &EvalContext) -> String {
 
 /// Converts generated JSON text to `json` or `jsonb`.
 fn as_type(text: String, is_jsonb: bool) -> Result<Datum> {
-    if is_jsonb { json::parse(&text).map(made) } else { Ok(Datum::Json(text.into())) }
+    if is_jsonb { json::parse(&text).map(jsonb_datum) } else { Ok(Datum::Json(text.into())) }
 }
 
 const TO_JSON: Kernel = Kernel::scalar(|arguments, cx| as_type(to_json(&arguments[0], cx), false));

@@ -10,7 +10,7 @@ use phantom_types::{Batch, Datum, EvalContext, NO_TYPMOD, TypeId, format, json, 
 
 use super::{Parts, invalid, json_text, jsonb, parts, text_part, write, write_name};
 use crate::builtins::definition::{Function, function, set_function};
-use crate::builtins::sets::{Rows, RowsFn, Whole};
+use crate::builtins::sets::{MaterializedRows, Rows, RowsFn};
 use crate::{Kernel, oids};
 
 /// Builds a row's object from alternating field names and values.
@@ -27,35 +27,60 @@ const OF_FIELDS: Kernel = Kernel::scalar(|arguments, cx| {
 });
 
 /// `json_to_record(object)`. The name and type modifier of each column follow as extra arguments.
-pub(crate) const TO_RECORD: RowsFn = |types, it, cx| {
-    Template::of_columns(types, &it[1..], &Datum::Null)?.rows(types, &it[0], None, cx)
+pub(crate) const TO_RECORD: RowsFn = |types, arguments, cx| {
+    Template::of_columns(types, &arguments[1..], &Datum::Null)?.rows(types, &arguments[0], None, cx)
 };
 /// `json_to_recordset(array)`, with the same extra arguments.
-const TO_RECORDSET: RowsFn = |types, it, cx| {
-    Template::of_columns(types, &it[1..], &Datum::Null)?.rows(types, &it[0], Some("to"), cx)
+const TO_RECORDSET: RowsFn = |types, arguments, cx| {
+    Template::of_columns(types, &arguments[1..], &Datum::Null)?.rows(
+        types,
+        &arguments[0],
+        Some("to"),
+        cx,
+    )
 };
 /// `json_populate_record(row, object)` for the row of a table, with the same extra arguments.
-pub(crate) const POPULATE_ROW: RowsFn =
-    |types, it, cx| Template::of_columns(types, &it[2..], &it[0])?.rows(types, &it[1], None, cx);
+pub(crate) const POPULATE_ROW: RowsFn = |types, arguments, cx| {
+    Template::of_columns(types, &arguments[2..], &arguments[0])?.rows(
+        types,
+        &arguments[1],
+        None,
+        cx,
+    )
+};
 /// `json_populate_recordset(row, array)`, likewise.
-pub(crate) const POPULATE_ROWS: RowsFn = |types, it, cx| {
-    Template::of_columns(types, &it[2..], &it[0])?.rows(types, &it[1], Some("populate"), cx)
+pub(crate) const POPULATE_ROWS: RowsFn = |types, arguments, cx| {
+    Template::of_columns(types, &arguments[2..], &arguments[0])?.rows(
+        types,
+        &arguments[1],
+        Some("populate"),
+        cx,
+    )
 };
 
 /// `json_populate_record(value, object)`, and the `populate_record` of `hstore`.
-pub(crate) const POPULATE_RECORD: Kernel = Kernel::typed(|ty, it, cx| {
-    let template =
-        Template::of_value(ty, &it[0], &format!("{}_populate_record", type_of(&it[1])), cx)?;
-    if it[1].is_null() {
-        return Ok(it[0].clone());
+pub(crate) const POPULATE_RECORD: Kernel = Kernel::typed(|ty, arguments, cx| {
+    let template = Template::of_value(
+        ty,
+        &arguments[0],
+        &format!("{}_populate_record", type_of(&arguments[1])),
+        cx,
+    )?;
+    if arguments[1].is_null() {
+        return Ok(arguments[0].clone());
     }
-    Ok(template.row(&text_of(&it[1], "{}"), type_of(&it[1]), cx)?.remove(0))
+    Ok(template.row(&text_of(&arguments[1], "{}"), type_of(&arguments[1]), cx)?.remove(0))
 });
 
 /// `json_populate_recordset(value, array)`
-const POPULATE_RECORDSET: RowsFn = |types, it, cx| {
-    let name = format!("{}_populate_recordset", type_of(&it[1]));
-    Template::of_value(types[0], &it[0], &name, cx)?.rows(types, &it[1], Some("populate"), cx)
+const POPULATE_RECORDSET: RowsFn = |types, arguments, cx| {
+    let name = format!("{}_populate_recordset", type_of(&arguments[1]));
+    Template::of_value(types[0], &arguments[0], &name, cx)?.rows(
+        types,
+        &arguments[1],
+        Some("populate"),
+        cx,
+    )
 };
 
 fn type_of(whole: &Datum) -> TypeId {
@@ -132,7 +157,8 @@ impl Template {
         Ok(Self { defaults: unpacked(base, &fields)?, fields, packed_as: Some(ty) })
     }
 
-    /// The row of an object, or the rows of an array if `verb` names a function of sets.
+    /// The row of an object, or the rows of an array if `verb` is set. `verb` is the word in the name of the
+    /// `*_recordset` function, for errors.
     fn rows(
         &self,
         types: &[TypeId],
@@ -145,16 +171,16 @@ impl Template {
             Some(verb) => objects_of(&text, source, verb)?,
             None => vec![&*text],
         };
-        let (mut rows, held, mut bytes) = (Batch::with_types(types), cx.meter.held(), 0);
+        let (mut rows, held_bytes, mut bytes) = (Batch::with_types(types), cx.meter.held(), 0);
         for object in objects {
             let row = self.row(object, source, cx)?;
             // Count every field, since even empty objects expand to full-width rows.
-            bytes += row.iter().map(|it| size_of::<Datum>() + it.heap_bytes()).sum::<usize>();
-            cx.meter.keep(held, bytes)?;
+            bytes += row.iter().map(|value| size_of::<Datum>() + value.heap_bytes()).sum::<usize>();
+            cx.meter.keep(held_bytes, bytes)?;
             rows.push_row(&row);
         }
-        cx.meter.settle(held);
-        Ok(Whole::of(rows.into_columns()))
+        cx.meter.settle(held_bytes);
+        Ok(MaterializedRows::of(rows.into_columns()))
     }
 
     fn row(&self, object: &str, source: TypeId, cx: &EvalContext) -> Result<Vec<Datum>> {
@@ -176,7 +202,9 @@ impl Template {
                         default,
                         cx,
                     )?;
-                    text.map_or(Ok(Datum::Null), |it| format::read_text(*ty, *typmod, &it, cx))?
+                    text.map_or(Ok(Datum::Null), |input| {
+                        format::read_text(*ty, *typmod, &input, cx)
+                    })?
                 }
             };
             bytes += value.heap_bytes();
@@ -185,7 +213,7 @@ impl Template {
         }
         let Some(ty) = self.packed_as else { return Ok(row) };
         let (types, names): (Vec<_>, Vec<_>) =
-            self.fields.iter().map(|it| (it.ty, it.name.as_str())).unzip();
+            self.fields.iter().map(|field| (field.ty, field.name.as_str())).unzip();
         Ok(vec![record::pack(ty, &types, &row, if ty == TypeId::RECORD { &names } else { &[] })?])
     }
 }
@@ -193,7 +221,7 @@ impl Template {
 /// The elements of an array of objects.
 fn objects_of<'a>(array: &'a str, source: TypeId, verb: &str) -> Result<Vec<&'a str>> {
     let what = match parts(array)? {
-        Parts::Array(objects) if objects.iter().all(|it| it.starts_with('{')) => {
+        Parts::Array(objects) if objects.iter().all(|element| element.starts_with('{')) => {
             return Ok(objects);
         }
         Parts::Array(_) => {

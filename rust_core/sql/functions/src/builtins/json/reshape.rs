@@ -4,24 +4,24 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_types::json::{Token, Tokens, View};
 use phantom_types::{Datum, EvalContext, TypeId, json};
 
-use super::{JSONB_DELETE_PATH, JSONB_SET, as_type, invalid, made, to_json};
+use super::{JSONB_DELETE_PATH, JSONB_SET, as_type, invalid, jsonb_datum, to_json};
 use crate::Kernel;
-use crate::builtins::arrays::given;
+use crate::builtins::arrays::strict_array;
 use crate::builtins::definition::{Function, function};
 use crate::builtins::lanes::{Bool, Kind};
 
-/// The keys and values of `json_object`, in turns.
+/// The keys and values of `json_object`, alternating.
 fn members(arguments: &[Datum]) -> Result<Vec<Datum>> {
-    let first = given(&arguments[0]);
+    let first = strict_array(&arguments[0]);
     let at = |at| first.elements().datum(at);
-    let message = match (first.dimensions(), arguments.get(1).map(given)) {
+    let message = match (first.dimensions(), arguments.get(1).map(strict_array)) {
         ([_], None) if first.len() % 2 == 1 => "array must have even number of elements",
         ([_, columns], None) if columns.length != 2 => "array must have two columns",
         ([] | [_] | [_, _], None) => return Ok((0..first.len()).map(at).collect()),
         (shape @ ([] | [_]), Some(values)) if values.dimensions().len() == shape.len() => {
             if values.len() == first.len() {
                 return Ok((0..first.len())
-                    .flat_map(|it| [at(it), values.elements().datum(it)])
+                    .flat_map(|row| [at(row), values.elements().datum(row)])
                     .collect());
             }
             "mismatched array dimensions"
@@ -57,7 +57,7 @@ fn with_lines(text: &str) -> Result<String> {
             Token::Sign('[' | '{') => depth += 1,
             Token::Sign(']' | '}') => depth -= 1,
             Token::Sign(',') if depth == 1 => {
-                let (_, end) = tokens.place();
+                let (_, end) = tokens.last_span();
                 out.extend([&text[copied..end], "\n "]);
                 copied = end;
             }
@@ -88,7 +88,7 @@ pub(crate) fn rewritten(
     let mut key = String::new();
     loop {
         let token = tokens.next()?;
-        let (start, end) = tokens.place();
+        let (start, end) = tokens.last_span();
         let strips_null = if key.is_empty() {
             strip == Strip::All && !out.is_empty()
         } else {
@@ -126,7 +126,7 @@ fn set_lax(arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
         Some(_) if !arguments[2].is_null() => call(JSONB_SET, &arguments[..4]),
         Some("use_json_null") => {
             let mut with_null = arguments[..4].to_vec();
-            with_null[2] = made(json::scalar(&View::Null));
+            with_null[2] = jsonb_datum(json::scalar(&View::Null));
             call(JSONB_SET, &with_null)
         }
         Some("delete_key") => call(JSONB_DELETE_PATH, &arguments[..2]),
@@ -144,15 +144,15 @@ fn set_lax(arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
 }
 
 kernels! {
-    TO_LINES = |it, cx| {
-        let text = to_json(&it[0], cx);
-        as_type(if Bool::of(&it[1]) { with_lines(&text)? } else { text }, false)
+    TO_LINES = |arguments, cx| {
+        let text = to_json(&arguments[0], cx);
+        as_type(if Bool::of(&arguments[1]) { with_lines(&text)? } else { text }, false)
     };
-    STRIP_NULLS = |it, cx| {
-        let strip = if it.get(1).is_some_and(Bool::of) { Strip::All } else { Strip::Members };
-        rewritten(&it[0], strip, cx, Ok)
+    STRIP_NULLS = |arguments, cx| {
+        let strip = if arguments.get(1).is_some_and(Bool::of) { Strip::All } else { Strip::Members };
+        rewritten(&arguments[0], strip, cx, Ok)
     };
-    SET_LAX = |it, cx| set_lax(it, cx);
+    SET_LAX = |arguments, cx| set_lax(arguments, cx);
 }
 
 #[rustfmt::skip] // A line a function.

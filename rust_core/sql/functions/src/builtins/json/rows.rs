@@ -6,17 +6,20 @@ use phantom_types::{Column, Datum, TypeId};
 
 use super::{Parts, invalid, json_text, jsonb, part, parts, text_part};
 use crate::builtins::definition::{Function, set_function};
-use crate::builtins::sets::{Rows, RowsFn, Whole};
+use crate::builtins::sets::{MaterializedRows, Rows, RowsFn};
 
 /// Collects rows into columns of these types.
-fn made(types: &[TypeId], rows: impl Iterator<Item = Result<Vec<Datum>>>) -> Result<Box<dyn Rows>> {
+fn collect_rows(
+    types: &[TypeId],
+    rows: impl Iterator<Item = Result<Vec<Datum>>>,
+) -> Result<Box<dyn Rows>> {
     let mut columns: Vec<Column> = types.iter().map(|ty| Column::new(*ty)).collect();
     for row in rows {
         for (column, value) in columns.iter_mut().zip(row?) {
             column.push(&value);
         }
     }
-    Ok(Whole::of(columns))
+    Ok(MaterializedRows::of(columns))
 }
 
 /// The elements of an array.
@@ -26,7 +29,7 @@ fn elements(types: &[TypeId], whole: &Datum, name: &str) -> Result<Box<dyn Rows>
         return match parts(text)? {
             Parts::Array(elements) => {
                 let row = |one| text_part(Some(one), as_text).map(|value| vec![value]);
-                made(types, elements.into_iter().map(row))
+                collect_rows(types, elements.into_iter().map(row))
             }
             Parts::Object(_) => Err(invalid(format!("cannot call {name} on a non-array"))),
             Parts::Scalar => Err(invalid(format!("cannot call {name} on a scalar"))),
@@ -34,7 +37,7 @@ fn elements(types: &[TypeId], whole: &Datum, name: &str) -> Result<Box<dyn Rows>
     }
     match jsonb(whole).view() {
         View::Array(items) => {
-            made(types, items.iter().map(|one| Ok(vec![part(Some(one), as_text)])))
+            collect_rows(types, items.iter().map(|one| Ok(vec![part(Some(one), as_text)])))
         }
         View::Object(_) => Err(invalid("cannot extract elements from an object")),
         _ => Err(invalid("cannot extract elements from a scalar")),
@@ -46,7 +49,7 @@ fn members(types: &[TypeId], whole: &Datum, name: &str) -> Result<Box<dyn Rows>>
     let as_text = types[1] == TypeId::TEXT;
     if let Datum::Json(_) = whole {
         return match parts(json_text(whole))? {
-            Parts::Object(members) => made(
+            Parts::Object(members) => collect_rows(
                 types,
                 members.into_iter().map(|(name, value)| {
                     Ok(vec![Datum::text(&name), text_part(Some(value), as_text)?])
@@ -57,7 +60,7 @@ fn members(types: &[TypeId], whole: &Datum, name: &str) -> Result<Box<dyn Rows>>
         };
     }
     match jsonb(whole).view() {
-        View::Object(members) => made(
+        View::Object(members) => collect_rows(
             types,
             members
                 .iter()
@@ -73,13 +76,15 @@ fn names(types: &[TypeId], whole: &Datum, name: &str) -> Result<Box<dyn Rows>> {
     let row = |name: &str| Ok(vec![Datum::text(name)]);
     if let Datum::Json(text) = whole {
         return match parts(text)? {
-            Parts::Object(members) => made(types, members.iter().map(|(name, _)| row(name))),
+            Parts::Object(members) => {
+                collect_rows(types, members.iter().map(|(name, _)| row(name)))
+            }
             Parts::Array(_) => Err(on("an array")),
             Parts::Scalar => Err(on("a scalar")),
         };
     }
     match jsonb(whole).view() {
-        View::Object(members) => made(types, members.iter().map(|(name, _)| row(name))),
+        View::Object(members) => collect_rows(types, members.iter().map(|(name, _)| row(name))),
         View::Array(_) => Err(on("an array")),
         _ => Err(on("a scalar")),
     }

@@ -5,7 +5,7 @@ use phantom_memory::Meter;
 use phantom_types::json::{Json, View};
 use phantom_types::{Datum, json};
 
-use super::{invalid, jsonb, made, part};
+use super::{invalid, jsonb, jsonb_datum, part};
 use crate::builtins::definition::{Function, function};
 use crate::{Kernel, oids};
 
@@ -38,7 +38,7 @@ pub(crate) const ASSIGN: Kernel = Kernel::scalar(|arguments, cx| {
         return Err(json::too_deep());
     }
     let changed = assigned(whole, (&path, 0), value, &cx.meter)?;
-    if json::is_whole(&changed, 0) { Ok(made(changed)) } else { Err(json::too_deep()) }
+    if json::is_valid(&changed, 0) { Ok(jsonb_datum(changed)) } else { Err(json::too_deep()) }
 });
 
 /// An empty array or object.
@@ -73,7 +73,7 @@ fn assigned(
             let others = members
                 .iter()
                 .filter(|(name, _)| name != step)
-                .map(|(name, it)| (name, it.bytes()));
+                .map(|(name, member)| (name, member.bytes()));
             Ok(json::object(others.chain([(step.as_str(), &new[..])]).collect()))
         }
         View::Array(items) => {

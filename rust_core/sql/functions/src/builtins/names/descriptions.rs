@@ -21,7 +21,7 @@ const TYPE_NAMES: Kernel = Kernel::scalar(|arguments, cx| {
 
 /// `pg_index_column_has_property(index, column, property)`
 const INDEX_COLUMN_PROPERTY: Kernel = Kernel::scalar(|arguments, cx| {
-    let column = arguments[1].as_i64().and_then(|it| u16::try_from(it).ok()).unwrap_or(0);
+    let column = arguments[1].as_i64().and_then(|number| u16::try_from(number).ok()).unwrap_or(0);
     let Some(order) =
         cx.format.names.definition(Definition::IndexOrder(oid_of(&arguments[0])?, column))
     else {
@@ -40,7 +40,7 @@ const INDEX_COLUMN_PROPERTY: Kernel = Kernel::scalar(|arguments, cx| {
 /// `phantom.conflict_query(oid)`, for `phantomdb verify`.
 const CONFLICT_QUERY: Kernel = Kernel::scalar(|arguments, cx| {
     let query = cx.format.names.definition(Definition::ConflictQuery(oid_of(&arguments[0])?));
-    Ok(query.map_or(Datum::Null, |it| Datum::text(&it)))
+    Ok(query.map_or(Datum::Null, |text| Datum::text(&text)))
 });
 /// `pg_get_statisticsobjdef(oid)`
 const STATISTICS: Kernel =
@@ -68,7 +68,7 @@ const STATISTICS_EXPRESSIONS: Kernel = Kernel::scalar(|arguments, cx| {
 const STATISTICS_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     let name =
         cx.format.names.definition(Definition::StatisticsVisibleName(oid_of(&arguments[0])?));
-    Ok(name.map_or(Datum::Null, |it| Datum::Bool(!it.is_empty())))
+    Ok(name.map_or(Datum::Null, |text| Datum::Bool(!text.is_empty())))
 });
 
 #[rustfmt::skip] // A line a function.

@@ -6,7 +6,7 @@ use crate::Kernel;
 use crate::builtins::definition::{Function, function};
 use crate::builtins::lanes::{Int4, Kind, Text};
 
-/// By number: the name, the most bytes of a character, and the aliases.
+/// The encodings, indexed by number. Each has its name, the maximum bytes of a character, and its aliases.
 const ENCODINGS: [(&str, i32, &str); 42] = [
     ("SQL_ASCII", 1, ""),
     ("EUC_JP", 3, ""),
@@ -58,21 +58,22 @@ fn numbered(number: &Datum) -> Option<(&'static str, i32, &'static str)> {
 
 /// A name without its case and punctuation.
 fn plain(name: &str) -> String {
-    name.to_ascii_lowercase().replace(|it: char| !it.is_ascii_alphanumeric(), "")
+    name.to_ascii_lowercase().replace(|character: char| !character.is_ascii_alphanumeric(), "")
 }
 
-pub(super) const NAME: Kernel =
-    Kernel::scalar(|it, _| Ok(Datum::text(numbered(&it[0]).map_or("", |(name, ..)| name))));
-const MAX_LENGTH: Kernel = Kernel::scalar(|it, _| {
-    Ok(numbered(&it[0]).map_or(Datum::Null, |(_, length, _)| Datum::Int4(length)))
+pub(super) const NAME: Kernel = Kernel::scalar(|arguments, _| {
+    Ok(Datum::text(numbered(&arguments[0]).map_or("", |(name, ..)| name)))
 });
-const NUMBER: Kernel = Kernel::scalar(|it, _| {
-    let mut wanted = plain(Text::of(&it[0]));
-    if let Some(page) = wanted.strip_prefix("windows").filter(|it| !it.is_empty()) {
+const MAX_LENGTH: Kernel = Kernel::scalar(|arguments, _| {
+    Ok(numbered(&arguments[0]).map_or(Datum::Null, |(_, length, _)| Datum::Int4(length)))
+});
+const NUMBER: Kernel = Kernel::scalar(|arguments, _| {
+    let mut wanted = plain(Text::of(&arguments[0]));
+    if let Some(page) = wanted.strip_prefix("windows").filter(|suffix| !suffix.is_empty()) {
         wanted = format!("win{page}");
     }
     let found = (0..).zip(ENCODINGS).find(|(_, (name, _, aliases))| {
-        plain(name) == wanted || aliases.split_whitespace().any(|it| it == wanted)
+        plain(name) == wanted || aliases.split_whitespace().any(|alias| alias == wanted)
     });
     Ok(Datum::Int4(found.map_or(-1, |(number, _)| number)))
 });

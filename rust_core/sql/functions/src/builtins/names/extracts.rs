@@ -6,7 +6,7 @@ use phantom_types::{Array, Batch, Datum, TypeId};
 use crate::Kernel;
 use crate::builtins::definition::{Function, function, set_function};
 use crate::builtins::lanes::{Kind, Text};
-use crate::builtins::sets::{RowsFn, Whole};
+use crate::builtins::sets::{MaterializedRows, RowsFn};
 
 fn array_of<'a>(words: impl Iterator<Item = &'a str>) -> Datum {
     let words: Vec<Datum> = words.map(Datum::text).collect();
@@ -41,7 +41,7 @@ const REFERENCES: RowsFn = |types, _, cx| {
 
     let mut rows = Batch::with_types(types);
     FOREIGN_KEYS.lines().filter_map(row_of).for_each(|row| rows.push_row(&row));
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 #[rustfmt::skip] // A line a function.

@@ -25,13 +25,15 @@ fn labels(ty: TypeId, cx: &EvalContext) -> Vec<Datum> {
 }
 
 /// `enum_first(anyenum)`
-const ENUM_FIRST: Kernel =
-    Kernel::typed(|ty, _, cx| labels(ty, cx).first().cloned().ok_or_else(|| has_none(ty, cx)));
+const ENUM_FIRST: Kernel = Kernel::typed(|ty, _, cx| {
+    labels(ty, cx).first().cloned().ok_or_else(|| empty_enum_error(ty, cx))
+});
 /// `enum_last(anyenum)`
-const ENUM_LAST: Kernel =
-    Kernel::typed(|ty, _, cx| labels(ty, cx).last().cloned().ok_or_else(|| has_none(ty, cx)));
+const ENUM_LAST: Kernel = Kernel::typed(|ty, _, cx| {
+    labels(ty, cx).last().cloned().ok_or_else(|| empty_enum_error(ty, cx))
+});
 
-fn has_none(ty: TypeId, cx: &EvalContext) -> Error {
+fn empty_enum_error(ty: TypeId, cx: &EvalContext) -> Error {
     let name = cx.format.names.type_name(ty, NO_TYPMOD).unwrap_or_default();
     let message = format!("enum {name} contains no values");
     Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
@@ -42,13 +44,15 @@ fn has_none(ty: TypeId, cx: &EvalContext) -> Error {
 const ENUM_RANGE: Kernel = Kernel::typed(|ty, arguments, cx| Ok(range(ty, arguments, cx)));
 
 fn range(ty: TypeId, arguments: &[Datum], cx: &EvalContext) -> Datum {
-    let mut found = labels(ty.user_type().unwrap_or(ty), cx);
+    let mut in_range = labels(ty.user_type().unwrap_or(ty), cx);
     if let [first, last] = arguments {
-        let bound = |of: &Datum, unbound| if of.is_null() { unbound } else { Oid::of(of) };
+        let bound = |label_datum: &Datum, unbound| {
+            if label_datum.is_null() { unbound } else { Oid::of(label_datum) }
+        };
         let within = bound(first, 0)..=bound(last, u32::MAX);
-        found.retain(|label| within.contains(&Oid::of(label)));
+        in_range.retain(|label| within.contains(&Oid::of(label)));
     }
-    let array = if found.is_empty() { Array::empty(ty) } else { Array::of(ty, &found) };
+    let array = if in_range.is_empty() { Array::empty(ty) } else { Array::of(ty, &in_range) };
     Datum::Array(array.into())
 }
 

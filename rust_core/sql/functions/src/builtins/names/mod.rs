@@ -75,7 +75,9 @@ const FORMAT_TYPE: Kernel = Kernel::scalar(|arguments, cx| {
         Some(TypeId::BIT_ARRAY) if is_unbounded => Some("\"bit\"[]".to_owned()),
         ty => ty.and_then(|ty| cx.format.names.type_name(ty, typmod)),
     };
-    let name = name.or_else(|| cx.format.names.any_type_name(oid)).map(|it| cx.format.requoted(it));
+    let name = name
+        .or_else(|| cx.format.names.any_type_name(oid))
+        .map(|type_name| cx.format.requoted(type_name));
     Ok(Datum::text(&name.unwrap_or_else(|| if oid == 0 { "-" } else { "???" }.to_owned())))
 });
 

@@ -9,7 +9,7 @@ use super::system::database_of;
 use crate::Kernel;
 use crate::builtins::definition::{Function, function, set_function};
 use crate::builtins::lanes::{Kind, Text};
-use crate::builtins::sets::{RowsFn, Whole};
+use crate::builtins::sets::{MaterializedRows, RowsFn};
 
 /// `acldefault("char", oid)`: the default privileges for a kind of object, first those of PUBLIC
 /// and then the owner's.
@@ -37,7 +37,7 @@ const DEFAULT_RIGHTS: Kernel = Kernel::scalar(|arguments, cx| {
         .format
         .names
         .role_name(owner)
-        .map_or_else(|| owner.to_string(), |it| phantom_types::quoted(&it));
+        .map_or_else(|| owner.to_string(), |role| phantom_types::quoted(&role));
     let mut rights = Vec::new();
     if !everybodys.is_empty() {
         rights.push(Datum::text(&format!("={everybodys}/{name}")));
@@ -49,32 +49,37 @@ const DEFAULT_RIGHTS: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(Datum::Array(rights.into()))
 });
 
-/// Whether any privilege in the list `wanted` is held. Each may end in WITH GRANT OPTION, and must
-/// be in `known`. `held` is `None` if the object does not exist.
-fn has_one(known: &[Right], wanted: &str, held: Option<(u16, u16)>) -> Result<Datum> {
+/// Whether any privilege in the list `wanted` is held. Each may end in WITH GRANT OPTION, and must be in
+/// `applicable`. `held` has the bitmasks of the role's privileges and of its grant options, or is `None` if
+/// the object does not exist.
+fn has_any_privilege(
+    applicable: &[Right],
+    wanted: &str,
+    held: Option<(u16, u16)>,
+) -> Result<Datum> {
     let mut has = false;
     for word in wanted.split(',').map(str::trim) {
         let upper = word.to_ascii_uppercase();
-        let (name, of_options) = match upper.strip_suffix(" WITH GRANT OPTION") {
+        let (name, needs_grant_option) = match upper.strip_suffix(" WITH GRANT OPTION") {
             Some(name) => (name.trim_end(), true),
             None => (&*upper, false),
         };
         // RULE is an obsolete privilege that is accepted and never held.
-        if name == "RULE" && known.contains(&Right::Trigger) {
+        if name == "RULE" && applicable.contains(&Right::Trigger) {
             continue;
         }
         let right = Right::named(name)
-            .filter(|right| known.contains(right))
+            .filter(|right| applicable.contains(right))
             .ok_or_else(|| unknown_privilege(word))?;
         let (rights, options) = held.unwrap_or_default();
-        has |= if of_options { options } else { rights } & right as u16 != 0;
+        has |= if needs_grant_option { options } else { rights } & right as u16 != 0;
     }
     Ok(if held.is_some() { Datum::Bool(has) } else { Datum::Null })
 }
 
 /// Splits the arguments of a `has_*_privilege` call into the optional role, the object and the
 /// privilege list.
-fn asked<'a>(
+fn split_arguments<'a>(
     arguments: &'a [Datum],
     cx: &EvalContext,
 ) -> Result<(Option<u32>, &'a Datum, &'a str)> {
@@ -118,27 +123,27 @@ const OF_COLUMNS: [Right; 4] = [Right::Select, Right::Insert, Right::Update, Rig
 const OF_SEQUENCES: [Right; 3] = [Right::Usage, Right::Select, Right::Update];
 
 const HAS_TABLE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, table, wanted) = asked(arguments, cx)?;
+    let (role, table, wanted) = split_arguments(arguments, cx)?;
     let table = Securable::Relation(relation_of(table, cx)?);
-    has_one(&OF_TABLES, wanted, cx.format.names.rights(role, table))
+    has_any_privilege(&OF_TABLES, wanted, cx.format.names.rights(role, table))
 });
 
 const HAS_ANY_COLUMN_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, table, wanted) = asked(arguments, cx)?;
+    let (role, table, wanted) = split_arguments(arguments, cx)?;
     let table = Securable::AnyColumn(relation_of(table, cx)?);
-    has_one(&OF_COLUMNS, wanted, cx.format.names.rights(role, table))
+    has_any_privilege(&OF_COLUMNS, wanted, cx.format.names.rights(role, table))
 });
 const HAS_SEQUENCE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, sequence, wanted) = asked(arguments, cx)?;
+    let (role, sequence, wanted) = split_arguments(arguments, cx)?;
     let oid = relation_of(sequence, cx)?;
     if let (Datum::Text(name), None) = (sequence, cx.format.names.sequence(oid)) {
         let message = format!("\"{name}\" is not a sequence");
         return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
     }
-    has_one(&OF_SEQUENCES, wanted, cx.format.names.rights(role, Securable::Relation(oid)))
+    has_any_privilege(&OF_SEQUENCES, wanted, cx.format.names.rights(role, Securable::Relation(oid)))
 });
 const HAS_SCHEMA_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, schema, wanted) = asked(arguments, cx)?;
+    let (role, schema, wanted) = split_arguments(arguments, cx)?;
     let oid = match schema {
         Datum::Text(name) => cx.format.names.schema(name).ok_or_else(|| {
             let message = format!("schema \"{name}\" does not exist");
@@ -147,11 +152,11 @@ const HAS_SCHEMA_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
         oid => oid_of(oid)?,
     };
     let held = cx.format.names.rights(role, Securable::Schema(oid));
-    has_one(&[Right::Create, Right::Usage], wanted, held)
+    has_any_privilege(&[Right::Create, Right::Usage], wanted, held)
 });
 /// `has_function_privilege`. Every role may execute the built-in functions.
 const HAS_FUNCTION_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, function, wanted) = asked(arguments, cx)?;
+    let (role, function, wanted) = split_arguments(arguments, cx)?;
     let names = &cx.format.names;
     let oid = match function {
         Datum::Text(name) => read_checked(TypeId::REGPROCEDURE, name, names)?,
@@ -159,14 +164,15 @@ const HAS_FUNCTION_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     };
     let built_in = || names.routine(oid).map(|_| (Right::Execute as u16, 0));
     let held = names.rights(role, Securable::Routine(oid)).or_else(built_in);
-    has_one(&[Right::Execute], wanted, held)
+    has_any_privilege(&[Right::Execute], wanted, held)
 });
 /// `pg_has_role([role,] role, text)`: whether one role is a member of another, or has its
 /// privileges.
 const HAS_ROLE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, other, wanted) = asked(arguments, cx)?;
+    let (role, other, wanted) = split_arguments(arguments, cx)?;
     let names = &cx.format.names;
-    let (role, other) = (role.or(names.asker()).unwrap_or(10), role_of(other, cx)?);
+    // 10 is the OID of the bootstrap superuser.
+    let (role, other) = (role.or(names.current_role()).unwrap_or(10), role_of(other, cx)?);
     let mut has = false;
     for word in wanted.split(',').map(str::trim) {
         has |= match word.to_ascii_uppercase().as_str() {
@@ -184,22 +190,22 @@ const HAS_ROLE: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(Datum::Bool(has))
 });
 const HAS_DATABASE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, database, wanted) = asked(arguments, cx)?;
+    let (role, database, wanted) = split_arguments(arguments, cx)?;
     let held = cx.format.names.rights(role, Securable::Database(database_of(database, cx)?));
-    has_one(&[Right::Create, Right::Temporary, Right::Connect], wanted, held)
+    has_any_privilege(&[Right::Create, Right::Temporary, Right::Connect], wanted, held)
 });
 
 /// `has_column_privilege([role,] table, column, text)`
 const HAS_COLUMN_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let mut arguments = arguments.to_vec();
     let column = arguments.remove(arguments.len() - 2);
-    let (role, table, wanted) = asked(&arguments, cx)?;
+    let (role, table, wanted) = split_arguments(&arguments, cx)?;
     let (oid, names) = (relation_of(table, cx)?, &cx.format.names);
     let is_of_system = |name: &str| {
         ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"].contains(&name)
             && names.column_number(oid, name).is_none()
     };
-    let object = match (&column, names.whole_name(oid)) {
+    let object = match (&column, names.schema_and_name(oid)) {
         (Datum::Text(name), Some((_, table))) if !is_of_system(name) => {
             let message = || format!("column \"{name}\" of relation \"{table}\" does not exist");
             Securable::Column(
@@ -215,37 +221,38 @@ const HAS_COLUMN_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
         }
         _ => Securable::Relation(oid),
     };
-    has_one(&OF_COLUMNS, wanted, names.rights(role, object))
+    has_any_privilege(&OF_COLUMNS, wanted, names.rights(role, object))
 });
 
 fn is_superuser(role: Option<u32>, cx: &EvalContext) -> bool {
-    role.or(cx.format.names.asker()).is_none_or(|it| cx.format.names.is_superuser(it))
+    role.or(cx.format.names.current_role()).is_none_or(|oid| cx.format.names.is_superuser(oid))
 }
 
-/// The answer for an object that takes no grants. Superusers have the privilege, and all roles if it `is_public`.
+/// Checks a privilege on an object that takes no grants. Superusers have the privilege, and so do all roles
+/// if `is_public` is true. `None` means that the object does not exist.
 fn has_fixed(
     arguments: &[Datum],
     cx: &EvalContext,
     right: Right,
     is_public: Option<bool>,
 ) -> Result<Datum> {
-    let (role, _, wanted) = asked(arguments, cx)?;
+    let (role, _, wanted) = split_arguments(arguments, cx)?;
     let options = if is_superuser(role, cx) { right as u16 } else { 0 };
-    has_one(
+    has_any_privilege(
         &[right],
         wanted,
-        is_public.map(|it| (if it { right as u16 } else { options }, options)),
+        is_public.map(|is_granted| (if is_granted { right as u16 } else { options }, options)),
     )
 }
 
-/// Whether the object of a call is one of these. An unknown name is an error.
+/// Whether the object that a call names is in `known`, a list of OIDs and names. An unknown name is an error.
 fn is_among(arguments: &[Datum], kind: &str, known: &[(u32, &str)]) -> Result<bool> {
     match &arguments[arguments.len() - 2] {
-        Datum::Text(name) if known.iter().any(|(_, it)| **it == **name) => Ok(true),
+        Datum::Text(name) if known.iter().any(|(_, known_name)| **known_name == **name) => Ok(true),
         Datum::Text(name) => {
             Err(Error::new(sqlstate::UNDEFINED_OBJECT, format!("{kind} \"{name}\" does not exist")))
         }
-        oid => oid_of(oid).map(|oid| known.iter().any(|(it, _)| *it == oid)),
+        oid => oid_of(oid).map(|oid| known.iter().any(|(known_oid, _)| *known_oid == oid)),
     }
 }
 
@@ -254,9 +261,9 @@ const HAS_TYPE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
         Datum::Text(name) => read_checked(TypeId::REGTYPE, name, &cx.format.names)?,
         oid => oid_of(oid)?,
     };
-    let (role, _, wanted) = asked(arguments, cx)?;
+    let (role, _, wanted) = split_arguments(arguments, cx)?;
     if let held @ Some(_) = cx.format.names.rights(role, Securable::Type(oid)) {
-        return has_one(&[Right::Usage], wanted, held);
+        return has_any_privilege(&[Right::Usage], wanted, held);
     }
     has_fixed(arguments, cx, Right::Usage, cx.format.names.any_type_name(oid).map(|_| true))
 });
@@ -279,14 +286,14 @@ const HAS_FOREIGN_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
 
 /// `has_parameter_privilege`, which is about grants, and so true only for superusers.
 const HAS_PARAMETER_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, _, wanted) = asked(arguments, cx)?;
+    let (role, _, wanted) = split_arguments(arguments, cx)?;
     let is_known = |word: &str| {
         matches!(
             word.to_ascii_uppercase().trim_end_matches(" WITH GRANT OPTION"),
             "SET" | "ALTER SYSTEM"
         )
     };
-    match wanted.split(',').map(str::trim).find(|it| !is_known(it)) {
+    match wanted.split(',').map(str::trim).find(|privilege| !is_known(privilege)) {
         Some(word) => Err(unknown_privilege(word)),
         None => Ok(Datum::Bool(is_superuser(role, cx))),
     }
@@ -318,7 +325,7 @@ fn parts_of_item(item: &str) -> Option<[String; 3]> {
     });
     let unquoted = |part: &str| {
         part.strip_prefix('"')
-            .and_then(|it| it.strip_suffix('"'))
+            .and_then(|rest| rest.strip_suffix('"'))
             .unwrap_or(part)
             .replace("\"\"", "\"")
     };
@@ -341,9 +348,9 @@ const EXPLODE: RowsFn = |types, arguments, cx| {
         let [grantee, letters, grantor] = item
             .as_str()
             .and_then(parts_of_item)
-            .filter(|it| it[1].len() <= 32)
+            .filter(|parts| parts[1].len() <= 32)
             .ok_or_else(invalid)?;
-        for (at, letter) in letters.char_indices().filter(|(_, it)| *it != '*') {
+        for (at, letter) in letters.char_indices().filter(|(_, character)| *character != '*') {
             let name = Datum::text(Right::name_of_letter(letter).ok_or_else(invalid)?);
             rows.push_row(&[
                 role(&grantor)?,
@@ -353,7 +360,7 @@ const EXPLODE: RowsFn = |types, arguments, cx| {
             ]);
         }
     }
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 #[rustfmt::skip] // A line a function.

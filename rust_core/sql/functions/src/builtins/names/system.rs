@@ -3,7 +3,7 @@
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::context::catalog_view::{
-    Part, Right, Securable, Sizes, is_temporary, read_checked,
+    RelationPart, Right, Securable, Sizes, is_temporary, read_checked,
 };
 use phantom_types::format::show_stored;
 use phantom_types::{Array, Datum, Definition, EvalContext, FIRST_USER_OID, TypeId};
@@ -13,7 +13,7 @@ use crate::builtins::definition::{Function, function};
 use crate::builtins::lanes::{Bool, Int4, Int8, Kind, Text};
 use crate::{Kernel, oids};
 
-pub(crate) fn known(is_known: bool) -> Datum {
+pub(crate) fn true_or_null(is_known: bool) -> Datum {
     if is_known { Datum::Bool(true) } else { Datum::Null }
 }
 
@@ -34,12 +34,12 @@ const TYPE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
                 .or_else(|| names.is_visible_type(of))
                 .map_or(Datum::Null, Datum::Bool)
         }
-        None => known(TypeId::from_oid(ty.0).is_some()),
+        None => true_or_null(TypeId::from_oid(ty.0).is_some()),
     })
 });
 /// Visibility for kinds of objects that users cannot create, so that only built-in ones exist.
 const SYSTEMS_IS_VISIBLE: Kernel =
-    Kernel::scalar(|arguments, _| Ok(known(oid_of(&arguments[0])? < FIRST_USER_OID)));
+    Kernel::scalar(|arguments, _| Ok(true_or_null(oid_of(&arguments[0])? < FIRST_USER_OID)));
 /// `pg_my_temp_schema()`: 0 until the session has one.
 const TEMPORARY_SCHEMA: Kernel =
     Kernel::scalar(|_, cx| Ok(Datum::Oid(cx.format.names.temporary_oid())));
@@ -74,7 +74,10 @@ const EXPRESSION: Kernel = Kernel::scalar(|arguments, cx| {
         Some(Datum::Bool(true)) => names.brief(oid_of(&arguments[1])?, text),
         _ => None,
     };
-    Ok(Datum::text(&show_stored(&names.named(brief.as_deref().unwrap_or(text)), &cx.format)))
+    Ok(Datum::text(&show_stored(
+        &names.with_object_names(brief.as_deref().unwrap_or(text)),
+        &cx.format,
+    )))
 });
 
 pub(super) fn defined(cx: &EvalContext, of: Definition) -> Datum {
@@ -105,7 +108,8 @@ const VIEW_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
         _ => defined(cx, Definition::View(oid)),
     })
 });
-/// `pg_relation_is_updatable(relation, uses_triggers)`: a bit for each kind of write that it takes.
+/// `pg_relation_is_updatable(relation, uses_triggers)`: a bit for each of UPDATE, INSERT and DELETE that the
+/// relation accepts.
 const RELATION_IS_UPDATABLE: Kernel = Kernel::scalar(|arguments, cx| {
     let (oid, uses_triggers) = (oid_of(&arguments[0])?, Bool::of(&arguments[1]));
     let bits = [(Right::Update, 4), (Right::Insert, 8), (Right::Delete, 16)].into_iter();
@@ -116,7 +120,7 @@ const RELATION_IS_UPDATABLE: Kernel = Kernel::scalar(|arguments, cx| {
 /// `pg_column_is_updatable(relation, number, uses_triggers)`.
 const COLUMN_IS_UPDATABLE: Kernel = Kernel::scalar(|arguments, cx| {
     let (oid, uses_triggers) = (oid_of(&arguments[0])?, Bool::of(&arguments[2]));
-    let column = arguments[1].as_i64().and_then(|it| u16::try_from(it).ok());
+    let column = arguments[1].as_i64().and_then(|number| u16::try_from(number).ok());
     let takes = |write| cx.format.names.is_writable(oid, write, column, uses_triggers);
     Ok(Datum::Bool(
         column > Some(0) && takes(Right::Update) && (!uses_triggers || takes(Right::Delete)),
@@ -159,16 +163,16 @@ const END_SESSION: Kernel = Kernel::scalar(|arguments, cx| signal(arguments, cx,
 
 /// `pg_blocking_pids(pid)`
 const BLOCKING: Kernel = Kernel::scalar(|arguments, cx| {
-    let pids = cx.draws.blocking(Int4::of(&arguments[0]).cast_unsigned());
+    let pids = cx.volatile_state.blocking(Int4::of(&arguments[0]).cast_unsigned());
     let pids =
         pids.ok_or_else(|| Error::unsupported("calling pg_blocking_pids() in this context"))?;
     let pids: Vec<Datum> = pids.iter().map(|pid| Datum::Int4(pid.cast_signed())).collect();
     Ok(Datum::Array(Array::of(TypeId::INT4_ARRAY, &pids).into()))
 });
 
-fn signal(arguments: &[Datum], cx: &EvalContext, ends: bool) -> Result<Datum> {
+fn signal(arguments: &[Datum], cx: &EvalContext, terminates: bool) -> Result<Datum> {
     let pid = Int4::of(&arguments[0]).cast_unsigned();
-    cx.draws.signal(pid, ends).map(Datum::Bool)
+    cx.volatile_state.signal(pid, terminates).map(Datum::Bool)
 }
 
 fn sizes(cx: &EvalContext) -> Result<&dyn Sizes> {
@@ -178,7 +182,7 @@ fn sizes(cx: &EvalContext) -> Result<&dyn Sizes> {
         .ok_or_else(|| Error::unsupported("calling an object size function in this context"))
 }
 
-fn size(arguments: &[Datum], cx: &EvalContext, parts: &[Part]) -> Result<Datum> {
+fn size(arguments: &[Datum], cx: &EvalContext, parts: &[RelationPart]) -> Result<Datum> {
     let (oid, sizes) = (oid_of(&arguments[0])?, sizes(cx)?);
     let sum: Option<u64> = parts.iter().map(|part| sizes.relation(oid, *part)).sum();
     // A relation that is not committed yet has no measured size.
@@ -189,12 +193,14 @@ fn size(arguments: &[Datum], cx: &EvalContext, parts: &[Part]) -> Result<Datum> 
 /// `pg_relation_size(regclass)` and `pg_table_size(regclass)`. Rows are stored by primary key,
 /// which has no separate index.
 pub(crate) const RELATION_SIZE: Kernel =
-    Kernel::scalar(|arguments, cx| size(arguments, cx, &[Part::Own]));
+    Kernel::scalar(|arguments, cx| size(arguments, cx, &[RelationPart::Own]));
 /// `pg_indexes_size(regclass)`
-const INDEXES_SIZE: Kernel = Kernel::scalar(|arguments, cx| size(arguments, cx, &[Part::Indexes]));
+const INDEXES_SIZE: Kernel =
+    Kernel::scalar(|arguments, cx| size(arguments, cx, &[RelationPart::Indexes]));
 /// `pg_total_relation_size(regclass)`
-pub(crate) const TOTAL_SIZE: Kernel =
-    Kernel::scalar(|arguments, cx| size(arguments, cx, &[Part::Own, Part::Indexes]));
+pub(crate) const TOTAL_SIZE: Kernel = Kernel::scalar(|arguments, cx| {
+    size(arguments, cx, &[RelationPart::Own, RelationPart::Indexes])
+});
 /// The OID of the role `pg_read_all_stats`.
 const READ_ALL_STATS: u32 = 3375;
 
@@ -204,7 +210,8 @@ const DATABASE_SIZE: Kernel = Kernel::scalar(|arguments, cx| {
     let Some(bytes) = sizes(cx)?.database(oid) else { return Ok(Datum::Null) };
     let (rights, _) = cx.format.names.rights(None, Securable::Database(oid)).unwrap_or_default();
     let is_monitor = |role| cx.format.names.acts_for(role, READ_ALL_STATS);
-    if rights & Right::Connect as u16 == 0 && !cx.format.names.asker().is_none_or(is_monitor) {
+    if rights & Right::Connect as u16 == 0 && !cx.format.names.current_role().is_none_or(is_monitor)
+    {
         let name = arguments[0].as_str().map_or_else(|| oid.to_string(), str::to_owned);
         let message = format!("permission denied for database {name}");
         return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
@@ -221,6 +228,8 @@ pub(super) fn database_of(database: &Datum, cx: &EvalContext) -> Result<u32> {
     })
 }
 
+/// The units of `pg_size_pretty`, each with the size from which the next unit is used. Above bytes, that size
+/// counts half units.
 const UNITS: [(&str, i128); 6] = [
     ("bytes", 10 * 1024),
     ("kB", 20 * 1024 - 1),
@@ -288,7 +297,7 @@ const COLUMN_COMMENT: Kernel = Kernel::scalar(|arguments, cx| {
 
 /// `pg_relation_size(regclass, fork)`. All bytes count as the main fork.
 const FORK_SIZE: Kernel = Kernel::scalar(|arguments, cx| {
-    let whole = size(arguments, cx, &[Part::Own])?;
+    let whole = size(arguments, cx, &[RelationPart::Own])?;
     match Text::of(&arguments[1]) {
         fork if fork == "main" || whole.is_null() => Ok(whole),
         "fsm" | "vm" | "init" => Ok(Datum::Int8(0)),

@@ -37,19 +37,19 @@ fn includes(whole: &Datum, part: &Datum, is_strict: bool) -> bool {
     whole.includes(part) && !(is_strict && whole.mask == part.mask)
 }
 
-/// The single host with a number that is computed from an address.
+/// The address of a single host, whose bits `number` computes from the given address.
 fn host(value: &Datum, number: fn(Address) -> u128) -> Datum {
-    let of = address(value);
-    Address { number: number(of) & of.all_bits(), mask: of.width, ..of }.pack(TypeId::INET)
+    let inet = address(value);
+    Address { number: number(inet) & inet.all_bits(), mask: inet.width, ..inet }.pack(TypeId::INET)
 }
 
 fn with_mask(arguments: &[Datum]) -> Result<Address> {
-    let (of, wanted) = (address(&arguments[0]), Int4::of(&arguments[1]));
-    let mask = if wanted == -1 { Some(of.width) } else { u8::try_from(wanted).ok() };
-    let mask = mask.filter(|mask| *mask <= of.width);
+    let (inet, wanted) = (address(&arguments[0]), Int4::of(&arguments[1]));
+    let mask = if wanted == -1 { Some(inet.width) } else { u8::try_from(wanted).ok() };
+    let mask = mask.filter(|mask| *mask <= inet.width);
     Ok(Address {
         mask: mask.ok_or_else(|| invalid(format!("invalid mask length: {wanted}")))?,
-        ..of
+        ..inet
     })
 }
 
@@ -60,19 +60,20 @@ fn merge(arguments: &[Datum]) -> Result<Datum> {
     Ok(Address { mask: common.min(a.mask).min(b.mask), ..a }.network().pack(TypeId::CIDR))
 }
 
-fn bitwise(arguments: &[Datum], verb: &str, of: fn(u128, u128) -> u128) -> Result<Datum> {
+fn bitwise(arguments: &[Datum], verb: &str, combine: fn(u128, u128) -> u128) -> Result<Datum> {
     let (a, b) = pair(arguments, verb)?;
-    Ok(Address { number: of(a.number, b.number), mask: a.mask.max(b.mask), ..a }.pack(TypeId::INET))
+    Ok(Address { number: combine(a.number, b.number), mask: a.mask.max(b.mask), ..a }
+        .pack(TypeId::INET))
 }
 
-fn inverted(of: Address) -> Address {
-    Address { number: of.number ^ of.all_bits(), ..of }
+fn inverted(inet: Address) -> Address {
+    Address { number: inet.number ^ inet.all_bits(), ..inet }
 }
 
-fn plus(value: &Datum, more: i128) -> Result<Datum> {
-    let of = address(value);
-    let number = of.number.checked_add_signed(more).filter(|number| *number <= of.all_bits());
-    Ok(Address { number: number.ok_or_else(out_of_range)?, ..of }.pack(TypeId::INET))
+fn plus(value: &Datum, offset: i128) -> Result<Datum> {
+    let inet = address(value);
+    let number = inet.number.checked_add_signed(offset).filter(|number| *number <= inet.all_bits());
+    Ok(Address { number: number.ok_or_else(out_of_range)?, ..inet }.pack(TypeId::INET))
 }
 
 /// As in PostgreSQL, the difference of IPv6 addresses wraps around.
@@ -83,10 +84,11 @@ fn difference(arguments: &[Datum]) -> Result<Datum> {
         .map_err(|_| out_of_range())
 }
 
-/// The MAC address whose bytes are computed from their position and those of the first and last argument.
-fn mac(arguments: &[Datum], of: fn(usize, u8, u8) -> u8) -> Datum {
+/// Builds a MAC address byte by byte. `combine` gets the position, and the bytes there of the first and the
+/// last argument.
+fn mac(arguments: &[Datum], combine: fn(usize, u8, u8) -> u8) -> Datum {
     let pairs = bytes_of(&arguments[0]).iter().zip(bytes_of(&arguments[arguments.len() - 1]));
-    let bytes: Vec<u8> = pairs.enumerate().map(|(at, (a, b))| of(at, *a, *b)).collect();
+    let bytes: Vec<u8> = pairs.enumerate().map(|(at, (a, b))| combine(at, *a, *b)).collect();
     Datum::packed(if bytes.len() == MAC_BYTES { TypeId::MACADDR } else { TypeId::MACADDR8 }, bytes)
 }
 
@@ -100,40 +102,40 @@ fn narrowed_mac(bytes: &[u8]) -> Result<Datum> {
 }
 
 kernels! {
-    NETWORK_SUB = |it, _| Ok(Datum::Bool(includes(&it[1], &it[0], true)));
-    NETWORK_SUBEQ = |it, _| Ok(Datum::Bool(includes(&it[1], &it[0], false)));
-    NETWORK_SUP = |it, _| Ok(Datum::Bool(includes(&it[0], &it[1], true)));
-    NETWORK_SUPEQ = |it, _| Ok(Datum::Bool(includes(&it[0], &it[1], false)));
-    NETWORK_OVERLAP = |it, _| Ok(Datum::Bool(includes(&it[0], &it[1], false) || includes(&it[1], &it[0], false)));
-    INET_ABBREV = |it, _| Ok(Datum::text(&address(&it[0]).text(false)));
-    CIDR_ABBREV = |it, _| Ok(Datum::text(&address(&it[0]).abbreviated()));
-    NETWORK_HOST = |it, _| Ok(Datum::text(&address(&it[0]).host()));
-    NETWORK_SHOW = |it, _| Ok(Datum::text(&address(&it[0]).text(true)));
-    TO_BPCHAR = |it, _| Ok(Datum::Padded(address(&it[0]).text(true).into()));
-    NETWORK_MASKLEN = |it, _| Ok(Datum::Int4(address(&it[0]).mask.into()));
-    NETWORK_FAMILY = |it, _| Ok(Datum::Int4(if address(&it[0]).width == 32 { 4 } else { 6 }));
-    NETWORK_NETWORK = |it, _| Ok(address(&it[0]).network().pack(TypeId::CIDR));
-    NETWORK_BROADCAST = |it, _| Ok(address(&it[0]).broadcast().pack(TypeId::INET));
-    NETWORK_NETMASK = |it, _| Ok(host(&it[0], |of| !of.host_bits()));
-    NETWORK_HOSTMASK = |it, _| Ok(host(&it[0], Address::host_bits));
-    INET_SET_MASKLEN = |it, _| Ok(with_mask(it)?.pack(TypeId::INET));
-    CIDR_SET_MASKLEN = |it, _| Ok(with_mask(it)?.network().pack(TypeId::CIDR));
-    INET_SAME_FAMILY = |it, _| Ok(Datum::Bool(address(&it[0]).width == address(&it[1]).width));
-    INET_MERGE = |it, _| merge(it);
-    INETNOT = |it, _| Ok(inverted(address(&it[0])).pack(TypeId::INET));
-    INETAND = |it, _| bitwise(it, "AND", |a, b| a & b);
-    INETOR = |it, _| bitwise(it, "OR", |a, b| a | b);
-    INETPL = |it, _| plus(&it[0], Int8::of(&it[1]).into());
-    INT8PL_INET = |it, _| plus(&it[1], Int8::of(&it[0]).into());
-    INETMI_INT8 = |it, _| plus(&it[0], -i128::from(Int8::of(&it[1])));
-    INETMI = |it, _| difference(it);
-    MACADDR_TRUNC = |it, _| Ok(mac(it, |at, byte, _| if at < 3 { byte } else { 0 }));
-    MACADDR_WIDEN = |it, _| Ok(widened_mac(bytes_of(&it[0])));
-    MACADDR_NARROW = |it, _| narrowed_mac(bytes_of(&it[0]));
-    MACADDR_SET7BIT = |it, _| Ok(mac(it, |at, byte, _| if at == 0 { byte | 2 } else { byte }));
-    MACADDR_NOT = |it, _| Ok(mac(it, |_, byte, _| !byte));
-    MACADDR_AND = |it, _| Ok(mac(it, |_, a, b| a & b));
-    MACADDR_OR = |it, _| Ok(mac(it, |_, a, b| a | b));
+    NETWORK_SUB = |arguments, _| Ok(Datum::Bool(includes(&arguments[1], &arguments[0], true)));
+    NETWORK_SUBEQ = |arguments, _| Ok(Datum::Bool(includes(&arguments[1], &arguments[0], false)));
+    NETWORK_SUP = |arguments, _| Ok(Datum::Bool(includes(&arguments[0], &arguments[1], true)));
+    NETWORK_SUPEQ = |arguments, _| Ok(Datum::Bool(includes(&arguments[0], &arguments[1], false)));
+    NETWORK_OVERLAP = |arguments, _| Ok(Datum::Bool(includes(&arguments[0], &arguments[1], false) || includes(&arguments[1], &arguments[0], false)));
+    INET_ABBREV = |arguments, _| Ok(Datum::text(&address(&arguments[0]).text(false)));
+    CIDR_ABBREV = |arguments, _| Ok(Datum::text(&address(&arguments[0]).abbreviated()));
+    NETWORK_HOST = |arguments, _| Ok(Datum::text(&address(&arguments[0]).host()));
+    NETWORK_SHOW = |arguments, _| Ok(Datum::text(&address(&arguments[0]).text(true)));
+    TO_BPCHAR = |arguments, _| Ok(Datum::Padded(address(&arguments[0]).text(true).into()));
+    NETWORK_MASKLEN = |arguments, _| Ok(Datum::Int4(address(&arguments[0]).mask.into()));
+    NETWORK_FAMILY = |arguments, _| Ok(Datum::Int4(if address(&arguments[0]).width == 32 { 4 } else { 6 }));
+    NETWORK_NETWORK = |arguments, _| Ok(address(&arguments[0]).network().pack(TypeId::CIDR));
+    NETWORK_BROADCAST = |arguments, _| Ok(address(&arguments[0]).broadcast().pack(TypeId::INET));
+    NETWORK_NETMASK = |arguments, _| Ok(host(&arguments[0], |of| !of.host_bits()));
+    NETWORK_HOSTMASK = |arguments, _| Ok(host(&arguments[0], Address::host_bits));
+    INET_SET_MASKLEN = |arguments, _| Ok(with_mask(arguments)?.pack(TypeId::INET));
+    CIDR_SET_MASKLEN = |arguments, _| Ok(with_mask(arguments)?.network().pack(TypeId::CIDR));
+    INET_SAME_FAMILY = |arguments, _| Ok(Datum::Bool(address(&arguments[0]).width == address(&arguments[1]).width));
+    INET_MERGE = |arguments, _| merge(arguments);
+    INETNOT = |arguments, _| Ok(inverted(address(&arguments[0])).pack(TypeId::INET));
+    INETAND = |arguments, _| bitwise(arguments, "AND", |a, b| a & b);
+    INETOR = |arguments, _| bitwise(arguments, "OR", |a, b| a | b);
+    INETPL = |arguments, _| plus(&arguments[0], Int8::of(&arguments[1]).into());
+    INT8PL_INET = |arguments, _| plus(&arguments[1], Int8::of(&arguments[0]).into());
+    INETMI_INT8 = |arguments, _| plus(&arguments[0], -i128::from(Int8::of(&arguments[1])));
+    INETMI = |arguments, _| difference(arguments);
+    MACADDR_TRUNC = |arguments, _| Ok(mac(arguments, |at, byte, _| if at < 3 { byte } else { 0 }));
+    MACADDR_WIDEN = |arguments, _| Ok(widened_mac(bytes_of(&arguments[0])));
+    MACADDR_NARROW = |arguments, _| narrowed_mac(bytes_of(&arguments[0]));
+    MACADDR_SET7BIT = |arguments, _| Ok(mac(arguments, |at, byte, _| if at == 0 { byte | 2 } else { byte }));
+    MACADDR_NOT = |arguments, _| Ok(mac(arguments, |_, byte, _| !byte));
+    MACADDR_AND = |arguments, _| Ok(mac(arguments, |_, a, b| a & b));
+    MACADDR_OR = |arguments, _| Ok(mac(arguments, |_, a, b| a | b));
 }
 
 #[rustfmt::skip] // A line a function.

@@ -3,7 +3,7 @@
 use std::iter::repeat_n;
 
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::packed::bits::{LENGTH_MISMATCH, fit, groups, len, made, pack, unpack};
+use phantom_types::packed::bits::{LENGTH_MISMATCH, bit_datum, fit, groups, len, pack, unpack};
 use phantom_types::packed::bytes_of;
 use phantom_types::vector::half;
 use phantom_types::{Datum, EvalContext, TypeId};
@@ -24,13 +24,13 @@ fn count(value: &Datum) -> usize {
 pub(super) fn bitwise(
     arguments: &[Datum],
     verb: &str,
-    of: fn(bool, bool) -> bool,
+    combine: fn(bool, bool) -> bool,
 ) -> Result<Datum> {
     if count(&arguments[0]) != count(&arguments[1]) {
         let message = format!("cannot {verb} bit strings of different sizes");
         return Err(Error::new(LENGTH_MISMATCH, message));
     }
-    Ok(made(bits(&arguments[0]).zip(bits(&arguments[1])).map(|(a, b)| of(a, b))))
+    Ok(bit_datum(bits(&arguments[0]).zip(bits(&arguments[1])).map(|(a, b)| combine(a, b))))
 }
 
 /// Shifts to the left, or by a negative number to the right. The length stays.
@@ -38,7 +38,7 @@ fn shifted(value: &Datum, by: i64) -> Datum {
     let moved = count(value).min(by.unsigned_abs() as usize);
     let (left, right) = if by < 0 { (0, moved) } else { (moved, 0) };
     let all = repeat_n(false, right).chain(bits(value).skip(left)).chain(repeat_n(false, left));
-    made(all.take(count(value)))
+    bit_datum(all.take(count(value)))
 }
 
 fn negative_length() -> Error {
@@ -47,12 +47,12 @@ fn negative_length() -> Error {
 
 fn substring(arguments: &[Datum]) -> Result<Datum> {
     let start = i64::from(Int4::of(&arguments[1]));
-    let length = arguments.get(2).map_or(u32::MAX.into(), |it| i64::from(Int4::of(it)));
+    let length = arguments.get(2).map_or(u32::MAX.into(), |argument| i64::from(Int4::of(argument)));
     if length < 0 {
         return Err(negative_length());
     }
     let before = |position: i64| (position - 1).max(0) as usize;
-    Ok(made(bits(&arguments[0]).take(before(start + length)).skip(before(start))))
+    Ok(bit_datum(bits(&arguments[0]).take(before(start + length)).skip(before(start))))
 }
 
 fn overlay(arguments: &[Datum]) -> Result<Datum> {
@@ -63,7 +63,7 @@ fn overlay(arguments: &[Datum]) -> Result<Datum> {
     }
     let end = start.checked_add(length).ok_or_else(|| out_of_range("integer"))?;
     let (whole, tail) = (bits(&arguments[0]), bits(&arguments[0]).skip(end.max(1) as usize - 1));
-    Ok(made(whole.take(start as usize - 1).chain(bits(&arguments[1])).chain(tail)))
+    Ok(bit_datum(whole.take(start as usize - 1).chain(bits(&arguments[1])).chain(tail)))
 }
 
 fn position(arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
@@ -87,16 +87,16 @@ fn set_bit(arguments: &[Datum]) -> Result<Datum> {
     if !matches!(new, 0 | 1) {
         return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, "new bit must be 0 or 1"));
     }
-    Ok(made(
+    Ok(bit_datum(
         bits(&arguments[0]).enumerate().map(|(at, bit)| if at == index { new == 1 } else { bit }),
     ))
 }
 
 /// The length that the second argument asks for, if it is positive.
 fn wanted_length(arguments: &[Datum], cx: &EvalContext) -> Result<Option<usize>> {
-    let wanted = arguments.get(1).map(Int4::of).filter(|it| *it > 0);
+    let wanted = arguments.get(1).map(Int4::of).filter(|length| *length > 0);
     TypeId::BIT.pack_typmod(wanted.as_slice())?;
-    let wanted = wanted.map(|it| it as usize);
+    let wanted = wanted.map(|length| length as usize);
     cx.meter.afford(wanted.unwrap_or(0) / 4)?;
     cx.meter.spend(wanted.unwrap_or(0)).map(|()| wanted)
 }
@@ -105,7 +105,7 @@ fn wanted_length(arguments: &[Datum], cx: &EvalContext) -> Result<Option<usize>>
 fn of_integer(arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
     let number = arguments[0].as_i64().expect("the argument is an integer");
     let length = wanted_length(arguments, cx)?.unwrap_or(1);
-    Ok(made((0..length).rev().map(|at| number >> at.min(63) & 1 == 1)))
+    Ok(bit_datum((0..length).rev().map(|at| number >> at.min(63) & 1 == 1)))
 }
 
 fn to_integer(value: &Datum, ty: TypeId) -> Result<u64> {
@@ -121,14 +121,14 @@ fn fitted(arguments: &[Datum], ty: TypeId, cx: &EvalContext) -> Result<Datum> {
 }
 
 /// The number of ones in a combination of two strings of one length.
-fn ones(arguments: &[Datum], of: fn(u8, u8) -> u8) -> Result<f64> {
+fn ones(arguments: &[Datum], combine: fn(u8, u8) -> u8) -> Result<f64> {
     let (a, b) = (bytes_of(&arguments[0]), bytes_of(&arguments[1]));
     if len(a) != len(b) {
         let message = format!("different bit lengths {} and {}", len(a), len(b));
         return Err(Error::new(sqlstate::DATA_EXCEPTION, message));
     }
     let pairs = groups(a).iter().zip(groups(b));
-    Ok(pairs.map(|(a, b)| (of(*a, *b) << 1).count_ones()).sum::<u32>().into())
+    Ok(pairs.map(|(a, b)| (combine(*a, *b) << 1).count_ones()).sum::<u32>().into())
 }
 
 fn jaccard(arguments: &[Datum]) -> Result<Datum> {
@@ -138,7 +138,7 @@ fn jaccard(arguments: &[Datum]) -> Result<Datum> {
 
 /// A one for each positive element of a `vector` or a `halfvec`.
 fn quantized(value: &Datum) -> Datum {
-    let signs = |elements: &[f32]| made(elements.iter().map(|it| *it > 0.0));
+    let signs = |elements: &[f32]| bit_datum(elements.iter().map(|element| *element > 0.0));
     match value {
         Datum::Vector(elements) => signs(elements),
         _ => signs(&half::unpack(bytes_of(value))),
@@ -146,29 +146,29 @@ fn quantized(value: &Datum) -> Datum {
 }
 
 kernels! {
-    BIT_AND = |it, _| bitwise(it, "AND", |a, b| a & b);
-    BIT_OR = |it, _| bitwise(it, "OR", |a, b| a | b);
-    BITXOR = |it, _| bitwise(it, "XOR", |a, b| a ^ b);
-    BITNOT = |it, _| Ok(made(bits(&it[0]).map(|bit| !bit)));
-    BITSHIFTLEFT = |it, _| Ok(shifted(&it[0], Int4::of(&it[1]).into()));
-    BITSHIFTRIGHT = |it, _| Ok(shifted(&it[0], -i64::from(Int4::of(&it[1]))));
-    BITCAT = |it, _| Ok(Datum::packed(TypeId::VARBIT, pack(bits(&it[0]).chain(bits(&it[1])))));
-    BITSUBSTR = |it, _| substring(it);
-    BITOVERLAY = |it, _| overlay(it);
-    BITPOSITION = |it, cx| position(it, cx);
-    BITLENGTH = |it, _| Ok(Datum::Int4(count(&it[0]) as i32));
-    BITOCTETLENGTH = |it, _| Ok(Datum::Int4(count(&it[0]).div_ceil(8) as i32));
-    BIT_BIT_COUNT = |it, _| Ok(Datum::Int8(bits(&it[0]).map(i64::from).sum()));
-    BITGETBIT = |it, _| Ok(Datum::Int4(bits(&it[0]).nth(index(it)?).map_or(0, i32::from)));
-    BITSETBIT = |it, _| set_bit(it);
-    BITFROMINT = |it, cx| of_integer(it, cx);
-    BITTOINT4 = |it, _| Ok(Datum::Int4(to_integer(&it[0], TypeId::INT4)? as i32));
-    BITTOINT8 = |it, _| Ok(Datum::Int8(to_integer(&it[0], TypeId::INT8)? as i64));
-    BIT = |it, cx| fitted(it, TypeId::BIT, cx);
-    VARBIT = |it, cx| fitted(it, TypeId::VARBIT, cx);
-    HAMMING_DISTANCE = |it, _| ones(it, |a, b| a ^ b).map(Datum::Float8);
-    JACCARD_DISTANCE = |it, _| jaccard(it);
-    BINARY_QUANTIZE = |it, _| Ok(quantized(&it[0]));
+    BIT_AND = |arguments, _| bitwise(arguments, "AND", |a, b| a & b);
+    BIT_OR = |arguments, _| bitwise(arguments, "OR", |a, b| a | b);
+    BITXOR = |arguments, _| bitwise(arguments, "XOR", |a, b| a ^ b);
+    BITNOT = |arguments, _| Ok(bit_datum(bits(&arguments[0]).map(|bit| !bit)));
+    BITSHIFTLEFT = |arguments, _| Ok(shifted(&arguments[0], Int4::of(&arguments[1]).into()));
+    BITSHIFTRIGHT = |arguments, _| Ok(shifted(&arguments[0], -i64::from(Int4::of(&arguments[1]))));
+    BITCAT = |arguments, _| Ok(Datum::packed(TypeId::VARBIT, pack(bits(&arguments[0]).chain(bits(&arguments[1])))));
+    BITSUBSTR = |arguments, _| substring(arguments);
+    BITOVERLAY = |arguments, _| overlay(arguments);
+    BITPOSITION = |arguments, cx| position(arguments, cx);
+    BITLENGTH = |arguments, _| Ok(Datum::Int4(count(&arguments[0]) as i32));
+    BITOCTETLENGTH = |arguments, _| Ok(Datum::Int4(count(&arguments[0]).div_ceil(8) as i32));
+    BIT_BIT_COUNT = |arguments, _| Ok(Datum::Int8(bits(&arguments[0]).map(i64::from).sum()));
+    BITGETBIT = |arguments, _| Ok(Datum::Int4(bits(&arguments[0]).nth(index(arguments)?).map_or(0, i32::from)));
+    BITSETBIT = |arguments, _| set_bit(arguments);
+    BITFROMINT = |arguments, cx| of_integer(arguments, cx);
+    BITTOINT4 = |arguments, _| Ok(Datum::Int4(to_integer(&arguments[0], TypeId::INT4)? as i32));
+    BITTOINT8 = |arguments, _| Ok(Datum::Int8(to_integer(&arguments[0], TypeId::INT8)? as i64));
+    BIT = |arguments, cx| fitted(arguments, TypeId::BIT, cx);
+    VARBIT = |arguments, cx| fitted(arguments, TypeId::VARBIT, cx);
+    HAMMING_DISTANCE = |arguments, _| ones(arguments, |a, b| a ^ b).map(Datum::Float8);
+    JACCARD_DISTANCE = |arguments, _| jaccard(arguments);
+    BINARY_QUANTIZE = |arguments, _| Ok(quantized(&arguments[0]));
 }
 
 #[rustfmt::skip] // A line a function.

@@ -14,7 +14,7 @@ use super::ranges::bounds;
 use crate::Kernel;
 use crate::builtins::definition::{Function, function};
 
-/// The lowest class, which has all narrower ranges too.
+/// The lowest class, which also holds all narrower ranges.
 const NARROWEST: i16 = -64;
 /// The class of the ranges whose width is infinite, or nearly.
 const UNBOUNDED: i16 = 1_000;
@@ -36,12 +36,13 @@ impl Extent {
     }
 
     fn class(self) -> i16 {
-        // Indexes store the class, so it is read from the exponent, which no library rounds.
+        // Indexes store the class, so it must not depend on how a library rounds a logarithm. It is read from
+        // the float's exponent instead.
         let biased = ((self.upper - self.lower).abs().to_bits() >> 52) as i16;
         (biased - 1_022).clamp(NARROWEST, UNBOUNDED)
     }
 
-    /// The keys of the ranges that may touch it, within the class of `key`.
+    /// The keys of the ranges that may touch this extent, within the class of `key`.
     pub fn keys_nearby(self, key: i64) -> Range<i64> {
         let class = class_of(key);
         let from = width_of(class).map_or(f64::NEG_INFINITY, |width| self.lower - width);
@@ -75,10 +76,10 @@ fn width_of(class: i16) -> Option<f64> {
 
 fn rounded(cut: &Cut) -> f64 {
     match &cut.value {
-        Datum::Int4(it) | Datum::Date(it) => f64::from(*it),
-        Datum::Int8(it) | Datum::Timestamp(it) | Datum::TimestampTz(it) => *it as f64,
+        Datum::Int4(bound) | Datum::Date(bound) => f64::from(*bound),
+        Datum::Int8(bound) | Datum::Timestamp(bound) | Datum::TimestampTz(bound) => *bound as f64,
         // NaN sorts after all numbers, and `min` replaces it.
-        Datum::Numeric(it) => it.to_f64_unchecked().min(f64::INFINITY),
+        Datum::Numeric(bound) => bound.to_f64_unchecked().min(f64::INFINITY),
         _ if cut.is_after => f64::INFINITY,
         _ => f64::NEG_INFINITY,
     }
@@ -86,7 +87,7 @@ fn rounded(cut: &Cut) -> f64 {
 
 const KEY: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Extent::of(&arguments[0])
-        .map_or(Datum::Null, |it| Datum::Int8(key_of(it.class(), it.lower))))
+        .map_or(Datum::Null, |extent| Datum::Int8(key_of(extent.class(), extent.lower))))
 });
 
 /// `(range, key)`: the lower bound in multiples of the width of the key's class. If two ranges of at most that class

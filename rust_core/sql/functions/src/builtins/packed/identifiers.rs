@@ -1,4 +1,5 @@
-//! The functions of `tid`, `xid`, `xid8` and snapshots. Those of `txid_snapshot` have `bigint` for `xid8`.
+//! The functions of `tid`, `xid`, `xid8` and snapshots. The functions of `txid_snapshot` use `bigint` in
+//! place of `xid8`.
 
 use phantom_base::Error;
 use phantom_types::packed::bytes_of;
@@ -7,7 +8,7 @@ use phantom_types::{Column, Datum, TypeId};
 
 use crate::Kernel;
 use crate::builtins::definition::{Function, function, set_function};
-use crate::builtins::sets::{RowsFn, Whole};
+use crate::builtins::sets::{MaterializedRows, RowsFn};
 
 fn id_of(value: &Datum) -> u64 {
     value.as_i64().map_or_else(|| number(bytes_of(value)), i64::cast_unsigned)
@@ -22,12 +23,12 @@ fn snapshot(value: &Datum) -> Snapshot {
 }
 
 kernels! {
-    XID_EQ = |it, _| Ok(Datum::Bool(id_of(&it[0]) as u32 == id_of(&it[1]) as u32));
-    XID_NE = |it, _| Ok(Datum::Bool(id_of(&it[0]) as u32 != id_of(&it[1]) as u32));
-    TO_XID = |it, _| Ok(Datum::packed(TypeId::XID, &bytes_of(&it[0])[4..]));
-    IS_VISIBLE = |it, _| {
-        let Snapshot { xmax, running, .. } = snapshot(&it[1]);
-        Ok(Datum::Bool(id_of(&it[0]) < xmax && !running.contains(&id_of(&it[0]))))
+    XID_EQ = |arguments, _| Ok(Datum::Bool(id_of(&arguments[0]) as u32 == id_of(&arguments[1]) as u32));
+    XID_NE = |arguments, _| Ok(Datum::Bool(id_of(&arguments[0]) as u32 != id_of(&arguments[1]) as u32));
+    TO_XID = |arguments, _| Ok(Datum::packed(TypeId::XID, &bytes_of(&arguments[0])[4..]));
+    IS_VISIBLE = |arguments, _| {
+        let Snapshot { xmax, running, .. } = snapshot(&arguments[1]);
+        Ok(Datum::Bool(id_of(&arguments[0]) < xmax && !running.contains(&id_of(&arguments[0]))))
     };
 }
 
@@ -35,7 +36,7 @@ kernels! {
 pub fn tid_of_row(key: &[u8], values: &[Datum]) -> Datum {
     let mut bytes = Vec::new();
     let mut hash = 0;
-    for (at, value) in (0_u64..).zip(values).filter(|(_, it)| !it.is_null()) {
+    for (at, value) in (0_u64..).zip(values).filter(|(_, datum)| !datum.is_null()) {
         bytes.clear();
         bytes.extend(u64::to_be_bytes(hash ^ at));
         phantom_types::format::write_binary(value, &mut bytes);
@@ -45,15 +46,16 @@ pub fn tid_of_row(key: &[u8], values: &[Datum]) -> Datum {
 }
 
 /// The `ctid` of the row with a key and values.
-const OF_ROW_KEY: Kernel = Kernel::scalar(|it, _| {
-    let Datum::Bytes(key) = &it[0] else { return Ok(Datum::Null) };
-    Ok(tid_of_row(key, &it[1..]))
+const OF_ROW_KEY: Kernel = Kernel::scalar(|arguments, _| {
+    let Datum::Bytes(key) = &arguments[0] else { return Ok(Datum::Null) };
+    Ok(tid_of_row(key, &arguments[1..]))
 });
 
-/// Whether a value names a place in PostgreSQL's pages. The bounds below and above all places do not.
-fn is_place(value: &Datum) -> bool {
+/// Whether a `tid` names a block and an offset in PostgreSQL's pages. The extreme values, which serve as
+/// bounds below and above all rows, do not.
+fn is_page_position(value: &Datum) -> bool {
     match value {
-        Datum::Array(all) => (0..all.len()).any(|at| is_place(&all.elements().datum(at))),
+        Datum::Array(all) => (0..all.len()).any(|at| is_page_position(&all.elements().datum(at))),
         Datum::Packed(_, bytes) => {
             bytes.len() == POSITION_BYTES && number(bytes) != 0 && bytes[..4] != [u8::MAX; 4]
         }
@@ -61,21 +63,22 @@ fn is_place(value: &Datum) -> bool {
     }
 }
 
-const CHECKED: Kernel = Kernel::scalar(|it, _| {
-    if !is_place(&it[0]) {
-        return Ok(it[0].clone());
+const CHECKED: Kernel = Kernel::scalar(|arguments, _| {
+    if !is_page_position(&arguments[0]) {
+        return Ok(arguments[0].clone());
     }
     Err(Error::unsupported("using ctid with a block and an offset").with_hint(
         "Rows are not stored in pages. Use a ctid that a query has returned, or the primary key.",
     ))
 });
 
-const XMIN: Kernel = Kernel::typed(|ty, it, _| Ok(datum(ty, snapshot(&it[0]).xmin)));
-const XMAX: Kernel = Kernel::typed(|ty, it, _| Ok(datum(ty, snapshot(&it[0]).xmax)));
+const XMIN: Kernel = Kernel::typed(|ty, arguments, _| Ok(datum(ty, snapshot(&arguments[0]).xmin)));
+const XMAX: Kernel = Kernel::typed(|ty, arguments, _| Ok(datum(ty, snapshot(&arguments[0]).xmax)));
 
-const RUNNING: RowsFn = |types, it, _| {
-    let ids: Vec<Datum> = snapshot(&it[0]).running.iter().map(|id| datum(types[0], *id)).collect();
-    Ok(Whole::of(vec![Column::from_datums(types[0], &ids)]))
+const RUNNING: RowsFn = |types, arguments, _| {
+    let ids: Vec<Datum> =
+        snapshot(&arguments[0]).running.iter().map(|id| datum(types[0], *id)).collect();
+    Ok(MaterializedRows::of(vec![Column::from_datums(types[0], &ids)]))
 };
 
 #[rustfmt::skip] // A line a function.

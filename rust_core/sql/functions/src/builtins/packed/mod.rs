@@ -23,15 +23,15 @@ fn order(arguments: &[Datum]) -> Ordering {
 }
 
 kernels! {
-    EQ = |it, _| Ok(Datum::Bool(order(it).is_eq()));
-    NE = |it, _| Ok(Datum::Bool(order(it).is_ne()));
-    LT = |it, _| Ok(Datum::Bool(order(it).is_lt()));
-    LE = |it, _| Ok(Datum::Bool(order(it).is_le()));
-    GT = |it, _| Ok(Datum::Bool(order(it).is_gt()));
-    GE = |it, _| Ok(Datum::Bool(order(it).is_ge()));
-    CMP = |it, _| Ok(Datum::Int4(order(it) as i32));
-    LARGER = |it, _| Ok(it[usize::from(order(it).is_le())].clone());
-    SMALLER = |it, _| Ok(it[usize::from(order(it).is_ge())].clone());
+    EQ = |arguments, _| Ok(Datum::Bool(order(arguments).is_eq()));
+    NE = |arguments, _| Ok(Datum::Bool(order(arguments).is_ne()));
+    LT = |arguments, _| Ok(Datum::Bool(order(arguments).is_lt()));
+    LE = |arguments, _| Ok(Datum::Bool(order(arguments).is_le()));
+    GT = |arguments, _| Ok(Datum::Bool(order(arguments).is_gt()));
+    GE = |arguments, _| Ok(Datum::Bool(order(arguments).is_ge()));
+    CMP = |arguments, _| Ok(Datum::Int4(order(arguments) as i32));
+    LARGER = |arguments, _| Ok(arguments[usize::from(order(arguments).is_le())].clone());
+    SMALLER = |arguments, _| Ok(arguments[usize::from(order(arguments).is_ge())].clone());
 }
 
 /// The cast between two types with the same packed form.

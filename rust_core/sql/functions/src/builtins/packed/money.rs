@@ -75,25 +75,25 @@ fn in_words(amount: i128) -> String {
 }
 
 kernels! {
-    PLUS = |it, _| money(whole(&it[0]) + whole(&it[1]));
-    MINUS = |it, _| money(whole(&it[0]) - whole(&it[1]));
-    TIMES_INTEGER = |it, _| money(whole(&it[0]) * whole(&it[1]));
-    TIMES_FLOAT = |it, _| rounded(float(&it[0]) * float(&it[1]));
-    BY_INTEGER = |it, _| money(whole(&it[0]).checked_div(whole(&it[1])).ok_or_else(division_by_zero)?);
-    BY_FLOAT = |it, _| rounded(ratio(it)?);
-    BY_MONEY = |it, _| ratio(it).map(Datum::Float8);
-    WORDS = |it, _| Ok(Datum::text(&in_words(whole(&it[0]))));
-    OF_INTEGER = |it, cx| {
+    PLUS = |arguments, _| money(whole(&arguments[0]) + whole(&arguments[1]));
+    MINUS = |arguments, _| money(whole(&arguments[0]) - whole(&arguments[1]));
+    TIMES_INTEGER = |arguments, _| money(whole(&arguments[0]) * whole(&arguments[1]));
+    TIMES_FLOAT = |arguments, _| rounded(float(&arguments[0]) * float(&arguments[1]));
+    BY_INTEGER = |arguments, _| money(whole(&arguments[0]).checked_div(whole(&arguments[1])).ok_or_else(division_by_zero)?);
+    BY_FLOAT = |arguments, _| rounded(ratio(arguments)?);
+    BY_MONEY = |arguments, _| ratio(arguments).map(Datum::Float8);
+    WORDS = |arguments, _| Ok(Datum::text(&in_words(whole(&arguments[0]))));
+    OF_INTEGER = |arguments, cx| {
         cx.format.locales.check_money()?;
-        money(whole(&it[0]) * 100).map_err(|_| out_of_range("bigint"))
+        money(whole(&arguments[0]) * 100).map_err(|_| out_of_range("bigint"))
     };
-    OF_NUMERIC = |it, cx| {
+    OF_NUMERIC = |arguments, cx| {
         cx.format.locales.check_money()?;
-        money(Decimal::of(&it[0]).multiply(&Numeric::from_i128(100, 0))?.to_i64("bigint")?.into())
+        money(Decimal::of(&arguments[0]).multiply(&Numeric::from_i128(100, 0))?.to_i64("bigint")?.into())
     };
-    TO_NUMERIC = |it, cx| {
+    TO_NUMERIC = |arguments, cx| {
         cx.format.locales.check_money()?;
-        Ok(Datum::Numeric(Numeric::from_i128(whole(&it[0]), 2)))
+        Ok(Datum::Numeric(Numeric::from_i128(whole(&arguments[0]), 2)))
     };
 }
 

@@ -10,8 +10,9 @@ use phantom_types::{Column, Datum, TypeId};
 use super::ranges::{self, point};
 use crate::Kernel;
 use crate::builtins::definition::{Function, function, set_function};
-use crate::builtins::sets::{RowsFn, Whole};
+use crate::builtins::sets::{MaterializedRows, RowsFn};
 
+/// The intersection of two sorted lists of spans.
 fn shared(mut left: &[[Cut; 2]], mut right: &[[Cut; 2]]) -> Spans {
     let mut spans = Vec::new();
     while let (Some([a, b]), Some([c, d])) = (left.first(), right.first()) {
@@ -47,10 +48,10 @@ fn contains(outer: &Datum, inner: &[[Cut; 2]]) -> Datum {
 
     // Only the first range that reaches the span's end can contain it, so few are decoded.
     let ranges = multirange::ranges(bytes_of(outer));
-    let at =
-        ranges.partition_point(|it| range::unpack(member, it).is_some_and(|it| it[1] < *upper));
-    let found = ranges.get(at).and_then(|it| range::unpack(member, it));
-    Datum::Bool(found.is_some_and(|it| it[0] <= *lower))
+    let at = ranges
+        .partition_point(|bytes| range::unpack(member, bytes).is_some_and(|[_, end]| end < *upper));
+    let candidate = ranges.get(at).and_then(|bytes| range::unpack(member, bytes));
+    Datum::Bool(candidate.is_some_and(|[start, _]| start <= *lower))
 }
 
 /// The union of ranges and multiranges.
@@ -65,20 +66,23 @@ pub(super) fn intersection(ty: TypeId, pair: &[Datum]) -> Result<Datum> {
 }
 
 kernels! {
-    OVERLAPS = |it, _| Ok(Datum::Bool(!shared(&spans_of(&it[0]), &spans_of(&it[1])).is_empty()));
-    CONTAINS = |it, _| Ok(contains(&it[0], &spans_of(&it[1])));
-    CONTAINED_BY = |it, _| Ok(contains(&it[1], &spans_of(&it[0])));
-    CONTAINS_ELEM = |it, _| Ok(contains(&it[0], &[point(&it[1])]));
-    ELEM_CONTAINED_BY = |it, _| Ok(contains(&it[1], &[point(&it[0])]));
+    OVERLAPS = |arguments, _| Ok(Datum::Bool(!shared(&spans_of(&arguments[0]), &spans_of(&arguments[1])).is_empty()));
+    CONTAINS = |arguments, _| Ok(contains(&arguments[0], &spans_of(&arguments[1])));
+    CONTAINED_BY = |arguments, _| Ok(contains(&arguments[1], &spans_of(&arguments[0])));
+    CONTAINS_ELEM = |arguments, _| Ok(contains(&arguments[0], &[point(&arguments[1])]));
+    ELEM_CONTAINED_BY = |arguments, _| Ok(contains(&arguments[1], &[point(&arguments[0])]));
 }
 
-const UNION: Kernel = Kernel::typed(|ty, it, _| union(ty, it));
-const INTERSECT: Kernel = Kernel::typed(|ty, it, _| intersection(ty, it));
-const MINUS: Kernel = Kernel::typed(|ty, it, _| pack(ty, shared(&spans_of(&it[0]), &gaps(&it[1]))));
-const MERGE: Kernel = Kernel::typed(|ty, it, _| range::pack(ty, ranges::bounds(&it[0])));
+const UNION: Kernel = Kernel::typed(|ty, arguments, _| union(ty, arguments));
+const INTERSECT: Kernel = Kernel::typed(|ty, arguments, _| intersection(ty, arguments));
+const MINUS: Kernel = Kernel::typed(|ty, arguments, _| {
+    pack(ty, shared(&spans_of(&arguments[0]), &gaps(&arguments[1])))
+});
+const MERGE: Kernel =
+    Kernel::typed(|ty, arguments, _| range::pack(ty, ranges::bounds(&arguments[0])));
 
-const CONSTRUCTOR: Kernel = Kernel::typed(|ty, it, _| {
-    let [Datum::Array(array)] = it else { return union(ty, it) };
+const CONSTRUCTOR: Kernel = Kernel::typed(|ty, arguments, _| {
+    let [Datum::Array(array)] = arguments else { return union(ty, arguments) };
     if array.dimensions().len() > 1 {
         let message = "multiranges cannot be constructed from multidimensional arrays";
         return Err(Error::new(sqlstate::CARDINALITY_VIOLATION, message));
@@ -95,7 +99,7 @@ const UNNEST: RowsFn = |types, arguments, _| {
     for range in multirange::ranges(bytes_of(&arguments[0])) {
         rows.push(&Datum::packed(types[0], range));
     }
-    Ok(Whole::of(vec![rows]))
+    Ok(MaterializedRows::of(vec![rows]))
 };
 
 #[rustfmt::skip] // A line a function.

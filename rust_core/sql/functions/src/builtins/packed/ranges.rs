@@ -53,36 +53,39 @@ fn merged(ranges: &[Datum], fills_gap: bool) -> Result<Bounds> {
 }
 
 kernels! {
-    LOWER = |it, _| Ok(bounds(&it[0]).map_or(Datum::Null, |[lower, _]| lower.value));
-    UPPER = |it, _| Ok(bounds(&it[0]).map_or(Datum::Null, |[_, upper]| upper.value));
-    EMPTY = |it, _| Ok(Datum::Bool(bounds(&it[0]).is_none()));
-    LOWER_INC = |it, _| Ok(one(&it[0], |a| a[0].is_inclusive(false)));
-    UPPER_INC = |it, _| Ok(one(&it[0], |a| a[1].is_inclusive(true)));
-    LOWER_INF = |it, _| Ok(one(&it[0], |a| a[0].value.is_null()));
-    UPPER_INF = |it, _| Ok(one(&it[0], |a| a[1].value.is_null()));
-    OVERLAPS = |it, _| Ok(both(it, |a, b| a[0] < b[1] && b[0] < a[1]));
-    ADJACENT = |it, _| Ok(both(it, |a, b| a[1] == b[0] || b[1] == a[0]));
-    BEFORE = |it, _| Ok(both(it, |a, b| a[1] <= b[0]));
-    AFTER = |it, _| Ok(both(it, |a, b| b[1] <= a[0]));
-    OVERLEFT = |it, _| Ok(both(it, |a, b| a[1] <= b[1]));
-    OVERRIGHT = |it, _| Ok(both(it, |a, b| a[0] >= b[0]));
-    CONTAINS = |it, _| Ok(contains(&it[0], bounds(&it[1])));
-    CONTAINED_BY = |it, _| Ok(contains(&it[1], bounds(&it[0])));
-    CONTAINS_ELEM = |it, _| Ok(contains(&it[0], Some(point(&it[1]))));
-    ELEM_CONTAINED_BY_RANGE = |it, _| Ok(contains(&it[1], Some(point(&it[0]))));
+    LOWER = |arguments, _| Ok(bounds(&arguments[0]).map_or(Datum::Null, |[lower, _]| lower.value));
+    UPPER = |arguments, _| Ok(bounds(&arguments[0]).map_or(Datum::Null, |[_, upper]| upper.value));
+    EMPTY = |arguments, _| Ok(Datum::Bool(bounds(&arguments[0]).is_none()));
+    LOWER_INC = |arguments, _| Ok(one(&arguments[0], |a| a[0].is_inclusive(false)));
+    UPPER_INC = |arguments, _| Ok(one(&arguments[0], |a| a[1].is_inclusive(true)));
+    LOWER_INF = |arguments, _| Ok(one(&arguments[0], |a| a[0].value.is_null()));
+    UPPER_INF = |arguments, _| Ok(one(&arguments[0], |a| a[1].value.is_null()));
+    OVERLAPS = |arguments, _| Ok(both(arguments, |a, b| a[0] < b[1] && b[0] < a[1]));
+    ADJACENT = |arguments, _| Ok(both(arguments, |a, b| a[1] == b[0] || b[1] == a[0]));
+    BEFORE = |arguments, _| Ok(both(arguments, |a, b| a[1] <= b[0]));
+    AFTER = |arguments, _| Ok(both(arguments, |a, b| b[1] <= a[0]));
+    OVERLEFT = |arguments, _| Ok(both(arguments, |a, b| a[1] <= b[1]));
+    OVERRIGHT = |arguments, _| Ok(both(arguments, |a, b| a[0] >= b[0]));
+    CONTAINS = |arguments, _| Ok(contains(&arguments[0], bounds(&arguments[1])));
+    CONTAINED_BY = |arguments, _| Ok(contains(&arguments[1], bounds(&arguments[0])));
+    CONTAINS_ELEM = |arguments, _| Ok(contains(&arguments[0], Some(point(&arguments[1]))));
+    ELEM_CONTAINED_BY_RANGE = |arguments, _| Ok(contains(&arguments[1], Some(point(&arguments[0]))));
 }
 
-const UNION: Kernel = Kernel::typed(|ty, it, _| pack(ty, merged(it, false)?));
-pub(crate) const MERGE: Kernel = Kernel::typed(|ty, it, _| pack(ty, merged(it, true)?));
+const UNION: Kernel = Kernel::typed(|ty, arguments, _| pack(ty, merged(arguments, false)?));
+pub(crate) const MERGE: Kernel =
+    Kernel::typed(|ty, arguments, _| pack(ty, merged(arguments, true)?));
 
-const INTERSECT: Kernel = Kernel::typed(|ty, it, _| {
-    let shared = bounds(&it[0]).zip(bounds(&it[1])).map(|([a, b], [c, d])| [c.max(a), b.min(d)]);
+const INTERSECT: Kernel = Kernel::typed(|ty, arguments, _| {
+    let shared = bounds(&arguments[0])
+        .zip(bounds(&arguments[1]))
+        .map(|([a, b], [c, d])| [c.max(a), b.min(d)]);
     pack(ty, shared.filter(|[lower, upper]| lower < upper))
 });
 
-const MINUS: Kernel = Kernel::typed(|ty, it, _| {
-    let Some(([a, b], [c, d])) = bounds(&it[0]).zip(bounds(&it[1])) else {
-        return Ok(it[0].clone());
+const MINUS: Kernel = Kernel::typed(|ty, arguments, _| {
+    let Some(([a, b], [c, d])) = bounds(&arguments[0]).zip(bounds(&arguments[1])) else {
+        return Ok(arguments[0].clone());
     };
     match (a < c, d < b) {
         (true, true) => Err(not_contiguous("difference")),
@@ -92,9 +95,9 @@ const MINUS: Kernel = Kernel::typed(|ty, it, _| {
     }
 });
 
-const CONSTRUCTOR: Kernel = Kernel::typed(|ty, it, _| {
+const CONSTRUCTOR: Kernel = Kernel::typed(|ty, arguments, _| {
     let message = "range constructor flags argument must not be null";
-    let flags = it
+    let flags = arguments
         .get(2)
         .map_or(Some("[)"), Datum::as_str)
         .ok_or_else(|| Error::new(sqlstate::DATA_EXCEPTION, message))?;
@@ -105,8 +108,8 @@ const CONSTRUCTOR: Kernel = Kernel::typed(|ty, it, _| {
     pack(
         ty,
         Some([
-            Cut::new(it[0].clone(), false, open == b'['),
-            Cut::new(it[1].clone(), true, close == b']'),
+            Cut::new(arguments[0].clone(), false, open == b'['),
+            Cut::new(arguments[1].clone(), true, close == b']'),
         ]),
     )
 });

@@ -10,7 +10,7 @@ use super::text_search::configured;
 use crate::Kernel;
 use crate::builtins::definition::{Function, function, set_function};
 use crate::builtins::lanes::{Kind, Text};
-use crate::builtins::sets::{RowsFn, Whole};
+use crate::builtins::sets::{MaterializedRows, RowsFn};
 
 const DEFAULT_PARSER: u32 = 3722;
 
@@ -88,7 +88,7 @@ const TOKEN_TYPE: RowsFn = |types, arguments, _| {
     for (number, [alias, description]) in (1..).zip(KINDS) {
         rows.push_row(&[Datum::Int4(number), Datum::text(alias), Datum::text(description)]);
     }
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 /// `ts_parse(parser, text)`: the kind and the text of each token.
@@ -101,7 +101,7 @@ const PARSE: RowsFn = |types, arguments, cx| {
         rows.push_row(&[Datum::Int4(kind as i32), Datum::text(token)]);
         Ok(())
     })?;
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 const DEBUG: RowsFn = |types, arguments, cx| {
@@ -119,11 +119,11 @@ const DEBUG: RowsFn = |types, arguments, cx| {
             Datum::text(token),
             array_of(name.as_deref()),
             name.as_deref().map_or(Datum::Null, Datum::text),
-            dictionary.map_or(Ok(Datum::Null), |it| lexemes(it, token))?,
+            dictionary.map_or(Ok(Datum::Null), |config| lexemes(config, token))?,
         ]);
         Ok(())
     })?;
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 #[rustfmt::skip] // A line a function.

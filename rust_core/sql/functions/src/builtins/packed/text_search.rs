@@ -13,11 +13,11 @@ use phantom_types::packed::{bytes_of, query_of};
 use phantom_types::{Array, Batch, Datum, EvalContext, TypeId, json};
 
 use crate::Kernel;
-use crate::builtins::arrays::{given, made};
+use crate::builtins::arrays::{array_datum, strict_array};
 use crate::builtins::definition::{Function, function, set_function};
 use crate::builtins::json::reshape::{Strip, rewritten};
 use crate::builtins::lanes::{Char, Int4, Kind, Text};
-use crate::builtins::sets::{RowsFn, Whole};
+use crate::builtins::sets::{MaterializedRows, RowsFn};
 
 /// `zero_length_character_string`
 const EMPTY_STRING: SqlState = SqlState(*b"2200F");
@@ -50,12 +50,12 @@ fn has_null(what: &str) -> Error {
 }
 
 fn elements(array: &Datum) -> impl Iterator<Item = Datum> {
-    let array = given(array);
+    let array = strict_array(array);
     (0..array.len()).map(|at| array.elements().datum(at))
 }
 
 fn array_of(ty: TypeId, elements: impl Iterator<Item = Datum>) -> Datum {
-    made(Array::of(ty, &elements.collect::<Vec<_>>()))
+    array_datum(Array::of(ty, &elements.collect::<Vec<_>>()))
 }
 
 fn lexeme(entry: Entry<'_>) -> Datum {
@@ -90,7 +90,8 @@ fn json_kinds(filter: &Datum) -> Result<Vec<&'static str>> {
         let View::String(flag) = flag else {
             return Err(invalid("flag array element is not a string"));
         };
-        let is_named = |kind: &&str| ["all", kind].iter().any(|it| it.eq_ignore_ascii_case(flag));
+        let is_named =
+            |kind: &&str| ["all", kind].iter().any(|name| name.eq_ignore_ascii_case(flag));
         if !JSON_KINDS.iter().any(is_named) {
             return Err(invalid(format!("wrong flag in flag array: \"{flag}\"")));
         }
@@ -134,16 +135,16 @@ fn to_tsvector(arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
             let texts: Vec<_> = (0..texts.len()).map(|at| texts.elements().datum(at)).collect();
             vector::of_texts(config, texts.iter().filter_map(Datum::as_str), false, &cx.meter)
         }
-        (config, of) => {
-            let kinds = of.get(1).map_or(Ok(vec!["string"]), json_kinds)?;
-            vector::of_texts(config, json_texts(&of[0], &kinds)?, true, &cx.meter)
+        (config, operands) => {
+            let kinds = operands.get(1).map_or(Ok(vec!["string"]), json_kinds)?;
+            vector::of_texts(config, json_texts(&operands[0], &kinds)?, true, &cx.meter)
         }
     })
 }
 
 fn to_tsquery(arguments: &[Datum], syntax: Syntax, cx: &EvalContext) -> Result<Datum> {
-    let (config, of) = configured(arguments, cx)?;
-    tsquery(query::of_text(config, Text::of(&of[0]), syntax, &cx.meter))
+    let (config, operands) = configured(arguments, cx)?;
+    tsquery(query::of_text(config, Text::of(&operands[0]), syntax, &cx.meter))
 }
 
 /// `document @@ query`. Either may be a text.
@@ -168,8 +169,10 @@ fn weight(letter: &Datum) -> Result<u8> {
 /// The lexemes that a text or an array of texts names.
 fn named(lexemes: &Datum) -> Set<Vec<u8>> {
     let bytes = |lexeme: &Datum| lexeme.as_str().map(Vec::from);
-    bytes(lexemes)
-        .map_or_else(|| elements(lexemes).filter_map(|it| bytes(&it)).collect(), |one| [one].into())
+    bytes(lexemes).map_or_else(
+        || elements(lexemes).filter_map(|element| bytes(&element)).collect(),
+        |one| [one].into(),
+    )
 }
 
 fn set_weight(arguments: &[Datum]) -> Result<Datum> {
@@ -179,27 +182,28 @@ fn set_weight(arguments: &[Datum]) -> Result<Datum> {
         Some(
             entry
                 .positions()
-                .map(|it| if is_meant { Position { weight, ..it } } else { it })
+                .map(|position| if is_meant { Position { weight, ..position } } else { position })
                 .collect(),
         )
     }))
 }
 
 fn delete(arguments: &[Datum]) -> Result<Datum> {
-    let gone = named(&arguments[1]);
+    let deleted = named(&arguments[1]);
     tsvector(
-        vector(&arguments[0])
-            .changed(|it| (!gone.contains(it.lexeme)).then(|| it.positions().collect())),
+        vector(&arguments[0]).changed(|entry| {
+            (!deleted.contains(entry.lexeme)).then(|| entry.positions().collect())
+        }),
     )
 }
 
 fn filter(arguments: &[Datum]) -> Result<Datum> {
     let weights = elements(&arguments[1])
-        .map(|it| if it.is_null() { Err(has_null("weight")) } else { weight(&it) });
+        .map(|letter| if letter.is_null() { Err(has_null("weight")) } else { weight(&letter) });
     let weights = weights.collect::<Result<Set<u8>>>()?;
     tsvector(vector(&arguments[0]).changed(|entry| {
         let kept: Vec<Position> =
-            entry.positions().filter(|it| weights.contains(&it.weight)).collect();
+            entry.positions().filter(|position| weights.contains(&position.weight)).collect();
         (!kept.is_empty()).then_some(kept)
     }))
 }
@@ -224,8 +228,8 @@ fn join(arguments: &[Datum], operator: Operator) -> Result<Datum> {
 /// Whether a query has all lexemes of another.
 fn contains(whole: &Datum, part: &Datum) -> Datum {
     let whole = query(whole);
-    let lexemes: Set<&str> = whole.operands().into_iter().map(|it| &*it.lexeme).collect();
-    Datum::Bool(query(part).operands().iter().all(|it| lexemes.contains(&*it.lexeme)))
+    let lexemes: Set<&str> = whole.operands().into_iter().map(|operand| &*operand.lexeme).collect();
+    Datum::Bool(query(part).operands().iter().all(|operand| lexemes.contains(&*operand.lexeme)))
 }
 
 fn query_tree(value: &Datum) -> Datum {
@@ -237,14 +241,14 @@ fn query_tree(value: &Datum) -> Datum {
 /// The weights that an array gives. A negative one stands for the default.
 fn weights(array: &Datum) -> Result<[f32; 4]> {
     let wrong = |code, what: &str| Err(Error::new(code, format!("array of weight {what}")));
-    match given(array) {
+    match strict_array(array) {
         array if array.dimensions().len() != 1 => {
             wrong(sqlstate::ARRAY_SUBSCRIPT_ERROR, "must be one-dimensional")
         }
         array if array.len() < WEIGHTS.len() => {
             wrong(sqlstate::ARRAY_SUBSCRIPT_ERROR, "is too short")
         }
-        _ if elements(array).any(|it| it.is_null()) => {
+        _ if elements(array).any(|element| element.is_null()) => {
             wrong(sqlstate::NULL_VALUE_NOT_ALLOWED, "must not contain nulls")
         }
         array => {
@@ -252,7 +256,7 @@ fn weights(array: &Datum) -> Result<[f32; 4]> {
                 Datum::Float4(weight) if weight >= 0.0 => weight,
                 _ => WEIGHTS[at],
             });
-            if weights.iter().any(|it| *it > 1.0) {
+            if weights.iter().any(|weight| *weight > 1.0) {
                 Err(invalid("weight out of range"))
             } else {
                 Ok(weights)
@@ -262,55 +266,56 @@ fn weights(array: &Datum) -> Result<[f32; 4]> {
 }
 
 fn rank(arguments: &[Datum], by_covers: bool, cx: &EvalContext) -> Result<Datum> {
-    let (weights, of) = match arguments {
+    let (weights, operands) = match arguments {
         [array @ Datum::Array(_), rest @ ..] => (weights(array)?, rest),
         _ => (WEIGHTS, arguments),
     };
-    let (query, flags) = (&query(&of[1]), of.get(2).map_or(0, Int4::of));
-    let ranking = Ranking { vector: vector(&of[0]), query, weights, flags, budget: &cx.meter };
+    let (query, flags) = (&query(&operands[1]), operands.get(2).map_or(0, Int4::of));
+    let ranking =
+        Ranking { vector: vector(&operands[0]), query, weights, flags, budget: &cx.meter };
     if by_covers { ranking.by_covers() } else { ranking.by_frequency() }.map(Datum::Float4)
 }
 
 fn to_headline(arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
-    let (config, of) = configured(arguments, cx)?;
-    let wanted = query(&of[1]);
-    let options = of.get(2).map_or("", Text::of);
+    let (config, operands) = configured(arguments, cx)?;
+    let wanted = query(&operands[1]);
+    let options = operands.get(2).map_or("", Text::of);
     let marked = |text: &str| headline::of(config, (text, options), &wanted, &cx.meter);
-    match &of[0] {
+    match &operands[0] {
         Datum::Text(text) => Ok(Datum::text(&marked(text)?)),
         document => rewritten(document, Strip::Nothing, cx, |text| marked(&text)),
     }
 }
 
 kernels! {
-    TO_TSVECTOR = |it, cx| to_tsvector(it, cx);
-    TO_TSQUERY = |it, cx| to_tsquery(it, Syntax::Operators, cx);
-    PLAINTO_TSQUERY = |it, cx| to_tsquery(it, Syntax::Plain, cx);
-    PHRASETO_TSQUERY = |it, cx| to_tsquery(it, Syntax::Phrase, cx);
-    WEBSEARCH_TO_TSQUERY = |it, cx| to_tsquery(it, Syntax::Web, cx);
+    TO_TSVECTOR = |arguments, cx| to_tsvector(arguments, cx);
+    TO_TSQUERY = |arguments, cx| to_tsquery(arguments, Syntax::Operators, cx);
+    PLAINTO_TSQUERY = |arguments, cx| to_tsquery(arguments, Syntax::Plain, cx);
+    PHRASETO_TSQUERY = |arguments, cx| to_tsquery(arguments, Syntax::Phrase, cx);
+    WEBSEARCH_TO_TSQUERY = |arguments, cx| to_tsquery(arguments, Syntax::Web, cx);
     GET_CURRENT_TS_CONFIG = |_, cx| Ok(Datum::Registered(TypeId::REGCONFIG, cx.format.text.config));
-    TS_MATCH_VQ = |it, cx| is_match(&it[0], &it[1], cx);
-    TS_MATCH_QV = |it, cx| is_match(&it[1], &it[0], cx);
-    TSVECTOR_LENGTH = |it, _| Ok(Datum::Int4(vector(&it[0]).count() as i32));
-    TSVECTOR_STRIP = |it, _| tsvector(vector(&it[0]).changed(|_| Some(Vec::new())));
-    TSVECTOR_SETWEIGHT = |it, _| set_weight(it);
-    TSVECTOR_CONCAT = |it, _| tsvector(vector(&it[0]).concat(vector(&it[1])));
-    TSVECTOR_DELETE = |it, _| delete(it);
-    TSVECTOR_FILTER = |it, _| filter(it);
-    TSVECTOR_TO_ARRAY = |it, _| Ok(array_of(TypeId::TEXT_ARRAY, vector(&it[0]).entries().map(lexeme)));
-    ARRAY_TO_TSVECTOR = |it, _| of_array(&it[0]);
-    TSQUERY_AND = |it, _| join(it, Operator::And);
-    TSQUERY_OR = |it, _| join(it, Operator::Or);
-    TSQUERY_PHRASE = |it, _| join(it, Operator::followed_by(it.get(2).map_or(1, Int4::of).into())?);
-    TSQUERY_NOT = |it, _| tsquery(query(&it[0]).negated().pack());
-    TSQUERY_NUMNODE = |it, _| Ok(Datum::Int4(query(&it[0]).count() as i32));
-    TSQUERYTREE = |it, _| Ok(query_tree(&it[0]));
-    TSQ_MCONTAINS = |it, _| Ok(contains(&it[0], &it[1]));
-    TSQ_MCONTAINED = |it, _| Ok(contains(&it[1], &it[0]));
-    TS_RANK = |it, cx| rank(it, false, cx);
-    TS_RANK_CD = |it, cx| rank(it, true, cx);
-    TS_REWRITE = |it, cx| tsquery(query(&it[0]).rewritten(&query(&it[1]), &query(&it[2]), &cx.meter)?.pack());
-    TS_HEADLINE = |it, cx| to_headline(it, cx);
+    TS_MATCH_VQ = |arguments, cx| is_match(&arguments[0], &arguments[1], cx);
+    TS_MATCH_QV = |arguments, cx| is_match(&arguments[1], &arguments[0], cx);
+    TSVECTOR_LENGTH = |arguments, _| Ok(Datum::Int4(vector(&arguments[0]).count() as i32));
+    TSVECTOR_STRIP = |arguments, _| tsvector(vector(&arguments[0]).changed(|_| Some(Vec::new())));
+    TSVECTOR_SETWEIGHT = |arguments, _| set_weight(arguments);
+    TSVECTOR_CONCAT = |arguments, _| tsvector(vector(&arguments[0]).concat(vector(&arguments[1])));
+    TSVECTOR_DELETE = |arguments, _| delete(arguments);
+    TSVECTOR_FILTER = |arguments, _| filter(arguments);
+    TSVECTOR_TO_ARRAY = |arguments, _| Ok(array_of(TypeId::TEXT_ARRAY, vector(&arguments[0]).entries().map(lexeme)));
+    ARRAY_TO_TSVECTOR = |arguments, _| of_array(&arguments[0]);
+    TSQUERY_AND = |arguments, _| join(arguments, Operator::And);
+    TSQUERY_OR = |arguments, _| join(arguments, Operator::Or);
+    TSQUERY_PHRASE = |arguments, _| join(arguments, Operator::followed_by(arguments.get(2).map_or(1, Int4::of).into())?);
+    TSQUERY_NOT = |arguments, _| tsquery(query(&arguments[0]).negated().pack());
+    TSQUERY_NUMNODE = |arguments, _| Ok(Datum::Int4(query(&arguments[0]).count() as i32));
+    TSQUERYTREE = |arguments, _| Ok(query_tree(&arguments[0]));
+    TSQ_MCONTAINS = |arguments, _| Ok(contains(&arguments[0], &arguments[1]));
+    TSQ_MCONTAINED = |arguments, _| Ok(contains(&arguments[1], &arguments[0]));
+    TS_RANK = |arguments, cx| rank(arguments, false, cx);
+    TS_RANK_CD = |arguments, cx| rank(arguments, true, cx);
+    TS_REWRITE = |arguments, cx| tsquery(query(&arguments[0]).rewritten(&query(&arguments[1]), &query(&arguments[2]), &cx.meter)?.pack());
+    TS_HEADLINE = |arguments, cx| to_headline(arguments, cx);
 }
 
 /// `unnest(tsvector)`: each lexeme with its positions and their weights.
@@ -320,11 +325,12 @@ pub(crate) const UNNEST: RowsFn = |types, arguments, _| {
         let each = |ty, of: fn(Position) -> Datum| {
             if entry.is_stripped() { Datum::Null } else { array_of(ty, entry.positions().map(of)) }
         };
-        let positions = each(TypeId::INT2_ARRAY, |it| Datum::Int2(it.at as i16));
-        let weights = each(TypeId::TEXT_ARRAY, |it| Datum::text(&it.letter().to_string()));
+        let positions = each(TypeId::INT2_ARRAY, |position| Datum::Int2(position.at as i16));
+        let weights =
+            each(TypeId::TEXT_ARRAY, |position| Datum::text(&position.letter().to_string()));
         rows.push_row(&[lexeme(entry), positions, weights]);
     }
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 #[rustfmt::skip] // A line a function.

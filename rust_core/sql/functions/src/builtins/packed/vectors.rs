@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::vector::sparse::Sparse;
-use phantom_types::vector::{check_dimensions, check_same, check_typmod, distance, half, renamed};
+use phantom_types::vector::{
+    check_dimensions, check_same, check_typmod, distance, half, with_type_name,
+};
 use phantom_types::{Datum, EvalContext, TypeId};
 
 use crate::Kernel;
@@ -24,14 +26,14 @@ fn dense(value: &Datum, ty: TypeId) -> Result<Arc<[f32]>> {
         Datum::Packed(TypeId::HALFVEC, bytes) => Ok(half::unpack(bytes)),
         Datum::Packed(_, bytes) => {
             let Sparse { dimensions, elements } = Sparse::unpack(bytes);
-            renamed(check_dimensions(dimensions), ty)?;
+            with_type_name(check_dimensions(dimensions), ty)?;
             let mut all = vec![0.0; dimensions];
             for (index, value) in elements {
                 all[index as usize] = value;
             }
             Ok(all.into())
         }
-        _ => renamed(vectors::elements_of(value, ty == TypeId::SPARSEVEC), ty),
+        _ => with_type_name(vectors::elements_of(value, ty == TypeId::SPARSEVEC), ty),
     }
 }
 
@@ -47,27 +49,32 @@ fn listed(value: &Datum) -> Sparse {
     }
 }
 
-fn measure(arguments: &[Datum], cx: &EvalContext, of: fn(&[f32], &[f32]) -> f64) -> Result<Datum> {
+fn measure(
+    arguments: &[Datum],
+    cx: &EvalContext,
+    metric: fn(&[f32], &[f32]) -> f64,
+) -> Result<Datum> {
     let (ty, bytes) = packed(&arguments[0]);
     cx.meter.spend(bytes.len())?;
     if ty == TypeId::HALFVEC {
         let (a, b) = (halves(&arguments[0]), halves(&arguments[1]));
-        return renamed(check_same(a.len(), b.len()), ty).map(|()| Datum::Float8(of(&a, &b)));
+        return with_type_name(check_same(a.len(), b.len()), ty)
+            .map(|()| Datum::Float8(metric(&a, &b)));
     }
     let (a, b) = (listed(&arguments[0]), listed(&arguments[1]));
-    renamed(check_same(a.dimensions, b.dimensions), ty)?;
+    with_type_name(check_same(a.dimensions, b.dimensions), ty)?;
     let (a, b) = a.aligned(&b);
-    Ok(Datum::Float8(of(&a, &b)))
+    Ok(Datum::Float8(metric(&a, &b)))
 }
 
 /// Rounds computed elements to a `halfvec`.
 fn computed(elements: Result<Arc<[f32]>>) -> Result<Datum> {
-    half::computed(&renamed(elements, TypeId::HALFVEC)?)
+    half::computed(&with_type_name(elements, TypeId::HALFVEC)?)
 }
 
 fn multiply(a: &[f32], b: &[f32]) -> Result<Datum> {
     let product = computed(vectors::pairwise(a, b, |a, b| a * b))?;
-    let has_vanished = |(it, (a, b)): (&f32, (&f32, &f32))| *it == 0.0 && a * b != 0.0;
+    let has_vanished = |(element, (a, b)): (&f32, (&f32, &f32))| *element == 0.0 && a * b != 0.0;
     if halves(&product).iter().zip(a.iter().zip(b)).any(has_vanished) {
         let message = "value out of range: underflow";
         return Err(Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message));
@@ -76,41 +83,43 @@ fn multiply(a: &[f32], b: &[f32]) -> Result<Datum> {
 }
 
 fn norm(value: &Sparse) -> f64 {
-    distance::norm(&value.elements.iter().map(|it| it.1).collect::<Vec<_>>())
+    distance::norm(&value.elements.iter().map(|&(_, element)| element).collect::<Vec<_>>())
 }
 
 fn normalize(value: &Datum) -> Result<Datum> {
-    let mut own = listed(value);
-    let norm = norm(&own);
-    for (_, element) in &mut own.elements {
+    let mut sparse = listed(value);
+    let norm = norm(&sparse);
+    for (_, element) in &mut sparse.elements {
         *element = if norm > 0.0 { (f64::from(*element) / norm) as f32 } else { 0.0 };
     }
     match packed(value).0 {
-        TypeId::HALFVEC => half::pack(&own.elements.iter().map(|it| it.1).collect::<Vec<_>>()),
-        _ => own.pack(),
+        TypeId::HALFVEC => {
+            half::pack(&sparse.elements.iter().map(|&(_, element)| element).collect::<Vec<_>>())
+        }
+        _ => sparse.pack(),
     }
 }
 
 kernels! {
-    L2_DISTANCE = |it, cx| measure(it, cx, |a, b| f64::from(distance::l2_squared(a, b)).sqrt());
-    INNER_PRODUCT = |it, cx| measure(it, cx, |a, b| distance::inner_product(a, b).into());
-    NEGATIVE_INNER_PRODUCT = |it, cx| measure(it, cx, |a, b| -f64::from(distance::inner_product(a, b)));
-    COSINE_DISTANCE = |it, cx| measure(it, cx, distance::cosine);
-    L1_DISTANCE = |it, cx| measure(it, cx, |a, b| distance::l1(a, b).into());
-    DIMS = |it, _| Ok(Datum::Int4(listed(&it[0]).dimensions as i32));
-    NORM = |it, _| Ok(Datum::Float8(norm(&listed(&it[0]))));
-    L2_NORMALIZE = |it, _| normalize(&it[0]);
-    SUBVECTOR = |it, _| computed(vectors::part(&halves(&it[0]), Int4::of(&it[1]), Int4::of(&it[2])));
-    ADD = |it, _| computed(vectors::pairwise(&halves(&it[0]), &halves(&it[1]), |a, b| a + b));
-    SUB = |it, _| computed(vectors::pairwise(&halves(&it[0]), &halves(&it[1]), |a, b| a - b));
-    MUL = |it, _| multiply(&halves(&it[0]), &halves(&it[1]));
-    CONCAT = |it, _| computed(vectors::concat(&halves(&it[0]), &halves(&it[1])));
+    L2_DISTANCE = |arguments, cx| measure(arguments, cx, |a, b| f64::from(distance::l2_squared(a, b)).sqrt());
+    INNER_PRODUCT = |arguments, cx| measure(arguments, cx, |a, b| distance::inner_product(a, b).into());
+    NEGATIVE_INNER_PRODUCT = |arguments, cx| measure(arguments, cx, |a, b| -f64::from(distance::inner_product(a, b)));
+    COSINE_DISTANCE = |arguments, cx| measure(arguments, cx, distance::cosine);
+    L1_DISTANCE = |arguments, cx| measure(arguments, cx, |a, b| distance::l1(a, b).into());
+    DIMS = |arguments, _| Ok(Datum::Int4(listed(&arguments[0]).dimensions as i32));
+    NORM = |arguments, _| Ok(Datum::Float8(norm(&listed(&arguments[0]))));
+    L2_NORMALIZE = |arguments, _| normalize(&arguments[0]);
+    SUBVECTOR = |arguments, _| computed(vectors::part(&halves(&arguments[0]), Int4::of(&arguments[1]), Int4::of(&arguments[2])));
+    ADD = |arguments, _| computed(vectors::pairwise(&halves(&arguments[0]), &halves(&arguments[1]), |a, b| a + b));
+    SUB = |arguments, _| computed(vectors::pairwise(&halves(&arguments[0]), &halves(&arguments[1]), |a, b| a - b));
+    MUL = |arguments, _| multiply(&halves(&arguments[0]), &halves(&arguments[1]));
+    CONCAT = |arguments, _| computed(vectors::concat(&halves(&arguments[0]), &halves(&arguments[1])));
     // The cast that applies a modifier.
-    FIT = |it, _| check_typmod(listed(&it[0]).dimensions, Int4::of(&it[1])).map(|()| it[0].clone());
-    TO_HALF = |it, _| half::pack(&dense(&it[0], TypeId::HALFVEC)?);
-    TO_SPARSE = |it, _| Sparse::of_dense(&dense(&it[0], TypeId::SPARSEVEC)?).pack();
-    TO_VECTOR = |it, _| dense(&it[0], TypeId::VECTOR).map(Datum::Vector);
-    TO_ARRAY = |it, _| Ok(vectors::array_of(&halves(&it[0])));
+    FIT = |arguments, _| check_typmod(listed(&arguments[0]).dimensions, Int4::of(&arguments[1])).map(|()| arguments[0].clone());
+    TO_HALF = |arguments, _| half::pack(&dense(&arguments[0], TypeId::HALFVEC)?);
+    TO_SPARSE = |arguments, _| Sparse::of_dense(&dense(&arguments[0], TypeId::SPARSEVEC)?).pack();
+    TO_VECTOR = |arguments, _| dense(&arguments[0], TypeId::VECTOR).map(Datum::Vector);
+    TO_ARRAY = |arguments, _| Ok(vectors::array_of(&halves(&arguments[0])));
 }
 
 #[rustfmt::skip] // A line a function.

@@ -42,7 +42,8 @@ impl Search<'_> {
             }
             Shape::Alternation(branches) => {
                 let live = self.live_states(part, &span)?;
-                let first = branches.iter().find(|it| live.contains(it.states.start, span.start));
+                let first =
+                    branches.iter().find(|branch| live.contains(branch.states.start, span.start));
                 drop(live);
                 self.divide(first.expect("a branch matches the span"), span)
             }

@@ -19,7 +19,7 @@ pub(crate) use similar::{SIMILAR_TO_ESCAPE, SIMILAR_TO_ESCAPE_WITH};
 
 use super::definition::{Function, function, set_function, sql_function};
 use super::lanes::{Kind, Text};
-use super::sets::{RowsFn, Whole};
+use super::sets::{MaterializedRows, RowsFn};
 use crate::{Argument, Kernel};
 
 /// The last compiled patterns, which the next row usually reuses.
@@ -31,16 +31,18 @@ impl PatternCache {
     const KEPT: usize = 4;
 
     fn position(&self, text: &str, flags: Flags) -> Option<usize> {
-        self.0.iter().position(|(known, of, _)| &**known == text && *of == flags)
+        self.0.iter().position(|(cached_text, cached_flags, _)| {
+            &**cached_text == text && *cached_flags == flags
+        })
     }
 
     fn pattern(&mut self, text: &str, flags: Flags) -> Result<&Pattern> {
-        let known = self.position(text, flags);
-        if known.is_none() {
+        let cached_at = self.position(text, flags);
+        if cached_at.is_none() {
             self.0.truncate(Self::KEPT - 1);
             self.0.insert(0, (text.into(), flags, Pattern::new(text, flags)?));
         }
-        Ok(&self.0[known.unwrap_or(0)].2)
+        Ok(&self.0[cached_at.unwrap_or(0)].2)
     }
 
     /// The `like_regex` of `jsonpath`, whose flags have their own meanings.
@@ -88,7 +90,7 @@ pub(super) fn rows(
     selection: Selection<'_>,
     cx: &EvalContext,
 ) -> Result<Column> {
-    let mut last = PatternCache::default();
+    let mut patterns = PatternCache::default();
     let mut out = Column::with_capacity(ty, selection.of());
     let mut values = vec![Datum::Null; arguments.len()];
 
@@ -106,7 +108,7 @@ pub(super) fn rows(
         }
 
         cx.meter.spend(values.iter().map(Datum::heap_bytes).sum())?;
-        let value = row(&values, &mut last, cx)?;
+        let value = row(&values, &mut patterns, cx)?;
         cx.meter.grow(value.heap_bytes())?;
         out.push(&value);
     }
@@ -181,11 +183,11 @@ fn flags(arguments: &[Datum], at: usize, function: &str) -> Result<Flags> {
 
 fn matches(
     arguments: &[Datum],
-    last: &mut PatternCache,
+    patterns: &mut PatternCache,
     cx: &EvalContext,
     flags: Flags,
 ) -> Result<Datum> {
-    let pattern = last.pattern(text(&arguments[1]), flags)?;
+    let pattern = patterns.pattern(text(&arguments[1]), flags)?;
     Ok(Datum::Bool(pattern.is_match(text(&arguments[0]), &cx.meter)?))
 }
 
@@ -201,18 +203,18 @@ fn part(text: &str, found: &Found, at: usize) -> Datum {
 }
 
 /// `substring(text FROM pattern)`: the first capture group, or else the whole match.
-fn substring(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
+fn substring(arguments: &[Datum], patterns: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let whole = Text::of(&arguments[0]);
-    let pattern = last.pattern(Text::of(&arguments[1]), Flags::default())?;
+    let pattern = patterns.pattern(Text::of(&arguments[1]), Flags::default())?;
     let found = pattern.matches(whole, &cx.meter).find(0)?;
     Ok(found.map_or(Datum::Null, |found| part(whole, &found, pattern.groups().min(1))))
 }
 
 /// `regexp_match(text, pattern[, flags])`
-fn captured(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
+fn captured(arguments: &[Datum], patterns: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let flags = flags(arguments, 2, "regexp_match")?;
     let whole = Text::of(&arguments[0]);
-    let pattern = last.pattern(Text::of(&arguments[1]), flags)?;
+    let pattern = patterns.pattern(Text::of(&arguments[1]), flags)?;
     let found = pattern.matches(whole, &cx.meter).find(0)?;
     Ok(found.map_or(Datum::Null, |found| parts_of(whole, &found, pattern.groups())))
 }
@@ -228,7 +230,7 @@ const REGEXP_MATCHES: RowsFn = |types, arguments, cx| {
         cx.meter.afford(rows.heap_bytes())?;
         Ok(flags.is_global)
     })?;
-    Ok(Whole::of(vec![rows]))
+    Ok(MaterializedRows::of(vec![rows]))
 };
 
 /// The capture groups as an array, or the whole match if the pattern has none.
@@ -240,14 +242,14 @@ fn parts_of(whole: &str, found: &Found, groups: usize) -> Datum {
 
 /// The start of the next search: the end of the match, or one character later if the match is
 /// empty.
-fn behind(text: &str, start: usize, end: usize) -> Option<usize> {
+fn next_search_start(text: &str, start: usize, end: usize) -> Option<usize> {
     if start < end {
         return Some(end);
     }
     text[end..].chars().next().map(|c| end + c.len_utf8())
 }
 
-/// Calls `take` for each match from offset `from` on.
+/// Calls `take` with the groups, start and end of each match from offset `from` on, until it returns false.
 fn each(
     (whole, from): (&str, usize),
     pattern: &Pattern,
@@ -264,28 +266,28 @@ fn each(
         if !take(&found, place.start, place.end)? {
             break;
         }
-        next = behind(whole, place.start, place.end);
+        next = next_search_start(whole, place.start, place.end);
     }
     pace.end()
 }
 
 /// `regexp_replace(text, pattern, replacement[, start[, n]][, flags])`
-fn replace(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
+fn replace(arguments: &[Datum], patterns: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let from = start_offset(arguments, 3)?;
     let number = parameter(arguments, 4, "n", 0)?;
-    let given = arguments[3..].last().and_then(Datum::as_str).unwrap_or("");
-    if arguments.len() == 4 && given.starts_with(|c: char| c.is_ascii_digit()) {
-        let message = format!("invalid regular expression option: \"{}\"", &given[..1]);
+    let flag_letters = arguments[3..].last().and_then(Datum::as_str).unwrap_or("");
+    if arguments.len() == 4 && flag_letters.starts_with(|c: char| c.is_ascii_digit()) {
+        let message = format!("invalid regular expression option: \"{}\"", &flag_letters[..1]);
         return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message).with_hint(
             "If you meant to use regexp_replace() with a start parameter, cast the fourth argument to integer explicitly.",
         ));
     }
-    let flags = Flags::parse(given)?;
+    let flags = Flags::parse(flag_letters)?;
     let (whole, replacement) = (Text::of(&arguments[0]), Text::of(&arguments[2]));
     let ignores_groups = !replacement.contains('\\');
-    let pattern =
-        last.pattern(Text::of(&arguments[1]), Flags { is_global: false, ignores_groups, ..flags })?;
-    let (mut out, mut kept) = (String::new(), 0);
+    let pattern = patterns
+        .pattern(Text::of(&arguments[1]), Flags { is_global: false, ignores_groups, ..flags })?;
+    let (mut out, mut copied_to) = (String::new(), 0);
     // The number 0 stands for all matches.
     let number = if arguments.len() > 4 { number } else { usize::from(!flags.is_global) };
     let mut seen = 0;
@@ -294,13 +296,13 @@ fn replace(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Re
         if seen < number {
             return Ok(true);
         }
-        out.push_str(&whole[kept..start]);
+        out.push_str(&whole[copied_to..start]);
         write_replacement(whole, replacement, found, &mut out);
         cx.meter.afford(out.len())?;
-        kept = end;
+        copied_to = end;
         Ok(number == 0)
     })?;
-    out.push_str(&whole[kept..]);
+    out.push_str(&whole[copied_to..]);
     Ok(Datum::text(&out))
 }
 
@@ -334,29 +336,31 @@ fn write_replacement(whole: &str, replacement: &str, found: &Found, out: &mut St
 }
 
 /// `regexp_split_to_array(text, pattern[, flags])`; an empty match at an end splits nothing.
-fn split(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
+fn split(arguments: &[Datum], patterns: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let flags = flags(arguments, 2, "regexp_split_to_array")?;
     let whole = Text::of(&arguments[0]);
-    let pattern = last.pattern(Text::of(&arguments[1]), Flags { ignores_groups: true, ..flags })?;
+    let pattern =
+        patterns.pattern(Text::of(&arguments[1]), Flags { ignores_groups: true, ..flags })?;
     let mut parts = Column::new(TypeId::TEXT);
-    let mut kept = 0;
+    let mut part_start = 0;
     each((whole, 0), pattern, cx, |_, start, end| {
-        if start < whole.len() && end > kept {
-            parts.push_str(&whole[kept..start]);
-            kept = end;
+        if start < whole.len() && end > part_start {
+            parts.push_str(&whole[part_start..start]);
+            part_start = end;
         }
         Ok(true)
     })?;
-    parts.push_str(&whole[kept..]);
+    parts.push_str(&whole[part_start..]);
     Ok(Datum::Array(Array::list(TypeId::TEXT_ARRAY, parts).into()))
 }
 
 /// `regexp_count(text, pattern[, start[, flags]])`
-fn count(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
+fn count(arguments: &[Datum], patterns: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let flags = flags(arguments, 3, "regexp_count")?;
     let whole = Text::of(&arguments[0]);
     let from = start_offset(arguments, 2)?;
-    let pattern = last.pattern(Text::of(&arguments[1]), Flags { ignores_groups: true, ..flags })?;
+    let pattern =
+        patterns.pattern(Text::of(&arguments[1]), Flags { ignores_groups: true, ..flags })?;
     let mut count = 0;
     each((whole, from), pattern, cx, |_, _, _| {
         count += 1;
@@ -388,41 +392,45 @@ fn selected(
     arguments: &[Datum],
     function: &str,
     flags_at: usize,
-    last: &mut PatternCache,
+    patterns: &mut PatternCache,
     cx: &EvalContext,
 ) -> Result<Option<std::ops::Range<usize>>> {
     let from = start_offset(arguments, 2)?;
-    let mut left = parameter(arguments, 3, "n", 1)?;
+    let mut remaining = parameter(arguments, 3, "n", 1)?;
     let group = parameter(arguments, flags_at + 1, "subexpr", 0)?;
     let flags = Flags { ignores_groups: group == 0, ..flags(arguments, flags_at, function)? };
-    let pattern = last.pattern(Text::of(&arguments[1]), flags)?;
+    let pattern = patterns.pattern(Text::of(&arguments[1]), flags)?;
 
     // A pattern without groups counts as its own first group.
     let group = if group == 1 { pattern.groups().min(1) } else { group };
     let mut span = None;
     each((Text::of(&arguments[0]), from), pattern, cx, |found, _, _| {
-        left -= 1;
-        span = found.get(group).filter(|_| left == 0).cloned().flatten();
-        Ok(left > 0)
+        remaining -= 1;
+        span = found.get(group).filter(|_| remaining == 0).cloned().flatten();
+        Ok(remaining > 0)
     })?;
     Ok(span)
 }
 
 /// `regexp_instr(text, pattern[, start[, n[, endoption[, flags[, subexpr]]]]])`
-fn position(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
+fn position(arguments: &[Datum], patterns: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let side = parameter(arguments, 4, "endoption", 0)?;
     if side > 1 {
         return Err(invalid_parameter("endoption", side));
     }
-    let span = selected(arguments, "regexp_instr", 5, last, cx)?;
-    let before = span.map(|it| &Text::of(&arguments[0])[..[it.start, it.end][side]]);
-    Ok(Datum::Int4(before.map_or(0, |it| it.chars().count() as i32 + 1)))
+    let span = selected(arguments, "regexp_instr", 5, patterns, cx)?;
+    let before = span.map(|matched| &Text::of(&arguments[0])[..[matched.start, matched.end][side]]);
+    Ok(Datum::Int4(before.map_or(0, |prefix| prefix.chars().count() as i32 + 1)))
 }
 
 /// `regexp_substr(text, pattern[, start[, n[, flags[, subexpr]]]])`
-fn matched_text(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
-    let span = selected(arguments, "regexp_substr", 4, last, cx)?;
-    Ok(span.map_or(Datum::Null, |it| Datum::text(&Text::of(&arguments[0])[it])))
+fn matched_text(
+    arguments: &[Datum],
+    patterns: &mut PatternCache,
+    cx: &EvalContext,
+) -> Result<Datum> {
+    let span = selected(arguments, "regexp_substr", 4, patterns, cx)?;
+    Ok(span.map_or(Datum::Null, |matched| Datum::text(&Text::of(&arguments[0])[matched])))
 }
 
 #[rustfmt::skip] // A line a function.

@@ -16,7 +16,8 @@ const STATE_STEPS: usize = 5;
 /// The byte range of a match, followed by those of its capture groups.
 pub(super) type Found = Vec<Option<Range<usize>>>;
 
-/// The states that a pattern with back references may visit in one text, and more for each of its bytes.
+/// A pattern with back references may visit `VISITS_MAX` states in one text, plus `VISITS_PER_BYTE` for each
+/// byte of the text.
 const VISITS_MAX: usize = 100_000_000;
 const VISITS_PER_BYTE: usize = 500;
 
@@ -131,7 +132,9 @@ impl<'a> Search<'a> {
             let part = &around.operand;
             let matches =
                 if around.is_behind { search.all_ends(part) } else { search.all_starts(part) };
-            search.arounds.push(matches?.into_iter().map(|it| it != around.is_negated).collect());
+            search
+                .arounds
+                .push(matches?.into_iter().map(|is_match| is_match != around.is_negated).collect());
         }
         Ok(search)
     }
@@ -269,7 +272,9 @@ impl<'a> Search<'a> {
             while let Some(mut state) = current.pop() {
                 while visit(state, at) {
                     visits += 1;
-                    for source in sources[state].iter().filter(|it| part.states.contains(it)) {
+                    for source in
+                        sources[state].iter().filter(|origin| part.states.contains(origin))
+                    {
                         current.push(*source);
                     }
                     if state == part.states.start {

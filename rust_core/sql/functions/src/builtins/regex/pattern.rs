@@ -1,15 +1,16 @@
 //! A compiled regular expression with POSIX semantics: the leftmost match, and of those the
 //! longest, or the shortest for a non-greedy pattern.
 //!
-//! One engine finds where a match starts, and a second explores all alternatives from there. The second
-//! is the library's if that is certain to fill the groups as PostgreSQL does, and else that of `groups`.
-//! The library has no part in patterns with lookaround or back references.
+//! One engine, the *finder*, finds where a match starts. A second, the *follower*, explores all alternatives
+//! from there. The follower is the library's `PikeVM` if that is certain to fill the groups as PostgreSQL does,
+//! and otherwise the automaton of `groups`. Patterns with lookaround or back references use neither of the
+//! library's engines.
 
 use std::cell::{OnceCell, RefCell};
 
 use phantom_base::Result;
 use phantom_memory::Meter;
-use phantom_types::regex::syntax::{Flags, Written, too_complex, write};
+use phantom_types::regex::syntax::{Flags, TranslatedPattern, too_complex, write};
 use regex_automata::nfa::thompson::pikevm::PikeVM;
 use regex_automata::nfa::thompson::{self};
 use regex_automata::util::primitives::NonMaxUsize;
@@ -23,7 +24,7 @@ const COMPILED_BYTES_MAX: usize = 1 << 20;
 
 /// A compiled pattern.
 pub(super) struct Pattern {
-    written: Written,
+    written: TranslatedPattern,
     finder: Option<meta::Regex>,
     /// The second engine, built on first use when a match's extent or groups are needed.
     follower: OnceCell<Follower>,
@@ -41,7 +42,7 @@ impl Pattern {
     /// As `syntax::write`; `2201B` if the pattern is too large.
     pub fn new(pattern: &str, flags: Flags) -> Result<Self> {
         let written = write(pattern, flags)?;
-        if written.tree.has_references || !written.arounds.is_empty() {
+        if written.tree.has_references || !written.lookarounds.is_empty() {
             let follower = Follower::Groups(Box::new(Program::new(&written)?));
             return Ok(Self { written, finder: None, follower: follower.into() });
         }
@@ -80,7 +81,7 @@ impl Pattern {
     }
 
     fn new_follower(&self) -> Result<Follower> {
-        let Written { pattern, tree, flags, .. } = &self.written;
+        let TranslatedPattern { pattern, tree, flags, .. } = &self.written;
         if !flags.ignores_groups && !tree.has_perl_groups() {
             return Ok(Follower::Groups(Box::new(Program::new(&self.written)?)));
         }
@@ -115,7 +116,7 @@ impl<'a> Matches<'a> {
     pub fn find(&mut self, from: usize) -> Result<Option<Found>> {
         let pattern = self.pattern;
         let input = Input::new(self.text).range(from..);
-        let first = pattern.finder.as_ref().and_then(|it| it.search(&input));
+        let first = pattern.finder.as_ref().and_then(|finder| finder.search(&input));
         if first.is_none() && pattern.finder.is_some() {
             return Ok(None);
         }

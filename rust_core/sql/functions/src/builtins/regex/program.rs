@@ -7,8 +7,8 @@ use std::ops::Range;
 
 use phantom_base::{Map, Result};
 use phantom_types::Ctype;
-use phantom_types::regex::syntax::{Written, too_complex};
-use phantom_types::regex::tree::{Around, Count, Kind, Node, Preference};
+use phantom_types::regex::syntax::{TranslatedPattern, too_complex};
+use phantom_types::regex::tree::{Count, Lookaround, Node, NodeKind, Preference};
 use regex_automata::util::look::Look;
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{self, HirKind};
@@ -57,7 +57,7 @@ impl Class {
 pub(super) struct Part {
     pub states: Range<usize>,
     pub is_shortest: bool,
-    /// If so, its instructions accept more than it matches.
+    /// Whether the part has back references. If so, its instructions accept more texts than it matches.
     pub has_references: bool,
     pub shape: Shape,
 }
@@ -81,7 +81,7 @@ pub(super) struct Program {
     /// For each state, the forks and jumps that target it.
     pub sources: Vec<Vec<usize>>,
     pub root: Part,
-    pub arounds: Vec<Around<Part>>,
+    pub arounds: Vec<Lookaround<Part>>,
     pub ignores_case: bool,
     pub ctype: Ctype,
 }
@@ -89,13 +89,13 @@ pub(super) struct Program {
 impl Program {
     /// # Errors
     /// `2201B` if the pattern is too large.
-    pub fn new(written: &Written) -> Result<Self> {
+    pub fn new(written: &TranslatedPattern) -> Result<Self> {
         let ignores_case = written.flags.ignores_case;
         let mut compiler = Compiler::default();
         let root = compiler.part(&written.tree)?;
         let mut arounds = Vec::new();
-        for &Around { ref operand, is_behind, is_negated } in &written.arounds {
-            arounds.push(Around { operand: compiler.part(operand)?, is_behind, is_negated });
+        for &Lookaround { ref operand, is_behind, is_negated } in &written.lookarounds {
+            arounds.push(Lookaround { operand: compiler.part(operand)?, is_behind, is_negated });
         }
         let Compiler { instructions, classes, .. } = compiler;
 
@@ -161,38 +161,41 @@ impl<'a> Compiler<'a> {
         }
 
         let shape = match &node.kind {
-            Kind::Constraint(_) | Kind::Around(_) if self.is_in_reference => Shape::Plain,
-            Kind::Around(number) => {
+            NodeKind::Constraint(_) | NodeKind::Around(_) if self.is_in_reference => Shape::Plain,
+            NodeKind::Around(number) => {
                 self.instructions.push(Instruction::Around(*number));
                 Shape::Plain
             }
-            Kind::Reference(number) => {
+            NodeKind::Reference(number) => {
                 self.reference(*number)?;
                 Shape::Reference(Count { least: 1, most: Some(1) }, *number)
             }
-            Kind::Character(text) | Kind::Constraint(text) => {
+            NodeKind::Character(text) | NodeKind::Constraint(text) => {
                 let instruction = self.leaf(text)?;
                 self.instructions.push(instruction);
                 Shape::Plain
             }
-            Kind::Group(number, child) => {
+            NodeKind::Group(number, child) => {
                 self.groups.insert(*number, child);
                 Shape::Group(*number, Box::new(self.part(child)?))
             }
-            Kind::Sequence(items) => Shape::Sequence(self.sequence(items)?),
-            Kind::Alternation(branches) => Shape::Alternation(self.alternation(branches)?),
+            NodeKind::Sequence(items) => Shape::Sequence(self.sequence(items)?),
+            NodeKind::Alternation(branches) => Shape::Alternation(self.alternation(branches)?),
             // The earlier iterations choose their span together, and the last one sets the groups.
-            Kind::Repetition(Count { least: least @ 1.., most }, child)
+            NodeKind::Repetition(Count { least: least @ 1.., most }, child)
                 if node.has_groups && !node.has_references =>
             {
-                self.repetition(Count { least: least - 1, most: most.map(|it| it - 1) }, child)?;
+                self.repetition(
+                    Count { least: least - 1, most: most.map(|bound| bound - 1) },
+                    child,
+                )?;
                 let earlier = self.plain_since(start, node.preference);
                 Shape::Sequence(vec![earlier, self.part(child)?])
             }
-            Kind::Repetition(count, child) => {
+            NodeKind::Repetition(count, child) => {
                 let copies = self.repetition(*count, child)?;
                 match child.kind {
-                    Kind::Reference(number) => Shape::Reference(*count, number),
+                    NodeKind::Reference(number) => Shape::Reference(*count, number),
                     _ => Shape::Iteration(*count, copies),
                 }
             }

@@ -46,13 +46,13 @@ impl Search<'_> {
     /// Sets `found` to the preferred match at `start`, if there is one. Returns the earliest proposed end.
     fn try_at(&mut self, start: usize) -> Result<usize> {
         let root = &self.program.root;
-        let held = self.meter.held();
+        let held_bytes = self.meter.held();
         let mut choice = self.choice(root, start..self.text.len(), None)?;
         let earliest_end = choice.ends.iter().copied().min().unwrap_or(usize::MAX);
         while let Some(end) = choice.ends.pop().filter(|_| self.found[0].is_none()) {
             self.found[0] = self.try_span(root, start..end)?.then_some(start..end);
         }
-        self.meter.settle(held);
+        self.meter.settle(held_bytes);
         Ok(earliest_end)
     }
 
@@ -64,7 +64,7 @@ impl Search<'_> {
         live: Option<&LiveStates>,
     ) -> Result<Choice> {
         let mut choice = Choice { start: span.start, ends: Vec::new() };
-        let is_allowed = |state, at| live.is_none_or(|it| it.contains(state, at));
+        let is_allowed = |state, at| live.is_none_or(|states| states.contains(state, at));
         self.forward(part, span, true, is_allowed, |at| {
             choice.ends.push(at);
             true
@@ -77,7 +77,7 @@ impl Search<'_> {
     }
 
     fn drop_choice(&self, choices: &mut Vec<Choice>) {
-        let ends = choices.pop().map_or(0, |it| it.ends.capacity());
+        let ends = choices.pop().map_or(0, |choice| choice.ends.capacity());
         self.meter.settle(self.meter.held() - ends * size_of::<usize>());
     }
 
@@ -85,7 +85,7 @@ impl Search<'_> {
     fn try_span(&mut self, part: &Part, span: Range<usize>) -> Result<bool> {
         self.budget.spend(TRY_VISITS)?;
         self.unset_groups(part)?;
-        let held = self.meter.held();
+        let held_bytes = self.meter.held();
         let is_match = match &part.shape {
             Shape::Plain => true,
             _ if !part.has_references => self.divide(part, span).map(|()| true)?,
@@ -98,7 +98,7 @@ impl Search<'_> {
             Shape::Alternation(branches) => self.try_branches(part, branches, span)?,
             Shape::Iteration(count, copies) => self.try_iterations(*count, &copies[0], span)?,
         };
-        self.meter.settle(held);
+        self.meter.settle(held_bytes);
         if !is_match {
             self.unset_groups(part)?;
         }
@@ -114,7 +114,7 @@ impl Search<'_> {
                 self.unset_groups(child)
             }
             Shape::Sequence(parts) | Shape::Alternation(parts) => {
-                parts.iter().try_for_each(|it| self.unset_groups(it))
+                parts.iter().try_for_each(|child| self.unset_groups(child))
             }
             Shape::Iteration(_, copies) => self.unset_groups(&copies[0]),
         }
@@ -126,9 +126,9 @@ impl Search<'_> {
         let repeats = |group: &str, text: &str| {
             let Some(times) = text.len().checked_div(group.len()) else { return text.is_empty() };
             (count.least..=count.most.unwrap_or(u32::MAX)).contains(&(times as u32))
-                && text.as_bytes().chunks(group.len()).all(|it| it == group.as_bytes())
+                && text.as_bytes().chunks(group.len()).all(|chunk| chunk == group.as_bytes())
         };
-        let [group, text] = [group, span].map(|it| &self.text[it]);
+        let [group, text] = [group, span].map(|range| &self.text[range]);
         Ok(if self.program.ignores_case && self.program.ctype == phantom_types::Ctype::Ascii {
             repeats(&group.to_ascii_lowercase(), &text.to_ascii_lowercase())
         } else if self.program.ignores_case {
@@ -141,7 +141,9 @@ impl Search<'_> {
     fn try_branches(&mut self, part: &Part, branches: &[Part], span: Range<usize>) -> Result<bool> {
         let live = self.live_states(part, &span)?;
         self.meter.grow(live.size_bytes())?;
-        for branch in branches.iter().filter(|it| live.contains(it.states.start, span.start)) {
+        for branch in
+            branches.iter().filter(|branch| live.contains(branch.states.start, span.start))
+        {
             if self.try_span(branch, span.clone())? {
                 return Ok(true);
             }
@@ -179,7 +181,7 @@ impl Search<'_> {
             return Ok(true);
         }
         let least = count.least as usize;
-        let most = count.most.map_or(usize::MAX, |it| it as usize);
+        let most = count.most.map_or(usize::MAX, |bound| bound as usize);
 
         // Iterations do not see each other's groups, so no position needs a second attempt.
         let mut reached = Set::new();

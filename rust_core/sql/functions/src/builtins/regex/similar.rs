@@ -5,7 +5,7 @@ use phantom_base::{Error, Result, SqlState, sqlstate};
 use crate::builtins::lanes::{Text, by_row};
 
 by_row! {
-    SIMILAR_TO_ESCAPE(Text) -> Text = |pattern| written(pattern, Some('\\'));
+    SIMILAR_TO_ESCAPE(Text) -> Text = |pattern| translate_pattern(pattern, Some('\\'));
     SIMILAR_TO_ESCAPE_WITH(Text, Text) -> Text = |pattern, escape| {
         let mut characters = escape.chars();
         let escape = characters.next();
@@ -13,13 +13,13 @@ by_row! {
             let error = Error::new(sqlstate::INVALID_ESCAPE_SEQUENCE, "invalid escape string");
             return Err(error.with_hint("Escape string must be empty or one character."));
         }
-        written(pattern, escape)
+        translate_pattern(pattern, escape)
     };
 }
 
 /// Translates a pattern: `%` matches any text and `_` any character. Regular expression syntax is
 /// kept, except for `.`, `^` and `$`.
-fn written(pattern: &str, escape: Option<char>) -> Result<String> {
+fn translate_pattern(pattern: &str, escape: Option<char>) -> Result<String> {
     let mut out = String::from("^(?:");
     let mut characters = pattern.chars().peekable();
     // The text between two separators is a group. The part before it takes as little as it can.
@@ -40,10 +40,9 @@ fn written(pattern: &str, escape: Option<char>) -> Result<String> {
                 brackets += 1;
                 // A closing bracket at the start of a class is a literal member.
                 for member in ['^', ']'] {
-                    out.extend(
-                        characters
-                            .next_if(|it| brackets == 1 && *it == member && Some(member) != escape),
-                    );
+                    out.extend(characters.next_if(|next| {
+                        brackets == 1 && *next == member && Some(member) != escape
+                    }));
                 }
             }
             _ if brackets > 0 => {

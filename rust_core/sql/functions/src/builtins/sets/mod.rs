@@ -32,12 +32,12 @@ pub trait Rows: Send {
 pub type RowsFn = fn(&[TypeId], &[Datum], &EvalContext) -> Result<Box<dyn Rows>>;
 
 /// Fully materialized rows.
-pub(crate) struct Whole {
+pub(crate) struct MaterializedRows {
     columns: Vec<Column>,
     left: Range<usize>,
 }
 
-impl Whole {
+impl MaterializedRows {
     /// Rows from columns of equal length.
     pub fn of(columns: Vec<Column>) -> Box<dyn Rows> {
         let rows = columns.first().map_or(0, Column::len);
@@ -49,7 +49,7 @@ impl Whole {
     }
 }
 
-impl Rows for Whole {
+impl Rows for MaterializedRows {
     fn next(&mut self, most: usize, _: &EvalContext) -> Result<Vec<Column>> {
         let part = self.left.start..self.left.end.min(self.left.start + most);
         self.left.start = part.end;
@@ -87,14 +87,14 @@ const OPTIONS: RowsFn = |_, arguments, _| {
         values.push(value.map_or(Datum::Null, Datum::text));
     }
     let columns = [names, values].map(|of| Column::from_datums(TypeId::TEXT, &of));
-    Ok(Whole::of(columns.into()))
+    Ok(MaterializedRows::of(columns.into()))
 };
 
 /// `unnest(array)`
 pub(crate) const UNNEST: RowsFn = |types, arguments, _| {
     let elements = arrays::array(&arguments[0]).map(|array| array.elements().clone());
     let elements = elements.unwrap_or_else(|| Column::new(types[0]));
-    Ok(Whole::of(vec![elements.relabel(types[0])]))
+    Ok(MaterializedRows::of(vec![elements.relabel(types[0])]))
 };
 
 /// `information_schema._pg_expandarray(array)`: each element of the first dimension with its
@@ -109,7 +109,7 @@ const EXPAND_ARRAY: RowsFn = |types, arguments, _| {
             rows.push_row(&[element, Datum::Int4(place)]);
         }
     }
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 /// `pg_get_keywords()`
@@ -126,7 +126,7 @@ const KEYWORDS: RowsFn = |types, _, _| {
         let [word, meaning, label] = [word, meaning, label].map(Datum::text);
         rows.push_row(&[word, Datum::Char(code), Datum::Bool(is_bare), meaning, label]);
     }
-    Ok(Whole::of(rows.into_columns()))
+    Ok(MaterializedRows::of(rows.into_columns()))
 };
 
 #[rustfmt::skip] // A line a function.

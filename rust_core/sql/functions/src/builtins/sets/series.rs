@@ -14,12 +14,12 @@ use crate::builtins::times::interval::{
     ADD_IN_ZONE, TIMESTAMP_PL_INTERVAL, TIMESTAMPTZ_PL_INTERVAL,
 };
 
-fn wrong(message: impl Into<String>) -> Error {
+fn invalid_parameter(message: impl Into<String>) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
-fn no_step() -> Error {
-    wrong("step size cannot equal zero")
+fn zero_step_error() -> Error {
+    invalid_parameter("step size cannot equal zero")
 }
 
 /// An ascending or descending series of integers.
@@ -64,7 +64,7 @@ pub(crate) const GENERATE_SERIES: RowsFn = |types, arguments, _| {
     let number = |at: usize| arguments.get(at).and_then(Datum::as_i64);
     let (start, stop, step) = (number(0), number(1), number(2).unwrap_or(1));
     if step == 0 {
-        return Err(no_step());
+        return Err(zero_step_error());
     }
     let stop = stop.ok_or_else(|| Error::internal("generate_series() has no stop value"))?;
     Ok(Box::new(Integers { ty: types[0], next: start, stop, step }))
@@ -73,7 +73,8 @@ pub(crate) const GENERATE_SERIES: RowsFn = |types, arguments, _| {
 /// `generate_subscripts(array, dimension[, reverse])`
 pub(crate) const GENERATE_SUBSCRIPTS: RowsFn = |types, arguments, _| {
     let at = usize::try_from(Int4::of(&arguments[1])).ok().and_then(|at| at.checked_sub(1));
-    let dimension = at.and_then(|at| arrays::given(&arguments[0]).dimensions().get(at).copied());
+    let dimension =
+        at.and_then(|at| arrays::strict_array(&arguments[0]).dimensions().get(at).copied());
     let is_reverse = arguments.get(2).is_some_and(Bool::of);
     let (next, stop, step) = match dimension {
         None => (None, 0, 1),
@@ -123,7 +124,7 @@ fn steps(
     add: Kernel,
 ) -> Result<Box<dyn Rows>> {
     if sign.is_eq() {
-        return Err(no_step());
+        return Err(zero_step_error());
     }
     let (next, stop) = (Some(arguments[0].clone()), arguments[1].clone());
     Ok(Box::new(Steps { ty, next, stop, step, add, zone: arguments.get(3).cloned(), beyond: sign }))
@@ -135,7 +136,7 @@ pub(crate) const GENERATE_SERIES_NUMERIC: RowsFn = |types, arguments, _| {
             && !value.is_finite()
         {
             let kind = if value.is_nan() { "NaN" } else { "infinity" };
-            return Err(wrong(format!("{what} cannot be {kind}")));
+            return Err(invalid_parameter(format!("{what} cannot be {kind}")));
         }
     }
     let one = || Datum::Numeric(Numeric::from_i128(1, 0));

@@ -45,11 +45,11 @@ by_row! {
     TIME_MI_TIME(Time, Time) -> Span = |a, b| Ok(Interval { micros: a - b, ..Interval::default() });
     TIMESTAMP_PL_INTERVAL(Timestamp, Span) -> Timestamp = |micros, a| shift(micros, a, None);
     INTERVAL_PL_TIMESTAMP(Span, Timestamp) -> Timestamp = |a, micros| shift(micros, a, None);
-    TIMESTAMP_MI_INTERVAL(Timestamp, Span) -> Timestamp = |micros, a| shift(micros, back(a), None);
+    TIMESTAMP_MI_INTERVAL(Timestamp, Span) -> Timestamp = |micros, a| shift(micros, negated(a), None);
     DATE_PL_INTERVAL(Date, Span) -> Timestamp = |date, a| shift(date_as_timestamp(date)?, a, None);
     INTERVAL_PL_DATE(Span, Date) -> Timestamp = |a, date| shift(date_as_timestamp(date)?, a, None);
     DATE_MI_INTERVAL(Date, Span) -> Timestamp = |date, a| {
-        shift(date_as_timestamp(date)?, back(a), None)
+        shift(date_as_timestamp(date)?, negated(a), None)
     };
     TIMESTAMP_MI(Timestamp, Timestamp) -> Span = |a, b| difference(a, b);
     TIMESTAMPTZ_MI(TimestampTz, TimestampTz) -> Span = |a, b| difference(a, b);
@@ -66,7 +66,7 @@ const INTERVAL_PL_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
 });
 const TIMESTAMPTZ_MI_INTERVAL: Kernel = Kernel::scalar(|arguments, cx| {
     let (micros, a) = (TimestampTz::of(&arguments[0]), Span::of(&arguments[1]));
-    shift(micros, back(a), Some(&cx.format.time_zone)).map(Datum::TimestampTz)
+    shift(micros, negated(a), Some(&cx.format.time_zone)).map(Datum::TimestampTz)
 });
 
 const TIMESTAMPTZ_AGE: Kernel = Kernel::scalar(|arguments, cx| {
@@ -76,7 +76,8 @@ const TIMESTAMPTZ_AGE: Kernel = Kernel::scalar(|arguments, cx| {
 /// `age(timestamptz)`: the age at today's midnight in the session's zone.
 const TIMESTAMPTZ_AGE_TODAY: Kernel = Kernel::scalar(|arguments, cx| {
     let civil = Civil::of_days(current_date(cx).into());
-    let today = instant_of_local(&civil, &cx.format.time_zone).ok_or_else(beyond)?;
+    let today =
+        instant_of_local(&civil, &cx.format.time_zone).ok_or_else(timestamp_out_of_range)?;
     age(today, TimestampTz::of(&arguments[0]), &cx.format.time_zone).map(Datum::Interval)
 });
 const TIMESTAMP_AGE_TODAY: Kernel = Kernel::scalar(|arguments, cx| {
@@ -116,7 +117,7 @@ pub(crate) fn on_clock(time: i64, micros: i64) -> i64 {
 }
 
 /// Negates an interval. A field with the minimum value wraps and stays unchanged.
-fn back(a: Interval) -> Interval {
+fn negated(a: Interval) -> Interval {
     Interval {
         months: a.months.wrapping_neg(),
         days: a.days.wrapping_neg(),
@@ -142,20 +143,22 @@ pub(crate) fn shift(micros: i64, a: Interval, zone: Option<&TimeZone>) -> Result
     if a.months != 0 {
         let civil = read(out);
         let months = i64::from(civil.year) * 12 + i64::from(civil.month) - 1 + i64::from(a.months);
-        let year = i32::try_from(months.div_euclid(12)).map_err(|_| beyond())?;
+        let year = i32::try_from(months.div_euclid(12)).map_err(|_| timestamp_out_of_range())?;
         let month = months.rem_euclid(12) as i32 + 1;
         let day = civil.day.min(days_of_month(year, month));
-        out = write(&Civil { year, month, day, ..civil }).ok_or_else(beyond)?;
+        out = write(&Civil { year, month, day, ..civil }).ok_or_else(timestamp_out_of_range)?;
     }
     if a.days != 0 {
         let civil = read(out);
         let Civil { year, month, day, .. } = Civil::of_days(civil.days() + i64::from(a.days));
-        out = write(&Civil { year, month, day, ..civil }).ok_or_else(beyond)?;
+        out = write(&Civil { year, month, day, ..civil }).ok_or_else(timestamp_out_of_range)?;
     }
-    out.checked_add(a.micros).filter(|&out| instant_in_range(out)).ok_or_else(beyond)
+    out.checked_add(a.micros)
+        .filter(|&out| instant_in_range(out))
+        .ok_or_else(timestamp_out_of_range)
 }
 
-fn beyond() -> Error {
+fn timestamp_out_of_range() -> Error {
     overflow("timestamp out of range")
 }
 
@@ -171,7 +174,7 @@ fn difference(a: i64, b: i64) -> Result<Interval> {
 /// `a - b` in years, months, days and time, by the local calendar of `zone`. Fails with 22008.
 fn age(a: i64, b: i64, zone: &TimeZone) -> Result<Interval> {
     if !is_finite_instant(a) || !is_finite_instant(b) {
-        return Err(beyond());
+        return Err(timestamp_out_of_range());
     }
     let (later, earlier) = if a < b { (b, a) } else { (a, b) };
     let (to, from) = (civil_of_instant(later, zone).0, civil_of_instant(earlier, zone).0);
@@ -206,7 +209,7 @@ by_row! {
         shift(instant, span, Some(&phantom_datetime::zone_offset(zone)?))
     };
     SUBTRACT_IN_ZONE(TimestampTz, Span, Text) -> TimestampTz = |instant, span, zone| {
-        shift(instant, back(span), Some(&phantom_datetime::zone_offset(zone)?))
+        shift(instant, negated(span), Some(&phantom_datetime::zone_offset(zone)?))
     };
 }
 

@@ -74,7 +74,7 @@ const MAKE_TIMESTAMPTZ_IN_ZONE: Kernel = Kernel::scalar(|arguments, cx| {
     let midnight = read_text(TypeId::TIMETZ, NO_TYPMOD, &format!("00:00{zone}"), cx)
         .map_err(|_| invalid(format!("numeric time zone \"{zone}\" out of range")))?;
     let instant = Some(local + ZonedTime::of(bytes_of(&midnight)).utc_micros())
-        .filter(|it| instant_in_range(*it));
+        .filter(|micros| instant_in_range(*micros));
     instant.map(Datum::TimestampTz).ok_or_else(|| overflow("timestamp out of range"))
 });
 

@@ -56,7 +56,7 @@ pub(super) fn read_trigger(reader: &mut Reader<'_>) -> Result<Arc<PureTrigger>, 
     let name = input.str()?;
     let event = [Event::Insert, Event::Update, Event::Delete]
         .into_iter()
-        .find(|it| it.name() == name)
+        .find(|candidate| candidate.name() == name)
         .ok_or_else(invalid)?;
     let first_slot = input.u16()?;
     let contexts = input.decode()?;

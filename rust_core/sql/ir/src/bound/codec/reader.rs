@@ -48,7 +48,7 @@ impl Reader<'_> {
         };
 
         // The writer omits trailing fields that have their defaults.
-        let with = if fields > 12 { self.list(Self::common)? } else { Vec::new() };
+        let with = if fields > 12 { self.list(Self::cte)? } else { Vec::new() };
         let locks = if fields > 13 { self.list(Self::lock)? } else { Vec::new() };
         let distinct_on = if fields > 14 { self.field()? } else { Vec::new() };
         let windows = if fields > 15 { self.list(Self::window)? } else { Vec::new() };
@@ -160,11 +160,11 @@ impl Reader<'_> {
     fn lock(&mut self) -> Read<RowLock> {
         match self.input.decode()? {
             (_, _, WaitPolicy::Pass) => Err(wrong("unknown lock wait policy".into())),
-            (relation, strength, taken) => Ok(RowLock { relation, strength, taken }),
+            (relation, strength, taken) => Ok(RowLock { relation, strength, wait_policy: taken }),
         }
     }
 
-    fn common(&mut self) -> Read<Cte> {
+    fn cte(&mut self) -> Read<Cte> {
         let fields = self.count()?;
         if !matches!(fields, 2 | 4) {
             return Err(wrong(format!("invalid WITH query with {fields} fields")));

@@ -71,8 +71,11 @@ impl Writer {
         }
         if fields > 13 {
             self.list(&query.locks, |w, lock| {
-                let taken =
-                    if lock.taken == WaitPolicy::Pass { WaitPolicy::Wait } else { lock.taken };
+                let taken = if lock.wait_policy == WaitPolicy::Pass {
+                    WaitPolicy::Wait
+                } else {
+                    lock.wait_policy
+                };
                 w.out.encode((lock.relation, lock.strength, taken))?.ok()
             })?;
         }
@@ -127,7 +130,7 @@ impl Writer {
             self.out.encode(&query.watched)?;
         }
         if fields > 25 {
-            self.list(&query.triggers, |w, it| super::pure::write_trigger(it, w))
+            self.list(&query.triggers, |w, trigger| super::pure::write_trigger(trigger, w))
         } else {
             Ok(())
         }

@@ -10,7 +10,7 @@ use std::fmt::{self, Write as _};
 
 use phantom_functions::catalog;
 use phantom_functions::catalog::{Procedure, default_format};
-use phantom_types::postgres::CastHow;
+use phantom_types::postgres::CastMethod;
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format, quoted};
 
 use super::{Expr, ExprKind, Test};
@@ -271,14 +271,20 @@ impl Printer<'_> {
 
     /// Prints a call of a user's routine by its OID, which readers replace with its current name.
     fn routine(&mut self, pure: &super::Pure, arguments: &[Expr]) {
-        let interpreted =
-            || phantom_catalog::built_in_routines::signatures().find(|it| it.oid == pure.routine);
+        let interpreted = || {
+            phantom_catalog::built_in_routines::signatures()
+                .find(|signature| signature.oid == pure.routine)
+        };
         match catalog::signature(pure.routine).or_else(interpreted) {
             Some(built_in) => self.out += &quoted(built_in.name),
-            None => self.put(format_args!("{}.\"{}\"", phantom_types::KEPT_ROUTINES, pure.routine)),
+            None => self.put(format_args!(
+                "{}.\"{}\"",
+                phantom_types::STORED_ROUTINE_SCHEMA,
+                pure.routine
+            )),
         }
         if let Some(zone) = &pure.zone {
-            self.put(format_args!(".\"{}{}\"", phantom_types::KEPT_ZONE, zone.name()));
+            self.put(format_args!(".\"{}{}\"", phantom_types::STORED_ZONE_PREFIX, zone.name()));
         }
         self.arguments(arguments, pure.is_variadic);
     }
@@ -603,13 +609,16 @@ fn procedure_of(oid: u32) -> Option<&'static Procedure> {
     }
     catalog::PROCEDURES
         .iter()
-        .find(|it| [it.properties.ascii_variant, it.properties.icu_variant].contains(&Some(oid)))
+        .find(|signature| {
+            [signature.properties.ascii_variant, signature.properties.icu_variant]
+                .contains(&Some(oid))
+        })
         .or(Some(row))
 }
 
 /// Whether a call is a cast of its first argument.
 fn is_cast(oid: u32, of: &Expr, arguments: usize, to: TypeId) -> bool {
-    let does = |row: &phantom_types::postgres::CastRow| row.how == CastHow::Function(oid);
+    let does = |row: &phantom_types::postgres::CastRow| row.how == CastMethod::Function(oid);
     match oid {
         ARRAY_CAST | ARRAY_LIMIT => true,
         _ if arguments == 1 => catalog::cast(of.ty, to).is_some_and(does),

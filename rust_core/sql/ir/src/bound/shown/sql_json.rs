@@ -38,11 +38,11 @@ pub(super) fn syntax_of(printer: &Printer<'_>, name: &str, arguments: &[Expr]) -
             let nulls = if keeps_nulls { " NULL ON NULL" } else { "" };
             Some(format!("JSON_ARRAY({}{nulls} RETURNING json)", elements.join(", ")))
         }
-        ("phantom.json_object_of", [values, omits_nulls, is_unique, is_aggregate])
-            if !constant(is_aggregate)?.as_bool()? =>
+        ("phantom.json_object_of", [values, omits_nulls, is_unique, aggregate_error])
+            if !constant(aggregate_error)?.as_bool()? =>
         {
             let members: Vec<_> =
-                parts(values, &text)?.chunks(2).map(|it| it.join(" : ")).collect();
+                parts(values, &text)?.chunks(2).map(|pair| pair.join(" : ")).collect();
             let mut list = members.join(", ");
             for (option, clause) in
                 [(omits_nulls, " ABSENT ON NULL"), (is_unique, " WITH UNIQUE KEYS")]
@@ -60,7 +60,9 @@ pub(super) fn syntax_of(printer: &Printer<'_>, name: &str, arguments: &[Expr]) -
 /// The keys and values of a constructor, without the conversions that it implies.
 fn parts(array: &Expr, text: &dyn Fn(&Expr) -> String) -> Option<Vec<String>> {
     let part = |value: &Expr| match &value.kind {
-        ExprKind::Call(oid, of) if procedure_of(*oid).is_some_and(|it| it.name == "to_json") => {
+        ExprKind::Call(oid, of)
+            if procedure_of(*oid).is_some_and(|procedure| procedure.name == "to_json") =>
+        {
             text(&of[0])
         }
         _ => text(value),

@@ -1,4 +1,5 @@
-//! The keys that one loop of a kept plan reads, as a function of the values around it.
+//! The keys that one loop of a generic plan reads, as a function of the parameters and the outer loops'
+//! columns.
 
 use phantom_base::{Error, Result, Set};
 use phantom_catalog::Index;
@@ -20,7 +21,7 @@ const USUAL_KEY_BYTES: usize = 32;
 /// A longer list would exceed the budget of a short statement anyway.
 const LISTED_MAX: usize = 1_024;
 
-/// A chosen index or primary key, and the way to its places.
+/// A chosen index or primary key, and how to compute the keys and spans to read from it.
 #[derive(Debug)]
 pub struct LoopKeys {
     /// The chosen relation and direction, without places.
@@ -54,24 +55,25 @@ impl LoopKeys {
     pub(super) fn new(scan: &Finder<'_>, path: &Path, order: &[(&Expr, SortKey)]) -> Option<Self> {
         let [ranges @ Ranges { search: None, .. }] = &path.ranges[..] else { return None };
         let indexes = &scan.table.indexes;
-        let index = indexes.iter().position(|it| ranges.is_index && it.oid == ranges.relation.oid);
+        let index =
+            indexes.iter().position(|index| ranges.is_index && index.oid == ranges.relation.oid);
         Some(Self {
             empty: Ranges { places: Vec::new(), ..ranges.clone() },
             index,
             order: order.iter().map(|(expr, key)| (Expr::clone(expr), *key)).collect(),
             prefix: Prefix::of(scan, index.map(|at| &indexes[at]), path)
-                .filter(|it| it.list.is_none() || order.is_empty()),
+                .filter(|prefix| prefix.list.is_none() || order.is_empty()),
         })
     }
 
     /// Whether it finds at most one row, whatever the values are.
     pub fn is_single(&self) -> bool {
-        self.prefix.as_ref().is_some_and(|it| it.is_whole_key && it.list.is_none())
+        self.prefix.as_ref().is_some_and(|prefix| prefix.is_whole_key && prefix.list.is_none())
     }
 
     /// Whether each key that it finds stands for a matching row.
     pub fn is_exact(&self) -> bool {
-        self.prefix.as_ref().is_some_and(|it| it.is_exact)
+        self.prefix.as_ref().is_some_and(|prefix| prefix.is_exact)
     }
 
     pub fn is_index(&self) -> bool {
@@ -82,16 +84,16 @@ impl LoopKeys {
 impl Prefix {
     fn of(scan: &Finder<'_>, index: Option<&Index>, path: &Path) -> Option<Self> {
         let places = &path.ranges[0].places;
-        let mut columns: Vec<u16> = index.iter().flat_map(|it| it.columns()).collect();
-        if index.is_none_or(|it| !it.is_unique) {
+        let mut columns: Vec<u16> = index.iter().flat_map(|index| index.columns()).collect();
+        if index.is_none_or(|index| !index.is_unique) {
             columns.extend(&scan.table.primary_key);
         }
-        let mut collators = index.into_iter().flat_map(|it| it.collators(scan.table));
+        let mut collators = index.into_iter().flat_map(|index| index.collators(scan.table));
         let value =
             |attnum: &u16| Some((equated(scan, *attnum)?.clone(), collators.next().flatten()));
         let values: Vec<_> = columns.iter().map_while(value).collect();
-        let list = columns.get(values.len()).and_then(|it| List::of(scan, *it));
-        let list = list.map(|it| (it, collators.next().flatten()));
+        let list = columns.get(values.len()).and_then(|attnum| List::of(scan, *attnum));
+        let list = list.map(|list| (list, collators.next().flatten()));
 
         // The path must rest on nothing else: not on a predicate, an expression, or a condition on the next column.
         let (fixed, rest) = columns.split_at(values.len() + usize::from(list.is_some()));
@@ -101,12 +103,12 @@ impl Prefix {
         let is_all = path.columns == fixed
             && (places.len() == 1 || list.is_some())
             && rest.first().is_none_or(is_free)
-            && index.is_none_or(|it| it.condition.is_none());
+            && index.is_none_or(|index| index.condition.is_none());
 
         // Keys of other types, or under a collation, may be equal where the values are not.
         let is_plain = |attnum: &u16| {
-            let ty = scan.table.column(*attnum).map(|it| it.ty);
-            ty.is_some_and(|it| it.is_integer() || it.is_text() || it == TypeId::UUID)
+            let ty = scan.table.column(*attnum).map(|column| column.ty);
+            ty.is_some_and(|ty| ty.is_integer() || ty.is_text() || ty == TypeId::UUID)
         };
         let is_exact = fixed.iter().collect::<Set<_>>().len() == scan.conditions.len()
             && fixed.iter().all(is_plain)
@@ -140,7 +142,7 @@ impl Prefix {
         if values.len() > LISTED_MAX || prefix.len() > KEY_BYTES_MAX {
             return Err(unfit());
         }
-        let mut keys: Vec<_> = values.iter().filter(|it| !it.is_null()).map(key_of).collect();
+        let mut keys: Vec<_> = values.iter().filter(|value| !value.is_null()).map(key_of).collect();
         keys.sort_unstable();
         keys.dedup();
         Ok(keys.into_iter().filter_map(|key| self.place(key)).collect())
@@ -161,17 +163,20 @@ impl Prefix {
 impl List {
     /// The list in which a condition demands a column to be.
     fn of(scan: &Finder<'_>, attnum: u16) -> Option<Self> {
-        let own = scan.table.column(attnum)?.ty;
-        let is_column = |it: &Expr| column_of(it, scan.relation) == Some(attnum);
+        let column_type = scan.table.column(attnum)?.ty;
+        let is_column = |expr: &Expr| column_of(expr, scan.relation) == Some(attnum);
         scan.conditions.iter().find_map(|condition| match &condition.kind {
             ExprKind::In { equal, needle, list } if is_column(needle) && is_equality(*equal) => {
-                let are_keys = list.iter().all(|it| same_keys(own, it.ty) && !it.reads_columns());
+                let are_keys = list
+                    .iter()
+                    .all(|value| same_keys(column_type, value.ty) && !value.reads_columns());
                 are_keys.then(|| Self::Values(list.clone()))
             }
             ExprKind::AnyOf { procedure, all: false, needle, array }
                 if is_column(needle) && is_equality(*procedure) =>
             {
-                let are_keys = same_keys(own, array.ty.element()?) && !array.reads_columns();
+                let are_keys =
+                    same_keys(column_type, array.ty.element()?) && !array.reads_columns();
                 are_keys.then(|| Self::Array(Expr::clone(array)))
             }
             _ => None,
@@ -180,9 +185,11 @@ impl List {
 
     fn values(&self, scope: Scope<'_>) -> Result<Vec<Datum>> {
         match self {
-            Self::Values(list) => list.iter().map(|it| scope.value(it, &NoColumns)).collect(),
+            Self::Values(list) => list.iter().map(|value| scope.value(value, &NoColumns)).collect(),
             Self::Array(array) => Ok(match scope.value(array, &NoColumns)? {
-                Datum::Array(it) => (0..it.len()).map(|at| it.elements().datum(at)).collect(),
+                Datum::Array(elements) => {
+                    (0..elements.len()).map(|at| elements.elements().datum(at)).collect()
+                }
                 _ => Vec::new(),
             }),
         }
@@ -200,7 +207,7 @@ fn equated<'a>(scan: &Finder<'a>, attnum: u16) -> Option<&'a Expr> {
         let [a, b] = &sides[..] else { return None };
         let (_, value) = [(a, b), (b, a)]
             .into_iter()
-            .find(|(it, _)| column_of(it, scan.relation) == Some(attnum))?;
+            .find(|(side, _)| column_of(side, scan.relation) == Some(attnum))?;
         let is_key = is_equality(*procedure)
             && same_keys(scan.table.column(attnum)?.ty, value.ty)
             && !value.reads_columns();
@@ -219,7 +226,7 @@ impl Loop {
             return Ok(Ranges { places: prefix.places(scope)?, ..keys.empty.clone() });
         }
         let compiler = Compiler { parameters: scope.parameters, eval: scope.eval, failures: None };
-        let with = &Estimator {
+        let estimator = &Estimator {
             tables: &[],
             known: &[],
             compiler,
@@ -233,12 +240,13 @@ impl Loop {
             table,
             relation: *relation,
             conditions: &Vec::from_iter(&self.conditions),
-            with,
+            estimator,
         };
         let order: Vec<_> = keys.order.iter().map(|(expr, key)| (expr, *key)).collect();
         let path = finder.along(keys.index.map(|at| &table.indexes[at]), &order);
-        let ranges =
-            path.filter(|it| it.presorted == order.len()).and_then(|mut it| it.ranges.pop());
+        let ranges = path
+            .filter(|path| path.presorted == order.len())
+            .and_then(|mut path| path.ranges.pop());
         ranges.ok_or_else(unfit)
     }
 

@@ -79,7 +79,7 @@ struct Planner<'q, 'a> {
     /// The conditions of WHERE and of inner joins.
     conditions: Vec<Condition<'q>>,
     slots: Map<Source, usize>,
-    with: Estimator<'a>,
+    estimator: Estimator<'a>,
 }
 
 /// A loop with its cost and its rows, for one row of the loops around it.
@@ -92,43 +92,45 @@ struct Candidate {
 
 impl GenericPlan {
     /// Plans a query that returns the `needed` columns; `None` unless it only joins tables, under plain conditions.
-    pub fn new(query: &Query, needed: &Set<Source>, with: &Estimator<'_>) -> Option<Self> {
-        let compiler = Compiler { parameters: &[], ..with.compiler };
-        let generic = Estimator { compiler, has_values: false, are_samples: true, ..*with };
+    pub fn new(query: &Query, needed: &Set<Source>, estimator: &Estimator<'_>) -> Option<Self> {
+        let compiler = Compiler { parameters: &[], ..estimator.compiler };
+        let generic = Estimator { compiler, has_values: false, are_samples: true, ..*estimator };
         let mut planner = Planner {
             inputs: Vec::new(),
             conditions: Vec::new(),
             slots: Map::new(),
-            with: generic,
+            estimator: generic,
         };
-        query.from.iter().try_for_each(|it| planner.add(it))?;
+        query.from.iter().try_for_each(|tree| planner.add(tree))?;
         split(query.filter.as_ref(), &mut planner.conditions);
-        let parameters = with.compiler.parameters.len();
+        let parameters = estimator.compiler.parameters.len();
         let shape = planner.assign_slots(needed, parameters)?;
 
         // Try each table as the outermost one.
-        let goal = goal_of(query, with);
-        let firsts = planner.inputs.iter().filter(|it| it.kind == JoinKind::Inner);
-        let nests = firsts.filter_map(|it| planner.nest(it, goal.as_ref().map(|(goal, _)| goal)));
+        let goal = goal_of(query, estimator);
+        let firsts = planner.inputs.iter().filter(|input| input.kind == JoinKind::Inner);
+        let nests =
+            firsts.filter_map(|input| planner.nest(input, goal.as_ref().map(|(goal, _)| goal)));
         let (nest, _) = nests.min_by(|a, b| a.1.total_cmp(&b.1))?;
-        let stop =
-            goal.filter(|_| nest.iter().any(|it| it.is_sorted)).map_or(Stop::End, |(_, stop)| stop);
-        let loops = nest.into_iter().map(|it| it.planned).collect();
+        let stop = goal
+            .filter(|_| nest.iter().any(|candidate| candidate.is_sorted))
+            .map_or(Stop::End, |(_, stop)| stop);
+        let loops = nest.into_iter().map(|candidate| candidate.planned).collect();
         Some(Self { loops, width: parameters + planner.slots.len(), shape, stop })
     }
 }
 
 /// The first rows of FROM and WHERE, if they alone decide a query's result.
-fn goal_of<'q>(query: &'q Query, with: &Estimator<'_>) -> Option<(RowGoal<'q>, Stop)> {
+fn goal_of<'q>(query: &'q Query, estimator: &Estimator<'_>) -> Option<(RowGoal<'q>, Stop)> {
     if let Some(grouping) = &query.grouping {
         let ([], [only]) = (&grouping.keys[..], &grouping.aggregates[..]) else { return None };
         return Some((RowGoal::new(vec![order_of_extreme(only)?], 1.0), Stop::FirstRow));
     }
     let counts_other_rows = query.distinct
         || query.with_ties
-        || query.locks.iter().any(|it| it.taken == WaitPolicy::Skip);
-    let goal = RowGoal::of(query, with)
-        .filter(|it| !counts_other_rows && it.order.len() == query.sort.len());
+        || query.locks.iter().any(|lock| lock.wait_policy == WaitPolicy::Skip);
+    let goal = RowGoal::of(query, estimator)
+        .filter(|goal| !counts_other_rows && goal.order.len() == query.sort.len());
     Some((goal?, Stop::Limit))
 }
 
@@ -160,10 +162,10 @@ impl<'q> Planner<'q, '_> {
 
     /// The type of a column or a part of the identity of an input's rows.
     fn type_of(&self, source: Source) -> Option<TypeId> {
-        let input = self.inputs.iter().find(|it| Some(it.relation) == relation_of(source))?;
+        let input = self.inputs.iter().find(|input| Some(input.relation) == relation_of(source))?;
         Some(match source {
             Source::Column(_, attnum) => {
-                self.with.tables.get(usize::from(input.relation))?.column(attnum)?.ty
+                self.estimator.tables.get(usize::from(input.relation))?.column(attnum)?.ty
             }
             Source::Key(_) => TypeId::BYTEA,
             _ => TypeId::INT8,
@@ -182,18 +184,20 @@ impl<'q> Planner<'q, '_> {
 
         // A condition on one table of an inner join reads the stored row instead.
         let is_inner = |relation: &u16| {
-            self.inputs.iter().any(|it| it.relation == *relation && it.kind == JoinKind::Inner)
+            self.inputs
+                .iter()
+                .any(|input| input.relation == *relation && input.kind == JoinKind::Inner)
         };
-        let own = self
-            .conditions
-            .iter()
-            .map(|it| (it, it.relations.len() == 1 && it.relations.iter().all(is_inner)));
-        for (condition, is_own) in
-            own.chain(self.inputs.iter().flat_map(|it| &it.on).map(|it| (it, false)))
-        {
+        let own = self.conditions.iter().map(|condition| {
+            (condition, condition.relations.len() == 1 && condition.relations.iter().all(is_inner))
+        });
+        for (condition, is_own) in own.chain(
+            self.inputs.iter().flat_map(|input| &input.on).map(|condition| (condition, false)),
+        ) {
             let sources = Source::of_all([condition.expr]);
-            let is_column =
-                |it: &Source| matches!(it, Source::Column(..)) && self.type_of(*it).is_some();
+            let is_column = |source: &Source| {
+                matches!(source, Source::Column(..)) && self.type_of(*source).is_some()
+            };
             if condition.expr.may_be_volatile() || !sources.iter().all(is_column) {
                 return None;
             }
@@ -219,8 +223,8 @@ impl<'q> Planner<'q, '_> {
             let inner = if nest.is_empty() {
                 self.candidate(first, &around, goal)?
             } else {
-                let left = self.inputs.iter().filter(|it| !around.contains(&it.relation));
-                left.filter_map(|it| self.candidate(it, &around, goal))
+                let left = self.inputs.iter().filter(|input| !around.contains(&input.relation));
+                left.filter_map(|input| self.candidate(input, &around, goal))
                     .min_by(|a, b| a.cost.total_cmp(&b.cost))?
             };
             // A loop decides the order only if those around it have at most one row.
@@ -241,14 +245,17 @@ impl<'q> Planner<'q, '_> {
         goal: Option<&RowGoal<'q>>,
     ) -> Option<Candidate> {
         let Input { relation, kind, ref on } = *input;
-        let table =
-            self.with.tables.get(usize::from(relation)).filter(|it| !it.has_global_index())?;
-        let is_known = |it: &Condition<'_>| {
-            it.relations.iter().all(|of| *of == relation || around.contains(of))
+        let table = self
+            .estimator
+            .tables
+            .get(usize::from(relation))
+            .filter(|table| !table.has_global_index())?;
+        let is_known = |condition: &Condition<'_>| {
+            condition.relations.iter().all(|of| *of == relation || around.contains(of))
         };
         on.iter().all(is_known).then_some(())?;
-        let is_due = |it: &&Condition<'_>| {
-            is_known(it) && (around.is_empty() || it.relations.contains(&relation))
+        let is_due = |condition: &&Condition<'_>| {
+            is_known(condition) && (around.is_empty() || condition.relations.contains(&relation))
         };
         let due = self.conditions.iter().filter(is_due);
         let (conditions, filters) = match kind {
@@ -258,17 +265,24 @@ impl<'q> Planner<'q, '_> {
 
         // Choose the path for unknown values.
         let is_own = |expr: &Expr| !expr.has_subquery() && relations_of(expr) == [relation].into();
-        let goal = goal
-            .filter(|it| kind == JoinKind::Inner && it.order.iter().all(|(expr, _)| is_own(expr)));
+        let goal = goal.filter(|goal| {
+            kind == JoinKind::Inner && goal.order.iter().all(|(expr, _)| is_own(expr))
+        });
         let listed: Vec<&Expr> = conditions.iter().collect();
-        let finder = Finder { table, relation, conditions: &listed, with: &self.with };
+        let finder = Finder { table, relation, conditions: &listed, estimator: &self.estimator };
         let (access, _) = finder.choose(goal, false);
-        let goal = goal.filter(|it| access.first().presorted >= it.order.len());
-        let keys = LoopKeys::new(&finder, access.first(), goal.map_or(&[], |it| &it.order))?;
-        let mut rows =
-            self.with.scan(relation, &listed).map_or(UNKNOWN_ROWS, |it| it.rows).min(access.rows);
+        let goal = goal.filter(|goal| access.first().presorted >= goal.order.len());
+        let keys = LoopKeys::new(&finder, access.first(), goal.map_or(&[], |goal| &goal.order))?;
+        let mut rows = self
+            .estimator
+            .scan(relation, &listed)
+            .map_or(UNKNOWN_ROWS, |estimate| estimate.rows)
+            .min(access.rows);
         // The filters of inner loops may drop any number of the first rows.
-        let is_filtered = self.conditions.iter().any(|it| it.relations.len() == 1 && !is_known(it));
+        let is_filtered = self
+            .conditions
+            .iter()
+            .any(|condition| condition.relations.len() == 1 && !is_known(condition));
         if let Some(goal) = goal.filter(|_| !is_filtered) {
             rows = rows.min(goal.rows);
         }
@@ -277,7 +291,7 @@ impl<'q> Planner<'q, '_> {
             .slots
             .clone()
             .into_iter()
-            .filter(|(it, _)| relation_of(*it) == Some(relation))
+            .filter(|(source, _)| relation_of(*source) == Some(relation))
             .collect();
         let planned = Loop {
             kind,
@@ -304,8 +318,9 @@ impl<'q> Planner<'q, '_> {
         own: Option<u16>,
     ) -> Vec<Expr> {
         let mut conditions: Vec<_> = conditions.collect();
-        conditions.sort_by_key(|it| (it.relations.len() > 1, it.expr.rank()));
-        let mut exprs: Vec<Expr> = conditions.into_iter().map(|it| it.expr.clone()).collect();
+        conditions.sort_by_key(|condition| (condition.relations.len() > 1, condition.expr.rank()));
+        let mut exprs: Vec<Expr> =
+            conditions.into_iter().map(|condition| condition.expr.clone()).collect();
         for expr in &mut exprs {
             self.put_slots(expr, own);
         }
@@ -318,7 +333,7 @@ impl<'q> Planner<'q, '_> {
         {
             expr.kind = ExprKind::Param(self.slots[&Source::Column(relation, attnum)] as u16);
         }
-        expr.for_each_operand_mut(&mut |it| self.put_slots(it, own));
+        expr.for_each_operand_mut(&mut |operand| self.put_slots(operand, own));
     }
 }
 

@@ -62,7 +62,7 @@ pub fn databases(
     // The row of the objects that all databases share.
     rows.add(
         &["datid", "numbackends", "xact_commit", "xact_rollback", "sessions"]
-            .map(|it| (it, 0.into())),
+            .map(|column| (column, 0.into())),
     )?;
     for database in catalog.databases() {
         let usage = usage.get(&database.oid).copied().unwrap_or_default();

@@ -13,7 +13,7 @@ use phantom_statement::schema::labels::{HOME, Label, PROVIDER, colocations, is_a
 /// The tables that are not local, each with its label.
 fn labels(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, String)> {
     let mut by_count: Map<u32, Vec<&Table>> = Map::new();
-    catalog.tables_with(Term::NotLocal).filter(|it| !is_at_home(catalog, it)).filter_map(
+    catalog.tables_with(Term::NotLocal).filter(|table| !is_at_home(catalog, table)).filter_map(
         move |table| {
             let Some(sharding) = table.sharding() else {
                 return (table.distribution == Distribution::Reference)
@@ -26,7 +26,7 @@ fn labels(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, String)> {
                 1 + firsts.iter().position(|first| first.shard_map() == table.shard_map())?;
             let (count, column) = (
                 u16::try_from(sharding.map.count()).ok()?,
-                table.column(sharding.column).map_or("", |it| &it.name),
+                table.column(sharding.column).map_or("", |column| &column.name),
             );
             Some((&**table, Label::Hash { count, colocation, column }.to_string()))
         },

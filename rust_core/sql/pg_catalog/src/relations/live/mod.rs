@@ -30,7 +30,7 @@ pub const PREPARED_STATEMENTS: u32 = 12_095;
 /// A lock that is held or awaited.
 pub struct ShownLock {
     /// The locked object.
-    pub on: LockedBy,
+    pub on: LockedObject,
     /// The OID of its database, unless it holds in all.
     pub database: Option<u32>,
     /// The pid of its session, if it has one.
@@ -42,7 +42,7 @@ pub struct ShownLock {
 }
 
 /// A lockable object.
-pub enum LockedBy {
+pub enum LockedObject {
     /// An advisory lock's key.
     Advisory(AdvisoryKey),
     /// A table or an index.
@@ -65,16 +65,16 @@ pub fn locks(locks: &[ShownLock]) -> Result<EncodedRows> {
             ("granted", lock.is_held.into()),
         ];
         match lock.on {
-            LockedBy::Advisory(AdvisoryKey { class, object, kind }) => row.extend([
+            LockedObject::Advisory(AdvisoryKey { class, object, kind }) => row.extend([
                 ("locktype", "advisory".into()),
                 ("classid", class.into()),
                 ("objid", object.into()),
                 ("objsubid", kind.into()),
             ]),
-            LockedBy::Relation(oid) => {
+            LockedObject::Relation(oid) => {
                 row.extend([("locktype", "relation".into()), ("relation", oid.into())]);
             }
-            LockedBy::Row(oid) => {
+            LockedObject::Row(oid) => {
                 row.extend([("locktype", "tuple".into()), ("relation", oid.into())]);
             }
         }
@@ -137,11 +137,14 @@ pub fn activity<'a>(
             ("datid", session.database.into()),
             (
                 "datname",
-                catalog.database_by_oid(session.database).map(|it| it.name.as_str()).into(),
+                catalog
+                    .database_by_oid(session.database)
+                    .map(|database| database.name.as_str())
+                    .into(),
             ),
             ("pid", i32::try_from(session.pid).unwrap_or_default().into()),
             ("usesysid", session.role.into()),
-            ("usename", catalog.role_by_oid(session.role).map(|it| it.name.as_str()).into()),
+            ("usename", catalog.role_by_oid(session.role).map(|role| role.name.as_str()).into()),
             ("application_name", session.application.into()),
             ("client_addr", session.address.into()),
             ("client_port", session.port.into()),

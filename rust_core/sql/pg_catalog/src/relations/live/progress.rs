@@ -71,7 +71,7 @@ impl Command {
     }
 }
 
-/// A phase of an operation. Those that PostgreSQL has too have its names.
+/// A phase of an operation. The phases that PostgreSQL also has carry PostgreSQL's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Decode, Encode)]
 #[cbor(index_only)]
 pub enum Phase {
@@ -231,7 +231,7 @@ impl Progress {
                 ("tuples_excluded", count(self.rows_excluded)),
             ]),
             _ => cells.extend([
-                ("relname", Some(name).filter(|it| !it.is_empty()).into()),
+                ("relname", Some(name).filter(|name| !name.is_empty()).into()),
                 ("phase", self.phase.name().into()),
                 ("rows_done", count(done)),
                 ("rows_total", count(total)),
@@ -248,7 +248,7 @@ pub struct Operation<'a> {
     pub pid: u32,
     /// Its database.
     pub database: &'a str,
-    /// Whether the reader may see more than those.
+    /// Whether the reader may see more than the pid and the database.
     pub is_visible: bool,
     /// The operation's progress.
     pub progress: &'a Progress,
@@ -260,18 +260,21 @@ pub struct Operation<'a> {
 /// `54000` for a row that is too long.
 pub fn rows(view: u32, catalog: &CatalogSnapshot, all: &[Operation<'_>]) -> Result<EncodedRows> {
     let mut rows = Rows::of(relation(view).expect("the relation is listed"));
-    let is_shown = |it: &&Operation<'_>| {
-        view == ALL_COMMANDS && it.progress.command != Command::Analyze
-            || it.progress.command.view() == Some(view)
+    let is_shown = |operation: &&Operation<'_>| {
+        view == ALL_COMMANDS && operation.progress.command != Command::Analyze
+            || operation.progress.command.view() == Some(view)
     };
-    for it in all.iter().filter(is_shown) {
+    for operation in all.iter().filter(is_shown) {
         let mut cells = vec![
-            ("pid", i32::try_from(it.pid).unwrap_or_default().into()),
-            ("datid", catalog.database_named(it.database).map(|it| it.oid).into()),
-            ("datname", it.database.into()),
+            ("pid", i32::try_from(operation.pid).unwrap_or_default().into()),
+            (
+                "datid",
+                catalog.database_named(operation.database).map(|database| database.oid).into(),
+            ),
+            ("datname", operation.database.into()),
         ];
-        if it.is_visible {
-            cells.extend(it.progress.cells(view));
+        if operation.is_visible {
+            cells.extend(operation.progress.cells(view));
         }
         rows.add(&cells)?;
     }
@@ -284,18 +287,22 @@ mod tests {
 
     #[test]
     fn a_build_sums_its_parts_and_counts_the_rows_of_its_phase() {
-        let mut it = Progress::new(Command::CreateIndex, (7, "t"), Phase::ScanningForIndex);
-        it.rows_estimate = 100;
-        it.set_rows(3, 40, 0);
-        it.set_rows(4, 70, 0);
-        assert_eq!((it.phase, it.rows()), (Phase::ScanningForIndex, (110, 110)));
-        it.set_rows(4, 70, 20);
-        assert_eq!(it.phase, Phase::ScanningForIndex, "one part still scans");
-        it.set_rows(3, 40, 10);
-        assert_eq!((it.phase, it.rows()), (Phase::LoadingIndex, (30, 110)));
-        it.has_many_entries = true;
-        assert_eq!(it.rows(), (30, 0));
-        it.set_rows(4, 10, 0);
-        assert_eq!((it.phase, it.rows()), (Phase::ScanningForIndex, (50, 100)), "it started again");
+        let mut progress = Progress::new(Command::CreateIndex, (7, "t"), Phase::ScanningForIndex);
+        progress.rows_estimate = 100;
+        progress.set_rows(3, 40, 0);
+        progress.set_rows(4, 70, 0);
+        assert_eq!((progress.phase, progress.rows()), (Phase::ScanningForIndex, (110, 110)));
+        progress.set_rows(4, 70, 20);
+        assert_eq!(progress.phase, Phase::ScanningForIndex, "one part still scans");
+        progress.set_rows(3, 40, 10);
+        assert_eq!((progress.phase, progress.rows()), (Phase::LoadingIndex, (30, 110)));
+        progress.has_many_entries = true;
+        assert_eq!(progress.rows(), (30, 0));
+        progress.set_rows(4, 10, 0);
+        assert_eq!(
+            (progress.phase, progress.rows()),
+            (Phase::ScanningForIndex, (50, 100)),
+            "it started again"
+        );
     }
 }

@@ -17,7 +17,7 @@ use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, format, quoted};
 
 /// The OIDs of all relations here. They are not PostgreSQL's, so only a database with the extension lists them.
 pub const RELATIONS: RangeInclusive<u32> = 9_300..=9_399;
-/// The OIDs of the live ones.
+/// The OIDs of the relations that show live state.
 pub const LIVE: RangeInclusive<u32> = 9_310..=9_399;
 
 /// Whether a relation is in `LIVE`, or is another result of a call to the control plane.
@@ -141,7 +141,8 @@ pub(crate) fn pg_dist_colocation(catalog: &CatalogSnapshot, rows: &mut Rows) -> 
         tables(catalog).map(|table| (colocation_id(table), table)).collect();
     by_id.into_iter().try_for_each(|(id, table)| {
         let column = table.sharding().and_then(|sharding| table.column(sharding.column));
-        let collation = column.map(|it| crate::relations::types::collation_of(it.ty, it.collation));
+        let collation =
+            column.map(|column| crate::relations::types::collation_of(column.ty, column.collation));
         rows.add(&[
             ("colocationid", id.into()),
             ("shardcount", table.sets().len().into()),
@@ -225,7 +226,7 @@ impl Cluster<'_> {
     fn replicas(&self, shard: &Shard<'_>) -> impl Iterator<Item = &ShownNode> {
         let leader = self.leader(shard);
         let copies = self.copies.get(&shard.set);
-        let holds = move |node: &&ShownNode| copies.is_none_or(|it| it.contains(&node.node));
+        let holds = move |node: &&ShownNode| copies.is_none_or(|nodes| nodes.contains(&node.node));
         let followers = self.nodes.iter().filter(move |node| Some(*node) != leader);
         leader.into_iter().chain(followers).filter(holds)
     }
@@ -278,9 +279,10 @@ impl Cluster<'_> {
             let tables = self
                 .catalog
                 .tables_with(Term::Schema(schema.name.clone()))
-                .filter(|it| it.home() == Some(set));
+                .filter(|table| table.home() == Some(set));
             let size: i64 = tables.map(|table| self.size_of(&Shard { table, set })).sum();
-            let owner = schema.access.as_ref().and_then(|it| self.catalog.role_by_oid(it.owner));
+            let owner =
+                schema.access.as_ref().and_then(|access| self.catalog.role_by_oid(access.owner));
             rows.add(&[
                 ("schema_name", oid.into()),
                 ("colocation_id", (i64::from(set) * ID_FACTOR + 1).into()),

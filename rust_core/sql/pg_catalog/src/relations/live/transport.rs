@@ -58,19 +58,22 @@ pub fn ssl<'a>(
 ) -> Result<EncodedRows> {
     let mut rows = Rows::of(relation(SSL).expect("the relation is listed"));
     for (pid, tls) in sessions {
-        let client = tls.and_then(|it| it.client.as_ref());
+        let client = tls.and_then(|tls| tls.client.as_ref());
         rows.add(&[
             ("pid", pid.cast_signed().into()),
             ("ssl", tls.is_some().into()),
-            ("version", tls.map(|it| &it.version).into()),
-            ("cipher", tls.map(|it| &it.cipher).into()),
-            ("bits", tls.map(|it| it.bits).into()),
-            ("client_dn", client.map(|it| &it.subject).into()),
+            ("version", tls.map(|tls| &tls.version).into()),
+            ("cipher", tls.map(|tls| &tls.cipher).into()),
+            ("bits", tls.map(|tls| tls.bits).into()),
+            ("client_dn", client.map(|client| &client.subject).into()),
             (
                 "client_serial",
-                client.map(|it| decimal(&it.serial)).transpose()?.map_or(Cell::Null, Cell::Decimal),
+                client
+                    .map(|client| decimal(&client.serial))
+                    .transpose()?
+                    .map_or(Cell::Null, Cell::Decimal),
             ),
-            ("issuer_dn", client.map(|it| &it.issuer).into()),
+            ("issuer_dn", client.map(|client| &client.issuer).into()),
         ])?;
     }
     Ok(rows.finish())

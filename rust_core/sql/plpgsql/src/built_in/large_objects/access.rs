@@ -11,8 +11,8 @@ use crate::context::Step;
 pub(super) const SELECT: i32 = Right::Select as i32;
 pub(super) const ALL: i32 = SELECT | Right::Update as i32;
 
-fn denied(how: &str, object: u32) -> Error {
-    Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("{how} large object {object}"))
+fn denied(reason: &str, object: u32) -> Error {
+    Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("{reason} large object {object}"))
 }
 
 /// Whether the caller has a role's privileges.
@@ -39,7 +39,11 @@ fn rights_on(pass: &Pass<'_, '_>, object: &Object) -> i32 {
 }
 
 /// An object on which the caller has all of some privileges.
-pub(super) fn permitted(pass: &mut Pass<'_, '_>, number: u32, rights: i32) -> Step<Object> {
+pub(super) fn object_with_rights(
+    pass: &mut Pass<'_, '_>,
+    number: u32,
+    rights: i32,
+) -> Step<Object> {
     let object = pass.object(number)?;
     if rights_on(pass, &object) & rights != rights {
         return Err(denied("permission denied for", number).into());
@@ -48,7 +52,7 @@ pub(super) fn permitted(pass: &mut Pass<'_, '_>, number: u32, rights: i32) -> St
 }
 
 /// Locks an object whose owner's privileges the caller has.
-pub(super) fn owned(pass: &mut Pass<'_, '_>, number: u32) -> Step<Object> {
+pub(super) fn lock_owned_object(pass: &mut Pass<'_, '_>, number: u32) -> Step<Object> {
     let object = pass.locked_object(number)?;
     if !acts_for(pass, object.owner) {
         return Err(denied("must be owner of", number).into());
@@ -58,15 +62,15 @@ pub(super) fn owned(pass: &mut Pass<'_, '_>, number: u32) -> Step<Object> {
 
 fn add_grant(grants: &mut Vec<(u32, i32)>, role: u32, rights: i32) {
     match grants.iter_mut().find(|(grantee, _)| *grantee == role) {
-        Some((_, held)) => *held |= rights,
+        Some((_, granted)) => *granted |= rights,
         None => grants.push((role, rights)),
     }
 }
 
 fn put_grants(pass: &mut Pass<'_, '_>, number: u32, grants: &[(u32, i32)]) -> Step {
-    let held = grants.iter().filter(|(_, rights)| *rights != 0);
+    let granted = grants.iter().filter(|(_, rights)| *rights != 0);
     let (roles, rights): (Vec<_>, Vec<_>) =
-        held.map(|(role, rights)| (Datum::Oid(*role), Datum::Int4(*rights))).unzip();
+        granted.map(|(role, rights)| (Datum::Oid(*role), Datum::Int4(*rights))).unzip();
     let update = "UPDATE pg_large_objects.objects SET grantees = $2, rights = $3 WHERE oid = $1";
     pass.run(
         update,
@@ -98,11 +102,11 @@ pub(super) fn grant(
     if is_grant {
         hold_role(pass, role)?;
     }
-    let mut grants = grants_of(&owned(pass, number)?);
+    let mut grants = grants_of(&lock_owned_object(pass, number)?);
     if is_grant {
         add_grant(&mut grants, role, rights);
-    } else if let Some((_, held)) = grants.iter_mut().find(|(grantee, _)| *grantee == role) {
-        *held &= !rights;
+    } else if let Some((_, granted)) = grants.iter_mut().find(|(grantee, _)| *grantee == role) {
+        *granted &= !rights;
     }
     put_grants(pass, number, &grants)
 }
@@ -113,7 +117,7 @@ pub(super) fn set_owner(pass: &mut Pass<'_, '_>, number: u32, owner: u32) -> Ste
         return Ok(());
     }
     hold_role(pass, owner)?;
-    let object = owned(pass, number)?;
+    let object = lock_owned_object(pass, number)?;
     check_member(pass, owner)?;
     pass.run(
         "UPDATE pg_large_objects.objects SET owner = $2 WHERE oid = $1",
@@ -128,8 +132,9 @@ pub(super) fn set_owner(pass: &mut Pass<'_, '_>, number: u32, owner: u32) -> Ste
     put_grants(pass, number, &grants)
 }
 
-/// Keeps a role that an object starts to name from being dropped. Fails with `42704` if it was. Call it before
-/// locking an existing object, whose lock the holder of the role may want.
+/// Keeps a role that an object starts to name from being dropped. Fails with `42704` if the role has been
+/// dropped already. Call this before locking an existing object, because a transaction that has locked the
+/// role may want that object's lock.
 pub(super) fn hold_role(pass: &mut Pass<'_, '_>, role: u32) -> Step {
     if role >= FIRST_USER_OID {
         pass.run("SELECT phantom.hold_role($1)", &[oid(role)])?;
@@ -151,7 +156,7 @@ fn check_member(pass: &Pass<'_, '_>, role: u32) -> Result<()> {
 
 /// Sets an object's comment. An empty text removes it.
 pub(super) fn comment(pass: &mut Pass<'_, '_>, number: u32, comment: &str) -> Step {
-    owned(pass, number)?;
+    lock_owned_object(pass, number)?;
     let delete = "DELETE FROM pg_large_objects.comments WHERE oid = $1";
     pass.run(delete, &[oid(number)])?;
     if comment.is_empty() {

@@ -14,7 +14,7 @@ use phantom_types::Datum::{self, Bool, Bytes, Int4, Int8, Oid, Text};
 use super::{Pass, invalid};
 use crate::context::Step;
 use crate::descriptors::Descriptor;
-use access::{ALL, SELECT, owned, permitted};
+use access::{ALL, SELECT, lock_owned_object, object_with_rights};
 use store::{OBJECT_BYTES_MAX, end_of};
 
 /// The bits of `lo_open`'s mode.
@@ -48,7 +48,8 @@ fn on_object(pass: &mut Pass<'_, '_>, name: &str, oid: u32, others: &[Datum]) ->
             return Err(invalid(format!("invalid flags for opening a large object: {mode}")).into());
         }
         ("lo_open", [Int4(mode)]) => {
-            let object = permitted(pass, oid, if mode & WRITE == 0 { SELECT } else { ALL })?;
+            let object =
+                object_with_rights(pass, oid, if mode & WRITE == 0 { SELECT } else { ALL })?;
             let read_version = (mode & WRITE == 0).then_some(object.version);
             Int4(pass.cx.host.descriptors().add(Descriptor {
                 object: oid,
@@ -61,7 +62,7 @@ fn on_object(pass: &mut Pass<'_, '_>, name: &str, oid: u32, others: &[Datum]) ->
             return Err(invalid("requested length cannot be negative".into()).into());
         }
         ("lo_get", _) => {
-            let object = permitted(pass, oid, SELECT)?;
+            let object = object_with_rights(pass, oid, SELECT)?;
             let (start, wanted) = if let [Int8(start), Int4(wanted)] = *others {
                 (start, wanted.into())
             } else {
@@ -70,12 +71,12 @@ fn on_object(pass: &mut Pass<'_, '_>, name: &str, oid: u32, others: &[Datum]) ->
             Bytes(pass.read(&object, within_limit(start, "seek")?, wanted)?.0.into())
         }
         ("lo_put", [Int8(start), Bytes(bytes)]) => {
-            permitted(pass, oid, ALL)?;
+            object_with_rights(pass, oid, ALL)?;
             pass.write(oid, within_limit(*start, "seek")?, bytes)?;
             void
         }
         ("lo_unlink", []) => {
-            owned(pass, oid)?;
+            lock_owned_object(pass, oid)?;
             pass.unlink(oid)?;
             pass.cx.host.descriptors().close_all_of(oid);
             Int4(1)
@@ -105,6 +106,7 @@ fn on_descriptor(
         }
         ("lo_tell" | "lo_tell64", []) => Int8(open.position),
         ("lo_lseek" | "lo_lseek64", [_, Int4(whence)]) => {
+            // The values of `whence` are SEEK_SET, SEEK_CUR and SEEK_END.
             let base = match whence {
                 0 => 0,
                 1 => open.position,
@@ -153,7 +155,7 @@ fn on_descriptor(
 
 /// A descriptor for reading shows the object as it was when it was opened, and no snapshot is kept for that.
 fn check_unchanged(open: &Descriptor, version: &Datum) -> Result<()> {
-    if open.read_version.as_ref().is_none_or(|it| it == version) {
+    if open.read_version.as_ref().is_none_or(|opened| opened == version) {
         return Ok(());
     }
     Err(Error::unsupported("reading a large object that has changed since it was opened read-only")
@@ -170,7 +172,7 @@ fn within_limit(position: i64, purpose: &str) -> Result<i64> {
 /// Whether a call opens an object for writing. Unlike a reader, it then sees the earlier writes of its statement.
 pub(crate) fn opens_for_writing(call: &crate::context::Invocation) -> bool {
     matches!(call.arguments[..], [_, Datum::Int4(mode)] if mode & WRITE != 0)
-        && call.callee.routine().is_some_and(|it| {
-            it.name == "lo_open" && phantom_catalog::built_in_routines::contains(it)
+        && call.callee.routine().is_some_and(|routine| {
+            routine.name == "lo_open" && phantom_catalog::built_in_routines::contains(routine)
         })
 }

@@ -73,7 +73,7 @@ fn missing(object: u32) -> Error {
 
 impl Pass<'_, '_> {
     pub(super) fn run_all(&mut self, script: &str) -> Step {
-        script.split_terminator(";\n").try_for_each(|it| self.run(it, &[]).map(drop))
+        script.split_terminator(";\n").try_for_each(|statement| self.run(statement, &[]).map(drop))
     }
 
     /// Runs a statement that returns one row if the object of its first parameter exists.
@@ -119,7 +119,8 @@ impl Pass<'_, '_> {
         }
     }
 
-    /// Creates an empty object. For 0 it draws an OID, above those of the catalog and within the range of `integer`.
+    /// Creates an empty object. If `wanted` is 0, it picks a random OID, above those of the catalog and
+    /// within the range of `integer`.
     pub(super) fn create(&mut self, wanted: u32) -> Step<u32> {
         let text = "INSERT INTO pg_large_objects.objects \
             VALUES (coalesce(nullif($1, 0::oid), (1e8 + random() * 2e9)::bigint::oid), $2, 0, gen_random_uuid()) \

@@ -23,8 +23,8 @@ use crate::prepared::{Prepared, ResultColumn};
 pub const BOUND_BODY: &str = "/* bound */ ";
 
 /// Stands for the domain of a value that may have one, or may be an array of one.
-pub const LOST: u32 = u32::MAX;
-/// Set in the OID of a domain's array type, and in `LOST`.
+pub const UNKNOWN_DOMAIN: u32 = u32::MAX;
+/// Set in the OID of a domain's array type, and in `UNKNOWN_DOMAIN`.
 pub const ARRAY_BIT: u32 = 1;
 
 /// The fields of a row.
@@ -48,12 +48,12 @@ pub fn field(name: &str, ty: TypeId, typmod: i32) -> ResultColumn {
 /// The fields of a table's row type: its columns, except dropped ones.
 pub fn fields_of(table: &Table) -> Fields {
     let columns = (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped);
-    let of_column = |(attnum, it): (u16, &phantom_catalog::Column)| ResultColumn {
-        collation: it.collation,
-        domain: it.domain,
+    let of_column = |(attnum, column): (u16, &phantom_catalog::Column)| ResultColumn {
+        collation: column.collation,
+        domain: column.domain,
         table: table.oid,
         attnum,
-        ..field(&it.name, it.ty, it.typmod)
+        ..field(&column.name, column.ty, column.typmod)
     };
     columns.map(of_column).collect()
 }
@@ -189,7 +189,7 @@ impl Callee {
         self.is_stable()
             || self
                 .routine()
-                .is_some_and(|it| phantom_catalog::built_in_routines::reads_at_view(it))
+                .is_some_and(|routine| phantom_catalog::built_in_routines::reads_at_view(routine))
     }
 
     /// Whether equal calls of one statement may share a result.
@@ -200,13 +200,16 @@ impl Callee {
 
     /// Its owner, if it is an aggregate. That role, and not the caller, needs EXECUTE on the support functions.
     pub fn aggregate_owner(&self) -> Option<u32> {
-        self.routine().filter(|it| it.aggregate.is_some()).map(|it| it.access.owner)
+        self.routine()
+            .filter(|routine| routine.aggregate.is_some())
+            .map(|routine| routine.access.owner)
     }
 
     /// Whether its text was bound when it was stored, as that of a trigger's WHEN is.
     pub fn is_stored(&self) -> bool {
-        let is_bound =
-            |it: &Arc<Routine>| it.standard_body.is_some() && it.source.starts_with(BOUND_BODY);
+        let is_bound = |routine: &Arc<Routine>| {
+            routine.standard_body.is_some() && routine.source.starts_with(BOUND_BODY)
+        };
         matches!(self.code, Code::Condition(..)) || self.routine().is_some_and(is_bound)
     }
 
@@ -218,7 +221,7 @@ impl Callee {
 
 /// A routine that is ready to run: its instructions, and the types of its variables.
 #[derive(Debug)]
-pub struct Loaded {
+pub struct LoadedRoutine {
     /// The callee that was loaded.
     pub callee: Arc<Callee>,
     /// Its instructions.
@@ -247,19 +250,24 @@ pub struct Loaded {
     pub is_sql: bool,
 }
 
-impl Loaded {
+impl LoadedRoutine {
     /// Whether a slot is that of a polymorphic parameter whose argument has a domain already.
     pub fn is_given_domain(&self, slot: usize) -> bool {
-        let all = self.callee.routine().into_iter().flat_map(|it| &it.parameters);
-        let parameter =
-            all.enumerate().filter(|(_, it)| !self.is_sql || it.mode.is_input()).nth(slot);
+        let all = self.callee.routine().into_iter().flat_map(|routine| &routine.parameters);
+        let parameter = all
+            .enumerate()
+            .filter(|(_, parameter)| !self.is_sql || parameter.mode.is_input())
+            .nth(slot);
         parameter.is_some_and(|(place, _)| self.callee.domains.contains_key(&place))
     }
 
     /// Whether a cast is to a domain that the call gives to its polymorphic parameters.
     pub fn is_polymorphic_domain(&self, cast: &Expr) -> bool {
         let ExprKind::Call(_, arguments) = &cast.kind else { return false };
-        self.callee.domains.values().any(|it| arguments[1].kind == ExprKind::Const(Datum::Oid(*it)))
+        self.callee
+            .domains
+            .values()
+            .any(|domain| arguments[1].kind == ExprKind::Const(Datum::Oid(*domain)))
     }
 
     /// Whether a variable or the result has a domain. Only the interpreter checks those.
@@ -375,7 +383,7 @@ pub enum Binding {
 #[derive(Clone, Debug)]
 pub enum Bound {
     /// A loaded routine.
-    Routine(Arc<Loaded>),
+    Routine(Arc<LoadedRoutine>),
     /// A statement.
     Statement(Arc<Prepared>),
     /// The statements of a text that has several. Each must be bound after the one before has run.

@@ -32,9 +32,9 @@ pub enum Conflict {
     /// The name is ambiguous.
     #[default]
     Error,
-    /// It means the variable.
+    /// An ambiguous name means the variable.
     UseVariable,
-    /// It means the column.
+    /// An ambiguous name means the column.
     UseColumn,
 }
 
@@ -51,14 +51,14 @@ pub struct Variable {
     pub collation: Vec<String>,
     /// Its declared type.
     #[serde(flatten)]
-    pub kind: Kind,
+    pub kind: VariableKind,
 }
 
 /// The declaration of a variable's type.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 #[expect(missing_docs, reason = "each variant describes its fields")]
-pub enum Kind {
+pub enum VariableKind {
     /// The parameter with the same position.
     Parameter,
     /// The name of a type or table.
@@ -318,11 +318,12 @@ impl Program {
             serde_json::from_str(json).map_err(|error| malformed(&error.to_string()))?;
         let (slots, end) = (program.variables.len(), program.code.len());
         let is_link = |(at, name): (usize, &Name)| {
-            name.previous.is_none_or(|it| it < at) && name.slot.is_none_or(|it| it < slots)
+            name.previous.is_none_or(|previous| previous < at)
+                && name.slot.is_none_or(|slot| slot < slots)
         };
-        let is_within = |it: &Instruction| {
-            it.op.slots().iter().all(|slot| *slot < slots)
-                && it.op.jumps().iter().all(|to| *to < end)
+        let is_within = |instruction: &Instruction| {
+            instruction.op.slots().iter().all(|slot| *slot < slots)
+                && instruction.op.jumps().iter().all(|to| *to < end)
         };
         if program.format > FORMAT {
             return Err(malformed("its format is newer than this release"));
@@ -334,7 +335,7 @@ impl Program {
     }
 
     /// Adds a variable that all instructions can see.
-    pub fn declare(&mut self, name: &str, kind: Kind) {
+    pub fn declare(&mut self, name: &str, kind: VariableKind) {
         self.add_name(name, Some(self.variables.len()));
         self.variables.push(Variable {
             name: name.to_owned(),
@@ -364,6 +365,8 @@ impl Program {
 
     /// The slot of a variable that the interpreter sets, if the program has it.
     pub fn special(&self, name: &str) -> Option<usize> {
-        self.variables.iter().position(|it| it.kind == Kind::Special && it.name == name)
+        self.variables
+            .iter()
+            .position(|variable| variable.kind == VariableKind::Special && variable.name == name)
     }
 }

@@ -25,11 +25,11 @@ pub struct Staged {
     /// Set if the statement only returns the rows of this call. `main` then does not run.
     pub only_call: Option<Input>,
     /// The statement itself; `None` for CALL, DO and SET CONSTRAINTS.
-    pub main: Option<Part>,
+    pub main: Option<StagedPart>,
     /// The code of each call, by its position (`call_position`).
     pub callables: Vec<Callable>,
     /// The tables whose triggers it may fire.
-    pub watched: Vec<Watched>,
+    pub watched: Vec<WatchedTable>,
     /// The actions of foreign keys that the session performs after the main statement.
     pub actions: Vec<KeyAction>,
     /// The checks of foreign keys that may follow those actions. The executor requests one by an event whose table is
@@ -55,7 +55,7 @@ pub struct Staged {
 #[derive(Clone, Debug)]
 pub struct Input {
     /// The query of the arguments, if there are any. It returns no row if the statement does not reach the value.
-    pub arguments: Option<Part>,
+    pub arguments: Option<StagedPart>,
     /// The position of the call; `None` if the value is the only argument.
     pub callable: Option<usize>,
 }
@@ -66,7 +66,7 @@ pub enum Callable {
     /// A routine.
     Routine(Arc<Callee>),
     /// A built-in function that uses the session, as a statement whose parameters are the arguments.
-    BuiltIn(Part),
+    BuiltIn(StagedPart),
     /// The BEFORE ROW triggers of `Staged::watched` at this position (`SessionCalls::before_rows`).
     BeforeRow(usize),
 }
@@ -95,7 +95,7 @@ impl Staged {
 
     /// The main statement, if it writes.
     pub fn main_write(&self) -> Option<&Prepared> {
-        self.main.as_ref().map(|it| &*it.statement).filter(|it| it.is_write())
+        self.main.as_ref().map(|main| &*main.statement).filter(|statement| statement.is_write())
     }
 
     /// The main statement's query.
@@ -107,12 +107,12 @@ impl Staged {
     pub fn has_stable_routine(&self) -> bool {
         self.callables
             .iter()
-            .any(|it| matches!(it, Callable::Routine(callee) if callee.shares_view()))
+            .any(|callable| matches!(callable, Callable::Routine(callee) if callee.shares_view()))
     }
 
     /// All triggers that it may fire.
     pub fn firings(&self) -> impl Iterator<Item = &Firing> {
-        self.watched.iter().flat_map(|it| &it.firings)
+        self.watched.iter().flat_map(|watched| &watched.firings)
     }
 }
 
@@ -154,7 +154,7 @@ impl Verb {
 
 /// The triggers that one kind of change fires on a table.
 #[derive(Clone, Debug)]
-pub struct Watched {
+pub struct WatchedTable {
     /// The table.
     pub table: Arc<Table>,
     /// The partitions whose changed rows count as its own.
@@ -183,9 +183,9 @@ pub struct KeyAction {
     pub table: Arc<Table>,
     /// The referencing columns.
     pub columns: Vec<u16>,
-    /// Deletes the rows that reference what `old` does.
+    /// Deletes the rows that reference the key in `old`.
     pub delete: Arc<Callee>,
-    /// Makes those rows reference what `new` does.
+    /// Makes the rows that reference the key in `old` reference the key in `new`.
     pub update: Arc<Callee>,
     /// Like `update`, but each gives some columns their defaults. The first whose columns are all NULL in `new` applies.
     pub resets: Vec<(Arc<Callee>, Vec<u16>)>,
@@ -206,7 +206,7 @@ pub struct Firing {
 
 /// An ordinary statement that a staged plan runs.
 #[derive(Clone, Debug)]
-pub struct Part {
+pub struct StagedPart {
     /// The statement.
     pub statement: Arc<Prepared>,
     /// The position of each of its parameters among those of the plan.
@@ -217,12 +217,12 @@ pub struct Part {
     pub reads_view: bool,
 }
 
-impl Part {
+impl StagedPart {
     /// Wraps a statement that is marked as nested.
     pub fn new(statement: Prepared, inputs: Vec<u16>) -> Self {
         let query = statement.query().map(|planned| &planned.query);
-        let reads_view =
-            query.is_some_and(|it| !it.scanned().is_empty() || it.pauses() && it.is_write());
+        let reads_view = query
+            .is_some_and(|query| !query.scanned().is_empty() || query.pauses() && query.is_write());
         Self {
             is_inline: statement.is_inline(),
             statement: Arc::new(statement),
@@ -232,30 +232,32 @@ impl Part {
     }
 }
 
-impl Watched {
+impl WatchedTable {
     /// Its BEFORE ROW triggers, or the INSTEAD OF triggers of a view.
     pub fn before_rows(&self) -> impl Iterator<Item = &Firing> {
-        self.firings
-            .iter()
-            .filter(|it| it.trigger.is_for_each_row && it.trigger.timing != Timing::After)
+        self.firings.iter().filter(|firing| {
+            firing.trigger.is_for_each_row && firing.trigger.timing != Timing::After
+        })
     }
 
     /// Whether the session needs the changed rows.
     pub fn needs_events(&self) -> bool {
-        let needs = |it: &Trigger| {
-            it.timing == Timing::After
-                && (it.is_for_each_row || it.old_table.is_some() || it.new_table.is_some())
+        let needs = |trigger: &Trigger| {
+            trigger.timing == Timing::After
+                && (trigger.is_for_each_row
+                    || trigger.old_table.is_some()
+                    || trigger.new_table.is_some())
         };
-        self.is_cascade || self.firings.iter().any(|it| needs(&it.trigger))
+        self.is_cascade || self.firings.iter().any(|firing| needs(&firing.trigger))
     }
 
     /// The columns that its BEFORE ROW triggers may change.
     pub fn assignable(&self) -> Set<u16> {
-        let all = || self.fields.iter().map(|it| it.attnum);
+        let all = || self.fields.iter().map(|field| field.attnum);
         let mut columns = Set::new();
-        let vectors = self.before_rows().filter_map(|it| vector_columns(&it.trigger));
+        let vectors = self.before_rows().filter_map(|firing| vector_columns(&firing.trigger));
         columns.extend(vectors.filter_map(|(name, _)| self.table.attnum(name)));
-        for routine in self.before_rows().filter_map(|it| it.callee.routine()) {
+        for routine in self.before_rows().filter_map(|firing| firing.callee.routine()) {
             let Some(Ok(program)) = routine.program.as_deref().map(Program::decode) else {
                 continue;
             };
@@ -267,8 +269,11 @@ impl Watched {
                 {
                     columns.extend(all());
                 }
-                for target in
-                    instruction.op.targets().iter().filter(|it| rows.contains(&Some(it.slot)))
+                for target in instruction
+                    .op
+                    .targets()
+                    .iter()
+                    .filter(|target| rows.contains(&Some(target.slot)))
                 {
                     match &target.field {
                         Some(name) => columns.extend(self.table.attnum(name)),
@@ -277,7 +282,9 @@ impl Watched {
                 }
             }
         }
-        columns.retain(|it| self.table.column(*it).is_some_and(|it| it.generated.is_none()));
+        columns.retain(|attnum| {
+            self.table.column(*attnum).is_some_and(|column| column.generated.is_none())
+        });
         columns
     }
 }
@@ -298,13 +305,13 @@ impl Firing {
     ];
 
     /// The values of `VARIABLES`, which all rows share. `watched` is the change that has this firing.
-    pub fn variables(&self, watched: &Watched) -> Arc<[Datum]> {
+    pub fn variables(&self, watched: &WatchedTable) -> Arc<[Datum]> {
         let value = |name| self.variable(name, watched).unwrap_or(Datum::Null);
         Arc::clone(self.variables.get_or_init(|| Self::VARIABLES.map(value).into()))
     }
 
     /// The value of a variable such as `tg_op`.
-    pub fn variable(&self, name: &str, watched: &Watched) -> Option<Datum> {
+    pub fn variable(&self, name: &str, watched: &WatchedTable) -> Option<Datum> {
         let Self { trigger, .. } = self;
         Some(match name {
             "tg_name" => Datum::text(&trigger.name),
@@ -317,7 +324,7 @@ impl Firing {
             "tg_nargs" => Datum::Int4(i32::try_from(trigger.arguments.len()).ok()?),
             "tg_argv" if !trigger.arguments.is_empty() => {
                 let texts: Vec<Datum> =
-                    trigger.arguments.iter().map(|it| Datum::text(it)).collect();
+                    trigger.arguments.iter().map(|argument| Datum::text(argument)).collect();
                 let dimension =
                     phantom_types::Dimension { length: i32::try_from(texts.len()).ok()?, lower: 0 };
                 let elements = phantom_types::Column::from_datums(TypeId::TEXT, &texts);

@@ -62,9 +62,9 @@ pub struct Suspension {
 /// The query that a `LockingCursor` is running. The lease identifies the cursor, and lives as long.
 #[derive(Clone, Debug)]
 pub enum CursorStep {
-    /// It starts to list its keys, at the innermost view.
+    /// The cursor starts to list its keys, at the innermost view.
     Listing(Weak<()>),
-    /// It locks the rows of some listed keys.
+    /// The cursor locks the rows of some listed keys.
     Locking(Weak<()>),
 }
 

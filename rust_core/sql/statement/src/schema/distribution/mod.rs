@@ -76,8 +76,8 @@ pub struct CallContext<'a> {
 struct Plan {
     /// The tables that change, each with its new distribution column or 0.
     tables: Vec<(Arc<Table>, u16)>,
-    /// The tables that only get a new version, such as distributed ones that refer to reference tables among those.
-    /// Their writers hold only proxies of their parents, so the change must wait for them.
+    /// The tables that only get a new version, such as distributed tables that refer to a reference table in
+    /// `tables`. Their writers hold only proxies of their parents, so the change must wait for those writers.
     children: Vec<Arc<Table>>,
     target: Target,
     request: Option<ShardRequest>,
@@ -190,7 +190,7 @@ impl DistributionChange {
         Ok(Self { plan: Some(self.plan_moves((tables, target), None, context)?), ..self.clone() })
     }
 
-    /// Plans the way of tables to their new distribution.
+    /// Plans how the rows of tables move to their new distribution.
     fn plan_moves(
         &self,
         (tables, target): Changed,
@@ -203,19 +203,21 @@ impl DistributionChange {
         // Rows move online if possible, and otherwise in steps of this statement.
         let moved = tables.iter().filter(|(table, _)| target.moves_rows_of(table));
         let (sequences, moved): (Vec<_>, Vec<_>) =
-            moved.map(|(table, _)| Arc::clone(table)).partition(|it| it.sequence.is_some());
+            moved.map(|(table, _)| Arc::clone(table)).partition(|table| table.sequence.is_some());
         let is_online = (context.moves_online)(&moved);
         let steps = moved.iter().filter(|_| !is_online).flat_map(|table| copying(table));
-        let repetition = unit.as_ref().and_then(|it| it.repetition(self.function));
+        let repetition = unit.as_ref().and_then(|unit| unit.repetition(self.function));
         let unit = unit.filter(|_| repetition.is_some());
         let steps = steps.chain(copying_positions(&sequences)).chain(repetition).collect();
 
         // Collect the distributed children of reference tables.
         let parents = tables.iter().filter(|(table, _)| table.has_proxies());
-        let children: Set<u32> = parents.flat_map(|(it, _)| &it.referenced_by).copied().collect();
+        let children: Set<u32> =
+            parents.flat_map(|(parent, _)| &parent.referenced_by).copied().collect();
         let children = children.into_iter().filter_map(|oid| context.catalog.table_by_oid(oid));
-        let stays = |child: &&Arc<Table>| tables.iter().all(|(it, _)| it.oid != child.oid);
-        let children = children.filter(|it| it.is_distributed()).filter(stays).cloned().collect();
+        let stays = |child: &&Arc<Table>| tables.iter().all(|(table, _)| table.oid != child.oid);
+        let children =
+            children.filter(|child| child.is_distributed()).filter(stays).cloned().collect();
 
         let request = target.request(context);
         Ok(Plan { tables, children, target, request, unit, is_online, steps })
@@ -251,8 +253,8 @@ impl DistributionChange {
         let reference = (plan.target == Target::Reference).then_some(TargetMessage::Reference);
         let target = plan.request.clone().map(TargetMessage::ShardRequest).or(reference);
         let (schema, database) = match &plan.unit {
-            Some(Unit::Schema(it)) => (Some(descriptor(&**it)), None),
-            Some(Unit::Database(it)) => (None, Some(descriptor(&**it))),
+            Some(Unit::Schema(schema)) => (Some(descriptor(&**schema)), None),
+            Some(Unit::Database(database)) => (None, Some(descriptor(&**database))),
             None => (None, None),
         };
         DistributionMessage { moves: moves.collect(), target, schema, database }
@@ -355,18 +357,18 @@ impl Call<'_> {
         let routine = routine
             .ok_or_else(|| invalid("only user-defined routines can be distributed".to_owned()))?;
         if let Some(argument) = self.given("distribution_arg_name").and_then(Datum::as_str) {
-            let is_meant = |(at, it): (usize, &Parameter)| {
-                it.name.as_deref() == Some(argument) || argument == format!("${}", at + 1)
+            let is_meant = |(at, parameter): (usize, &Parameter)| {
+                parameter.name.as_deref() == Some(argument) || argument == format!("${}", at + 1)
             };
             if !routine.inputs().enumerate().any(is_meant) {
                 let message = format!("function {} has no argument \"{argument}\"", routine.name);
                 return Err(invalid(message).with_hint("Give a name, or a position such as $1."));
             }
         }
-        let is_keyword = |it: &&Datum| {
-            it.as_str().is_some_and(|it| ["default", "none"].contains(&&*it.to_lowercase()))
+        let is_keyword = |value: &&Datum| {
+            value.as_str().is_some_and(|text| ["default", "none"].contains(&&*text.to_lowercase()))
         };
-        if let Some(table) = self.given("colocate_with").filter(|it| !is_keyword(it)) {
+        if let Some(table) = self.given("colocate_with").filter(|value| !is_keyword(value)) {
             let table = self.table(table)?;
             if !table.is_reference() {
                 sharding_of(&table, "colocate with")?;
@@ -379,7 +381,7 @@ impl Call<'_> {
         refuse_distributed(&table)?;
         let column = self
             .given("distribution_column")
-            .map_or(Ok(0), |it| distribution_column(&table, it))?;
+            .map_or(Ok(0), |name| distribution_column(&table, name))?;
         match self.given("distribution_type").and_then(Datum::as_str) {
             None | Some("hash") => {}
             Some(other @ ("range" | "append")) => {
@@ -401,7 +403,8 @@ impl Call<'_> {
             let message = format!("table \"{}\" has no distribution column", table.name);
             return Err(invalid(message).with_hint("Call create_distributed_table()."));
         }
-        let column = self.given("distribution_column").map(|it| distribution_column(&table, it));
+        let column =
+            self.given("distribution_column").map(|name| distribution_column(&table, name));
         let column = column.transpose()?.unwrap_or(old.column);
         let mut target = self.shards(&table, column, old.map.count())?;
         if let Target::Hash { count, ty, colocation } = &mut target {
@@ -429,7 +432,7 @@ impl Call<'_> {
             ));
         }
         let colocated = self.context.catalog.tables().filter_map(|other| {
-            let sharding = other.sharding().filter(|it| it.map == old.map)?;
+            let sharding = other.sharding().filter(|sharding| sharding.map == old.map)?;
             let is_alike = column_type(other, sharding) == column_type(&table, old);
             is_alike.then(|| (Arc::clone(other), sharding.column))
         });
@@ -457,7 +460,7 @@ impl Call<'_> {
 
     /// The shards that `shard_count` and `colocate_with` ask for.
     fn shards(&self, table: &Table, column: u16, default_count: u32) -> Result<Target> {
-        let ty = table.column(column).map_or(NO_COLUMN, |it| it.ty);
+        let ty = table.column(column).map_or(NO_COLUMN, |column| column.ty);
         let count =
             self.given("shard_count").and_then(Datum::as_i64).map(shard_count).transpose()?;
         if ty == NO_COLUMN && count.is_some() {
@@ -595,7 +598,10 @@ fn copying(table: &Table) -> [Step; 2] {
         "INSERT INTO {schema}.{name} {listed} OVERRIDING SYSTEM VALUE SELECT {columns} FROM {hidden}"
     );
     let untouched = table.foreign_keys.iter().map(|key| key.oid).collect();
-    [Step { untouched, is_copy: true, ..Step::of(copy) }, Step::of(format!("DROP TABLE {hidden}"))]
+    [
+        Step { skipped_foreign_keys: untouched, is_copy: true, ..Step::of(copy) },
+        Step::of(format!("DROP TABLE {hidden}")),
+    ]
 }
 
 /// Adds the partitions of the tables, since a partition has the distribution of its parent.
@@ -604,7 +610,8 @@ fn with_partitions(
     target: Target,
     catalog: &CatalogSnapshot,
 ) -> Result<Vec<(Arc<Table>, u16)>> {
-    let (oids, mut all): (Set<u32>, _) = (named.iter().map(|(it, _)| it.oid).collect(), Vec::new());
+    let (oids, mut all): (Set<u32>, _) =
+        (named.iter().map(|(table, _)| table.oid).collect(), Vec::new());
     for (table, column) in named {
         if table.has_inheritance() && !target.is_plain() {
             return Err(Error::unsupported(format!(
@@ -625,9 +632,9 @@ fn with_partitions(
             }
             _ => {}
         }
-        let name = table.column(column).map(|it| Datum::text(&it.name));
+        let name = table.column(column).map(|column| Datum::text(&column.name));
         for member in catalog.partition_tree(&table) {
-            let column = name.as_ref().map_or(Ok(0), |it| distribution_column(member, it))?;
+            let column = name.as_ref().map_or(Ok(0), |name| distribution_column(member, name))?;
             all.push((Arc::clone(member), column));
         }
     }

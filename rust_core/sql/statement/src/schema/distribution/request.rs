@@ -89,7 +89,9 @@ impl ShardRequest {
     pub fn with_splits(self, catalog: &CatalogSnapshot) -> Self {
         match self.colocate_with {
             Colocation::DefaultOrSplit => Self {
-                joinable: colocations(catalog).filter(|it| !it.splits.is_empty()).collect(),
+                joinable: colocations(catalog)
+                    .filter(|colocation| !colocation.splits.is_empty())
+                    .collect(),
                 ..self
             },
             Colocation::Beside(oid) => {
@@ -146,5 +148,5 @@ pub fn with_home(
 }
 
 pub(super) fn column_type(table: &Table, sharding: &Sharding) -> TypeId {
-    table.column(sharding.column).map_or(NO_COLUMN, |it| it.ty)
+    table.column(sharding.column).map_or(NO_COLUMN, |column| column.ty)
 }

@@ -47,7 +47,7 @@ struct SplitRequest {
 pub(super) fn plan(call: &Call<'_>) -> Result<SplitPlan> {
     let context = call.context;
     let mode = call.given("shard_transfer_mode").and_then(Datum::as_str);
-    if let Some(mode) = mode.filter(|it| !TRANSFER_MODES.contains(it)) {
+    if let Some(mode) = mode.filter(|mode| !TRANSFER_MODES.contains(mode)) {
         return Err(invalid(format!("invalid value for shard_transfer_mode: \"{mode}\""))
             .with_hint(format!("Use one of {}.", TRANSFER_MODES.join(", "))));
     }
@@ -131,7 +131,8 @@ fn at_points(call: &Call<'_>) -> Result<(Arc<Table>, SplitRequest)> {
         .and_then(|oid| call.context.catalog.table_by_oid(oid))
         .ok_or_else(unknown)?;
     let shards = splittable(table)?.map.shards();
-    let parent = shards.iter().find(|it| table.shard_id(it.number) == id).ok_or_else(unknown)?;
+    let parent =
+        shards.iter().find(|shard| table.shard_id(shard.number) == id).ok_or_else(unknown)?;
 
     // Citus names the last hash value before each boundary, as a signed number of 32 bits.
     let mut split = SplitRequest { parent: parent.set, ..SplitRequest::default() };

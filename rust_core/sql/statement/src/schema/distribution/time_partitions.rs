@@ -51,7 +51,8 @@ pub(super) fn resolve(
         };
         let now = parent.call(NOW, &[])?;
         let start = parent.argument(call.given("start_from").unwrap_or(&now), call)?;
-        let mut names = parent.partitions.iter().map(|it| it.table.name.clone()).collect();
+        let mut names =
+            parent.partitions.iter().map(|partition| partition.table.name.clone()).collect();
         for range in
             parent.missing(width, start..parent.argument(call.required("end_at")?, call)?)?
         {
@@ -61,7 +62,7 @@ pub(super) fn resolve(
         change.result = Some(Datum::Bool(!texts.is_empty()));
     } else {
         let cutoff = parent.argument(call.required("older_than")?, call)?;
-        for old in parent.partitions.iter().filter(|it| it.range.end <= cutoff) {
+        for old in parent.partitions.iter().filter(|partition| partition.range.end <= cutoff) {
             let [from, to] = &old.shown_bounds;
             let message =
                 format!("dropping {} with start time {from} and end time {to}", old.shown_name);
@@ -114,8 +115,11 @@ struct TimePartition {
 impl TimeTable {
     fn of(call: &Call<'_>) -> Result<Self> {
         let table = call.table(call.required("table_name")?)?;
-        let by_range = table.partitioning.as_ref().filter(|it| it.strategy == Strategy::Range);
-        let key_type = match by_range.map(|it| it.keys.as_slice()) {
+        let by_range = table
+            .partitioning
+            .as_ref()
+            .filter(|partitioning| partitioning.strategy == Strategy::Range);
+        let key_type = match by_range.map(|partitioning| partitioning.keys.as_slice()) {
             Some([key])
                 if [TypeId::DATE, TypeId::TIMESTAMP, TypeId::TIMESTAMPTZ].contains(&key.ty) =>
             {
@@ -136,7 +140,7 @@ impl TimeTable {
         let mut parent = Self { table, key_type, partitions: Vec::new(), eval };
         for table in call.context.catalog.partitions(&parent.table) {
             let Some(PartitionBound::Range(from, to)) =
-                table.partition.as_ref().map(|it| &it.bound)
+                table.partition.as_ref().map(|partition| &partition.bound)
             else {
                 continue;
             };
@@ -150,7 +154,7 @@ impl TimeTable {
                 shown_bounds: [shown_start, shown_end],
             });
         }
-        parent.partitions.sort_by_key(|it| it.range.start);
+        parent.partitions.sort_by_key(|partition| partition.range.start);
         Ok(parent)
     }
 
@@ -197,10 +201,10 @@ impl TimeTable {
         while start < period.end {
             let range = start..self.shifted(PLUS_INTERVAL, start, width)?;
             start = range.end;
-            let next = self
-                .partitions
-                .get(self.partitions.partition_point(|it| it.range.end <= range.start));
-            match next.filter(|it| it.range.start < range.end) {
+            let next = self.partitions.get(
+                self.partitions.partition_point(|partition| partition.range.end <= range.start),
+            );
+            match next.filter(|partition| partition.range.start < range.end) {
                 Some(same) if same.range == range => {}
                 Some(TimePartition { shown_name, shown_bounds: [from, to], .. }) => {
                     return Err(refusal(format!(
@@ -223,7 +227,8 @@ impl TimeTable {
     /// The bound at which a period's partitions begin. It is the first one to reach `start` in whole intervals from the
     /// earliest partition, or else `start` rounded down.
     fn first_bound(&self, width: Interval, start: i64) -> Result<i64> {
-        let Some(earliest) = self.partitions.iter().find(|it| is_finite(&it.range)) else {
+        let Some(earliest) = self.partitions.iter().find(|partition| is_finite(&partition.range))
+        else {
             return self
                 .instant(DATE_TRUNC, &[Datum::text(unit_of(width)), Datum::TimestampTz(start)]);
         };
@@ -274,7 +279,7 @@ impl TimeTable {
     /// The statement that creates a partition. Its bounds mean the same under any `DateStyle`.
     fn creation(&self, name: &str, range: Range<i64>) -> Result<String> {
         let print = |function, value, pattern| {
-            self.call(function, &[value, Datum::text(pattern)]).map(|it| self.text(&it))
+            self.call(function, &[value, Datum::text(pattern)]).map(|result| self.text(&result))
         };
         let literal = |at| {
             if self.key_type == TypeId::TIMESTAMPTZ {

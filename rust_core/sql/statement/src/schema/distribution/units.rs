@@ -39,8 +39,8 @@ impl Unit {
 
     fn home(&self) -> Option<u32> {
         match self {
-            Self::Schema(it) => it.home,
-            Self::Database(it) => it.home,
+            Self::Schema(schema) => schema.home,
+            Self::Database(database) => database.home,
         }
     }
 
@@ -53,9 +53,11 @@ impl Unit {
     ) -> Changed {
         let distributes = distributes(function);
         let home = match self {
-            Self::Schema(it) if distributes => it.home,
+            Self::Schema(schema) if distributes => schema.home,
             Self::Schema(_) => catalog.database().home,
-            Self::Database(it) => it.home.or(it.first_home).filter(|_| distributes),
+            Self::Database(database) => {
+                database.home.or(database.first_home).filter(|_| distributes)
+            }
         };
         let target = match home {
             Some(set) => Target::home(Colocation::At(set)),
@@ -63,28 +65,30 @@ impl Unit {
             None => Target::Local,
         };
 
-        let follows_database = |it: &&Arc<Table>| {
-            it.oid >= FIRST_USER_OID
-                && !is_temporary(&it.schema)
-                && catalog.namespace(&it.schema).is_none_or(|schema| schema.home.is_none())
+        let follows_database = |table: &&Arc<Table>| {
+            table.oid >= FIRST_USER_OID
+                && !is_temporary(&table.schema)
+                && catalog.namespace(&table.schema).is_none_or(|schema| schema.home.is_none())
         };
         let relations: Vec<_> = match self {
-            Self::Schema(it) => catalog.tables_with(Term::Schema(it.name.clone())).collect(),
+            Self::Schema(schema) => {
+                catalog.tables_with(Term::Schema(schema.name.clone())).collect()
+            }
             Self::Database(_) => catalog.tables().filter(follows_database).collect(),
         };
-        let moved = relations.into_iter().filter(|it| {
-            matches!(it.kind(), "table" | "sequence")
-                && it.is_plain()
-                && (it.home() != home || distributes && home.is_none())
+        let moved = relations.into_iter().filter(|table| {
+            matches!(table.kind(), "table" | "sequence")
+                && table.is_plain()
+                && (table.home() != home || distributes && home.is_none())
         });
-        (moved.map(|it| (Arc::clone(it), 0)).collect(), target)
+        (moved.map(|table| (Arc::clone(table), 0)).collect(), target)
     }
 
     /// The step that repeats the call, if that changes the unit's home.
     pub(super) fn repetition(&self, function: DistributionFunction) -> Option<Step> {
         let name = function.tag().trim_end_matches("()");
         let argument = match self {
-            Self::Schema(it) => it.oid.to_string(),
+            Self::Schema(schema) => schema.oid.to_string(),
             Self::Database(_) => String::new(),
         };
         (distributes(function) == self.home().is_none())
@@ -99,16 +103,18 @@ fn distributes(function: DistributionFunction) -> bool {
     )
 }
 
-/// The steps that copy the positions of moved sequences. A hidden sequence shows the last value that its leader has handed
-/// out, or else the stored bound of all reservations. Those of earlier leaders lie before both.
+/// The steps that copy the positions of moved sequences. A hidden sequence shows the last value that its
+/// leader has handed out, or else the stored bound of all reservations. The values that earlier leaders
+/// handed out lie before both.
 pub(super) fn copying_positions(sequences: &[Arc<Table>]) -> Vec<Step> {
-    let hidden = |it: &Arc<Table>| format!("{}.{}", quoted(&it.schema), quoted(&it.hidden_name()));
-    let copy = |it: &Arc<Table>| {
+    let hidden =
+        |table: &Arc<Table>| format!("{}.{}", quoted(&table.schema), quoted(&table.hidden_name()));
+    let copy = |table: &Arc<Table>| {
         // A step must return no row.
         Step::of(format!(
             "SELECT FROM {} WHERE pg_catalog.setval({}, last_value, is_called) IS NULL",
-            hidden(it),
-            it.oid
+            hidden(table),
+            table.oid
         ))
     };
     let mut steps: Vec<Step> =

@@ -96,8 +96,12 @@ impl<'a> ActionMessage<'a> {
             },
             Action::EnableSecurity(is_on) => Self::EnableSecurity { is_on: *is_on },
             Action::ForceSecurity(is_on) => Self::ForceSecurity { is_on: *is_on },
-            Action::Policy(PolicyAction::Create(it)) => Self::CreatePolicy { policy: stored(it) },
-            Action::Policy(PolicyAction::Alter(it)) => Self::AlterPolicy { policy: stored(it) },
+            Action::Policy(PolicyAction::Create(policy)) => {
+                Self::CreatePolicy { policy: stored(policy) }
+            }
+            Action::Policy(PolicyAction::Alter(policy)) => {
+                Self::AlterPolicy { policy: stored(policy) }
+            }
             Action::Policy(PolicyAction::Drop(name, if_exists)) => {
                 Self::DropPolicy { name, if_exists: *if_exists }
             }
@@ -143,7 +147,7 @@ impl<'a> ActionMessage<'a> {
                 }
             }
             Action::SetIdentity(name, identity) => {
-                Self::SetIdentity { name, identity: identity.map(|it| it as u8) }
+                Self::SetIdentity { name, identity: identity.map(|identity| identity as u8) }
             }
             Action::DropIdentity { column, if_exists } => {
                 Self::DropIdentity { name: column, if_exists: *if_exists }

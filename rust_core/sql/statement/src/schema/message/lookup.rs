@@ -131,7 +131,7 @@ fn encode_with(
     let oid = role_oid(catalog, &statement.session.role);
     let inherited = catalog.memberships(oid, Role::inherits);
     let verifier = statement.password.as_ref().map(|password| match password {
-        Password::Kept(verifier) => verifier.as_str(),
+        Password::Hashed(verifier) => verifier.as_str(),
         Password::Plaintext(_) => unreachable!("passwords are hashed before they are encoded"),
     });
     named::encode(&StatementMessage {
@@ -146,7 +146,7 @@ fn encode_with(
         search_path: &statement.search_path,
         keys: statement.keys.iter().map(stored).collect(),
         setting_value: statement.setting_value.as_deref(),
-        rebuilt_indexes: statement.reindex.as_ref().map_or(&[], |it| &it.indexes),
+        rebuilt_indexes: statement.reindex.as_ref().map_or(&[], |reindex| &reindex.indexes),
         results,
     })
 }
@@ -162,12 +162,12 @@ impl Lookup {
             Self::Roles(names) => {
                 let roles = names.iter().filter_map(|name| catalog.role(name));
                 let all: Set<u32> =
-                    roles.flat_map(|it| catalog.memberships(it.oid, |_, _| true)).collect();
+                    roles.flat_map(|role| catalog.memberships(role.oid, |_, _| true)).collect();
                 descriptors(all.into_iter().filter_map(|oid| catalog.role_by_oid(oid)))
             }
             Self::Members(roles) => {
                 let is_member = |member: &&Arc<Role>| {
-                    member.member_of.iter().any(|it| roles.contains(&it.role))
+                    member.member_of.iter().any(|membership| roles.contains(&membership.role))
                 };
                 descriptors(catalog.roles().filter(is_member))
             }
@@ -183,15 +183,19 @@ impl Lookup {
                 let is_inside = |object: &Object| {
                     object.clone().seen_from(*database).is_some_and(|seen| seen != *object)
                 };
-                Found::Oids(catalog.objects().filter(is_inside).map(|it| it.oid()).collect())
+                let inside = catalog.objects().filter(is_inside);
+                Found::Oids(inside.map(|object| object.oid()).collect())
             }
             Self::DatabaseObjects(database) => {
-                let inside =
-                    catalog.objects().filter(is_permanent).filter_map(|it| it.seen_from(*database));
-                Found::Descriptors(inside.map(|it| Bytes(it.encode())).collect())
+                let inside = catalog
+                    .objects()
+                    .filter(is_permanent)
+                    .filter_map(|object| object.seen_from(*database));
+                Found::Descriptors(inside.map(|object| Bytes(object.encode())).collect())
             }
             Self::Naming(roles) => {
-                let names_one = |it: &Object| it.roles().iter().any(|oid| roles.contains(oid));
+                let names_one =
+                    |object: &Object| object.roles().iter().any(|oid| roles.contains(oid));
                 of_this_database(catalog, catalog.objects().filter(names_one))
             }
             Self::Reached(oids) => {
@@ -200,7 +204,7 @@ impl Lookup {
             }
             Self::Signatures(oids) => {
                 let routines = oids.iter().filter_map(|oid| catalog.routine(*oid));
-                Found::Texts(routines.map(|it| it.signature(catalog)).collect())
+                Found::Texts(routines.map(|routine| routine.signature(catalog)).collect())
             }
             Self::Statistics(names) => descriptors(names.iter().filter_map(|(schema, name)| {
                 catalog.holder(&StatisticsObject::names_of(schema), name)
@@ -214,15 +218,16 @@ impl Lookup {
 
             Self::Extensions => Found::Extensions(EXTENSIONS.iter().chain([&PLPGSQL]).collect()),
             Self::ExtensionDependent(name) => {
-                let table = Extension::named(name).and_then(|it| it.dependent(catalog));
-                Found::Name(table.map(|it| it.name.as_str()))
+                let table =
+                    Extension::named(name).and_then(|extension| extension.dependent(catalog));
+                Found::Name(table.map(|table| table.name.as_str()))
             }
 
-            Self::Position(location) => {
-                Found::Position(text.get(..*location).map_or(0, |it| it.chars().count() + 1))
-            }
+            Self::Position(location) => Found::Position(
+                text.get(..*location).map_or(0, |before| before.chars().count() + 1),
+            ),
             Self::Require(privileges) => {
-                privileges.iter().try_for_each(|it| it.check(catalog, role))?;
+                privileges.iter().try_for_each(|privilege| privilege.check(catalog, role))?;
                 Found::Allowed(true)
             }
         })
@@ -232,7 +237,7 @@ impl Lookup {
 fn descriptors<'a, T: Clone + Into<Object> + 'a>(
     all: impl Iterator<Item = &'a Arc<T>>,
 ) -> Found<'a> {
-    Found::Descriptors(all.map(|it| descriptor(&**it)).collect())
+    Found::Descriptors(all.map(|object| descriptor(&**object)).collect())
 }
 
 fn with_terms(catalog: &CatalogSnapshot, terms: impl Iterator<Item = Term>) -> Found<'_> {
@@ -243,8 +248,8 @@ fn with_terms(catalog: &CatalogSnapshot, terms: impl Iterator<Item = Term>) -> F
 /// Whether an object belongs to a database, and not to the cluster or to a session.
 fn is_permanent(object: &Object) -> bool {
     match object {
-        Object::Namespace(it) => !is_temporary(&it.name),
-        other => other.schema().is_some_and(|it| !is_temporary(it)),
+        Object::Namespace(schema) => !is_temporary(&schema.name),
+        other => other.schema().is_some_and(|schema| !is_temporary(schema)),
     }
 }
 
@@ -261,12 +266,12 @@ fn reached(catalog: &CatalogSnapshot, oids: &[u32]) -> Set<u32> {
             ]);
         }
         next.extend(
-            terms.into_iter().flat_map(|term| catalog.find(term)).filter(|it| all.insert(*it)),
+            terms.into_iter().flat_map(|term| catalog.find(term)).filter(|oid| all.insert(*oid)),
         );
     }
     let tables = all.iter().copied().filter(|oid| catalog.table_by_oid(*oid).is_some());
     let tables = connected(catalog, tables, &[]);
-    all.extend(tables.iter().map(|it| it.oid));
+    all.extend(tables.iter().map(|table| table.oid));
     all
 }
 
@@ -276,7 +281,7 @@ fn of_this_database(catalog: &CatalogSnapshot, objects: impl Iterator<Item = Obj
         let database = object.schema().and_then(|name| catalog.namespace(name)?.database);
         database.is_none_or(|oid| oid == catalog.database().oid)
     };
-    Found::Descriptors(objects.filter(is_here).map(|it| Bytes(it.encode())).collect())
+    Found::Descriptors(objects.filter(is_here).map(|object| Bytes(object.encode())).collect())
 }
 
 fn schema<'a>(catalog: &CatalogSnapshot, name: &'a str) -> Option<Schema<'a>> {
@@ -284,6 +289,6 @@ fn schema<'a>(catalog: &CatalogSnapshot, name: &'a str) -> Option<Schema<'a>> {
         oid: catalog.schema_oid(name).filter(|_| catalog.has_schema(name))?,
         name,
         access: stored(&catalog.access_of_schema(name)),
-        row: catalog.namespace(name).map(|it| descriptor(&**it)),
+        row: catalog.namespace(name).map(|schema| descriptor(&**schema)),
     })
 }

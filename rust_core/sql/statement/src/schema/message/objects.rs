@@ -90,7 +90,7 @@ impl<'a> ObjectMessage<'a> {
             NamespaceChange::Create { name, if_not_exists, owner, .. } => Self::CreateSchema {
                 name,
                 if_not_exists: *if_not_exists,
-                owner: owner.as_ref().map(|it| role_oid(catalog, it)),
+                owner: owner.as_ref().map(|owner| role_oid(catalog, owner)),
             },
             NamespaceChange::Rename(names) => Self::RenameSchema {
                 names,
@@ -186,7 +186,8 @@ impl<'a> ObjectMessage<'a> {
                 let moved = Routine { name: name.clone(), ..Routine::clone(target) };
                 let holder =
                     catalog.routine_named(&Routine::names_of(schema), &moved.unique_name());
-                let input_types = moved.inputs().map(|it| it.declared.name(catalog)).collect();
+                let input_types =
+                    moved.inputs().map(|parameter| parameter.declared.name(catalog)).collect();
                 alter(RoutineMessage::Move {
                     schema,
                     name,

@@ -11,7 +11,7 @@ use super::{descriptor, stored};
 use crate::schema::distribution::{DistributionMessage, SplitPlan};
 use crate::schema::{
     Action, AlterSequence, AlterTable, CreateIndex, CreateSequence, CreateTable, CreateView, Drop,
-    Kind, NewIndex, NewIndexKey, OwnSequence, TableName, Truncate, object_name,
+    NewIndex, NewIndexKey, OwnSequence, RelationKind, TableName, Truncate, object_name,
 };
 
 #[derive(Serialize)]
@@ -89,17 +89,25 @@ impl<'a> RelationMessage<'a> {
         Self::CreateTable {
             table: Bytes(table.encode()),
             sequences: create.sequences.iter().map(sequence).collect(),
-            indexes: create.indexes.iter().map(|it| IndexMessage::of(it, &mut names)).collect(),
+            indexes: create
+                .indexes
+                .iter()
+                .map(|index| IndexMessage::of(index, &mut names))
+                .collect(),
             if_not_exists: create.if_not_exists,
         }
     }
 
     pub(super) fn alter_table(alter: &'a AlterTable, catalog: &CatalogSnapshot) -> Self {
         let mut names = Names::of(catalog, alter.names.first());
-        names.freed = alter.bound.as_ref().map_or_default(|it| freed(it, &alter.actions));
+        names.freed = alter.bound.as_ref().map_or_default(|table| freed(table, &alter.actions));
         Self::AlterTable {
             names: unqualified(&alter.names),
-            actions: alter.actions.iter().map(|it| ActionMessage::of(it, &mut names)).collect(),
+            actions: alter
+                .actions
+                .iter()
+                .map(|action| ActionMessage::of(action, &mut names))
+                .collect(),
             if_exists: alter.if_exists,
             is_only: alter.is_only,
         }
@@ -124,7 +132,7 @@ impl<'a> RelationMessage<'a> {
             name: create.name.1.clone(),
             columns: create.columns.clone(),
             view: Some(create.view.clone()),
-            is_populated: create.filling.as_ref().map(|it| !it.is_empty()),
+            is_populated: create.filling.as_ref().map(|filling| !filling.is_empty()),
             hints: create.hints.clone(),
             ..Table::default()
         };
@@ -168,19 +176,21 @@ impl<'a> RelationMessage<'a> {
     pub(super) fn drop_relations(drop: &'a Drop, catalog: &CatalogSnapshot) -> Self {
         let Drop { kind, if_exists, cascades, .. } = *drop;
         let names = unqualified(&drop.names);
-        if kind == Kind::Index {
+        if kind == RelationKind::Index {
             return Self::DropIndex { names, if_exists, cascades };
         }
         let tables = drop.names.iter().filter_map(|(schema, name)| catalog.table(schema, name));
-        let all = tables.flat_map(|it| catalog.family(it)).map(|it| it.oid).collect();
-        let owned = owned_by(&all, catalog).iter().map(|it| it.oid).collect();
+        let all = tables.flat_map(|table| catalog.family(table)).map(|member| member.oid).collect();
+        let owned = owned_by(&all, catalog).iter().map(|sequence| sequence.oid).collect();
         Self::Drop { kind: kind.name(), names, if_exists, cascades, owned }
     }
 }
 
 impl<'a> IndexMessage<'a> {
     pub(super) fn of(index: &'a NewIndex, names: &mut Names<'_>) -> Self {
-        let name = if index.name.is_empty() && index.deferrable.is_some_and(|it| it.is_primary) {
+        let name = if index.name.is_empty()
+            && index.deferrable.is_some_and(|deferrable| deferrable.is_primary)
+        {
             names.free("", "pkey")
         } else if index.name.is_empty() {
             let label = match index.exclusion {
@@ -192,7 +202,7 @@ impl<'a> IndexMessage<'a> {
         } else {
             index.name.clone()
         };
-        let method = Some(&index.method).filter(|it| !it.is_ordered());
+        let method = Some(&index.method).filter(|method| !method.is_ordered());
         Self {
             name,
             keys: &index.keys,
@@ -200,7 +210,7 @@ impl<'a> IndexMessage<'a> {
             is_constraint: index.is_constraint,
             nulls_are_equal: index.nulls_are_equal,
             deferrable: index.deferrable.as_ref().map(stored),
-            exclusion: index.exclusion.as_ref().map(|it| stored(&it.numbers())),
+            exclusion: index.exclusion.as_ref().map(|exclusion| stored(&exclusion.numbers())),
             expressions: index.expressions.iter().map(stored).collect(),
             condition: index.condition.as_ref().map(stored),
             method: method.map(stored),
@@ -213,7 +223,7 @@ impl<'a> IndexMessage<'a> {
 /// The names of the indexes that the actions drop.
 fn freed(table: &Table, actions: &[Action]) -> Vec<String> {
     let mut kept = table.clone();
-    actions.iter().filter(|it| it.is_drop()).for_each(|action| action.apply(&mut kept));
+    actions.iter().filter(|action| action.is_drop()).for_each(|action| action.apply(&mut kept));
     let dropped = table.indexes.iter().filter(|index| !kept.indexes.contains(index));
     dropped.map(|index| index.name.clone()).collect()
 }
@@ -240,9 +250,14 @@ fn restartable<'a>(names: &[TableName], catalog: &'a CatalogSnapshot) -> Vec<&'a
                 catalog
                     .dependent_tables([table.oid])
                     .into_iter()
-                    .filter(|it| it.sequence.is_none()),
+                    .filter(|relation| relation.sequence.is_none()),
             );
-            pending.extend(table.partition.as_ref().and_then(|it| catalog.table_by_oid(it.parent)));
+            pending.extend(
+                table
+                    .partition
+                    .as_ref()
+                    .and_then(|partition| catalog.table_by_oid(partition.parent)),
+            );
         }
     }
     owned_by(&reached, catalog)
@@ -270,7 +285,7 @@ impl<'a> Names<'a> {
     /// The sequences that the table's columns own.
     pub fn owned_sequences(&self) -> Vec<Bytes> {
         let table = self.catalog.table(&self.table.0, &self.table.1);
-        let owned = owned_by(&table.iter().map(|it| it.oid).collect(), self.catalog);
+        let owned = owned_by(&table.iter().map(|table| table.oid).collect(), self.catalog);
         owned.into_iter().map(descriptor).collect()
     }
 

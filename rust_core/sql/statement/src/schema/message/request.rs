@@ -61,26 +61,32 @@ pub fn encode_request(
 ) -> Result<Vec<u8>> {
     use ChangeMessage::{Object, Relation};
     let message = match change {
-        SchemaChange::Delegated(it) => return Ok(encode_statement(it, catalog)),
-        SchemaChange::CreateTable(it) => Relation(RelationMessage::create_table(it, catalog)),
-        SchemaChange::AlterTable(it) => Relation(RelationMessage::alter_table(it, catalog)),
-        SchemaChange::Truncate(it) => Relation(RelationMessage::truncate(it, catalog)),
-        SchemaChange::Distribution(it) => Relation(it.split.clone().map_or_else(
-            || RelationMessage::Distribute(it.message()),
-            RelationMessage::SplitShard,
-        )),
-        SchemaChange::CreateView(it) => Relation(RelationMessage::create_view(it)),
-        SchemaChange::CreateSequence(it) => Relation(RelationMessage::create_sequence(it)),
-        SchemaChange::AlterSequence(it) => Relation(RelationMessage::alter_sequence(it)),
-        SchemaChange::CreateIndex(it) => Relation(RelationMessage::create_index(it, catalog)),
+        SchemaChange::Delegated(statement) => return Ok(encode_statement(statement, catalog)),
+        SchemaChange::CreateTable(create) => {
+            Relation(RelationMessage::create_table(create, catalog))
+        }
+        SchemaChange::AlterTable(alter) => Relation(RelationMessage::alter_table(alter, catalog)),
+        SchemaChange::Truncate(truncate) => Relation(RelationMessage::truncate(truncate, catalog)),
+        SchemaChange::Distribution(distribution) => {
+            Relation(distribution.split.clone().map_or_else(
+                || RelationMessage::Distribute(distribution.message()),
+                RelationMessage::SplitShard,
+            ))
+        }
+        SchemaChange::CreateView(create) => Relation(RelationMessage::create_view(create)),
+        SchemaChange::CreateSequence(create) => Relation(RelationMessage::create_sequence(create)),
+        SchemaChange::AlterSequence(alter) => Relation(RelationMessage::alter_sequence(alter)),
+        SchemaChange::CreateIndex(create) => {
+            Relation(RelationMessage::create_index(create, catalog))
+        }
         SchemaChange::RenameIndex { names: [(_, name), (_, new)], if_exists } => {
             Relation(RelationMessage::RenameIndex { name, new, if_exists: *if_exists })
         }
-        SchemaChange::Drop(it) => Relation(RelationMessage::drop_relations(it, catalog)),
-        SchemaChange::Namespace(it) => Object(ObjectMessage::of_schema(it, catalog)),
-        SchemaChange::UserType(it) => Object(ObjectMessage::of_type(it, catalog)),
-        SchemaChange::Routine(it) => Object(ObjectMessage::of_routine(it, catalog)),
-        SchemaChange::Trigger(it) => Object(ObjectMessage::of_trigger(it)),
+        SchemaChange::Drop(removal) => Relation(RelationMessage::drop_relations(removal, catalog)),
+        SchemaChange::Namespace(change) => Object(ObjectMessage::of_schema(change, catalog)),
+        SchemaChange::UserType(change) => Object(ObjectMessage::of_type(change, catalog)),
+        SchemaChange::Routine(change) => Object(ObjectMessage::of_routine(change, catalog)),
+        SchemaChange::Trigger(change) => Object(ObjectMessage::of_trigger(change)),
     };
     change.check_types(catalog)?;
     let foreign_keys = change.foreign_keys(catalog)?;
@@ -89,17 +95,20 @@ pub fn encode_request(
     let names = change.names();
     let tables = names.iter().filter_map(|(schema, name)| catalog.holder(schema, name));
     let contents = change.contents(catalog);
-    let all = tables.clone().map(|it| it.oid).chain(contents.iter().map(|it| it.oid));
-    let mut related: Map<u32, &Table> =
-        connected(catalog, all, &foreign_keys).into_iter().map(|it| (it.oid, &**it)).collect();
+    let all = tables.clone().map(|table| table.oid).chain(contents.iter().map(|table| table.oid));
+    let mut related: Map<u32, &Table> = connected(catalog, all, &foreign_keys)
+        .into_iter()
+        .map(|table| (table.oid, &**table))
+        .collect();
     related.extend(contents.iter().map(|table| (table.oid, *table)));
     let routines = reached_routines(change, catalog, &mut related);
-    let mut types = catalog.find_any(routines.iter().map(|it| Term::DependsOn(it.oid)));
-    types.extend(change.types_concerned(catalog).iter().map(|it| it.oid));
+    let mut types = catalog.find_any(routines.iter().map(|routine| Term::DependsOn(routine.oid)));
+    types.extend(change.types_concerned(catalog).iter().map(|ty| ty.oid));
     let types = types.into_iter().filter_map(|oid| catalog.user_type_by_oid(oid));
-    let routines = routines
-        .into_iter()
-        .map(|it| ReachedRoutine { routine: descriptor(&**it), signature: it.signature(catalog) });
+    let routines = routines.into_iter().map(|routine| ReachedRoutine {
+        routine: descriptor(&**routine),
+        signature: routine.signature(catalog),
+    });
 
     // Only steps may change the inherited parts of a partition.
     let guarded = tables.filter(|_| !step.is_some_and(StepKind::covers_all_rows));
@@ -107,12 +116,14 @@ pub fn encode_request(
         change: message,
         existing: names.iter().map(|name| descriptor_named(catalog, name)).collect(),
         related: related.values().map(|table| Bytes(table.encode())).collect(),
-        types: types.map(|it| descriptor(&**it)).collect(),
+        types: types.map(|ty| descriptor(&**ty)).collect(),
         foreign_keys,
         new_schema: change.new_schema(catalog),
         routines: routines.collect(),
         target_routines: match change {
-            SchemaChange::Routine(change) => change.targets.iter().map(|it| it.oid).collect(),
+            SchemaChange::Routine(change) => {
+                change.targets.iter().map(|target| target.oid).collect()
+            }
             _ => Vec::new(),
         },
         is_step: step.is_some(),
@@ -128,18 +139,18 @@ pub(super) fn descriptor_named(
 ) -> Option<Bytes> {
     let namespace = catalog.namespace(name).filter(|_| schema.is_empty());
     namespace
-        .map(|it| descriptor(&**it))
-        .or_else(|| catalog.holder(schema, name).map(|it| Bytes(it.encode())))
-        .or_else(|| catalog.user_type_named(schema, name).map(|it| descriptor(&**it)))
-        .or_else(|| catalog.routine_named(schema, name).map(|it| descriptor(&**it)))
+        .map(|table| descriptor(&**table))
+        .or_else(|| catalog.holder(schema, name).map(|holder| Bytes(holder.encode())))
+        .or_else(|| catalog.user_type_named(schema, name).map(|ty| descriptor(&**ty)))
+        .or_else(|| catalog.routine_named(schema, name).map(|routine| descriptor(&**routine)))
 }
 
 fn inherited<'c>(catalog: &'c CatalogSnapshot, table: &'c Table) -> Option<Inherited<'c>> {
     let parent = catalog.parent_of(table)?;
     let mut own = vec![table.primary_key_name.as_str()];
-    own.extend(table.indexes.iter().map(|it| it.name.as_str()));
-    own.extend(table.checks.iter().map(|it| it.name.as_str()));
-    own.extend(table.foreign_keys.iter().map(|it| it.name.as_str()));
+    own.extend(table.indexes.iter().map(|index| index.name.as_str()));
+    own.extend(table.checks.iter().map(|check| check.name.as_str()));
+    own.extend(table.foreign_keys.iter().map(|key| key.name.as_str()));
     let names = own.into_iter().filter_map(|name| Some((name, parent.name_like(table, name)?)));
     Some(Inherited { partition: table.oid, parent: Bytes(parent.encode()), names: names.collect() })
 }
@@ -153,22 +164,22 @@ fn reached_routines<'c>(
     if !catalog.has_routines() || !change.reaches_routines() {
         return Vec::new();
     }
-    let mut reached: Set<u32> = change.taken(catalog).iter().map(Object::oid).collect();
-    reached.extend(change.named_routines(catalog).iter().map(|it| it.oid));
-    reached.extend(change.types_inside(catalog).iter().map(|it| it.oid));
+    let mut reached: Set<u32> = change.objects_to_lock(catalog).iter().map(Object::oid).collect();
+    reached.extend(change.named_routines(catalog).iter().map(|routine| routine.oid));
+    reached.extend(change.types_inside(catalog).iter().map(|ty| ty.oid));
     loop {
         reached.extend(tables.keys());
         let callers = crate::schema::callers(catalog, &mut reached);
         if callers.is_empty() {
             return reached.into_iter().filter_map(|oid| catalog.routine(oid)).collect();
         }
-        let more = connected(catalog, callers.iter().map(|it| it.oid), &[]);
-        tables.extend(more.into_iter().map(|it| (it.oid, &**it)));
+        let more = connected(catalog, callers.iter().map(|caller| caller.oid), &[]);
+        tables.extend(more.into_iter().map(|table| (table.oid, &**table)));
     }
 }
 
-/// The tables to which foreign keys lead from some, now or after a change, all that lead to those, and the
-/// partitions, views and policies that depend on any of them.
+/// The tables that the given ones reference by foreign keys, now or after a change, all tables that reference
+/// those, and the partitions, views and policies that depend on any of them.
 pub(super) fn connected<'c>(
     catalog: &'c CatalogSnapshot,
     named: impl Iterator<Item = u32>,
@@ -176,27 +187,32 @@ pub(super) fn connected<'c>(
 ) -> Vec<&'c Arc<Table>> {
     let mut next: Vec<u32> = named.collect();
     let parents = new.iter().filter_map(|key| catalog.table_by_oid(key.parent));
-    let mut found: Set<u32> =
-        parents.flat_map(|it| catalog.partition_tree(it)).map(|it| it.oid).collect();
+    let mut found: Set<u32> = parents
+        .flat_map(|parent| catalog.partition_tree(parent))
+        .map(|member| member.oid)
+        .collect();
     let mut seen: Set<u32> = next.iter().copied().collect();
     while let Some(table) = next.pop().and_then(|oid| catalog.table_by_oid(oid)) {
         found.extend(table.foreign_keys.iter().map(|key| key.parent));
         found.extend(&table.referenced_by);
-        found.extend(catalog.ancestors(table).map(|it| it.oid));
+        found.extend(catalog.ancestors(table).map(|ancestor| ancestor.oid));
         found.extend(&table.inheritance.parents);
         next.extend(table.inheritance.children.iter().filter(|child| seen.insert(**child)));
         // The bound of a default partition changes with its siblings.
         let siblings = catalog
             .parent_of(table)
-            .filter(|it| !seen.contains(&it.oid))
+            .filter(|parent| !seen.contains(&parent.oid))
             .into_iter()
-            .flat_map(|it| catalog.partitions(it));
-        let default = siblings.filter(|it| {
-            it.partition.as_ref().is_some_and(|it| it.bound == PartitionBound::Default)
+            .flat_map(|parent| catalog.partitions(parent));
+        let default = siblings.filter(|sibling| {
+            sibling
+                .partition
+                .as_ref()
+                .is_some_and(|partition| partition.bound == PartitionBound::Default)
         });
         let partitions: Vec<u32> =
-            default.chain(catalog.partitions(table)).map(|it| it.oid).collect();
-        next.extend(partitions.into_iter().filter(|it| seen.insert(*it)));
+            default.chain(catalog.partitions(table)).map(|partition| partition.oid).collect();
+        next.extend(partitions.into_iter().filter(|oid| seen.insert(*oid)));
         next.extend(table.referenced_by.iter().filter(|child| seen.insert(**child)));
     }
     found.extend(seen);
@@ -204,9 +220,10 @@ pub(super) fn connected<'c>(
     loop {
         let reads = |table: &&Arc<Table>| {
             let tables = table.stored_queries().flat_map(|view| &view.tables);
-            let of_triggers = table.constraint_triggers().map(|(_, it)| it.referenced);
+            let of_triggers =
+                table.constraint_triggers().map(|(_, constraint)| constraint.referenced);
             !found.contains(&table.oid)
-                && tables.map(|it| it.oid).chain(of_triggers).any(|oid| found.contains(&oid))
+                && tables.map(|table| table.oid).chain(of_triggers).any(|oid| found.contains(&oid))
         };
         let dependents = catalog.dependent_tables(found.iter().copied());
         let views: Vec<u32> = dependents.into_iter().filter(reads).map(|table| table.oid).collect();

@@ -1,7 +1,7 @@
 //! Abbreviations of time zones, as PostgreSQL's default set has them.
 //!
-//! Most mean one offset for ever; some meant different ones in their zone's history and are looked
-//! up there.
+//! Most abbreviations have always meant one offset. Others have meant several during the history of their
+//! zone, so their offset is looked up in that zone.
 
 use super::Abbreviation::{self, Daylight, Fixed, InZone};
 

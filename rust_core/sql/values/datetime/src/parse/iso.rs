@@ -1,6 +1,6 @@
 //! The fast path for dates and timestamps in ISO form, which is how bulk loads mostly write them.
 
-use super::Place;
+use super::OffsetSource;
 use super::decode::{Decoded, OFFSET_HOURS_MAX};
 use crate::calendar::{Civil, days_of_month};
 
@@ -8,7 +8,9 @@ use crate::calendar::{Civil, days_of_month};
 pub(crate) fn decode_iso(text: &[u8]) -> Option<Decoded> {
     let number = |at: usize, digits: usize, allowed: std::ops::RangeInclusive<i32>| {
         let mut digits = text.get(at..at + digits)?.iter();
-        let add = |sum: i32, it: &u8| it.is_ascii_digit().then(|| sum * 10 + i32::from(it - b'0'));
+        let add = |sum: i32, digit: &u8| {
+            digit.is_ascii_digit().then(|| sum * 10 + i32::from(digit - b'0'))
+        };
         digits.try_fold(0, add).filter(|number| allowed.contains(number))
     };
     let [_, _, _, _, b'-', _, _, b'-', _, _, time @ ..] = text else { return None };
@@ -25,18 +27,18 @@ pub(crate) fn decode_iso(text: &[u8]) -> Option<Decoded> {
         _ => return None,
     };
     let place = match zone {
-        [] => Place::Session,
-        [b'Z'] => Place::Offset(0),
-        [b'+', _, _] => Place::Offset(number(20, 2, 0..=OFFSET_HOURS_MAX)? * 3_600),
-        [b'-', _, _] => Place::Offset(number(20, 2, 0..=OFFSET_HOURS_MAX)? * -3_600),
+        [] => OffsetSource::Session,
+        [b'Z'] => OffsetSource::Offset(0),
+        [b'+', _, _] => OffsetSource::Offset(number(20, 2, 0..=OFFSET_HOURS_MAX)? * 3_600),
+        [b'-', _, _] => OffsetSource::Offset(number(20, 2, 0..=OFFSET_HOURS_MAX)? * -3_600),
         _ => return None,
     };
-    Some(Decoded { civil, place, special: None })
+    Some(Decoded { civil, offset_source: place, special: None })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::Today;
+    use super::super::DateContext;
     use super::super::decode::decode_fields;
     use super::*;
     use crate::{DateOrder, TimeZone};
@@ -44,7 +46,8 @@ mod tests {
     #[test]
     fn the_fast_path_agrees_with_the_general_one() {
         let (asked, zone) = (std::cell::Cell::new(false), TimeZone::utc());
-        let today = Today { now: 0, asked: &asked, zone: &zone, order: DateOrder::Dmy };
+        let today =
+            DateContext { now: 0, has_used_now: &asked, zone: &zone, order: DateOrder::Dmy };
         let mut fast_count = 0;
         for date in ["2024-02-29", "2023-02-29", "1000-12-31", "0999-01-01", "2024-13-01"] {
             for time in ["", " 23:59:59", "T00:00:00", " 24:00:00", " 12:00:60", " 1x:00:00"] {

@@ -19,21 +19,21 @@ use decode::{Decoded, DecodedTime, Special, decode, decode_time};
 
 /// The context for parsing dates: the current time, and the settings that resolve ambiguity.
 #[derive(Clone, Copy, Debug)]
-pub struct Today<'a> {
+pub struct DateContext<'a> {
     /// The transaction's time, in microseconds since 2000-01-01 UTC.
     pub now: i64,
     /// Set when a text such as `now` uses the current time.
-    pub asked: &'a Cell<bool>,
+    pub has_used_now: &'a Cell<bool>,
     /// The session's zone.
     pub zone: &'a TimeZone,
     /// The session's order of day, month and year.
     pub order: DateOrder,
 }
 
-impl Today<'_> {
+impl DateContext<'_> {
     /// The current local time and UTC offset in the session's zone.
     pub(crate) fn civil(&self) -> (Civil, i32) {
-        self.asked.set(true);
+        self.has_used_now.set(true);
         let (civil, offset) = civil_of_instant(self.now, self.zone);
         (civil, offset.seconds)
     }
@@ -41,7 +41,7 @@ impl Today<'_> {
 
 /// The reason why a text is not a valid date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub(crate) enum ParseError {
     /// The syntax is invalid.
     Format,
     /// A field is out of range.
@@ -87,7 +87,7 @@ pub fn zone_abbreviations(instant: i64) -> impl Iterator<Item = crate::zone::Loc
 
 /// The source of a local time's UTC offset.
 #[derive(Clone, Debug)]
-pub(crate) enum Place {
+pub(crate) enum OffsetSource {
     Session,
     Offset(i32),
     Zone(TimeZone),
@@ -95,7 +95,7 @@ pub(crate) enum Place {
     Abbreviated(TimeZone, String),
 }
 
-impl Place {
+impl OffsetSource {
     pub fn of_abbreviation(word: &str) -> Option<Self> {
         match Abbreviation::find(word)? {
             Abbreviation::Fixed(seconds) | Abbreviation::Daylight(seconds) => {
@@ -132,8 +132,8 @@ impl Place {
 }
 
 /// Reads a date, in days since 2000-01-01. Fails with 22007 or 22008.
-pub fn read_date(text: &str, today: Today<'_>) -> Result<i32> {
-    let decoded = decode(text, today).map_err(|fault| refuse(fault, text, "date"))?;
+pub fn read_date(text: &str, today: DateContext<'_>) -> Result<i32> {
+    let decoded = decode(text, today).map_err(|fault| to_client_error(fault, text, "date"))?;
     match decoded.special {
         Some(Special::Infinity) => return Ok(DATE_INFINITY),
         Some(Special::NegativeInfinity) => return Ok(DATE_NEGATIVE_INFINITY),
@@ -149,9 +149,9 @@ pub fn read_date(text: &str, today: Today<'_>) -> Result<i32> {
 }
 
 /// Reads an instant, in microseconds since 2000-01-01 UTC. Fails with 22007, 22008, 22009 or 22023.
-pub fn read_instant(text: &str, today: Today<'_>) -> Result<i64> {
+pub fn read_instant(text: &str, today: DateContext<'_>) -> Result<i64> {
     const TYPE: &str = "timestamp with time zone";
-    let decoded = decode(text, today).map_err(|fault| refuse(fault, text, TYPE))?;
+    let decoded = decode(text, today).map_err(|fault| to_client_error(fault, text, TYPE))?;
     match decoded.special {
         Some(Special::Infinity) => return Ok(INSTANT_INFINITY),
         Some(Special::NegativeInfinity) => return Ok(INSTANT_NEGATIVE_INFINITY),
@@ -160,14 +160,14 @@ pub fn read_instant(text: &str, today: Today<'_>) -> Result<i64> {
         }
         None => {}
     }
-    let Decoded { civil, place, .. } = decoded;
+    let Decoded { civil, offset_source: place, .. } = decoded;
     place.instant(&civil, today.zone).ok_or_else(|| out_of_range("timestamp", text))
 }
 
 /// Reads a timestamp without a zone, in microseconds since 2000-01-01. A zone in the text is
 /// ignored. Fails with 22007, 22008, 22009 or 22023.
-pub fn read_timestamp(text: &str, today: Today<'_>) -> Result<i64> {
-    let decoded = decode(text, today).map_err(|fault| refuse(fault, text, "timestamp"))?;
+pub fn read_timestamp(text: &str, today: DateContext<'_>) -> Result<i64> {
+    let decoded = decode(text, today).map_err(|fault| to_client_error(fault, text, "timestamp"))?;
     match decoded.special {
         Some(Special::Infinity) => Ok(INSTANT_INFINITY),
         Some(Special::NegativeInfinity) => Ok(INSTANT_NEGATIVE_INFINITY),
@@ -177,17 +177,17 @@ pub fn read_timestamp(text: &str, today: Today<'_>) -> Result<i64> {
 }
 
 /// Reads a time of day, in microseconds since midnight. Fails with 22007, 22008, 22009 or 22023.
-pub fn read_time(text: &str, today: Today<'_>) -> Result<i64> {
-    let decoded = decode_time(text, today).map_err(|fault| refuse(fault, text, "time"))?;
+pub fn read_time(text: &str, today: DateContext<'_>) -> Result<i64> {
+    let decoded = decode_time(text, today).map_err(|fault| to_client_error(fault, text, "time"))?;
     Ok(decoded.civil.time_micros())
 }
 
 /// Like `read_time`, and also returns the seconds east of Greenwich. A zone's offset is that on the
 /// date in the text, or else today's.
-pub fn read_zoned_time(text: &str, today: Today<'_>) -> Result<(i64, i32)> {
-    let DecodedTime { mut civil, place, has_date } =
-        decode_time(text, today).map_err(|fault| refuse(fault, text, "time with time zone"))?;
-    if let Place::Offset(seconds) = place {
+pub fn read_zoned_time(text: &str, today: DateContext<'_>) -> Result<(i64, i32)> {
+    let DecodedTime { mut civil, offset_source: place, has_date } = decode_time(text, today)
+        .map_err(|fault| to_client_error(fault, text, "time with time zone"))?;
+    if let OffsetSource::Offset(seconds) = place {
         return Ok((civil.time_micros(), seconds));
     }
     if !has_date {
@@ -201,32 +201,32 @@ pub fn read_zoned_time(text: &str, today: Today<'_>) -> Result<(i64, i32)> {
 
 /// The local time of an instant in a zone (`instant AT TIME ZONE name`). Fails with 22023.
 pub fn local_in(name: &str, micros: i64) -> Result<i64> {
-    let seconds = match Place::named(name)? {
-        Place::Offset(seconds) => seconds,
-        Place::Abbreviated(zone, word) => zone.offset_of_abbreviation_at(&word, micros),
-        Place::Zone(zone) => zone.offset_at(micros).seconds,
-        Place::Session => unreachable!("a name is not the session's zone"),
+    let seconds = match OffsetSource::named(name)? {
+        OffsetSource::Offset(seconds) => seconds,
+        OffsetSource::Abbreviated(zone, word) => zone.offset_of_abbreviation_at(&word, micros),
+        OffsetSource::Zone(zone) => zone.offset_at(micros).seconds,
+        OffsetSource::Session => unreachable!("a name is not the session's zone"),
     };
     let local = micros.checked_add(i64::from(seconds) * MICROS_PER_SECOND);
-    local.filter(|&local| instant_in_range(local)).ok_or_else(beyond)
+    local.filter(|&local| instant_in_range(local)).ok_or_else(timestamp_out_of_range)
 }
 
 /// The instant of a local time in a zone (`timestamp AT TIME ZONE name`). Fails with 22023.
 pub fn instant_in(name: &str, local: i64) -> Result<i64> {
-    let place = Place::named(name)?;
-    place.instant(&Civil::of_micros(local), &TimeZone::utc()).ok_or_else(beyond)
+    let place = OffsetSource::named(name)?;
+    place.instant(&Civil::of_micros(local), &TimeZone::utc()).ok_or_else(timestamp_out_of_range)
 }
 
-fn beyond() -> Error {
+fn timestamp_out_of_range() -> Error {
     Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, "timestamp out of range")
 }
 
 /// The zone that `date_trunc(.., zone)` names. Fails with 22023.
 pub fn zone_offset(name: &str) -> Result<TimeZone> {
-    Ok(match Place::named(name)? {
-        Place::Offset(seconds) => TimeZone::fixed(seconds),
-        Place::Abbreviated(zone, _) | Place::Zone(zone) => zone,
-        Place::Session => unreachable!("a name is not the session's zone"),
+    Ok(match OffsetSource::named(name)? {
+        OffsetSource::Offset(seconds) => TimeZone::fixed(seconds),
+        OffsetSource::Abbreviated(zone, _) | OffsetSource::Zone(zone) => zone,
+        OffsetSource::Session => unreachable!("a name is not the session's zone"),
     })
 }
 
@@ -238,7 +238,7 @@ fn out_of_range(what: &str, text: &str) -> Error {
     Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("{what} out of range: \"{text}\""))
 }
 
-fn refuse((fault, word): (Fault, String), text: &str, type_name: &str) -> Error {
+fn to_client_error((fault, word): (ParseError, String), text: &str, type_name: &str) -> Error {
     let range = || {
         Error::new(
             sqlstate::DATETIME_FIELD_OVERFLOW,
@@ -246,17 +246,19 @@ fn refuse((fault, word): (Fault, String), text: &str, type_name: &str) -> Error 
         )
     };
     match fault {
-        Fault::Format => Error::new(
+        ParseError::Format => Error::new(
             sqlstate::INVALID_DATETIME_FORMAT,
             format!("invalid input syntax for type {type_name}: \"{text}\""),
         ),
-        Fault::Range => range(),
-        Fault::Order => range().with_hint("Perhaps you need a different \"datestyle\" setting."),
-        Fault::Offset => Error::new(
+        ParseError::Range => range(),
+        ParseError::Order => {
+            range().with_hint("Perhaps you need a different \"datestyle\" setting.")
+        }
+        ParseError::Offset => Error::new(
             sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
             format!("time zone displacement out of range: \"{text}\""),
         ),
-        Fault::Zone => unknown_zone(&word),
+        ParseError::Zone => unknown_zone(&word),
     }
 }
 
@@ -270,7 +272,7 @@ mod tests {
         let now = 20 * 3600 * MICROS_PER_SECOND + 1_800 * MICROS_PER_SECOND;
         let tokyo = TimeZone::from_name("Asia/Tokyo").unwrap();
         let asked = Cell::new(false);
-        let today = Today { now, asked: &asked, zone: &tokyo, order: DateOrder::Mdy };
+        let today = DateContext { now, has_used_now: &asked, zone: &tokyo, order: DateOrder::Mdy };
         for (text, days) in [("today", 1), ("now", 1), ("tomorrow", 2), (" Yesterday ", 0)] {
             assert_eq!(read_date(text, today).unwrap(), days, "{text}");
         }

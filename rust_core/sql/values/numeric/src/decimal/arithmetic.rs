@@ -40,7 +40,7 @@ impl Numeric {
             (PositiveInfinity, _) | (_, PositiveInfinity) => Ok(Self::INFINITY),
             (NegativeInfinity, _) | (_, NegativeInfinity) => Ok(Self::NEGATIVE_INFINITY),
             (Short(..) | Long(_), Short(..) | Long(_)) => {
-                let (a, b) = self.bigs(other);
+                let (a, b) = self.long_forms(other);
                 Self::from_big(a.add(&b))
             }
         }
@@ -80,7 +80,7 @@ impl Numeric {
             return Ok(Self::from_i128(product, s + t));
         }
         if self.is_finite() && other.is_finite() {
-            let (a, b) = self.bigs(other);
+            let (a, b) = self.long_forms(other);
             let product = a.multiply(&b, meter)?;
             // PostgreSQL rounds a product to the maximum scale instead of failing.
             let scale = product.scale.min(SCALE_MAX);
@@ -111,7 +111,7 @@ impl Numeric {
         {
             return Ok(Self::from_i128(quotient, scale));
         }
-        let (a, b) = self.bigs(other);
+        let (a, b) = self.long_forms(other);
         Self::from_big(a.divide(&b, scale, true, meter)?)
     }
 
@@ -156,18 +156,18 @@ impl Numeric {
         {
             return Ok(Self::from_i128(a % b, scale));
         }
-        let (a, b) = self.bigs(other);
+        let (a, b) = self.long_forms(other);
         let whole = a.divide(&b, 0, false, meter)?;
         let scale = a.scale.max(b.scale);
         Self::from_big(a.subtract(&whole.multiply(&b, meter)?).with_scale(scale))
     }
 
-    pub(crate) fn bigs(&self, other: &Self) -> (Big, Big) {
+    pub(crate) fn long_forms(&self, other: &Self) -> (Big, Big) {
         (self.big().expect("finite"), other.big().expect("finite"))
     }
 
     /// The first base-10^4 digit and its weight. Zero is digit 0 with weight 0.
-    pub(crate) fn leading(&self) -> (u16, i64) {
+    pub(crate) fn leading_digit(&self) -> (u16, i64) {
         let first_of = |big: &Big| (big.digits.first().copied().unwrap_or(0), big.weight.into());
         match self.parts() {
             Parts::Short(0, _) => (0, 0),
@@ -191,7 +191,7 @@ impl Numeric {
 /// The display scale of a quotient: enough for 16 significant digits, by an estimate of its weight,
 /// and no less than either operand's scale.
 fn quotient_scale(a: &Numeric, b: &Numeric) -> u32 {
-    let ((first_a, weight_a), (first_b, weight_b)) = (a.leading(), b.leading());
+    let ((first_a, weight_a), (first_b, weight_b)) = (a.leading_digit(), b.leading_digit());
     let weight = weight_a - weight_b - i64::from(first_a <= first_b);
     (SIGNIFICANT_DIGITS_MIN - weight * GROUP)
         .max(a.scale().into())

@@ -12,6 +12,7 @@ use super::POWERS_OF_TEN;
 use phantom_memory::Meter;
 
 pub(crate) const BASE: u32 = 10_000;
+/// The decimal digits in one base-10^4 digit, which is also called a group.
 pub(crate) const GROUP: i64 = 4;
 /// The cost of one divisor digit per quotient digit, in steps.
 const QUOTIENT_STEPS: usize = 4;
@@ -147,7 +148,8 @@ impl Big {
         self.add(&other.clone().negate())
     }
 
-    /// The magnitudes' sum or, where `self` is the larger, difference.
+    /// The sum of the magnitudes if `sign` is 1, or their difference if it is -1. For a difference, `self`
+    /// must be the larger.
     fn combine(&self, other: &Self, negative: bool, scale: u32, sign: i32) -> Self {
         if other.is_zero() {
             return Self { negative, ..self.clone() }.with_scale(scale);
@@ -205,7 +207,7 @@ impl Big {
         if self.is_zero() {
             return Ok(Self::zero(scale));
         }
-        // One group behind the last wanted digit decides the rounding.
+        // One group after the last wanted digit decides the rounding.
         let last = -(i64::from(scale) / GROUP) - 2;
         let weight = i64::from(self.weight) - i64::from(other.weight);
         let Ok(count @ 1..) = usize::try_from(weight - last + 1) else {
@@ -213,21 +215,21 @@ impl Big {
         };
         let digits = quotient(&self.digits, &other.digits, count, meter)?;
         let exact = Self::new(self.negative != other.negative, weight as i32, scale, digits);
-        Ok(exact.cut(i64::from(scale), round))
+        Ok(exact.round_or_truncate(i64::from(scale), round))
     }
 
     /// Rounds half away from zero to `scale` digits after the point. A negative scale rounds before
     /// the point.
     pub fn round(&self, scale: i64) -> Self {
-        self.cut(scale, true)
+        self.round_or_truncate(scale, true)
     }
 
     /// Towards zero, to `scale` digits after the point.
     pub fn truncate(&self, scale: i64) -> Self {
-        self.cut(scale, false)
+        self.round_or_truncate(scale, false)
     }
 
-    fn cut(&self, scale: i64, round: bool) -> Self {
+    fn round_or_truncate(&self, scale: i64, round: bool) -> Self {
         let shown = scale.max(0) as u32;
         let kept = (i64::from(self.weight) + 1) * GROUP + scale;
         if self.is_zero() || kept < 0 {

@@ -162,9 +162,10 @@ impl Numeric {
                 let (digits, []) = digits.as_chunks::<2>() else { return None };
                 let digits: Vec<u16> = digits.iter().map(|&two| u16::from_le_bytes(two)).collect();
                 let weight = i32::from_le_bytes(*weight);
-                let sound = digits.iter().all(|&digit| u32::from(digit) < BASE)
+                let is_valid = digits.iter().all(|&digit| u32::from(digit) < BASE)
                     && weight.unsigned_abs() <= super::WEIGHT_MAX as u32;
-                let big = sound.then(|| Big::new(kind == KIND_NEGATIVE, weight, scale, digits))?;
+                let big =
+                    is_valid.then(|| Big::new(kind == KIND_NEGATIVE, weight, scale, digits))?;
                 big.to_i128().is_none().then(|| Self(Form::Long(Box::new(big))))
             }
         }

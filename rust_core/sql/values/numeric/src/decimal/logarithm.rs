@@ -13,7 +13,7 @@ const PLACES_MAX: f64 = 2_000.0;
 /// Digits computed beyond the last that is shown.
 const GUARD_DIGITS: i64 = 12;
 
-fn no_logarithm(value: &Numeric) -> Result<()> {
+fn check_positive(value: &Numeric) -> Result<()> {
     let what = match value.signum() {
         0 => "zero",
         ..0 => "a negative number",
@@ -29,7 +29,7 @@ impl Numeric {
         if self.is_nan() {
             return Ok(Self::NAN);
         }
-        no_logarithm(self)?;
+        check_positive(self)?;
         let Some(value) = self.big() else { return Ok(Self::INFINITY) };
         let scale = (SIGNIFICANT_DIGITS_MIN - ln_place(&value))
             .max(self.scale().into())
@@ -42,8 +42,8 @@ impl Numeric {
         if self.is_nan() || base.is_nan() {
             return Ok(Self::NAN);
         }
-        no_logarithm(base)?;
-        no_logarithm(self)?;
+        check_positive(base)?;
+        check_positive(self)?;
         let (value, base_value) = match (self.big(), base.big()) {
             (Some(value), Some(base)) => (value, base),
             (None, None) => return Ok(Self::NAN),
@@ -55,13 +55,14 @@ impl Numeric {
             .max(self.scale().into())
             .max(base.scale().into())
             .clamp(0, DISPLAY_SCALE_MAX);
-        let precise =
-            |of: &Big| ln(of, scale + place.max(0) - ln_place(of).min(0) + GUARD_DIGITS, meter);
-        let below = precise(&base_value)?;
-        if below.is_zero() {
+        let precise = |argument: &Big| {
+            ln(argument, scale + place.max(0) - ln_place(argument).min(0) + GUARD_DIGITS, meter)
+        };
+        let divisor = precise(&base_value)?;
+        if divisor.is_zero() {
             return Err(division_by_zero());
         }
-        Self::from_big(precise(&value)?.divide(&below, scale as u32, true, meter)?)
+        Self::from_big(precise(&value)?.divide(&divisor, scale as u32, true, meter)?)
     }
 
     /// `e ^ self`. Fails with 22003 where it is too long.

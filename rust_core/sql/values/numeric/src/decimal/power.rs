@@ -29,7 +29,7 @@ impl Numeric {
         if !self.is_finite() {
             return Ok(Self::INFINITY);
         }
-        let (_, weight) = self.leading();
+        let (_, weight) = self.leading_digit();
         // The place of the root's first digit, as C divides: towards zero.
         let root_weight = (weight + 1) * GROUP / 2 - 1;
         let scale = (SIGNIFICANT_DIGITS_MIN - root_weight)
@@ -73,13 +73,13 @@ impl Numeric {
         }
 
         // An exponent that fits 32 bits needs no logarithm.
-        let (base, power) = self.bigs(exponent);
+        let (base, power) = self.long_forms(exponent);
         if power.is_integral()
             && let Some(whole) = exponent.trunc(0)?.as_i128().map(|(whole, _)| whole)
             && let Ok(whole) = i32::try_from(whole)
         {
             let scale = SIGNIFICANT_DIGITS_MIN.max(base.scale.into()).min(DISPLAY_SCALE_MAX);
-            return Self::from_big(whole_power(&base, whole, scale, meter)?);
+            return Self::from_big(integer_power(&base, whole, scale, meter)?);
         }
         if base.is_zero() {
             return Ok(Self::short(0, SIGNIFICANT_DIGITS_MIN as u32));
@@ -152,14 +152,14 @@ fn above_root(value: &Big) -> Big {
         head *= f64::from(BASE);
         weight -= 1;
     }
-    // The root of the head is below 10^4; with 11 digits behind the point a float has its last one
-    // right, and 2 there is more than it can be off.
+    // The root of the head is below 10^4, so a float is still accurate in the 11th digit after the point.
+    // Adding 2 to that digit exceeds any rounding error.
     let shown = Big::from_i128((head.sqrt() * 1e11) as i128 + 2, 11);
     let root = Big { weight: shown.weight + weight / 2, ..shown };
     root.truncate(0).add(&Big::from_i128(1, 0))
 }
 
-fn whole_power(base: &Big, exponent: i32, scale: i64, meter: &Meter) -> Result<Big> {
+fn integer_power(base: &Big, exponent: i32, scale: i64, meter: &Meter) -> Result<Big> {
     match exponent {
         0 => return Ok(Big::from_i128(1, 0).with_scale(scale as u32)),
         1 => return Ok(base.round(scale)),
@@ -169,6 +169,8 @@ fn whole_power(base: &Big, exponent: i32, scale: i64, meter: &Meter) -> Result<B
         _ if base.is_zero() => return Ok(Big::zero(scale as u32)),
         _ => {}
     }
+
+    // Estimate the result's decimal exponent, to detect overflow and underflow early.
     let size = f64::from(exponent) * log10(base);
     if size > 3.0 * 32_767.0 * GROUP as f64 {
         return Err(overflow());
@@ -180,6 +182,8 @@ fn whole_power(base: &Big, exponent: i32, scale: i64, meter: &Meter) -> Result<B
     // errors the exponent multiplies.
     let log = f64::from(exponent).abs().ln() as i64;
     let significant = (1 + scale + size as i64).max(1) + log + GUARD_DIGITS;
+
+    // Exponentiation by squaring.
     let mut rest = exponent.unsigned_abs();
     let mut square = base.clone();
     let mut product: Option<Big> = None;
@@ -237,6 +241,7 @@ fn to_significant(value: &Big, digits: i64) -> Big {
 
 /// `base ^ power` of a positive base, by logarithms.
 fn real_power(base: &Big, power: &Big, meter: &Meter) -> Result<Big> {
+    // Estimate `power * ln(base)` with few digits, to detect overflow and choose the result's scale.
     let place = ln_place(base);
     let coarse = (8 - place).max(0);
     let estimate = power.multiply(&ln(base, coarse, meter)?, meter)?.round(coarse);
@@ -253,6 +258,8 @@ fn real_power(base: &Big, power: &Big, meter: &Meter) -> Result<Big> {
         .max(base.scale.into())
         .max(power.scale.into())
         .clamp(0, DISPLAY_SCALE_MAX);
+
+    // Compute the logarithm again, with enough digits for that scale.
     let significant = (scale + digits).max(0);
     let precise = (significant - place + 8).max(0) + GUARD_DIGITS;
     let precise = precise + i64::from(power.weight.max(0) + 1) * GROUP;
@@ -346,8 +353,7 @@ fn ln_mantissa(mut x: Big, scale: i64, meter: &Meter) -> Result<Big> {
 pub(crate) fn exp(x: &Big, scale: i64, digits: i64, meter: &Meter) -> Result<Big> {
     let magnitude = Big { negative: false, ..x.clone() };
     let shown = (scale + digits).max(0) + 2 * GUARD_DIGITS;
-    // Halved until each term of the series gains so many bits that there are about as many terms as
-    // squarings afterwards.
+    // Halve the argument until the series needs about as many terms as the result needs squarings afterwards.
     let bits = (shown as f64 * std::f64::consts::LOG2_10 / 2.0).sqrt().max(7.0);
     let halvings = (to_float(&magnitude).log2() + bits).ceil().max(0.0) as u32;
     // Squaring back doubles the relative error each time.

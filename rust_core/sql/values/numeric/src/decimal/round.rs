@@ -11,7 +11,7 @@ const RESULT_SCALE_MAX: i64 = SCALE_MAX as i64;
 const RESULT_SCALE_MIN: i64 = -(WEIGHT_MAX as i64 + 1) * GROUP - 1;
 
 #[derive(Clone, Copy, PartialEq)]
-enum Mode {
+enum RoundingMode {
     HalfAway,
     Cut,
     Up,
@@ -22,22 +22,25 @@ impl Numeric {
     /// Half away from zero, to `scale` digits after the point (negative: before it). Fails with
     /// 22003 when that makes the value too long.
     pub fn round(&self, scale: i32) -> Result<Self> {
-        self.to_scale(i64::from(scale).clamp(RESULT_SCALE_MIN, RESULT_SCALE_MAX), Mode::HalfAway)
+        self.to_scale(
+            i64::from(scale).clamp(RESULT_SCALE_MIN, RESULT_SCALE_MAX),
+            RoundingMode::HalfAway,
+        )
     }
 
     /// Towards zero, to `scale` digits after the point.
     pub fn trunc(&self, scale: i32) -> Result<Self> {
-        self.to_scale(i64::from(scale).clamp(RESULT_SCALE_MIN, RESULT_SCALE_MAX), Mode::Cut)
+        self.to_scale(i64::from(scale).clamp(RESULT_SCALE_MIN, RESULT_SCALE_MAX), RoundingMode::Cut)
     }
 
     /// The smallest integer that is not less than the value.
     pub fn ceil(&self) -> Result<Self> {
-        self.to_scale(0, Mode::Up)
+        self.to_scale(0, RoundingMode::Up)
     }
 
     /// The greatest integer that is not greater than the value.
     pub fn floor(&self) -> Result<Self> {
-        self.to_scale(0, Mode::Down)
+        self.to_scale(0, RoundingMode::Down)
     }
 
     /// The absolute value.
@@ -92,7 +95,7 @@ impl Numeric {
         }
 
         // Round first, since a carry can add a digit before the point.
-        let fitted = self.to_scale(scale.into(), Mode::HalfAway)?;
+        let fitted = self.to_scale(scale.into(), RoundingMode::HalfAway)?;
         let before = match fitted.parts() {
             Parts::Short(0, _) => i32::MIN,
             Parts::Short(value, shown) => value.unsigned_abs().ilog10() as i32 + 1 - shown as i32,
@@ -112,7 +115,7 @@ impl Numeric {
         )))
     }
 
-    fn to_scale(&self, scale: i64, mode: Mode) -> Result<Self> {
+    fn to_scale(&self, scale: i64, mode: RoundingMode) -> Result<Self> {
         match self.parts() {
             Parts::Short(coefficient, from) => {
                 if let Some(short) = short_to_scale(coefficient, from, scale, mode) {
@@ -124,10 +127,11 @@ impl Numeric {
         }
         let big = self.big().expect("finite");
         let cut = match mode {
-            Mode::HalfAway => big.round(scale),
-            Mode::Cut | Mode::Up | Mode::Down => big.truncate(scale),
+            RoundingMode::HalfAway => big.round(scale),
+            RoundingMode::Cut | RoundingMode::Up | RoundingMode::Down => big.truncate(scale),
         };
-        let away = mode == Mode::Up && !big.negative || mode == Mode::Down && big.negative;
+        let away =
+            mode == RoundingMode::Up && !big.negative || mode == RoundingMode::Down && big.negative;
         if away && cut.compare(&big).is_ne() {
             let one = super::Big::from_i128(if big.negative { -1 } else { 1 }, 0);
             return Self::from_big(cut.add(&one));
@@ -136,7 +140,7 @@ impl Numeric {
     }
 }
 
-fn short_to_scale(coefficient: i128, from: u32, scale: i64, mode: Mode) -> Option<Numeric> {
+fn short_to_scale(coefficient: i128, from: u32, scale: i64, mode: RoundingMode) -> Option<Numeric> {
     let shown = scale.max(0) as u32;
     let down = i64::from(from) - scale;
     if down <= 0 {
@@ -147,9 +151,9 @@ fn short_to_scale(coefficient: i128, from: u32, scale: i64, mode: Mode) -> Optio
     let power = *POWERS_OF_TEN.get(down as usize)?;
     let (quotient, rest) = (coefficient / power, coefficient % power);
     let step = match mode {
-        Mode::HalfAway if rest.abs() >= power / 2 => rest.signum(),
-        Mode::Up if rest > 0 => 1,
-        Mode::Down if rest < 0 => -1,
+        RoundingMode::HalfAway if rest.abs() >= power / 2 => rest.signum(),
+        RoundingMode::Up if rest > 0 => 1,
+        RoundingMode::Down if rest < 0 => -1,
         _ => 0,
     };
     let back = if scale < 0 { *POWERS_OF_TEN.get((-scale) as usize)? } else { 1 };

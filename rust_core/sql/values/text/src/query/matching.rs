@@ -21,7 +21,10 @@ impl Occurrences for Vector<'_> {
     fn has(&self, operand: &Operand<'_>) -> bool {
         let mut entries =
             self.find(operand.lexeme.as_bytes(), operand.is_prefix).map(|at| self.entry(at));
-        entries.any(|entry| entry.is_stripped() || entry.positions().any(|it| operand.takes(it)))
+        entries.any(|entry| {
+            entry.is_stripped()
+                || entry.positions().any(|position| operand.matches_weight(position))
+        })
     }
 
     fn positions(&self, operand: &Operand<'_>) -> Option<Vec<usize>> {
@@ -29,7 +32,10 @@ impl Occurrences for Vector<'_> {
         for at in self.find(operand.lexeme.as_bytes(), operand.is_prefix) {
             let entry = Some(self.entry(at)).filter(|entry| !entry.is_stripped())?;
             all.extend(
-                entry.positions().filter(|it| operand.takes(*it)).map(|it| usize::from(it.at)),
+                entry
+                    .positions()
+                    .filter(|position| operand.matches_weight(*position))
+                    .map(|position| usize::from(position.at)),
             );
         }
         all.sort_unstable();
@@ -55,11 +61,11 @@ impl Occurrences for Vec<Vec<usize>> {
 /// The matches of a part of a phrase.
 #[derive(Default)]
 struct Matches {
-    /// The positions at which they end, ascending.
+    /// The positions at which the matches end, ascending.
     ends: Vec<usize>,
-    /// Whether they end at all other positions instead.
+    /// Whether the matches end at all positions except `ends`.
     is_negated: bool,
-    /// The distance from their first lexeme to their last.
+    /// The distance from a match's first lexeme to its last.
     width: usize,
 }
 
@@ -69,13 +75,14 @@ impl Matches {
     }
 
     fn has(&self, end: usize, offset: usize) -> bool {
-        let is_listed =
-            end.checked_sub(offset).is_some_and(|it| self.ends.binary_search(&it).is_ok());
+        let is_listed = end
+            .checked_sub(offset)
+            .is_some_and(|own_end| self.ends.binary_search(&own_end).is_ok());
         is_listed != self.is_negated
     }
 
     fn join(&self, operator: Operator, right: &Self) -> Self {
-        let width_of = |it: &Self| if it.is_none() { 0 } else { it.width };
+        let width_of = |side: &Self| if side.is_none() { 0 } else { side.width };
         let (a, b) = (width_of(self), width_of(right));
         // The matches of AND and OR begin together, so the shorter one is moved to the common end.
         let (offsets, width) = match operator {
@@ -103,28 +110,33 @@ impl Node<'_> {
         budget.spend(16)?;
         Ok(match self {
             Self::Operand(operand) => document.has(operand),
-            Self::Not(of) => !of.is_in(document, budget)?,
-            Self::Binary(Operator::And, of) => {
-                of[0].is_in(document, budget)? && of[1].is_in(document, budget)?
+            Self::Not(children) => !children.is_in(document, budget)?,
+            Self::Binary(Operator::And, children) => {
+                children[0].is_in(document, budget)? && children[1].is_in(document, budget)?
             }
-            Self::Binary(Operator::Or, of) => {
-                of[0].is_in(document, budget)? || of[1].is_in(document, budget)?
+            Self::Binary(Operator::Or, children) => {
+                children[0].is_in(document, budget)? || children[1].is_in(document, budget)?
             }
-            Self::Binary(..) => self.matches(document, budget)?.is_some_and(|it| !it.is_none()),
+            Self::Binary(..) => {
+                self.matches(document, budget)?.is_some_and(|phrase| !phrase.is_none())
+            }
         })
     }
 
     /// `None` if the result depends on positions that were stripped.
     fn matches(&self, document: &dyn Occurrences, budget: &dyn Budget) -> Result<Option<Matches>> {
-        let found = match self {
+        let result = match self {
             Self::Operand(operand) => {
                 document.positions(operand).map(|ends| Matches { ends, ..Matches::default() })
             }
-            Self::Not(of) => {
-                of.matches(document, budget)?.map(|it| Matches { is_negated: !it.is_negated, ..it })
-            }
-            Self::Binary(operator, of) => {
-                let sides = [of[0].matches(document, budget)?, of[1].matches(document, budget)?];
+            Self::Not(children) => children
+                .matches(document, budget)?
+                .map(|inner| Matches { is_negated: !inner.is_negated, ..inner }),
+            Self::Binary(operator, children) => {
+                let sides = [
+                    children[0].matches(document, budget)?,
+                    children[1].matches(document, budget)?,
+                ];
                 let failed = sides.iter().flatten().filter(|side| side.is_none()).count();
                 match sides {
                     _ if failed > usize::from(*operator == Operator::Or) => {
@@ -136,8 +148,8 @@ impl Node<'_> {
                 }
             }
         };
-        budget.spend(16 + 16 * found.as_ref().map_or(0, |it| it.ends.len()))?;
-        Ok(found)
+        budget.spend(16 + 16 * result.as_ref().map_or(0, |phrase| phrase.ends.len()))?;
+        Ok(result)
     }
 }
 

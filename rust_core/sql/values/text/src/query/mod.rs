@@ -51,7 +51,7 @@ pub enum Node<'a> {
 pub struct Operand<'a> {
     /// Its text.
     pub lexeme: Cow<'a, str>,
-    /// One bit for each weight that it matches; none matches all.
+    /// One bit for each weight that the operand matches. If no bit is set, it matches all weights.
     pub weights: u8,
     /// Whether it matches all lexemes that begin with it.
     pub is_prefix: bool,
@@ -76,7 +76,7 @@ impl Operator {
     /// # Errors
     /// `22023` if the distance is out of range.
     pub fn followed_by(distance: i64) -> Result<Self> {
-        let distance = u16::try_from(distance).ok().filter(|it| *it <= DISTANCE_MAX);
+        let distance = u16::try_from(distance).ok().filter(|distance| *distance <= DISTANCE_MAX);
         distance.map(Self::FollowedBy).ok_or_else(|| {
             let message = format!(
                 "distance in phrase operator must be an integer value between zero and {DISTANCE_MAX} inclusive"
@@ -103,7 +103,7 @@ fn too_complex() -> Error {
 }
 
 impl Operand<'_> {
-    pub(crate) fn takes(&self, position: Position) -> bool {
+    pub(crate) fn matches_weight(&self, position: Position) -> bool {
         self.weights == 0 || self.weights >> position.weight & 1 == 1
     }
 }
@@ -115,9 +115,9 @@ impl<'a> Node<'a> {
         };
         let operator = match (input.u8()?, input.u8()?) {
             (1, weights @ 0..=15) => {
-                let is_prefix = input.u8().filter(|it| *it <= 1)? == 1;
+                let is_prefix = input.u8().filter(|flag| *flag <= 1)? == 1;
                 let lexeme =
-                    input.text().filter(|it| (1..=LEXEME_BYTES_MAX).contains(&it.len()))?;
+                    input.text().filter(|text| (1..=LEXEME_BYTES_MAX).contains(&text.len()))?;
                 let number = std::mem::replace(operands, *operands + 1);
                 return Some(Self::Operand(Operand {
                     lexeme: lexeme.into(),
@@ -136,15 +136,17 @@ impl<'a> Node<'a> {
         Some(Self::Binary(operator, Box::new([left, right])))
     }
 
-    /// Calls `visit` with it and all nodes below it in their packed order, each with its depth.
+    /// Calls `visit` with this node and all nodes below it in their packed order, each with its depth.
     fn walk<'n>(&'n self, mut visit: impl FnMut(&'n Self, usize)) {
         let mut pending = vec![(self, 0)];
         while let Some((node, depth)) = pending.pop() {
             visit(node, depth);
             match node {
                 Self::Operand(_) => {}
-                Self::Not(of) => pending.push((of, depth + 1)),
-                Self::Binary(_, sides) => pending.extend(sides.iter().map(|it| (it, depth + 1))),
+                Self::Not(child) => pending.push((child, depth + 1)),
+                Self::Binary(_, sides) => {
+                    pending.extend(sides.iter().map(|side| (side, depth + 1)));
+                }
             }
         }
     }
@@ -159,14 +161,14 @@ impl<'a> Node<'a> {
                 let weights = (0..4).rev().filter(|weight| operand.weights >> weight & 1 == 1);
                 out.extend(weights.map(|weight| Position { at: 0, weight }.letter()));
             }
-            Self::Not(of) => {
+            Self::Not(child) => {
                 out.push('!');
-                of.write(NOT_PRECEDENCE, out);
+                child.write(NOT_PRECEDENCE, out);
             }
             Self::Binary(operator, sides) => {
-                let own = operator.precedence();
-                out.push_str(if own < precedence { "( " } else { "" });
-                sides[0].write(own, out);
+                let own_precedence = operator.precedence();
+                out.push_str(if own_precedence < precedence { "( " } else { "" });
+                sides[0].write(own_precedence, out);
                 match operator {
                     Operator::Or => out.push_str(" | "),
                     Operator::And => out.push_str(" & "),
@@ -176,8 +178,11 @@ impl<'a> Node<'a> {
                     }
                 }
                 // FOLLOWED BY is not associative.
-                sides[1].write(own + u8::from(matches!(operator, Operator::FollowedBy(_))), out);
-                out.push_str(if own < precedence { " )" } else { "" });
+                sides[1].write(
+                    own_precedence + u8::from(matches!(operator, Operator::FollowedBy(_))),
+                    out,
+                );
+                out.push_str(if own_precedence < precedence { " )" } else { "" });
             }
         }
     }

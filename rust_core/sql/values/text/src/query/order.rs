@@ -4,7 +4,7 @@ use super::{Node, Operator, Query};
 
 /// Bytes that compare like the query: by its size, then node by node.
 pub fn comparison_key(query: &Query<'_>) -> Vec<u8> {
-    let text_bytes: usize = query.operands().iter().map(|it| it.lexeme.len() + 1).sum();
+    let text_bytes: usize = query.operands().iter().map(|operand| operand.lexeme.len() + 1).sum();
     let mut key = Vec::new();
     key.extend((query.count() as u32).to_be_bytes());
     key.extend((text_bytes as u64).to_be_bytes());
@@ -28,9 +28,9 @@ fn write_node(node: &Node<'_>, key: &mut Vec<u8>) {
                 key.extend((!distance).to_be_bytes());
             }
         }
-        Node::Not(of) => {
+        Node::Not(child) => {
             key.push(3);
-            write_node(of, key);
+            write_node(child, key);
         }
         Node::Operand(operand) => {
             key.push(4);

@@ -30,8 +30,9 @@ pub enum Syntax {
 /// A part of a query, with the positions that stop words at its two ends have taken.
 #[derive(Default)]
 struct Piece {
-    /// `None` if it has only stop words. Both gaps are then its width.
+    /// `None` if the piece has only stop words. Both gaps are then its width.
     node: Option<Node<'static>>,
+    /// The positions that stop words take before and after the node.
     gaps: (usize, usize),
     depth: usize,
 }
@@ -63,7 +64,7 @@ impl Piece {
         let (node, gaps) = match (self.node, right.node) {
             (Some(a), Some(b)) => {
                 let phrase =
-                    between.map(|it| Operator::FollowedBy(it.min(DISTANCE_MAX.into()) as u16));
+                    between.map(|gap| Operator::FollowedBy(gap.min(DISTANCE_MAX.into()) as u16));
                 let gaps = between.map_or((0, 0), |_| (self.gaps.0, right.gaps.1));
                 let node = Node::Binary(phrase.unwrap_or(operator), Box::new([a, b]));
                 return Self::nested(node, gaps, depth);
@@ -96,9 +97,10 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    /// Pushes the lexemes of a text, joined as a phrase or by AND.
-    fn push_operand(&mut self, text: &str, like: (u8, bool), is_phrase: bool) -> Result<()> {
-        let (weights, is_prefix) = like;
+    /// Pushes the lexemes of a text, joined as a phrase or by AND. `flags` has their weights, and whether
+    /// they match as prefixes.
+    fn push_operand(&mut self, text: &str, flags: (u8, bool), is_phrase: bool) -> Result<()> {
+        let (weights, is_prefix) = flags;
         let (mut piece, mut last) = (Piece::default(), None);
         let mut add = |lexeme: String, at: usize| {
             self.operands += 1;
@@ -126,7 +128,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// Applies the waiting operators that bind at least so tightly, back to the last parenthesis.
+    /// Applies the waiting operators that have at least this precedence, back to the last parenthesis.
     fn reduce(&mut self, precedence: u8) -> Result<()> {
         while let Some(waiting) = self.waiting.pop_if(|waiting| match waiting {
             Waiting::Parenthesis => false,
@@ -192,7 +194,8 @@ impl Parser<'_> {
         let inside = input
             .skip('<')
             .then(|| if input.skip('-') { "1" } else { input.take_while(|c| c.is_ascii_digit()) });
-        let digits = inside.filter(|it| !it.is_empty()).ok_or_else(|| input.syntax_error())?;
+        let digits =
+            inside.filter(|digits| !digits.is_empty()).ok_or_else(|| input.syntax_error())?;
         let operator = Operator::followed_by(digits.parse().unwrap_or(i64::MAX))?;
         if input.skip('>') && !input.rest.is_empty() {
             Ok(operator)

@@ -28,7 +28,7 @@ impl<'a> Tree<'a> {
     fn of(node: &Node<'a>, flattens: bool) -> Self {
         let (head, operands) = match node {
             Node::Operand(operand) => (Head::Operand(operand.clone()), &[][..]),
-            Node::Not(of) => (Head::Not, std::slice::from_ref(&**of)),
+            Node::Not(negated) => (Head::Not, std::slice::from_ref(&**negated)),
             Node::Binary(operator, sides) => (Head::Operator(*operator), &sides[..]),
         };
         let mut tree = Self { head, children: Vec::new(), is_substitute: false };
@@ -57,9 +57,9 @@ impl<'a> Tree<'a> {
         }
     }
 
-    /// The order of `order`, in which longer lists come first.
+    /// Compares trees as the module `order` compares queries. Longer lists come first.
     fn compare(&self, other: &Self) -> Ordering {
-        let shape = |it: &Self| (it.rank(), Reverse(it.children.len()));
+        let shape = |tree: &Self| (tree.rank(), Reverse(tree.children.len()));
         let mut order = shape(self).cmp(&shape(other));
         for (own, other) in self.children.iter().zip(&other.children) {
             if order.is_ne() {
@@ -72,7 +72,9 @@ impl<'a> Tree<'a> {
 
     fn detail(&self) -> (Reverse<i32>, &str) {
         match &self.head {
-            Head::Operand(it) => (Reverse(legacy_crc(&it.lexeme).cast_signed()), &it.lexeme),
+            Head::Operand(operand) => {
+                (Reverse(legacy_crc(&operand.lexeme).cast_signed()), &operand.lexeme)
+            }
             Head::Operator(Operator::FollowedBy(distance)) => (Reverse((*distance).into()), ""),
             _ => (Reverse(0), ""),
         }
@@ -87,13 +89,13 @@ impl<'a> Tree<'a> {
         }
     }
 
-    /// Removes the operands of a shorter list, if it has them all.
+    /// Removes the operands of `target` from this list, if the list has them all. Returns whether it has.
     fn remove(&mut self, target: &Self) -> bool {
         if !self.is_list() || self.rank() != target.rank() {
             return false;
         }
         let mut wanted = target.children.iter().peekable();
-        let stays = |child| wanted.next_if(|it| it.compare(child).is_eq()).is_none();
+        let stays = |child| wanted.next_if(|operand| operand.compare(child).is_eq()).is_none();
         let mut kept = self.children.iter().map(stays).collect::<Vec<_>>().into_iter();
         let has_all = wanted.next().is_none();
         self.children.retain(|_| !has_all || kept.next() == Some(true));
@@ -148,15 +150,21 @@ impl Query<'_> {
     /// Replaces each occurrence of `target`. Fails with 54001 if the result is too large.
     pub fn rewritten(self, target: &Self, substitute: &Self, meter: &Meter) -> Result<Self> {
         let (Some(root), Some(target)) = (&self.0, &target.0) else { return Ok(self) };
-        let [mut root, mut target] = [root, target].map(|it| Tree::of(it, true));
+        let [mut root, mut target] = [root, target].map(|node| Tree::of(node, true));
         root.sort();
         target.sort();
 
         let mut nodes_left = NODES_MAX;
         let mut copy = || {
             nodes_left = nodes_left.checked_sub(substitute.count()).ok_or_else(too_complex)?;
-            Ok(substitute.0.as_ref().map(|it| Tree { is_substitute: true, ..Tree::of(it, false) }))
+            Ok(substitute
+                .0
+                .as_ref()
+                .map(|node| Tree { is_substitute: true, ..Tree::of(node, false) }))
         };
-        root.replaced(&target, &mut copy, meter)?.map(|it| it.into_node(0)).transpose().map(Self)
+        root.replaced(&target, &mut copy, meter)?
+            .map(|tree| tree.into_node(0))
+            .transpose()
+            .map(Self)
     }
 }

@@ -70,23 +70,23 @@ pub(super) fn read(ty: TypeId, bytes: &[u8]) -> Option<Array> {
     let is_null = |row: usize| nulls.get(row / 8).is_some_and(|byte| byte >> (row % 8) & 1 == 1);
 
     // Each element has a slot: its value if the width is fixed, or else its end offset.
-    let ty_of_element = ty.element()?;
-    let width = fixed_width(ty_of_element);
-    let places = reader.take(elements.checked_mul(width.unwrap_or(4))?).ok()?;
-    let mut column = Column::with_capacity(ty_of_element, elements);
+    let element_type = ty.element()?;
+    let width = fixed_width(element_type);
+    let slots = reader.take(elements.checked_mul(width.unwrap_or(4))?).ok()?;
+    let mut column = Column::with_capacity(element_type, elements);
     let mut start = 0;
-    for (row, place) in places.chunks_exact(width.unwrap_or(4)).enumerate() {
+    for (row, slot) in slots.chunks_exact(width.unwrap_or(4)).enumerate() {
         let value = if width.is_some() {
-            read_fixed(ty_of_element, place)
+            read_fixed(element_type, slot)
         } else {
-            let end = u32::from_le_bytes(place.try_into().ok()?) as usize;
+            let end = u32::from_le_bytes(slot.try_into().ok()?) as usize;
             let value = reader.rest().get(start..end)?;
             start = end;
             if is_null(row) {
                 column.push_null();
                 continue;
             }
-            read_variable(ty_of_element, value)?
+            read_variable(element_type, value)?
         };
         if is_null(row) {
             column.push_null();
@@ -96,7 +96,7 @@ pub(super) fn read(ty: TypeId, bytes: &[u8]) -> Option<Array> {
     }
 
     // No bytes may be left over.
-    let is_whole =
+    let is_consumed =
         width.is_some() && reader.is_empty() || width.is_none() && start == reader.rest().len();
-    is_whole.then(|| Array::new(ty, bounds, column).ok()).flatten()
+    is_consumed.then(|| Array::new(ty, bounds, column).ok()).flatten()
 }

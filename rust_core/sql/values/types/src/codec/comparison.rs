@@ -27,7 +27,7 @@ impl KeySupport {
             TypeId::TSQUERY => Self::Nothing,
             TypeId::HSTORE => Self::Equality,
             ty if ty.is_composite() => catalog.attributes(ty).map_or(Self::Nothing, |fields| {
-                fields.iter().map(|it| Self::of(it.ty, catalog)).min().unwrap_or(Self::Order)
+                fields.iter().map(|field| Self::of(field.ty, catalog)).min().unwrap_or(Self::Order)
             }),
             _ => Self::Order,
         }
@@ -39,7 +39,9 @@ impl KeySupport {
 pub fn encode_column<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
     match value.into() {
         ValueRef::Packed(ty, bytes) => key::encode_bytes(&packed_key(ty, bytes), out),
-        ValueRef::Array(array) => key::encode_array(array, |it, out| encode_column(it, out), out),
+        ValueRef::Array(array) => {
+            key::encode_array(array, |element, out| encode_column(element, out), out);
+        }
         value => key::encode_column(value, out),
     }
 }

@@ -133,14 +133,16 @@ pub fn encode_column<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
             out.push(TEXT_END);
         }
         ValueRef::Numeric(value) => encode_numeric(value, out),
-        ValueRef::Array(array) => encode_array(array, |it, out| encode_column(it, out), out),
+        ValueRef::Array(array) => {
+            encode_array(array, |element, out| encode_column(element, out), out);
+        }
         ValueRef::Vector(vector) => encode_vector(vector, out),
     }
 }
 
 /// A hash of the value's key: equal values hash equal. NULL hashes too.
 pub fn hash<'a>(value: impl Into<ValueRef<'a>>) -> u64 {
-    mix(value, 0, &mut Vec::with_capacity(16))
+    hash_with_seed(value, 0, &mut Vec::with_capacity(16))
 }
 
 /// The hash of an encoded column; equal to `hash` of its value. Stored rows are placed by it, so it must
@@ -165,8 +167,9 @@ pub fn column_len(ty: TypeId, key: &[u8]) -> Option<usize> {
         TypeId::BYTEA | TypeId::JSON => bytes_len(key)?,
         _ if ty.is_packed() => bytes_len(key)?,
         TypeId::NUMERIC => numeric_len(key)?,
+        // Each element takes five bytes: `ELEMENT` and the bits of its float.
         TypeId::VECTOR => key.iter().step_by(5).position(|byte| *byte == ELEMENTS_END)? * 5 + 1,
-        // No stored key is longer, and the cut bounds the recursion.
+        // No stored key is longer than the limit, and truncating to it bounds the recursion.
         TypeId::JSONB => json_len(&key[..key.len().min(KEY_BYTES_MAX)])?,
         _ if ty.is_text() || ty == TypeId::BPCHAR => len_through(TEXT_END, key)?,
         _ if ty.is_row() => bytes_len(key)?,
@@ -215,6 +218,7 @@ fn array_len(ty: TypeId, key: &[u8]) -> Option<usize> {
 
 fn json_len(key: &[u8]) -> Option<usize> {
     let (&kind, rest) = key.split_first()?;
+    // The numbers are the tags that `encode_json` writes.
     let len = match kind {
         1 | 2 => 0,
         3 => bytes_len(rest)?,
@@ -237,7 +241,7 @@ fn json_len(key: &[u8]) -> Option<usize> {
 }
 
 /// Hashes the value's key with the previous hash as `seed`. `bytes` is an empty scratch buffer.
-fn mix<'a>(value: impl Into<ValueRef<'a>>, seed: u64, bytes: &mut Vec<u8>) -> u64 {
+fn hash_with_seed<'a>(value: impl Into<ValueRef<'a>>, seed: u64, bytes: &mut Vec<u8>) -> u64 {
     encode_column(value, bytes);
     xxh3_64_with_seed(bytes, seed)
 }
@@ -294,14 +298,14 @@ pub(super) fn encode_array(
     }
     out.push(ELEMENTS_END);
     out.push(array.dimensions().len() as u8);
-    array.dimensions().iter().for_each(|one| encode_integer(one.length.into(), out));
-    array.dimensions().iter().for_each(|one| encode_integer(one.lower.into(), out));
+    array.dimensions().iter().for_each(|dimension| encode_integer(dimension.length.into(), out));
+    array.dimensions().iter().for_each(|dimension| encode_integer(dimension.lower.into(), out));
 }
 
 /// Encodes `jsonb` to sort as `Json::compare` does: by kind, and containers by length first.
 fn encode_json(json: Json<'_>, out: &mut Vec<u8>) {
     match json.view() {
-        View::Array(items) if items.len() == 0 => out.push(1),
+        View::Array(items) if items.is_empty() => out.push(1),
         View::Null => out.push(2),
         View::String(text) => {
             out.push(3);
@@ -389,12 +393,12 @@ impl Column {
         let mut bytes = Vec::with_capacity(32);
         for row in selection.iter() {
             bytes.clear();
-            hashes[row] = mix(self.value(row), hashes[row], &mut bytes);
+            hashes[row] = hash_with_seed(self.value(row), hashes[row], &mut bytes);
         }
     }
 }
 
-/// The bytes that stand for a packed value in a key. For most types, those are its own.
+/// The bytes that stand for a packed value in a key. For most types, they are the packed bytes.
 pub(super) fn sort_key(ty: TypeId, bytes: &[u8]) -> std::borrow::Cow<'_, [u8]> {
     let mut key = Vec::new();
     if ty.is_row() {

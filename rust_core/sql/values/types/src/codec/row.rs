@@ -28,6 +28,7 @@ pub const ROW_BYTES_MAX: usize = 65 << 20;
 /// The maximum number of columns in a table, as in PostgreSQL.
 pub const COLUMNS_MAX: usize = 1600;
 
+/// The flag in the format byte for end offsets of four bytes.
 const WIDE: u8 = 0x80;
 const HEAD_BYTES: usize = 3;
 /// The room for a variable column apart from its heap memory: its end offset, and a small `numeric`.
@@ -35,7 +36,7 @@ const SMALL_VALUE_BYTES: usize = 8;
 
 /// A column's location in a row.
 #[derive(Clone, Copy, Debug)]
-enum Place {
+enum ColumnLocation {
     /// A fixed-width column: its offset in the fixed part, and its width.
     Fixed(usize, usize),
     /// A variable-length column: its index among those columns.
@@ -46,7 +47,7 @@ enum Place {
 #[derive(Clone, Debug)]
 pub struct RowLayout {
     types: Vec<TypeId>,
-    places: Vec<Place>,
+    locations: Vec<ColumnLocation>,
     /// Indexed by column count: the total width of the fixed columns and the number of variable
     /// ones.
     sums: Vec<(usize, usize)>,
@@ -63,16 +64,16 @@ impl RowLayout {
         let mut sums = vec![(0, 0)];
         for &ty in types {
             if let Some(width) = fixed_width(ty) {
-                places.push(Place::Fixed(fixed, width));
+                places.push(ColumnLocation::Fixed(fixed, width));
                 fixed += width;
             } else {
-                places.push(Place::Variable(variable));
+                places.push(ColumnLocation::Variable(variable));
                 variable += 1;
             }
             sums.push((fixed, variable));
         }
         let defaults = vec![Datum::Null; types.len()];
-        Self { types: types.to_vec(), places, sums, defaults }
+        Self { types: types.to_vec(), locations: places, sums, defaults }
     }
 
     /// Sets the value of each column in rows that were written without it.
@@ -131,10 +132,10 @@ impl RowLayout {
         // Write the NULL bitmap and the fixed part.
         let nulls = out.len();
         out.resize(nulls + values.len().div_ceil(8), 0);
-        for (at, (value, place)) in values.iter().zip(&self.places).enumerate() {
+        for (at, (value, place)) in values.iter().zip(&self.locations).enumerate() {
             assert!(value.fits(self.types[at]), "{value:?} in a column of {}", self.types[at]);
             out[nulls + at / 8] |= u8::from(value.is_null()) << (at % 8);
-            if let Place::Fixed(_, width) = place {
+            if let ColumnLocation::Fixed(_, width) = place {
                 write_fixed(value.into(), *width, out);
             }
         }
@@ -143,8 +144,8 @@ impl RowLayout {
         let ends = out.len();
         let data = ends + self.sums[values.len()].1 * END_BYTES;
         out.resize(data, 0);
-        for (value, place) in values.iter().zip(&self.places) {
-            let Place::Variable(index) = place else { continue };
+        for (value, place) in values.iter().zip(&self.locations) {
+            let ColumnLocation::Variable(index) = place else { continue };
             write_variable(value.into(), out);
             let end = (out.len() - data) as u64;
             if end >> (8 * END_BYTES) != 0 {
@@ -187,28 +188,29 @@ impl RowLayout {
     /// Decodes the listed columns of many rows. `defaults` has a value for each column of the
     /// table, which rows without that column read as.
     pub fn decode(&self, rows: &[&[u8]], columns: &[usize], defaults: &[Datum]) -> Result<Batch> {
-        let alike = if columns.is_empty() { Vec::new() } else { self.alike(rows)? };
+        let runs = if columns.is_empty() { Vec::new() } else { self.split_into_runs(rows)? };
         let columns = columns
             .iter()
-            .map(|&column| self.decode_column(&alike, column, &defaults[column], rows.len()))
+            .map(|&column| self.decode_column(&runs, column, &defaults[column], rows.len()))
             .collect::<Result<Vec<_>>>()?;
         Ok(Batch::new(columns, rows.len()))
     }
 
     /// Splits rows into runs of equal shape. Usually there is a single run.
-    fn alike<'r, 'a>(&self, rows: &'r [&'a [u8]]) -> Result<Vec<RowRun<'r, 'a>>> {
-        let mut found = Vec::new();
-        let mut left = rows;
-        while let Some(first) = left.first() {
+    fn split_into_runs<'r, 'a>(&self, rows: &'r [&'a [u8]]) -> Result<Vec<RowRun<'r, 'a>>> {
+        let mut runs = Vec::new();
+        let mut remaining = rows;
+        while let Some(first) = remaining.first() {
             let shape = self.shape_of(first)?;
             let head = first.first_chunk::<HEAD_BYTES>();
             let is_other =
                 |row: &&[u8]| row.first_chunk::<HEAD_BYTES>() != head || row.len() < shape.data;
-            let (rows, rest) = left.split_at(left.iter().position(is_other).unwrap_or(left.len()));
-            found.push(RowRun { shape, rows });
-            left = rest;
+            let (rows, rest) =
+                remaining.split_at(remaining.iter().position(is_other).unwrap_or(remaining.len()));
+            runs.push(RowRun { shape, rows });
+            remaining = rest;
         }
-        Ok(found)
+        Ok(runs)
     }
 
     /// Decodes one column of many rows, dispatching on the type once.
@@ -223,12 +225,12 @@ impl RowLayout {
 
         // Common types are decoded in bulk, if every row stores the column.
         let has_all = rows.iter().all(|rows| column < rows.shape.columns);
-        if let (Place::Fixed(offset, _), true) = (self.places[column], has_all)
+        if let (ColumnLocation::Fixed(offset, _), true) = (self.locations[column], has_all)
             && let Some(values) = numbers_of(ty, rows, offset)
         {
             return Ok(Column::from_parts(ty, values, nulls_of(rows, column, count)));
         }
-        if let (Place::Variable(index), true) = (self.places[column], has_all)
+        if let (ColumnLocation::Variable(index), true) = (self.locations[column], has_all)
             && let Some(values) = self.variables_of(ty, rows, (column, index), count)?
         {
             return Ok(Column::from_parts(ty, values, nulls_of(rows, column, count)));
@@ -246,7 +248,7 @@ impl RowLayout {
                 } else if ty.is_text() {
                     out.push_str(row.text(column)?);
                 } else {
-                    out.push(&row.present(column)?);
+                    out.push(&row.non_null_value(column)?);
                 }
             }
         }
@@ -331,7 +333,7 @@ impl<'a> Row<'a> {
         if self.is_null(column) {
             return Ok(Some(Datum::Null));
         }
-        self.present(column).map(Some)
+        self.non_null_value(column).map(Some)
     }
 
     /// All values of the row. Missing columns come from `defaults`, which has one value per table
@@ -346,20 +348,20 @@ impl<'a> Row<'a> {
         is_null(self.bytes, column)
     }
 
-    fn present(&self, column: usize) -> Result<Datum> {
+    fn non_null_value(&self, column: usize) -> Result<Datum> {
         let ty = self.layout.types[column];
-        match self.layout.places[column] {
-            Place::Fixed(offset, width) => {
+        match self.layout.locations[column] {
+            ColumnLocation::Fixed(offset, width) => {
                 let at = self.shape.fixed + offset;
                 Ok(read_fixed(ty, &self.bytes[at..at + width]))
             }
-            Place::Variable(index) => read_variable(ty, self.variable(index)?)
+            ColumnLocation::Variable(index) => read_variable(ty, self.variable(index)?)
                 .ok_or_else(|| corrupt(&format!("has an invalid {ty} value"))),
         }
     }
 
     fn text(&self, column: usize) -> Result<&'a str> {
-        let Place::Variable(index) = self.layout.places[column] else {
+        let ColumnLocation::Variable(index) = self.layout.locations[column] else {
             panic!("column {column} is not text")
         };
         std::str::from_utf8(self.variable(index)?).map_err(|_| corrupt("has invalid text"))
@@ -392,7 +394,7 @@ fn is_null(row: &[u8], column: usize) -> bool {
 /// The null bitmap of a column that all rows have.
 fn nulls_of(rows: &[RowRun<'_, '_>], column: usize, count: usize) -> Nulls {
     let mut nulls = Nulls::none(count);
-    if !rows.iter().any(|alike| alike.rows.iter().any(|row| is_null(row, column))) {
+    if !rows.iter().any(|run| run.rows.iter().any(|row| is_null(row, column))) {
         return nulls;
     }
     for (at, row) in rows.iter().flat_map(|rows| rows.rows).enumerate() {
@@ -464,15 +466,15 @@ mod tests {
     fn the_bytes_are_as_drawn() {
         let mut bytes = Vec::new();
         RowLayout::new(&TYPES).encode(&row(), &mut bytes).unwrap();
-        let mut drawn = vec![1, 5, 0, 0b100];
-        drawn.extend((-7_i32).to_le_bytes());
-        drawn.push(0);
-        drawn.extend(i64::MAX.to_le_bytes());
-        drawn.extend([6, 0, 10, 0]);
-        drawn.extend("h\u{e9}llo".as_bytes());
-        drawn.extend([2, 0]);
-        drawn.extend((-1250_i16).to_le_bytes());
-        assert_eq!(bytes, drawn);
+        let mut expected = vec![1, 5, 0, 0b100];
+        expected.extend((-7_i32).to_le_bytes());
+        expected.push(0);
+        expected.extend(i64::MAX.to_le_bytes());
+        expected.extend([6, 0, 10, 0]);
+        expected.extend("h\u{e9}llo".as_bytes());
+        expected.extend([2, 0]);
+        expected.extend((-1250_i16).to_le_bytes());
+        assert_eq!(bytes, expected);
     }
 
     #[test]

@@ -79,10 +79,10 @@ pub(super) fn write_fixed(value: ValueRef<'_>, width: usize, out: &mut Vec<u8>) 
 
 /// A value of a fixed width.
 pub(super) fn read_fixed(ty: TypeId, bytes: &[u8]) -> Datum {
-    let mut whole = [0; 16];
-    whole[..bytes.len()].copy_from_slice(bytes);
-    let both = u128::from_le_bytes(whole);
-    let value = both as u64;
+    let mut padded = [0; 16];
+    padded[..bytes.len()].copy_from_slice(bytes);
+    let bits = u128::from_le_bytes(padded);
+    let value = bits as u64;
     match ty {
         TypeId::BOOL => Datum::Bool(value != 0),
         TypeId::INT2 => Datum::Int2(value as i16),
@@ -94,11 +94,11 @@ pub(super) fn read_fixed(ty: TypeId, bytes: &[u8]) -> Datum {
         TypeId::TIME => Datum::Time(value as i64),
         TypeId::INTERVAL => Datum::Interval(Interval {
             micros: value as i64,
-            days: (both >> 64) as i32,
-            months: (both >> 96) as i32,
+            days: (bits >> 64) as i32,
+            months: (bits >> 96) as i32,
         }),
         TypeId::PG_LSN => Datum::Lsn(value),
-        TypeId::UUID => Datum::Uuid(whole),
+        TypeId::UUID => Datum::Uuid(padded),
         TypeId::CHAR => Datum::Char(value as u8),
         TypeId::OID => Datum::Oid(value as u32),
         TypeId::FLOAT4 => Datum::Float4(f32::from_bits(value as u32)),
@@ -138,7 +138,7 @@ pub(super) fn read_variable(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
         _ if ty.is_packed() => (forms(ty).is_valid)(bytes).then(|| Datum::packed(ty, bytes)),
         TypeId::BPCHAR => text().map(|text| Datum::Padded(text.into())),
         TypeId::JSON => text().map(|text| Datum::Json(text.into())),
-        TypeId::JSONB => json::is_whole(bytes, 0).then(|| Datum::Jsonb(bytes.into())),
+        TypeId::JSONB => json::is_valid(bytes, 0).then(|| Datum::Jsonb(bytes.into())),
         _ if ty.is_array() => array::read(ty, bytes).map(|array| Datum::Array(array.into())),
         _ => text().map(Datum::text),
     }

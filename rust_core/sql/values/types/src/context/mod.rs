@@ -32,7 +32,7 @@ pub struct EvalContext {
     /// The evaluation's budget of work and memory.
     pub meter: Meter,
     /// The state that volatile functions use.
-    pub draws: VolatileState,
+    pub volatile_state: VolatileState,
 }
 
 impl EvalContext {
@@ -77,8 +77,8 @@ impl std::fmt::Debug for WallClock {
 #[derive(Debug, Default)]
 pub struct SignalTargets {
     /// The pids that sessions of this node can have.
-    pub own: std::ops::Range<u32>,
-    /// The pids in `own` that are in use. Sessions on other nodes are not known here.
+    pub local_pids: std::ops::Range<u32>,
+    /// The pids in `local_pids` that are in use. Sessions on other nodes are not known here.
     pub live: Set<u32>,
     /// For each session that waits for a lock, the sessions that block it.
     pub blocking: Map<u32, Vec<u32>>,
@@ -91,25 +91,27 @@ pub struct SignalTargets {
 impl SignalTargets {
     /// Whether there is such a session, as far as this node knows.
     pub fn has(&self, pid: u32) -> bool {
-        self.live.contains(&pid) || pid >= self.own.end - self.own.start && !self.own.contains(&pid)
+        self.live.contains(&pid)
+            || pid >= self.local_pids.end - self.local_pids.start && !self.local_pids.contains(&pid)
     }
 
-    /// Checks that the current role may cancel a session's statement, or terminate the session if `ends`.
+    /// Checks that the current role may cancel a session's statement, or terminate the session if
+    /// `terminates`.
     ///
     /// # Errors
     /// `42501` if the session exists and the role may not.
-    pub fn check_permission(&self, pid: u32, ends: bool) -> Result<()> {
+    pub fn check_permission(&self, pid: u32, terminates: bool) -> Result<()> {
         if !self.has(pid) || self.permitted.as_ref().is_none_or(|all| all.contains(&pid)) {
             return Ok(());
         }
-        let (action, whose, routine) = if ends {
+        let (action, whose, routine) = if terminates {
             ("terminate superuser process", "process is being terminated", "pg_terminate_backend")
         } else {
             ("cancel superuser query", "query is being canceled", "pg_cancel_backend")
         };
         let message = if self.superusers.contains(&pid) {
             format!("must be a superuser to {action}")
-        } else if self.own.contains(&pid) {
+        } else if self.local_pids.contains(&pid) {
             format!("must be a member of the role whose {whose} or member of pg_signal_backend")
         } else {
             "must be a superuser to signal a session of another node".to_owned()
@@ -120,13 +122,13 @@ impl SignalTargets {
 
 impl VolatileState {
     /// Seeds an evaluation's own generator, whose output reveals nothing about `source`.
-    pub fn of(source: &mut SecureRandom) -> Self {
-        Self { random: RefCell::new(SecureRandom::drawn(source)), ..Self::default() }
+    pub fn seeded_from(source: &mut SecureRandom) -> Self {
+        Self { random: RefCell::new(SecureRandom::seeded_from(source)), ..Self::default() }
     }
 
     /// Sets the cluster's time, in Unix milliseconds.
     #[must_use]
-    pub fn at(self, clock_ms: u64) -> Self {
+    pub fn with_cluster_time(self, clock_ms: u64) -> Self {
         Self { clock_ms: Some(clock_ms.cast_signed()), ..self }
     }
 
@@ -154,17 +156,17 @@ impl VolatileState {
 
     /// Sets the sessions that the evaluation can signal.
     #[must_use]
-    pub fn reaching(self, sessions: Option<Arc<SignalTargets>>) -> Self {
+    pub fn with_signal_targets(self, sessions: Option<Arc<SignalTargets>>) -> Self {
         Self { sessions, ..self }
     }
 
     /// Records a signal, and returns whether the session exists.
-    pub fn signal(&self, pid: u32, ends: bool) -> Result<bool> {
+    pub fn signal(&self, pid: u32, terminates: bool) -> Result<bool> {
         let unavailable =
             || Error::unsupported("canceling or terminating a session in this context");
         let sessions = self.sessions.as_ref().ok_or_else(unavailable)?;
-        sessions.check_permission(pid, ends)?;
-        self.sequences.signal(pid, ends);
+        sessions.check_permission(pid, terminates)?;
+        self.sequences.signal(pid, terminates);
         Ok(sessions.has(pid))
     }
 
@@ -202,7 +204,7 @@ impl VolatileState {
         self.sequences.side_effects()
     }
 
-    /// The sequence values drawn, counting all reserved ones as drawn.
+    /// The sequence values allocated, counting all reserved ones as allocated.
     pub fn side_effects_if_used_up(&self) -> SideEffects {
         self.sequences.side_effects_if_used_up()
     }

@@ -125,7 +125,7 @@ pub(super) fn write_lsn(lsn: u64, out: &mut String) {
 /// Reads a `pg_lsn`: two numbers of up to eight hex digits, separated by a slash.
 pub(super) fn parse_lsn(text: &str) -> Result<u64> {
     let half = |digits: &str| {
-        let is_plain = digits.len() <= 8 && digits.bytes().all(|it| it.is_ascii_hexdigit());
+        let is_plain = digits.len() <= 8 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
         u64::from_str_radix(digits, 16).ok().filter(|_| is_plain)
     };
     let read = text.split_once('/').and_then(|(high, low)| Some(half(high)? << 32 | half(low)?));
@@ -142,12 +142,12 @@ pub(super) fn parse_uuid(text: &str) -> Result<[u8; 16]> {
     let mut rest = digits.as_bytes();
     let mut out = [0; 16];
     for (at, byte) in out.iter_mut().enumerate() {
-        let [high, low, behind @ ..] = rest else { return Err(invalid()) };
+        let [high, low, after @ ..] = rest else { return Err(invalid()) };
         let digit = |digit: &u8| char::from(*digit).to_digit(16).ok_or_else(invalid);
         *byte = (digit(high)? << 4 | digit(low)?) as u8;
-        rest = match behind {
-            [b'-', behind @ ..] if at % 2 == 1 && at < 15 => behind,
-            _ => behind,
+        rest = match after {
+            [b'-', after @ ..] if at % 2 == 1 && at < 15 => after,
+            _ => after,
         };
     }
     if rest.is_empty() { Ok(out) } else { Err(invalid()) }

@@ -40,14 +40,14 @@ pub(crate) fn write_date(days: i32, format: &SessionFormat, out: &mut String) {
 pub(crate) fn write_instant(micros: i64, format: &SessionFormat, out: &mut String) {
     if !write_infinity(micros, out) {
         let (civil, offset) = civil_of_instant(micros, &format.time_zone);
-        write_reading(&civil, Some(&offset), format, out);
+        write_date_and_time(&civil, Some(&offset), format, out);
     }
 }
 
 /// Appends a timestamp without a zone.
 pub(crate) fn write_timestamp(micros: i64, format: &SessionFormat, out: &mut String) {
     if !write_infinity(micros, out) {
-        write_reading(&Civil::of_micros(micros), None, format, out);
+        write_date_and_time(&Civil::of_micros(micros), None, format, out);
     }
 }
 
@@ -69,7 +69,7 @@ fn write_infinity(micros: i64, out: &mut String) -> bool {
     true
 }
 
-fn write_reading(
+fn write_date_and_time(
     civil: &Civil,
     offset: Option<&LocalOffset>,
     format: &SessionFormat,
@@ -193,6 +193,7 @@ impl ZonedTime {
     }
 
     /// Rounds to the precision `typmod`.
+    #[must_use]
     pub fn fit(self, typmod: i32) -> Self {
         Self { micros: fit_instant(self.micros, typmod), ..self }
     }

@@ -50,7 +50,9 @@ pub fn ranges(bytes: &[u8]) -> Vec<&[u8]> {
 /// The spans of a multirange, or of a range.
 pub(crate) fn unpack(ty: TypeId, bytes: &[u8]) -> Spans {
     match ty.member_range() {
-        Some(member) => ranges(bytes).iter().filter_map(|it| range::unpack(member, it)).collect(),
+        Some(member) => {
+            ranges(bytes).iter().filter_map(|packed| range::unpack(member, packed)).collect()
+        }
         None => range::unpack(ty, bytes).into_iter().collect(),
     }
 }
@@ -83,7 +85,7 @@ const UNEXPECTED_END: &str = "Unexpected end of input.";
 
 /// The length of the range that a text starts with, or the detail of an error.
 fn range_length(text: &str) -> std::result::Result<usize, &'static str> {
-    if text.get(..5).is_some_and(|it| it.eq_ignore_ascii_case("empty")) {
+    if text.get(..5).is_some_and(|word| word.eq_ignore_ascii_case("empty")) {
         return Ok(5);
     }
     if text.starts_with(|c| c != '[' && c != '(') {

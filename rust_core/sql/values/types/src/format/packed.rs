@@ -2,7 +2,7 @@
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_datetime::Today;
+use phantom_datetime::DateContext;
 use phantom_memory::Meter;
 use phantom_text::characters::lower;
 use phantom_text::query::{self, Query};
@@ -40,7 +40,7 @@ pub(crate) struct TextInput<'a> {
     pub ty: TypeId,
     pub typmod: i32,
     pub meter: &'a Meter,
-    pub today: Today<'a>,
+    pub today: DateContext<'a>,
     pub locales: Locales,
 }
 
@@ -106,7 +106,7 @@ const CITEXT: Forms = Forms {
 const REFCURSOR: Forms = Forms { sort_key: None, ..CITEXT };
 
 const HSTORE: Forms = Forms {
-    is_valid: hstore::is_whole,
+    is_valid: hstore::is_valid,
     read_text: |text, _| hstore::read_text(text),
     write_text: |_, bytes, out| hstore::write_text(bytes, out),
     read_binary: |_, _, reader| hstore::read_binary(reader, validate_utf8),
@@ -115,7 +115,7 @@ const HSTORE: Forms = Forms {
 };
 
 const HALFVEC: Forms = Forms {
-    is_valid: half::is_whole,
+    is_valid: half::is_valid,
     read_text: |text, input| half::read_text(text, input.typmod),
     write_text: |_, bytes, out| vector::forms::write_text(&half::unpack(bytes), out),
     read_binary: |_, typmod, reader| half::read_binary(reader, typmod),
@@ -124,7 +124,7 @@ const HALFVEC: Forms = Forms {
 };
 
 const SPARSEVEC: Forms = Forms {
-    is_valid: sparse::is_whole,
+    is_valid: sparse::is_valid,
     read_text: |text, input| sparse::read_text(text, input.typmod),
     write_text: |_, bytes, out| Sparse::unpack(bytes).write_text(out),
     read_binary: |_, typmod, reader| sparse::read_binary(reader, typmod),
@@ -133,7 +133,7 @@ const SPARSEVEC: Forms = Forms {
 };
 
 const TSVECTOR: Forms = Forms {
-    is_valid: |bytes| Vector::is_whole(bytes),
+    is_valid: |bytes| Vector::is_valid(bytes),
     read_text: |text, input| Ok(Datum::packed(input.ty, lexemes::read_text(text, input.meter)?)),
     write_text: |_, bytes, out| Vector::new(bytes).write_text(out),
     read_binary: |ty, _, reader| Ok(Datum::packed(ty, lexemes::read_binary(take_rest(reader))?)),
@@ -169,7 +169,7 @@ const MACADDR: Forms = Forms {
 };
 
 const BITS: Forms = Forms {
-    is_valid: bits::is_whole,
+    is_valid: bits::is_valid,
     read_text: |text, input| bits::fit(&bits::read_text(text)?, (input.ty, input.typmod), false),
     write_text: |_, bytes, out| {
         out.extend(bits::unpack(bytes).map(|bit| if bit { '1' } else { '0' }));
@@ -246,6 +246,8 @@ const LTXTQUERY: Forms = LQUERY;
 
 /// The end of a label sorts before any character.
 const LTREE: Forms = Forms {
-    sort_key: Some(|bytes| bytes.iter().map(|it| if *it == b'.' { 1 } else { *it }).collect()),
+    sort_key: Some(|bytes| {
+        bytes.iter().map(|byte| if *byte == b'.' { 1 } else { *byte }).collect()
+    }),
     ..LQUERY
 };

@@ -19,7 +19,7 @@ const INFINITE: u8 = 8;
 /// are adjacent if they share a cut.
 #[derive(Clone, Debug)]
 pub struct Cut {
-    /// NULL stands for all values.
+    /// The value at the cut. NULL makes it a cut before or after all values.
     pub value: Datum,
     /// Whether the cut is just after the value.
     pub is_after: bool,
@@ -41,21 +41,21 @@ impl Cut {
         if self.value.is_null() { 2 * u8::from(self.is_after) } else { 1 }
     }
 
-    /// Among discrete values, the cut after one is written as the cut before the next.
+    /// For a discrete type, rewrites the cut after a value as the cut before the next value.
     fn canonical(self) -> Result<Self> {
         let overflow = sqlstate::NUMERIC_VALUE_OUT_OF_RANGE;
         let (next, code, name) = match self.value {
-            Datum::Int4(it) if self.is_after => {
-                (it.checked_add(1).map(Datum::Int4), overflow, "integer")
+            Datum::Int4(value) if self.is_after => {
+                (value.checked_add(1).map(Datum::Int4), overflow, "integer")
             }
-            Datum::Int8(it) if self.is_after => {
-                (it.checked_add(1).map(Datum::Int8), overflow, "bigint")
+            Datum::Int8(value) if self.is_after => {
+                (value.checked_add(1).map(Datum::Int8), overflow, "bigint")
             }
-            Datum::Date(it)
-                if self.is_after && ![DATE_INFINITY, DATE_NEGATIVE_INFINITY].contains(&it) =>
+            Datum::Date(days)
+                if self.is_after && ![DATE_INFINITY, DATE_NEGATIVE_INFINITY].contains(&days) =>
             {
                 (
-                    date_in_range(i64::from(it) + 1).then_some(Datum::Date(it + 1)),
+                    date_in_range(i64::from(days) + 1).then_some(Datum::Date(days + 1)),
                     sqlstate::DATETIME_FIELD_OVERFLOW,
                     "date",
                 )
@@ -171,7 +171,7 @@ pub(super) fn read_text(
 
     let trimmed = text.trim_matches(is_space);
     if let Some((_, rest)) =
-        trimmed.split_at_checked(5).filter(|it| it.0.eq_ignore_ascii_case("empty"))
+        trimmed.split_at_checked(5).filter(|(word, _)| word.eq_ignore_ascii_case("empty"))
     {
         return if rest.is_empty() {
             pack(ty, None)
@@ -183,15 +183,15 @@ pub(super) fn read_text(
     // Split the literal. An omitted bound is infinite, unlike a quoted empty one.
     let mut letters = trimmed.chars().peekable();
     let open = letters
-        .next_if(|it| "[(".contains(*it))
+        .next_if(|letter| "[(".contains(*letter))
         .ok_or_else(|| malformed("Missing left parenthesis or bracket."))?;
     let mut bound = |ends: &str, otherwise| -> Result<(Option<String>, char)> {
-        let is_given = letters.peek().is_none_or(|it| !DELIMITERS.contains(*it));
+        let is_given = letters.peek().is_none_or(|letter| !DELIMITERS.contains(*letter));
         let text = field_text(&mut letters, DELIMITERS)
             .ok_or_else(|| malformed("Unexpected end of input."))?;
         Ok((
             is_given.then_some(text),
-            letters.next_if(|it| ends.contains(*it)).ok_or_else(|| malformed(otherwise))?,
+            letters.next_if(|letter| ends.contains(*letter)).ok_or_else(|| malformed(otherwise))?,
         ))
     };
     let (lower, _) = bound(",", "Missing comma after lower bound.")?;
@@ -200,8 +200,9 @@ pub(super) fn read_text(
         return Err(malformed("Junk after right parenthesis or bracket."));
     }
 
-    let value =
-        |text: Option<String>| text.map_or(Ok(Datum::Null), |it| read(subtype(ty), NO_TYPMOD, &it));
+    let value = |text: Option<String>| {
+        text.map_or(Ok(Datum::Null), |text| read(subtype(ty), NO_TYPMOD, &text))
+    };
     pack(
         ty,
         Some([

@@ -48,7 +48,7 @@ pub fn show_stored(text: &str, format: &SessionFormat) -> String {
         shown += before;
         rest = after;
 
-        let literal = quoted.strip_prefix('\'').and_then(|it| it.strip_suffix('\''));
+        let literal = quoted.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\''));
         let cast = after.strip_prefix("::").filter(|_| !before.ends_with('E'));
         let Some((literal, cast)) = literal.zip(cast) else {
             shown += quoted;
@@ -67,7 +67,7 @@ pub fn show_stored(text: &str, format: &SessionFormat) -> String {
     if text.starts_with(BOUND) { shown } else { format.requoted(shown) }
 }
 
-/// A constant in a session's format; `None` if its stored text serves.
+/// A constant in a session's format; `None` if its stored text can be shown unchanged.
 fn show_constant(text: &str, type_name: &str, format: &SessionFormat) -> Option<String> {
     let ty = TypeId::from_oid(catalog_view::read(TypeId::REGTYPE, type_name, &format.names).ok()?)?;
     // The unit of an interval without one comes from its cast's modifier.
@@ -82,14 +82,14 @@ fn show_constant(text: &str, type_name: &str, format: &SessionFormat) -> Option<
             database: Arc::default(),
             server_version: Arc::default(),
             meter: Meter::folding(),
-            draws: VolatileState::default(),
+            volatile_state: VolatileState::default(),
         };
         let mut shown = String::new();
         write_text(&read_stored(ty, NO_TYPMOD, text, &cx).ok()?.0, format, &mut shown);
         Some(shown)
     };
     // A 'now' that an earlier release stored has no fixed value.
-    shown_at(0).filter(|it| shown_at(-1).as_ref() == Some(it))
+    shown_at(0).filter(|text_now| shown_at(-1).as_ref() == Some(text_now))
 }
 
 /// Whether an interval ends as `write_text` ends it: with a unit, or with a whole time.
@@ -101,7 +101,8 @@ fn is_written_interval(text: &str) -> bool {
 fn type_length(text: &str) -> usize {
     let mut rest = text;
     loop {
-        rest = rest.trim_start_matches(|it: char| it.is_alphanumeric() || "_$.".contains(it));
+        rest = rest
+            .trim_start_matches(|letter: char| letter.is_alphanumeric() || "_$.".contains(letter));
         if !rest.starts_with('"') {
             break;
         }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_datetime::{
-    Today, fit_instant, read_date, read_instant, read_interval, read_time, read_timestamp,
+    DateContext, fit_instant, read_date, read_instant, read_interval, read_time, read_timestamp,
     write_interval,
 };
 
@@ -93,17 +93,17 @@ fn read_with(
     cx: &EvalContext,
     resolve: fn(TypeId, &str, &CatalogView) -> Result<u32>,
 ) -> Result<(Datum, bool)> {
-    let asked = Cell::new(false);
-    let today = || Today {
+    let can_change = Cell::new(false);
+    let today = || DateContext {
         now: cx.transaction_time,
-        asked: &asked,
+        has_used_now: &can_change,
         zone: &cx.format.time_zone,
         order: cx.format.date_order,
     };
     let read_part = |ty, typmod, text: &str| {
         let (value, is_single_use) = read_with(ty, typmod, text, cx, resolve)?;
         // A label inside a row is not among the statement's dependencies.
-        asked.set(asked.get() || is_single_use || TypeId::user_type(ty).is_some());
+        can_change.set(can_change.get() || is_single_use || TypeId::user_type(ty).is_some());
         Ok(value)
     };
     let value = match ty {
@@ -149,7 +149,7 @@ fn read_with(
             let number = resolve(ty, text, &cx.format.names)?;
             // The name may later refer to a different relation or user-defined type.
             let is_users = ty == TypeId::REGTYPE && number >= FIRST_USER_OID;
-            asked.set(asked.get() || ty == TypeId::REGCLASS || is_users);
+            can_change.set(can_change.get() || ty == TypeId::REGCLASS || is_users);
             Datum::Registered(ty, number)
         }
         _ if ty.is_array() => {
@@ -160,7 +160,7 @@ fn read_with(
         _ if ty.is_row() => crate::record::forms::read_text(ty, text, cx, &read_part)?,
         _ => panic!("no value has type {ty}"),
     };
-    Ok((value, asked.get()))
+    Ok((value, can_change.get()))
 }
 
 /// Bytes from a client as text: valid UTF-8 without NUL, else 22021.
@@ -176,6 +176,7 @@ pub fn validate_utf8(bytes: &[u8]) -> Result<&str> {
         }
     };
     let rest = &bytes[valid..];
+    // The error shows as many bytes as the first invalid one announces for its character.
     let len = match rest.first() {
         Some(byte) if byte & 0xE0 == 0xC0 => 2,
         Some(byte) if byte & 0xF0 == 0xE0 => 3,

@@ -16,23 +16,23 @@ pub enum Change<'a> {
 }
 
 /// Applies a change at `path`, which must not be empty.
-pub fn change(whole: Json<'_>, path: &[&str], change: Change<'_>) -> Result<Vec<u8>> {
-    let is_empty = matches!(whole.view(), View::Array(items) if items.len() == 0);
+pub fn change(document: Json<'_>, path: &[&str], change: Change<'_>) -> Result<Vec<u8>> {
+    let is_empty = matches!(document.view(), View::Array(items) if items.is_empty());
     if is_empty && matches!(change, Change::Remove | Change::Set(_, false)) {
-        return Ok(whole.bytes().to_vec());
+        return Ok(document.bytes().to_vec());
     }
-    at_step(whole, path, (0, change))
+    at_step(document, path, (0, change))
 }
 
 fn at_step(
-    whole: Json<'_>,
+    document: Json<'_>,
     path: &[&str],
-    (depth, wanted): (usize, Change<'_>),
+    (depth, operation): (usize, Change<'_>),
 ) -> Result<Vec<u8>> {
     let step = path[depth];
     let is_last = depth + 1 == path.len();
-    match whole.view() {
-        View::Object(members) => in_object(members, path, (depth, wanted)),
+    match document.view() {
+        View::Object(members) => in_object(members, path, (depth, operation)),
         View::Array(items) => {
             let Some(number) = index(step) else {
                 let message =
@@ -46,33 +46,33 @@ fn at_step(
             let mut elements: Vec<Vec<u8>> =
                 items.iter().map(|item| item.bytes().to_vec()).collect();
             let is_there = (0..count).contains(&at);
-            let place = at.clamp(0, count) as usize;
-            match wanted {
+            let position = at.clamp(0, count) as usize;
+            match operation {
                 _ if !is_last => {
                     if is_there {
                         let inner = items.get(at).expect("the item exists");
-                        elements[place] = at_step(inner, path, (depth + 1, wanted))?;
+                        elements[position] = at_step(inner, path, (depth + 1, operation))?;
                     }
                 }
-                Change::Set(value, _) if is_there => elements[place] = value.bytes().to_vec(),
-                Change::Set(value, true) => elements.insert(place, value.bytes().to_vec()),
+                Change::Set(value, _) if is_there => elements[position] = value.bytes().to_vec(),
+                Change::Set(value, true) => elements.insert(position, value.bytes().to_vec()),
                 Change::Insert(value, is_behind) => {
-                    let place = place + usize::from(is_behind && is_there);
-                    elements.insert(place, value.bytes().to_vec());
+                    let position = position + usize::from(is_behind && is_there);
+                    elements.insert(position, value.bytes().to_vec());
                 }
-                Change::Remove if is_there => drop(elements.remove(place)),
+                Change::Remove if is_there => drop(elements.remove(position)),
                 Change::Set(_, false) | Change::Remove => {}
             }
             Ok(array(&elements))
         }
-        _ => Ok(whole.bytes().to_vec()),
+        _ => Ok(document.bytes().to_vec()),
     }
 }
 
 fn in_object(
     members: Members<'_>,
     path: &[&str],
-    (depth, wanted): (usize, Change<'_>),
+    (depth, operation): (usize, Change<'_>),
 ) -> Result<Vec<u8>> {
     let step = path[depth];
     let found = members.get(step);
@@ -84,8 +84,8 @@ fn in_object(
 
     // Recurse until the last step. A missing key on the way changes nothing.
     let is_last = depth + 1 == path.len();
-    let changed = match (found, wanted) {
-        (Some(inner), _) if !is_last => Some(at_step(inner, path, (depth + 1, wanted))?),
+    let changed = match (found, operation) {
+        (Some(inner), _) if !is_last => Some(at_step(inner, path, (depth + 1, operation))?),
         (None, _) if !is_last => None,
         (Some(_), Change::Set(value, _))
         | (None, Change::Set(value, true) | Change::Insert(value, _)) => {
@@ -103,7 +103,7 @@ fn in_object(
     Ok(object(kept))
 }
 
-fn no_scalar(whole: Json<'_>, what: &str) -> Result<()> {
+fn reject_scalar(whole: Json<'_>, what: &str) -> Result<()> {
     if !whole.is_scalar() {
         return Ok(());
     }
@@ -112,7 +112,7 @@ fn no_scalar(whole: Json<'_>, what: &str) -> Result<()> {
 
 /// `jsonb - text[]`: removes the members with these keys, or the equal strings from an array.
 pub fn without(whole: Json<'_>, names: &[&str]) -> Result<Vec<u8>> {
-    no_scalar(whole, "delete from")?;
+    reject_scalar(whole, "delete from")?;
     Ok(match whole.view() {
         View::Object(members) => {
             let kept = members.iter().filter(|(name, _)| !names.contains(name));
@@ -129,7 +129,7 @@ pub fn without(whole: Json<'_>, names: &[&str]) -> Result<Vec<u8>> {
 
 /// `jsonb - number`
 pub fn without_element(whole: Json<'_>, number: i32) -> Result<Vec<u8>> {
-    no_scalar(whole, "delete from")?;
+    reject_scalar(whole, "delete from")?;
     let View::Array(items) = whole.view() else {
         let message = "cannot delete from object using integer index";
         return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
@@ -142,7 +142,7 @@ pub fn without_element(whole: Json<'_>, number: i32) -> Result<Vec<u8>> {
 
 /// `jsonb #- path`
 pub fn without_path(whole: Json<'_>, path: &[&str]) -> Result<Vec<u8>> {
-    no_scalar(whole, "delete path in")?;
+    reject_scalar(whole, "delete path in")?;
     if path.is_empty() { Ok(whole.bytes().to_vec()) } else { change(whole, path, Change::Remove) }
 }
 

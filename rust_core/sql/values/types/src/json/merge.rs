@@ -10,7 +10,7 @@ use super::{Json, View, array, object};
 pub fn contains(whole: Json<'_>, part: Json<'_>, meter: &Meter) -> Result<bool> {
     match (whole.view(), part.view()) {
         (View::Array(items), _) if part.is_scalar() => is_among(items.iter(), part, meter),
-        _ => within(whole, part, meter),
+        _ => contains_nested(whole, part, meter),
     }
 }
 
@@ -23,12 +23,12 @@ fn is_among<'a>(
     Ok(items.any(|item| item.is_scalar() && item.compare(part).is_eq()))
 }
 
-fn within(whole: Json<'_>, part: Json<'_>, meter: &Meter) -> Result<bool> {
+fn contains_nested(whole: Json<'_>, part: Json<'_>, meter: &Meter) -> Result<bool> {
     match (whole.view(), part.view()) {
         (View::Object(whole), View::Object(part)) => {
             for (name, value) in part.iter() {
                 let found = whole.get(name);
-                if !found.map_or(Ok(false), |found| within(found, value, meter))? {
+                if !found.map_or(Ok(false), |found| contains_nested(found, value, meter))? {
                     return Ok(false);
                 }
             }
@@ -42,7 +42,7 @@ fn within(whole: Json<'_>, part: Json<'_>, meter: &Meter) -> Result<bool> {
                 } else {
                     for item in whole.iter().filter(|item| !item.is_scalar()) {
                         meter.spend(1)?;
-                        is_there = is_there || within(item, wanted, meter)?;
+                        is_there = is_there || contains_nested(item, wanted, meter)?;
                     }
                 }
                 if !is_there {

@@ -73,14 +73,19 @@ pub struct Members<'a> {
     values: Items<'a>,
 }
 
-const WHOLE: &str = "the bytes were checked when they were read";
+const VALIDATED: &str = "the bytes were checked when they were read";
 
 fn number(bytes: &[u8], at: usize) -> usize {
-    let bytes = bytes.get(at * 4..at * 4 + 4).expect(WHOLE);
+    let bytes = bytes.get(at * 4..at * 4 + 4).expect(VALIDATED);
     u32::from_le_bytes(bytes.try_into().expect("four bytes")) as usize
 }
 
 impl<'a> Items<'a> {
+    /// Whether there are no elements.
+    pub fn is_empty(self) -> bool {
+        self.len() == 0
+    }
+
     /// The number of elements.
     pub fn len(self) -> usize {
         self.ends.len() / 4
@@ -88,7 +93,7 @@ impl<'a> Items<'a> {
 
     fn at(self, at: usize) -> &'a [u8] {
         let start = if at == 0 { 0 } else { number(self.ends, at - 1) };
-        self.bytes.get(start..number(self.ends, at)).expect(WHOLE)
+        self.bytes.get(start..number(self.ends, at)).expect(VALIDATED)
     }
 
     /// The element at index `at`. A negative index counts from the end.
@@ -104,13 +109,18 @@ impl<'a> Items<'a> {
 }
 
 impl<'a> Members<'a> {
+    /// Whether there are no members.
+    pub fn is_empty(self) -> bool {
+        self.len() == 0
+    }
+
     /// The number of members.
     pub fn len(self) -> usize {
         self.names.len()
     }
 
     fn name(self, at: usize) -> &'a str {
-        std::str::from_utf8(self.names.at(at)).expect(WHOLE)
+        std::str::from_utf8(self.names.at(at)).expect(VALIDATED)
     }
 
     /// The names and values of the members, in their stored order.
@@ -156,13 +166,13 @@ impl<'a> Json<'a> {
 
     /// The kind and the contents of the outermost value.
     pub fn view(self) -> View<'a> {
-        let (tag, rest) = self.0.split_first().expect(WHOLE);
+        let (tag, rest) = self.0.split_first().expect(VALIDATED);
         match *tag {
             NULL => View::Null,
             FALSE => View::Bool(false),
             TRUE => View::Bool(true),
-            STRING => View::String(std::str::from_utf8(rest).expect(WHOLE)),
-            NUMBER => View::Number(Numeric::read_stored(rest).expect(WHOLE)),
+            STRING => View::String(std::str::from_utf8(rest).expect(VALIDATED)),
+            NUMBER => View::Number(Numeric::read_stored(rest).expect(VALIDATED)),
             ARRAY => {
                 let (ends, bytes) = rest[4..].split_at(number(rest, 0) * 4);
                 View::Array(Items { ends, bytes })
@@ -211,7 +221,7 @@ impl<'a> Json<'a> {
     /// array before all), containers by their length first.
     pub fn compare(self, other: Self) -> Ordering {
         let rank = |json: Self| match json.view() {
-            View::Array(items) if items.len() == 0 => 0,
+            View::Array(items) if items.is_empty() => 0,
             View::Null => 1,
             View::String(_) => 2,
             View::Number(_) => 3,
@@ -301,19 +311,20 @@ fn write_ends(lengths: impl Iterator<Item = usize>, out: &mut Vec<u8>) {
 }
 
 /// Whether stored bytes are a well-formed value, at every depth.
-pub fn is_whole(bytes: &[u8], depth: usize) -> bool {
+pub fn is_valid(bytes: &[u8], depth: usize) -> bool {
     let Some((tag, rest)) = bytes.split_first() else { return false };
     match *tag {
         NULL | FALSE | TRUE => rest.is_empty(),
         STRING => std::str::from_utf8(rest).is_ok(),
         NUMBER => Numeric::read_stored(rest).is_some(),
-        ARRAY | OBJECT if depth < DEPTH_MAX => is_whole_container(*tag, rest, depth).is_some(),
+        ARRAY | OBJECT if depth < DEPTH_MAX => validate_container(*tag, rest, depth).is_some(),
         _ => false,
     }
 }
 
-fn is_whole_container(tag: u8, bytes: &[u8], depth: usize) -> Option<()> {
+fn validate_container(tag: u8, bytes: &[u8], depth: usize) -> Option<()> {
     let count = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
+    // An array has one table of end offsets. An object has two: for its names and its values.
     let mut rest = &bytes[4..];
     let mut tables = Vec::with_capacity(2);
     for _ in 0..if tag == OBJECT { 2 } else { 1 } {
@@ -327,6 +338,8 @@ fn is_whole_container(tag: u8, bytes: &[u8], depth: usize) -> Option<()> {
     if total != rest.len() || !tables.iter().all(|ends| is_ascending(ends)) {
         return None;
     }
+
+    // The names of an object must be valid texts, sorted and distinct.
     if let [ends, _] = tables[..] {
         let names;
         (names, rest) = rest.split_at(if count == 0 { 0 } else { number(ends, count - 1) });
@@ -338,7 +351,7 @@ fn is_whole_container(tag: u8, bytes: &[u8], depth: usize) -> Option<()> {
         }
     }
     let values = Items { ends: tables.last()?, bytes: rest };
-    (0..count).all(|at| is_whole(values.at(at), depth + 1)).then_some(())
+    (0..count).all(|at| is_valid(values.at(at), depth + 1)).then_some(())
 }
 
 /// The error of a document that nests too deeply.
@@ -351,7 +364,7 @@ pub fn too_deep() -> Error {
 mod tests {
     use super::*;
 
-    fn made(text: &str) -> Vec<u8> {
+    fn encoded(text: &str) -> Vec<u8> {
         parse(text).unwrap()
     }
 
@@ -363,7 +376,7 @@ mod tests {
 
     #[test]
     fn the_bytes_are_as_drawn() {
-        let object = made(r#"{"b": [true, null], "a": "x"}"#);
+        let object = encoded(r#"{"b": [true, null], "a": "x"}"#);
         let names = [6, 2, 0, 0, 0, 1, 0, 0, 0, 2, 0, 0, 0];
         let values = [2, 0, 0, 0, 17, 0, 0, 0, b'a', b'b', 3, b'x'];
         let array = [5, 2, 0, 0, 0, 1, 0, 0, 0, 2, 0, 0, 0, 2, 0];
@@ -372,19 +385,22 @@ mod tests {
 
     #[test]
     fn members_are_sorted_and_the_last_of_a_name_counts() {
-        assert_eq!(shown(&made(r#"{"bb":1,"c":2,"a":3,"c":4}"#)), r#"{"a": 3, "c": 4, "bb": 1}"#);
+        assert_eq!(
+            shown(&encoded(r#"{"bb":1,"c":2,"a":3,"c":4}"#)),
+            r#"{"a": 3, "c": 4, "bb": 1}"#
+        );
     }
 
     #[test]
     fn damaged_bytes_are_no_value_and_never_a_panic() {
-        let whole = made(r#"{"a":[1,2.5,{"b":"x"}],"cc":{},"d":[[]]}"#);
-        assert!(is_whole(&whole, 0));
+        let whole = encoded(r#"{"a":[1,2.5,{"b":"x"}],"cc":{},"d":[[]]}"#);
+        assert!(is_valid(&whole, 0));
         for at in 0..whole.len() {
-            assert!(!is_whole(&whole[..at], 0), "cut at {at}");
+            assert!(!is_valid(&whole[..at], 0), "cut at {at}");
             for damage in [0, 1, 5, 6, 0x7F, 0xFF] {
                 let mut copy = whole.clone();
                 copy[at] = damage;
-                if is_whole(&copy, 0) {
+                if is_valid(&copy, 0) {
                     shown(&copy);
                 }
             }

@@ -69,7 +69,7 @@ impl<'a> Tokens<'a> {
     }
 
     /// The start and end offsets of the last token.
-    pub fn place(&self) -> (usize, usize) {
+    pub fn last_span(&self) -> (usize, usize) {
         (self.start, self.at)
     }
 
@@ -77,6 +77,10 @@ impl<'a> Tokens<'a> {
     ///
     /// # Errors
     /// `22P02` for an invalid token.
+    #[allow(
+        clippy::should_implement_trait,
+        reason = "the end is a token, and an error has no successor"
+    )]
     pub fn next(&mut self) -> Result<Token<'a>> {
         let bytes = self.text.as_bytes();
         while bytes.get(self.at).is_some_and(|byte| is_space(*byte)) {
@@ -124,7 +128,7 @@ impl<'a> Tokens<'a> {
                 Some(b'"') => break,
                 Some(b'\\') => self.escape()?,
                 Some(byte @ 0..=0x1F) => {
-                    return Err(wrong(format!(
+                    return Err(syntax_error(format!(
                         "Character with value 0x{byte:02x} must be escaped."
                     )));
                 }
@@ -145,13 +149,13 @@ impl<'a> Tokens<'a> {
             let digits = rest.as_bytes().get(1..5);
             if !digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit)) {
                 let detail = "\"\\u\" must be followed by four hexadecimal digits.";
-                return Err(wrong(detail));
+                return Err(syntax_error(detail));
             }
             self.at += 6;
             return Ok(());
         }
         if !matches!(letter, '"' | '\\' | '/' | 'b' | 'f' | 'n' | 'r' | 't') {
-            return Err(wrong(format!("Escape sequence \"\\{letter}\" is invalid.")));
+            return Err(syntax_error(format!("Escape sequence \"\\{letter}\" is invalid.")));
         }
         self.at += 2;
         Ok(())
@@ -186,15 +190,15 @@ impl<'a> Tokens<'a> {
     }
 
     fn invalid(&self) -> Error {
-        wrong(format!("Token \"{}\" is invalid.", self.last()))
+        syntax_error(format!("Token \"{}\" is invalid.", self.last()))
     }
 
     /// The error for an unexpected token.
     fn expected(&self, what: &str, found: Token<'_>) -> Error {
         if found == Token::End {
-            return wrong("The input string ended unexpectedly.");
+            return syntax_error("The input string ended unexpectedly.");
         }
-        wrong(format!("Expected {what}, but found \"{}\".", self.last()))
+        syntax_error(format!("Expected {what}, but found \"{}\".", self.last()))
     }
 
     fn end(&mut self) -> Result<()> {
@@ -204,31 +208,31 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// Parses the value that starts with `first`. Returns its encoding if `wanted`.
-    pub fn value(&mut self, first: Token<'a>, depth: usize, wanted: bool) -> Result<Vec<u8>> {
+    /// Parses the value that starts with `first`. Returns its encoding if `encodes`.
+    pub fn value(&mut self, first: Token<'a>, depth: usize, encodes: bool) -> Result<Vec<u8>> {
         if depth > DEPTH_MAX {
             return Err(too_deep());
         }
-        let made = |view: &View<'_>| if wanted { scalar(view) } else { Vec::new() };
+        let encode = |view: &View<'_>| if encodes { scalar(view) } else { Vec::new() };
         Ok(match first {
-            Token::Null => made(&View::Null),
-            Token::True => made(&View::Bool(true)),
-            Token::False => made(&View::Bool(false)),
-            Token::Number(text) if wanted => scalar(&View::Number(Numeric::parse(text)?)),
-            Token::String(quoted) if wanted => scalar(&View::String(&unquoted(quoted)?)),
+            Token::Null => encode(&View::Null),
+            Token::True => encode(&View::Bool(true)),
+            Token::False => encode(&View::Bool(false)),
+            Token::Number(text) if encodes => scalar(&View::Number(Numeric::parse(text)?)),
+            Token::String(quoted) if encodes => scalar(&View::String(&unquoted(quoted)?)),
             Token::Number(_) | Token::String(_) => Vec::new(),
-            Token::Sign('[') => self.array(depth, wanted)?,
-            Token::Sign('{') => self.object(depth, wanted)?,
+            Token::Sign('[') => self.array(depth, encodes)?,
+            Token::Sign('{') => self.object(depth, encodes)?,
             other => return Err(self.expected("JSON value", other)),
         })
     }
 
-    fn array(&mut self, depth: usize, wanted: bool) -> Result<Vec<u8>> {
+    fn array(&mut self, depth: usize, encodes: bool) -> Result<Vec<u8>> {
         let mut elements = Vec::new();
         let mut next = self.next()?;
         while next != Token::Sign(']') {
-            let element = self.value(next, depth + 1, wanted)?;
-            if wanted {
+            let element = self.value(next, depth + 1, encodes)?;
+            if encodes {
                 elements.push(element);
             }
             next = match self.next()? {
@@ -240,10 +244,10 @@ impl<'a> Tokens<'a> {
                 return Err(self.expected("JSON value", next));
             }
         }
-        Ok(if wanted { array(&elements) } else { Vec::new() })
+        Ok(if encodes { array(&elements) } else { Vec::new() })
     }
 
-    fn object(&mut self, depth: usize, wanted: bool) -> Result<Vec<u8>> {
+    fn object(&mut self, depth: usize, encodes: bool) -> Result<Vec<u8>> {
         let mut members = Vec::new();
         let mut next = self.next()?;
         let mut what = "string or \"}\"";
@@ -254,8 +258,8 @@ impl<'a> Tokens<'a> {
                 return Err(self.expected("\":\"", colon));
             }
             let first = self.next()?;
-            let value = self.value(first, depth + 1, wanted)?;
-            if wanted {
+            let value = self.value(first, depth + 1, encodes)?;
+            if encodes {
                 members.push((unquoted(name)?, value));
             }
             next = match self.next()? {
@@ -265,7 +269,7 @@ impl<'a> Tokens<'a> {
             };
             what = "string";
         }
-        Ok(if wanted { object(members) } else { Vec::new() })
+        Ok(if encodes { object(members) } else { Vec::new() })
     }
 }
 
@@ -278,7 +282,7 @@ pub fn unquoted(quoted: &str) -> Result<String> {
     let mut out = String::with_capacity(inner.len());
     let mut characters = inner.chars();
     let mut high: Option<u32> = None;
-    let lone = || wrong("Unicode low surrogate must follow a high surrogate.");
+    let lone = || syntax_error("Unicode low surrogate must follow a high surrogate.");
 
     // `high` holds a high surrogate until its low one, which must follow directly.
     while let Some(c) = characters.next() {
@@ -300,7 +304,7 @@ pub fn unquoted(quoted: &str) -> Result<String> {
                 match (high.take(), code) {
                     (Some(_), 0xD800..=0xDBFF) => {
                         let detail = "Unicode high surrogate must not follow a high surrogate.";
-                        return Err(wrong(detail));
+                        return Err(syntax_error(detail));
                     }
                     (None, 0xD800..=0xDBFF) => high = Some(code),
                     (Some(high), 0xDC00..=0xDFFF) => {
@@ -326,7 +330,7 @@ pub fn unquoted(quoted: &str) -> Result<String> {
     if high.is_some() { Err(lone()) } else { Ok(out) }
 }
 
-fn wrong(detail: impl Into<String>) -> Error {
+fn syntax_error(detail: impl Into<String>) -> Error {
     let message = "invalid input syntax for type json";
     Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
 }

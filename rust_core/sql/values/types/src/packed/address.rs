@@ -67,17 +67,19 @@ impl Address {
         u128::MAX >> (128 - self.width)
     }
 
-    /// The bits behind its mask.
+    /// The bits after its mask.
     pub fn host_bits(self) -> u128 {
         self.all_bits().checked_shr(self.mask.into()).unwrap_or(0)
     }
 
     /// The address with all host bits cleared.
+    #[must_use]
     pub fn network(self) -> Self {
         Self { number: self.number & !self.host_bits(), ..self }
     }
 
     /// The address with all host bits set.
+    #[must_use]
     pub fn broadcast(self) -> Self {
         Self { number: self.number | self.host_bits(), ..self }
     }
@@ -97,7 +99,7 @@ impl Address {
         }
     }
 
-    /// Its text. The mask of a single host is left out, unless it `has_mask`.
+    /// Its text. The mask of a single host is left out, unless `has_mask` is set.
     pub fn text(self, has_mask: bool) -> String {
         if has_mask || self.mask < self.width {
             format!("{}/{}", self.host(), self.mask)
@@ -106,7 +108,7 @@ impl Address {
         }
     }
 
-    /// The text of a network without the parts behind its mask.
+    /// The text of a network without the parts after its mask.
     pub fn abbreviated(self) -> String {
         if self.width == 32 {
             let octets = self.octets().into_iter().take(self.mask.div_ceil(8).max(1).into());
@@ -117,8 +119,9 @@ impl Address {
         let groups = &all[..self.mask.div_ceil(16).max(2).into()];
         let zeros = |at: &usize| groups[*at..].iter().take_while(|group| **group == 0).count();
         let start = (0..groups.len()).rev().max_by_key(zeros).filter(|at| zeros(at) > 0);
-        let joined =
-            |of: &[u16]| of.iter().map(|it| format!("{it:x}")).collect::<Vec<_>>().join(":");
+        let joined = |part: &[u16]| {
+            part.iter().map(|group| format!("{group:x}")).collect::<Vec<_>>().join(":")
+        };
         match start {
             _ if groups.len() == all.len() && matches!(self.number >> 32, 0 | 0xFFFF) => {
                 self.text(true)
@@ -137,7 +140,8 @@ impl Address {
     fn read_v4(text: &str, mask: Option<u8>, is_network: bool) -> Option<Self> {
         let hex = text.strip_prefix("0x").or(text.strip_prefix("0X")).filter(|_| is_network);
         let mut octets: Vec<u8> = if let Some(digits) = hex {
-            let digit = |it: Option<&u8>| it.map_or(Some(0), |it| char::from(*it).to_digit(16));
+            let digit =
+                |byte: Option<&u8>| byte.map_or(Some(0), |byte| char::from(*byte).to_digit(16));
             let octet = |pair: &[u8]| Some((digit(pair.first())? << 4 | digit(pair.get(1))?) as u8);
             digits.as_bytes().chunks(2).map(octet).collect::<Option<_>>()?
         } else {
@@ -171,8 +175,9 @@ impl Address {
             let number = host.parse::<Ipv6Addr>().ok()?.into();
             Some(Self { width: 128, number, mask: mask.unwrap_or(128) })
         };
-        let address =
-            read().filter(|it| it.mask <= it.width).ok_or_else(|| invalid_input(ty, text))?;
+        let address = read()
+            .filter(|address| address.mask <= address.width)
+            .ok_or_else(|| invalid_input(ty, text))?;
         if ty == TypeId::CIDR && address != address.network() {
             let message = format!("invalid cidr value: \"{text}\"");
             return Err(Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, message)
@@ -183,6 +188,7 @@ impl Address {
 
     /// Appends its family, its mask, whether it is a `cidr`, and its length and bytes.
     pub fn write_binary(self, ty: TypeId, out: &mut Vec<u8>) {
+        // PostgreSQL's binary form has the family 2 for IPv4, and 3 for IPv6.
         let family = if self.width == 32 { 2 } else { 3 };
         out.extend([family, self.mask, u8::from(ty == TypeId::CIDR), self.width / 8]);
         out.extend(self.octets());
@@ -216,7 +222,8 @@ pub(crate) fn write_mac(bytes: &[u8], out: &mut String) {
 pub(crate) fn read_mac(text: &str) -> Result<Vec<u8>> {
     let separator = text.chars().find(|c| ":-.".contains(*c)).unwrap_or(':');
     let groups: Vec<&str> = text.trim().split(separator).collect();
-    let is_hex = |group: &&str| !group.is_empty() && group.bytes().all(|it| it.is_ascii_hexdigit());
+    let is_hex =
+        |group: &&str| !group.is_empty() && group.bytes().all(|byte| byte.is_ascii_hexdigit());
     let is_even = groups.iter().all(|group| group.len() * groups.len() == 2 * MAC_BYTES);
     match (groups.len(), separator) {
         _ if !groups.iter().all(is_hex) => Err(invalid_input(TypeId::MACADDR, text)),

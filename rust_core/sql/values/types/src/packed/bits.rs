@@ -1,7 +1,7 @@
 //! `bit` and `bit varying`.
 //!
-//! A value is packed as groups of seven bits, each in a byte whose highest bit is set, and then the
-//! number of unused bits in the last group, turned. A string thus sorts before all that it begins.
+//! A value is packed as groups of seven bits, each in a byte whose highest bit is set, and then the number of
+//! used bits in the last group. A bit string thus sorts before all strings of which it is a prefix.
 
 use phantom_base::{Error, Result, SqlState, sqlstate};
 
@@ -25,7 +25,7 @@ pub fn groups(packed: &[u8]) -> &[u8] {
     &packed[..packed.len() - 1]
 }
 
-pub(crate) fn is_whole(packed: &[u8]) -> bool {
+pub(crate) fn is_valid(packed: &[u8]) -> bool {
     packed.split_last().is_some_and(|(last, groups)| {
         let least = if groups.is_empty() { 7 } else { 1 };
         (least..=7).contains(last) && groups.iter().all(|group| *group >= GROUP)
@@ -54,22 +54,23 @@ pub fn pack(bits: impl IntoIterator<Item = bool>) -> Vec<u8> {
 }
 
 /// The value of type `bit` with these bits.
-pub fn made(bits: impl IntoIterator<Item = bool>) -> Datum {
+pub fn bit_datum(bits: impl IntoIterator<Item = bool>) -> Datum {
     Datum::packed(TypeId::BIT, pack(bits))
 }
 
 /// Applies a type modifier. Only an explicit cast may cut a value, or pad a `bit` with zeros.
 pub fn fit(packed: &[u8], (ty, typmod): (TypeId, i32), is_explicit: bool) -> Result<Datum> {
-    let own = len(packed);
-    let wanted =
-        usize::try_from(typmod).ok().filter(|it| *it < own || *it > own && ty == TypeId::BIT);
+    let actual = len(packed);
+    let wanted = usize::try_from(typmod)
+        .ok()
+        .filter(|length| *length < actual || *length > actual && ty == TypeId::BIT);
     match wanted {
         None => Ok(Datum::packed(ty, packed)),
         Some(wanted) if is_explicit => {
             Ok(Datum::packed(ty, pack(unpack(packed).chain(std::iter::repeat(false)).take(wanted))))
         }
         Some(_) if ty == TypeId::BIT => {
-            let message = format!("bit string length {own} does not match type bit({typmod})");
+            let message = format!("bit string length {actual} does not match type bit({typmod})");
             Err(Error::new(LENGTH_MISMATCH, message))
         }
         Some(_) => {

@@ -12,7 +12,7 @@ pub fn pack<K: AsRef<str>, V: AsRef<str>>(
     pairs: impl IntoIterator<Item = (K, Option<V>)>,
 ) -> Datum {
     let scalar = |value: Option<V>| {
-        json::scalar(&value.as_ref().map_or(View::Null, |it| View::String(it.as_ref())))
+        json::scalar(&value.as_ref().map_or(View::Null, |text| View::String(text.as_ref())))
     };
     let mut members: Vec<_> = pairs.into_iter().map(|(key, value)| (key, scalar(value))).collect();
     members.reverse();
@@ -40,8 +40,8 @@ pub(crate) fn comparison_key(bytes: &[u8]) -> Vec<u8> {
     key
 }
 
-pub(crate) fn is_whole(bytes: &[u8]) -> bool {
-    json::is_whole(bytes, 0) && Json::new(bytes).kind() == "object"
+pub(crate) fn is_valid(bytes: &[u8]) -> bool {
+    json::is_valid(bytes, 0) && Json::new(bytes).kind() == "object"
 }
 
 /// The error of a key that is NULL.
@@ -65,7 +65,7 @@ pub fn write_text(bytes: &[u8], out: &mut String) {
 pub(crate) fn write_binary(bytes: &[u8], out: &mut Vec<u8>) {
     out.extend((unpack(bytes).len() as u32).to_be_bytes());
     for text in unpack(bytes).flat_map(|(key, value)| [Some(key), value]) {
-        out.extend(text.map_or(-1, |it| it.len() as i32).to_be_bytes());
+        out.extend(text.map_or(-1, |text| text.len() as i32).to_be_bytes());
         out.extend(text.unwrap_or_default().as_bytes());
     }
 }
@@ -77,7 +77,7 @@ pub(crate) fn read_binary(
     let count = reader.i32_be().map_err(|_| too_short())?.cast_unsigned();
     let mut text = || {
         let length = usize::try_from(reader.i32_be().map_err(|_| too_short())?).ok();
-        length.map(|it| validate(reader.take(it).map_err(|_| too_short())?)).transpose()
+        length.map(|length| validate(reader.take(length).map_err(|_| too_short())?)).transpose()
     };
     (0..count)
         .map(|_| Ok((text()?.ok_or_else(null_key)?, text()?)))
@@ -113,7 +113,7 @@ fn read_pair(rest: &mut &str) -> Option<(String, Option<String>)> {
     if !rest.is_empty() {
         *rest = rest.strip_prefix(',')?.trim_start_matches(is_space);
     }
-    Some((key, Some(value).filter(|it| is_quoted || !it.eq_ignore_ascii_case("null"))))
+    Some((key, Some(value).filter(|word| is_quoted || !word.eq_ignore_ascii_case("null"))))
 }
 
 /// Reads a word and the space after it. Without quotes, it ends at a space or at `end`.
@@ -125,7 +125,7 @@ fn read_word(rest: &mut &str, end: char) -> Option<String> {
     }
     while is_quoted
         || word.is_empty()
-        || letters.as_str().starts_with(|it| it != end && !is_space(it))
+        || letters.as_str().starts_with(|letter| letter != end && !is_space(letter))
     {
         match letters.next()? {
             '"' if is_quoted => break,

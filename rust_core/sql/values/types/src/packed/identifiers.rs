@@ -53,11 +53,12 @@ pub(crate) fn read_tid(text: &str) -> Result<Datum> {
         let (offset, key) = offset.split_once(",x").unwrap_or((offset, ""));
         let byte = |at| u8::from_str_radix(key.get(at..at + 2)?, 16).ok();
         let key: Vec<u8> = (0..key.len()).step_by(2).map(byte).collect::<Option<_>>()?;
-        let signed = |it: &str| match it {
+        let signed = |digits: &str| match digits {
             "" => Some(0),
-            _ => it.trim_start_matches(is_space).parse::<i64>().ok(),
+            _ => digits.trim_start_matches(is_space).parse::<i64>().ok(),
         };
-        let block = signed(block).filter(|it| (i32::MIN.into()..=u32::MAX.into()).contains(it))?;
+        let block =
+            signed(block).filter(|block| (i32::MIN.into()..=u32::MAX.into()).contains(block))?;
         let offset = u16::try_from(signed(offset)?).ok()?;
         Some([(block as u32).to_be_bytes().as_slice(), &offset.to_be_bytes(), &key].concat())
     };
@@ -90,7 +91,7 @@ impl Snapshot {
             && xmax as u32 != 0
             && xmin <= xmax
             && running.is_sorted()
-            && running.iter().all(|it| (xmin..xmax).contains(it));
+            && running.iter().all(|id| (xmin..xmax).contains(id));
         is_valid.then_some(Self { xmin, xmax, running })
     }
 

@@ -44,7 +44,7 @@ impl Money {
             match (letter, letter.to_digit(10)) {
                 (_, Some(digit)) if decimals != Some(2) => {
                     cents = (cents * 10 + i128::from(digit)).min(u64::MAX.into());
-                    decimals = decimals.map(|it| it + 1);
+                    decimals = decimals.map(|count| count + 1);
                 }
                 ('.', _) if decimals.is_none() => decimals = Some(0),
                 (',', _) => {}

@@ -93,7 +93,7 @@ pub enum CastContext {
 
 /// How a cast is done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CastHow {
+pub enum CastMethod {
     /// The value stays as it is.
     Binary,
     /// Calls this procedure with the value. A cast from a type to itself also passes the type
@@ -112,7 +112,7 @@ pub struct CastRow {
     /// `castcontext`
     pub context: CastContext,
     /// `castmethod` and `castfunc`
-    pub how: CastHow,
+    pub how: CastMethod,
 }
 
 /// The rest of a line, whose fields are separated by spaces.
@@ -187,8 +187,8 @@ pub static CASTS: LazyLock<Vec<CastRow>> = LazyLock::new(|| {
                 _ => CastContext::Explicit,
             },
             how: match fields.word() {
-                "b" => CastHow::Binary,
-                "f" => CastHow::Function(fields.oid()),
+                "b" => CastMethod::Binary,
+                "f" => CastMethod::Function(fields.oid()),
                 _ => return None,
             },
         })

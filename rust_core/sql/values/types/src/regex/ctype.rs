@@ -36,26 +36,26 @@ impl Ctype {
 
     /// A pattern without its mark, and its classes.
     pub fn split(pattern: &str) -> (&str, Self) {
-        let marked = |it: Self| Some((pattern.strip_suffix(it.mark())?, it));
+        let marked = |ctype: Self| Some((pattern.strip_suffix(ctype.mark())?, ctype));
         marked(Self::Ascii).or_else(|| marked(Self::Icu)).unwrap_or((pattern, Self::Libc))
     }
 
     /// The lower and the upper case of a letter that has another case.
     pub(super) fn cases(self, c: char) -> Option<[char; 2]> {
-        Some(cases_of(c)).filter(|it| *it != [c; 2] && (self != Self::Ascii || c.is_ascii()))
+        Some(cases_of(c)).filter(|pair| *pair != [c; 2] && (self != Self::Ascii || c.is_ascii()))
     }
 
     /// The cases of a range's letters that lie outside it.
     pub(super) fn cases_outside(self, range: RangeInclusive<char>) -> impl Iterator<Item = char> {
         // Only the first two planes have letters with cases.
         static LETTERS: LazyLock<Set<char>> = LazyLock::new(|| {
-            ('A'..'\u{20000}').filter(|it| Ctype::Libc.cases(*it).is_some()).collect()
+            ('A'..'\u{20000}').filter(|letter| Ctype::Libc.cases(*letter).is_some()).collect()
         });
         LETTERS
             .range(range.clone())
-            .filter_map(move |it| self.cases(*it))
+            .filter_map(move |letter| self.cases(*letter))
             .flatten()
-            .filter(move |it| !range.contains(it))
+            .filter(move |letter| !range.contains(letter))
     }
 
     /// The members of `\d`, `\s` or `\w`, and whether the class is negated.

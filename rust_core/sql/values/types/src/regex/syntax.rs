@@ -10,7 +10,7 @@ use std::str::Chars;
 use phantom_base::{Error, Result, sqlstate};
 
 use super::ctype::Ctype;
-use super::tree::{Around, Count, Kind, Node, Preference};
+use super::tree::{Count, Lookaround, Node, NodeKind, Preference};
 
 /// The largest count in a `{m,n}` quantifier, as in PostgreSQL.
 const REPETITIONS_MAX: u32 = 255;
@@ -74,13 +74,13 @@ impl Flags {
 
 /// A pattern translated into the library's syntax.
 #[derive(Debug)]
-pub struct Written {
+pub struct TranslatedPattern {
     /// The pattern.
     pub pattern: String,
     /// The parsed expression.
     pub tree: Node,
     /// The lookaround constraints. Each follows those inside it.
-    pub arounds: Vec<Around<Node>>,
+    pub lookarounds: Vec<Lookaround<Node>>,
     /// The flags, with the embedded options applied.
     pub flags: Flags,
     /// The number of capture groups.
@@ -93,7 +93,7 @@ pub struct Written {
 ///
 /// # Errors
 /// `2201B` for an invalid pattern, `0A000` for an unsupported feature.
-pub fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
+pub fn write(pattern: &str, mut flags: Flags) -> Result<TranslatedPattern> {
     let (mut rest, ctype) = Ctype::split(pattern);
     if let Some(literal) = rest.strip_prefix("***=") {
         (rest, flags.is_literal) = (literal, true);
@@ -111,8 +111,8 @@ pub fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
         out: String::new(),
         groups: 0,
         open_groups: Vec::new(),
-        arounds: Vec::new(),
-        is_in_around: false,
+        lookarounds: Vec::new(),
+        is_in_lookaround: false,
         ctype,
     };
     // A literal has neither groups nor preferences, so it needs no tree.
@@ -125,10 +125,10 @@ pub fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
             return Err(invalid("parentheses () not balanced"));
         }
     }
-    Ok(Written {
+    Ok(TranslatedPattern {
         pattern: writer.out,
         tree,
-        arounds: writer.arounds,
+        lookarounds: writer.lookarounds,
         flags,
         groups: writer.groups,
         ctype,
@@ -167,8 +167,8 @@ struct Writer<'a> {
     out: String,
     groups: usize,
     open_groups: Vec<usize>,
-    arounds: Vec<Around<Node>>,
-    is_in_around: bool,
+    lookarounds: Vec<Lookaround<Node>>,
+    is_in_lookaround: bool,
     ctype: Ctype,
 }
 
@@ -207,7 +207,7 @@ impl Writer<'_> {
         };
         if self.ctype == Ctype::Libc {
             self.out.push_str(of_library);
-            return Ok(Node::new(Kind::Constraint(of_library.to_owned()), None));
+            return Ok(Node::new(NodeKind::Constraint(of_library.to_owned()), None));
         }
         let rest = std::mem::replace(&mut self.rest, lookaround.chars().peekable());
         let node = self.atom(0);
@@ -216,8 +216,8 @@ impl Writer<'_> {
     }
 
     fn escaped(&mut self, c: char) {
-        let means_more = "\\.+*?()|[]{}^$#&-~".contains(c);
-        if means_more {
+        let is_special = "\\.+*?()|[]{}^$#&-~".contains(c);
+        if is_special {
             self.out.push('\\');
         }
         self.out.push(c);
@@ -251,7 +251,7 @@ impl Writer<'_> {
         if branches.len() == 1 {
             return Ok(branches.remove(0));
         }
-        Ok(Node::new(Kind::Alternation(branches), Some(Preference::Longest)))
+        Ok(Node::new(NodeKind::Alternation(branches), Some(Preference::Longest)))
     }
 
     fn branch(&mut self, depth: usize) -> Result<Node> {
@@ -259,7 +259,7 @@ impl Writer<'_> {
         loop {
             self.skip();
             if matches!(self.rest.peek(), None | Some('|' | ')')) {
-                return Ok(Node::new(Kind::Sequence(items), None));
+                return Ok(Node::new(NodeKind::Sequence(items), None));
             }
             let start = self.out.len();
             let atom = self.atom(depth)?;
@@ -272,7 +272,7 @@ impl Writer<'_> {
     fn quantifier(&mut self, atom: Node, start: usize) -> Result<Node> {
         let Some((least, most, is_fixed)) = self.repetitions()? else { return Ok(atom) };
         let count = Count { least, most };
-        if matches!(atom.kind, Kind::Constraint(_) | Kind::Around(_)) {
+        if matches!(atom.kind, NodeKind::Constraint(_) | NodeKind::Around(_)) {
             return Err(invalid("quantifier operand invalid"));
         }
         let is_shortest = self.rest.next_if_eq(&'?').is_some();
@@ -293,7 +293,10 @@ impl Writer<'_> {
             return Ok(Node::empty());
         }
         let preference = if is_shortest { Preference::Shortest } else { Preference::Longest };
-        Ok(Node::new(Kind::Repetition(count, Box::new(atom)), (!is_fixed).then_some(preference)))
+        Ok(Node::new(
+            NodeKind::Repetition(count, Box::new(atom)),
+            (!is_fixed).then_some(preference),
+        ))
     }
 
     /// Parses `*`, `+`, `?`, `{m}`, `{m,}` or `{m,n}`. Returns the minimum, the maximum, and
@@ -348,7 +351,7 @@ impl Writer<'_> {
     }
 
     /// The node for the translation that was written from `start` on.
-    fn leaf(&self, kind: fn(String) -> Kind, start: usize) -> Node {
+    fn leaf(&self, kind: fn(String) -> NodeKind, start: usize) -> Node {
         Node::new(kind(self.out[start..].to_owned()), None)
     }
 
@@ -369,11 +372,11 @@ impl Writer<'_> {
             '.' => self.out.push_str(if self.flags.stops_at_line { "[^\\n]" } else { "(?s:.)" }),
             '^' => {
                 self.out.push_str(if self.flags.anchors_lines { "(?m:^)" } else { "\\A" });
-                return Ok(self.leaf(Kind::Constraint, start));
+                return Ok(self.leaf(NodeKind::Constraint, start));
             }
             '$' => {
                 self.out.push_str(if self.flags.anchors_lines { "(?m:$)" } else { "\\z" });
-                return Ok(self.leaf(Kind::Constraint, start));
+                return Ok(self.leaf(NodeKind::Constraint, start));
             }
             '\\' => return self.escape(),
             '*' | '+' | '?' => return Err(invalid("quantifier operand invalid")),
@@ -382,7 +385,7 @@ impl Writer<'_> {
             }
             c => self.literal(c),
         }
-        Ok(self.leaf(Kind::Character, start))
+        Ok(self.leaf(NodeKind::Character, start))
     }
 
     fn group(&mut self, depth: usize) -> Result<Node> {
@@ -391,18 +394,22 @@ impl Writer<'_> {
             return match self.rest.next() {
                 Some(':') if !is_behind => self.enclosed("(?:", depth),
                 Some(sign @ ('=' | '!')) => {
-                    let was_in_around = std::mem::replace(&mut self.is_in_around, true);
+                    let was_in_around = std::mem::replace(&mut self.is_in_lookaround, true);
                     let operand = self.enclosed("(?:", depth)?;
-                    self.is_in_around = was_in_around;
-                    self.arounds.push(Around { operand, is_behind, is_negated: sign == '!' });
-                    Ok(Node::new(Kind::Around(self.arounds.len() - 1), None))
+                    self.is_in_lookaround = was_in_around;
+                    self.lookarounds.push(Lookaround {
+                        operand,
+                        is_behind,
+                        is_negated: sign == '!',
+                    });
+                    Ok(Node::new(NodeKind::Around(self.lookarounds.len() - 1), None))
                 }
                 _ => Err(invalid("quantifier operand invalid")),
             };
         }
 
         // Parentheses in a constraint capture nothing.
-        if self.is_in_around {
+        if self.is_in_lookaround {
             return self.enclosed("(?:", depth);
         }
         self.groups += 1;
@@ -410,7 +417,7 @@ impl Writer<'_> {
         self.open_groups.push(number);
         let inner = self.enclosed("(", depth)?;
         self.open_groups.pop();
-        Ok(Node::new(Kind::Group(number, Box::new(inner)), None))
+        Ok(Node::new(NodeKind::Group(number, Box::new(inner)), None))
     }
 
     /// Parses up to a closing parenthesis.
@@ -427,9 +434,10 @@ impl Writer<'_> {
     /// Parses a back reference after its backslash. Several digits that name no group are octal instead.
     fn reference(&mut self) -> Result<Option<usize>> {
         let digits: String = self.rest.clone().take_while(char::is_ascii_digit).collect();
-        let is_reference = |it: &usize| !digits.starts_with('0') && *it <= self.groups.max(9);
+        let is_reference =
+            |number: &usize| !digits.starts_with('0') && *number <= self.groups.max(9);
         let Some(number) = digits.parse().ok().filter(is_reference) else { return Ok(None) };
-        if self.is_in_around || number > self.groups || self.open_groups.contains(&number) {
+        if self.is_in_lookaround || number > self.groups || self.open_groups.contains(&number) {
             return Err(invalid("invalid backreference number"));
         }
         self.rest.nth(digits.len() - 1);
@@ -438,19 +446,19 @@ impl Writer<'_> {
 
     fn escape(&mut self) -> Result<Node> {
         if let Some(number) = self.reference()? {
-            return Ok(Node::new(Kind::Reference(number), None));
+            return Ok(Node::new(NodeKind::Reference(number), None));
         }
         let start = self.out.len();
         let next = self.rest.next().ok_or_else(|| invalid("invalid escape \\ sequence"))?;
-        let place = match next {
+        let anchor = match next {
             'A' => "\\A",
             'Z' => "\\z",
             'm' | 'M' | 'y' | 'Y' => return self.word_boundary(next),
             _ => "",
         };
-        if !place.is_empty() {
-            self.out.push_str(place);
-            return Ok(self.leaf(Kind::Constraint, start));
+        if !anchor.is_empty() {
+            self.out.push_str(anchor);
+            return Ok(self.leaf(NodeKind::Constraint, start));
         }
         if let Some((class, is_negated)) = self.ctype.escaped_class(next) {
             self.out.push_str(if is_negated { "[^" } else { "[" });
@@ -460,7 +468,7 @@ impl Writer<'_> {
             let c = self.character(next)?;
             self.literal(c);
         }
-        Ok(self.leaf(Kind::Character, start))
+        Ok(self.leaf(NodeKind::Character, start))
     }
 
     /// The character that an escape stands for.

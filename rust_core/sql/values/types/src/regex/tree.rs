@@ -20,7 +20,7 @@ pub struct Count {
 
 /// The operator of a subexpression, with its operands.
 #[derive(Debug)]
-pub enum Kind {
+pub enum NodeKind {
     /// A character or a class, in the library's syntax.
     Character(String),
     /// An anchor or a word boundary, in the library's syntax.
@@ -41,7 +41,7 @@ pub enum Kind {
 
 /// A lookahead or lookbehind constraint.
 #[derive(Debug)]
-pub struct Around<T> {
+pub struct Lookaround<T> {
     /// The expression that must match beside the position.
     pub operand: T,
     /// Whether the match must end at the position, instead of starting there.
@@ -54,7 +54,7 @@ pub struct Around<T> {
 #[derive(Debug)]
 pub struct Node {
     /// The operator and its operands.
-    pub kind: Kind,
+    pub kind: NodeKind,
     /// `None` if it has no quantifier or alternation that could choose.
     pub preference: Option<Preference>,
     /// Whether both preferences occur in it.
@@ -67,25 +67,30 @@ pub struct Node {
 
 impl Node {
     /// A node without a preference of its own takes the first one among its children.
-    pub fn new(kind: Kind, own: Option<Preference>) -> Self {
+    pub fn new(kind: NodeKind, own: Option<Preference>) -> Self {
         let children = match &kind {
-            Kind::Character(_) | Kind::Constraint(_) | Kind::Around(_) | Kind::Reference(_) => &[],
-            Kind::Group(_, child) | Kind::Repetition(_, child) => std::slice::from_ref(&**child),
-            Kind::Sequence(children) | Kind::Alternation(children) => children.as_slice(),
+            NodeKind::Character(_)
+            | NodeKind::Constraint(_)
+            | NodeKind::Around(_)
+            | NodeKind::Reference(_) => &[],
+            NodeKind::Group(_, child) | NodeKind::Repetition(_, child) => {
+                std::slice::from_ref(&**child)
+            }
+            NodeKind::Sequence(children) | NodeKind::Alternation(children) => children.as_slice(),
         };
         let preference = own.or_else(|| children.iter().find_map(|child| child.preference));
         let is_mixed = children.iter().any(|child| child.conflicts_with(preference));
-        let has_references =
-            matches!(kind, Kind::Reference(_)) || children.iter().any(|it| it.has_references);
+        let has_references = matches!(kind, NodeKind::Reference(_))
+            || children.iter().any(|child| child.has_references);
         let has_groups = has_references
-            || matches!(kind, Kind::Group(..))
+            || matches!(kind, NodeKind::Group(..))
             || children.iter().any(|child| child.has_groups);
         Self { kind, preference, is_mixed, has_groups, has_references }
     }
 
     /// The expression that matches only the empty text.
     pub fn empty() -> Self {
-        Self::new(Kind::Sequence(Vec::new()), None)
+        Self::new(NodeKind::Sequence(Vec::new()), None)
     }
 
     /// Whether it mixes preferences, by itself or together with `other`.
@@ -105,7 +110,7 @@ impl Node {
     pub fn has_perl_groups(&self) -> bool {
         match &self.kind {
             _ if !self.has_groups => true,
-            Kind::Sequence(items) => items.iter().all(|item| item.is_flat() && !item.is_mixed),
+            NodeKind::Sequence(items) => items.iter().all(|item| item.is_flat() && !item.is_mixed),
             _ => false,
         }
     }
@@ -113,11 +118,11 @@ impl Node {
     /// Whether it has no alternation, and repeats only single characters.
     fn is_flat(&self) -> bool {
         match &self.kind {
-            Kind::Character(_) | Kind::Constraint(_) => true,
-            Kind::Group(_, child) => child.is_flat(),
-            Kind::Sequence(items) => items.iter().all(Self::is_flat),
-            Kind::Alternation(_) | Kind::Around(_) | Kind::Reference(_) => false,
-            Kind::Repetition(_, child) => matches!(child.kind, Kind::Character(_)),
+            NodeKind::Character(_) | NodeKind::Constraint(_) => true,
+            NodeKind::Group(_, child) => child.is_flat(),
+            NodeKind::Sequence(items) => items.iter().all(Self::is_flat),
+            NodeKind::Alternation(_) | NodeKind::Around(_) | NodeKind::Reference(_) => false,
+            NodeKind::Repetition(_, child) => matches!(child.kind, NodeKind::Character(_)),
         }
     }
 }

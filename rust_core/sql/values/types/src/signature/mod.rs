@@ -15,10 +15,10 @@ use crate::{TypeId, postgres};
 
 /// The first OID of procedures that PostgreSQL lacks. PostgreSQL reserves this range for
 /// development and never assigns it.
-pub const FIRST_OF_OURS: u32 = 9000;
+pub const FIRST_PHANTOM_OID: u32 = 9000;
 
 /// The first OID that PostgreSQL assigns in initdb. Ours are below it.
-pub const FIRST_OF_INITDB: u32 = 10_000;
+pub const FIRST_INITDB_OID: u32 = 10_000;
 
 /// A procedure's volatility: what its result depends on besides its arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -128,12 +128,15 @@ impl Signature {
 
     /// Whether PostgreSQL has the function without an extension.
     pub fn is_of_postgres(&self) -> bool {
-        !(FIRST_OF_OURS..FIRST_OF_INITDB).contains(&self.oid)
+        !(FIRST_PHANTOM_OID..FIRST_INITDB_OID).contains(&self.oid)
     }
 
     /// The declared type of its VARIADIC parameter.
     pub fn variadic(&self) -> Option<TypeId> {
-        self.args.last().copied().filter(|_| self.parameters.iter().any(|it| it.is_variadic))
+        self.args
+            .last()
+            .copied()
+            .filter(|_| self.parameters.iter().any(|parameter| parameter.is_variadic))
     }
 
     /// Whether a bound call may have several values for the last parameter. For a VARIADIC
@@ -143,16 +146,16 @@ impl Signature {
     }
 
     /// The feature word that a node needs to run the function.
-    pub fn additions(&self) -> u64 {
+    pub fn required_features(&self) -> u64 {
         let columns = self.columns.iter().map(|(_, ty)| ty);
         let result = (self.kind != FunctionKind::Set).then_some(&self.ret);
         let types = self.args.iter().chain(columns).chain(result);
-        types.fold(self.properties.since.bits(), |bits, ty| bits | ty.additions())
+        types.fold(self.properties.since.bits(), |bits, ty| bits | ty.required_features())
     }
 }
 
 /// All of PostgreSQL's functions, sorted by name.
-pub(crate) static OF_POSTGRES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
+pub(crate) static POSTGRES_FUNCTIONS: LazyLock<Vec<Signature>> = LazyLock::new(|| {
     let parse = |line: &'static str| {
         let (oid, declaration) = line.split_once(' ')?;
         parse::declaration(oid.parse().ok()?, declaration)
@@ -163,13 +166,13 @@ pub(crate) static OF_POSTGRES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
 
 /// The signatures with a name, of a list that is sorted by name.
 pub fn named<'a>(sorted: &'a [Signature], name: &str) -> &'a [Signature] {
-    let rest = &sorted[sorted.partition_point(|it| it.name < name)..];
-    &rest[..rest.partition_point(|it| it.name == name)]
+    let rest = &sorted[sorted.partition_point(|signature| signature.name < name)..];
+    &rest[..rest.partition_point(|signature| signature.name == name)]
 }
 
 /// PostgreSQL's functions of a name, whether or not they are supported.
 pub fn postgres_overloads(name: &str) -> &'static [Signature] {
-    named(&OF_POSTGRES, name)
+    named(&POSTGRES_FUNCTIONS, name)
 }
 
 /// The definition of a built-in function, aggregate or window function.
@@ -254,7 +257,7 @@ impl<B> Builtin<B> {
         let found = match self.oid {
             Some(oid) => parse::declaration(oid, self.text),
             None => parse::reference(self.text).and_then(|(name, types)| {
-                postgres_overloads(name).iter().find(|it| it.args == types).copied()
+                postgres_overloads(name).iter().find(|overload| overload.args == types).copied()
             }),
         };
         let found = found.unwrap_or_else(|| panic!("unknown or invalid signature {}", self.text));
@@ -269,8 +272,8 @@ mod tests {
     #[test]
     fn a_function_needs_the_level_that_brought_it() {
         let function = builtin("abs(int4)", ());
-        assert_eq!(function.resolve().additions(), 0);
-        let needed = function.since(ReleaseLevel::CURRENT).resolve().additions();
+        assert_eq!(function.resolve().required_features(), 0);
+        let needed = function.since(ReleaseLevel::CURRENT).resolve().required_features();
         assert_eq!(ReleaseLevel::of(needed), ReleaseLevel::CURRENT);
     }
 }

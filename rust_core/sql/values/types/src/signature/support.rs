@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use phantom_base::Set;
 
-use super::{OF_POSTGRES, Signature, parse};
+use super::{POSTGRES_FUNCTIONS, Signature, parse};
 use crate::{TypeId, postgres};
 
 /// The types of extensions, each with the start of its functions' names. New ones go last, which keeps the OIDs.
@@ -47,7 +47,7 @@ fn of_extension_type((ty, start): (TypeId, &str)) -> impl Iterator<Item = (u32, 
         format!("{start}send({name}) -> bytea"),
     ];
     let oids = extension_type_functions(ty).expect("the type is listed");
-    oids.into_iter().zip(declarations.map(|it| &*it.leak()))
+    oids.into_iter().zip(declarations.map(|text| &*text.leak()))
 }
 
 /// The support functions, such as the input functions of types.
@@ -73,5 +73,5 @@ pub static SUPPORT_FUNCTIONS: LazyLock<Vec<Signature>> = LazyLock::new(|| {
         .into_iter()
         .chain(EXTENSION_TYPES.into_iter().flat_map(of_extension_type))
         .map(|(oid, text)| parse::declaration(oid, text).expect("the declaration is valid"));
-    OF_POSTGRES.iter().filter(is_support).copied().chain(installed).collect()
+    POSTGRES_FUNCTIONS.iter().filter(is_support).copied().chain(installed).collect()
 });

@@ -25,10 +25,10 @@ pub const FIRST_USER_OID: u32 = 16_384;
 
 /// The bits that are set in the OID of a composite type. Objects are numbered below them.
 const COMPOSITE_BITS: u32 = 3 << 29;
-/// Of those, the bit that is set in the OID of a domain.
+/// The one of `COMPOSITE_BITS` that is set in the OID of a domain.
 const DOMAIN_BIT: u32 = 1 << 30;
 
-/// See `TypeId::shown_oid`.
+/// The amount that `TypeId::shown_oid` adds to the stored OIDs of vector types.
 const SHOWN_OFFSET: u32 = 6_000;
 
 /// The modifier of a type without one.
@@ -36,7 +36,7 @@ pub const NO_TYPMOD: i32 = -1;
 
 /// The pseudo-schema in which stored expressions name user-defined types by OID. Users cannot
 /// create a schema with this prefix.
-pub const KEPT_SCHEMA: &str = "pg_type";
+pub const STORED_TYPE_SCHEMA: &str = "pg_type";
 
 /// The offset that PostgreSQL adds to lengths in type modifiers, historically the size of a header.
 const HEADER: i32 = 4;
@@ -123,12 +123,12 @@ impl TypeId {
     /// `record[]`
     pub const RECORD_ARRAY: Self = Self(2287);
 
-    fn known(self) -> &'static Record {
+    fn expect_record(self) -> &'static Record {
         self.record().unwrap_or_else(|| panic!("type {} is not a known type", self.0))
     }
 
-    /// The OID that clients see. Drivers take any below 10,000 for one of PostgreSQL's own types, but descriptors
-    /// store such numbers for vectors.
+    /// The OID that clients see. Drivers take any OID below 10,000 for one of PostgreSQL's own types, but
+    /// descriptors store such OIDs for the vector types, so those are shifted.
     pub fn shown_oid(self) -> u32 {
         if self.has_vectors() { self.0 + SHOWN_OFFSET } else { self.0 }
     }
@@ -136,7 +136,7 @@ impl TypeId {
     /// The inverse of `shown_oid`. A stored OID stays as it is.
     pub fn of_shown(oid: u32) -> Self {
         Some(Self(oid.wrapping_sub(SHOWN_OFFSET)))
-            .filter(|it| it.has_vectors())
+            .filter(|ty| ty.has_vectors())
             .unwrap_or(Self(oid))
     }
 
@@ -147,7 +147,7 @@ impl TypeId {
 
     /// The type with this `typname` (`int4`, not `integer`; the parser has mapped the latter).
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().chain(Self::PSEUDO).find(|ty| ty.known().name == name)
+        Self::ALL.into_iter().chain(Self::PSEUDO).find(|ty| ty.expect_record().name == name)
     }
 
     /// The type of an extension with this name. `ruvector` is another name for `vector`.
@@ -186,33 +186,33 @@ impl TypeId {
             "time" => Some(Self::TIME),
             "timestamp" => Some(Self::TIMESTAMP),
             _ => Self::from_name(joined)
-                .or_else(|| Self::ALL.into_iter().find(|ty| ty.known().sql_name == joined)),
+                .or_else(|| Self::ALL.into_iter().find(|ty| ty.expect_record().sql_name == joined)),
         }
     }
 
     /// `pg_type.typname`.
     pub fn name(self) -> &'static str {
-        self.known().name
+        self.expect_record().name
     }
 
     /// The name in messages: `format_type(oid, NULL)`.
     pub fn sql_name(self) -> &'static str {
-        self.known().sql_name
+        self.expect_record().sql_name
     }
 
     /// `pg_type.typlen`: bytes, or -1 where it varies (-2 for `unknown`).
     pub fn length(self) -> i16 {
-        self.known().length
+        self.expect_record().length
     }
 
     /// `pg_type.typcategory`.
     pub fn category(self) -> Category {
-        self.known().category
+        self.expect_record().category
     }
 
     /// Whether the type is the preferred one of its category.
     pub fn is_preferred(self) -> bool {
-        self.known().is_preferred
+        self.expect_record().is_preferred
     }
 
     /// Whether values of the type are text.
@@ -230,7 +230,8 @@ impl TypeId {
         self.0 & (COMPOSITE_BITS | 1) == COMPOSITE_BITS
     }
 
-    /// Whether it is a domain or the array of one. No value has such a type: a domain's have its base type.
+    /// Whether it is a domain or the array of one. No value has such a type: the values of a domain have its
+    /// base type.
     pub const fn is_domain(self) -> bool {
         self.0 & COMPOSITE_BITS == DOMAIN_BIT
     }
@@ -280,12 +281,12 @@ impl TypeId {
         matches!(self, Self::FLOAT4 | Self::FLOAT8)
     }
 
-    /// The name with its modifier: `format_type(oid, typmod)`. A user-defined type is named by OID,
-    /// as in stored expressions (`CatalogView::named`).
+    /// The name with its modifier: `format_type(oid, typmod)`. A user-defined type is named by OID, as in
+    /// stored expressions (`CatalogView::with_object_names`).
     pub fn format(self, typmod: i32) -> String {
-        if let Some(of) = self.user_type() {
+        if let Some(element_type) = self.user_type() {
             let array = if self.is_array() { "[]" } else { "" };
-            return format!("{KEPT_SCHEMA}.\"{}\"{array}", of.0);
+            return format!("{STORED_TYPE_SCHEMA}.\"{}\"{array}", element_type.0);
         }
         if typmod < 0 {
             return self.sql_name().to_owned();
@@ -309,8 +310,8 @@ impl TypeId {
         }
     }
 
-    /// Packs the modifiers that were written behind a type's name. Fails with 22023 when one is out
-    /// of range, 42601 when the type takes none.
+    /// Packs the modifiers that were written after a type's name. Fails with 22023 when one is out of range,
+    /// 42601 when the type takes none.
     pub fn pack_typmod(self, modifiers: &[i32]) -> Result<i32> {
         if modifiers.is_empty() {
             return Ok(NO_TYPMOD);

@@ -251,7 +251,7 @@ impl TypeId {
     }
 
     /// The feature word that a node needs to handle its values.
-    pub fn additions(self) -> u64 {
+    pub fn required_features(self) -> u64 {
         self.record().map_or(0, |record| record.since.bits())
     }
 
@@ -261,7 +261,7 @@ impl TypeId {
             && self.0 != Self::VOID.0
     }
 
-    /// The types that have their own operator classes, with these.
+    /// The types that have their own operator classes, each with its class.
     pub fn operator_classes() -> impl Iterator<Item = (Self, OperatorClass)> {
         LISTED.iter().filter_map(|ty| Some((*ty, ty.record()?.class?)))
     }
@@ -283,7 +283,7 @@ impl TypeId {
 
     /// The range type with bounds of this type.
     pub fn range(self) -> Option<Self> {
-        LISTED.iter().copied().find(|it| it.subtype() == Some(self))
+        LISTED.iter().copied().find(|ty| ty.subtype() == Some(self))
     }
 
     /// The type of a multirange's ranges; `None` for other types.
@@ -298,7 +298,7 @@ impl TypeId {
 
     /// The multirange type of this range type.
     pub fn multirange(self) -> Option<Self> {
-        LISTED.iter().copied().find(|it| it.member_range() == Some(self))
+        LISTED.iter().copied().find(|ty| ty.member_range() == Some(self))
     }
 
     /// Whether its values, or its elements, have an equality operator.
@@ -323,48 +323,49 @@ impl TypeId {
 
     /// Whether an extension provides it, or its element type.
     pub fn is_of_extension(self) -> bool {
-        built_in(self).is_some_and(|it| it.is_of_extension)
+        built_in(self).is_some_and(|record| record.is_of_extension)
     }
 
     /// Whether its values are `Datum::Packed`, and are not rows.
     pub fn is_packed(self) -> bool {
-        built_in(self).is_some_and(|it| it.is_packed)
+        built_in(self).is_some_and(|record| record.is_packed)
     }
 
     /// Whether values are numbers that print as names: OID alias types and enums.
     pub fn is_registered(self) -> bool {
-        built_in(self).is_some_and(|it| it.is_oid_alias) || self.is_enum()
+        built_in(self).is_some_and(|record| record.is_oid_alias) || self.is_enum()
     }
 
     /// Whether the session's time zone affects its values, elements or bounds.
     pub fn is_zoned(self) -> bool {
-        built_in(self).is_some_and(|it| {
-            it.is_zoned || it.element.or(it.subtype).or(it.member).is_some_and(Self::is_zoned)
+        built_in(self).is_some_and(|record| {
+            record.is_zoned
+                || record.element.or(record.subtype).or(record.member).is_some_and(Self::is_zoned)
         })
     }
 
     /// Whether `PARTITION_HASH` hashes its values as PostgreSQL does.
     pub fn is_hashable(self) -> bool {
-        built_in(self).is_some_and(|it| it.is_hashable)
+        built_in(self).is_some_and(|record| record.is_hashable)
     }
 
     /// Whether a literal always has the same value, so that a parameter can replace it.
     pub fn has_plain_input(self) -> bool {
-        built_in(self).is_some_and(|it| it.has_plain_input)
+        built_in(self).is_some_and(|record| record.has_plain_input)
     }
 
     /// Whether its text follows neither `DateStyle` nor `TimeZone`, although it is a time.
     pub fn is_styleless(self) -> bool {
-        built_in(self).is_some_and(|it| it.is_styleless)
+        built_in(self).is_some_and(|record| record.is_styleless)
     }
 
     /// Whether its binary form is text in the client's encoding, after any version byte.
     pub fn is_sent_as_text(self) -> bool {
-        built_in(self).is_some_and(|it| it.is_sent_as_text)
+        built_in(self).is_some_and(|record| record.is_sent_as_text)
     }
 
     /// Whether the type accepts type modifiers.
     pub fn has_modifiers(self) -> bool {
-        built_in(self).is_some_and(|it| it.has_modifiers)
+        built_in(self).is_some_and(|record| record.has_modifiers)
     }
 }

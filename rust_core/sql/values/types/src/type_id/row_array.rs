@@ -2,7 +2,7 @@
 
 use super::{COMPOSITE_BITS, DOMAIN_BIT};
 
-/// No other type has this bit alone.
+/// Marks the OID of such an array type. No other type has this bit without `DOMAIN_BIT`.
 const BIT: u32 = COMPOSITE_BITS & !DOMAIN_BIT;
 
 /// The array type of a table's or view's rows.

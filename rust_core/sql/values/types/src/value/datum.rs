@@ -333,9 +333,10 @@ impl PartialEq for Datum {
             (Self::Uuid(a), Self::Uuid(b)) => a == b,
             (Self::Lsn(a), Self::Lsn(b)) => a == b,
             (Self::Array(a), Self::Array(b)) => a == b,
-            (Self::Vector(a), Self::Vector(b)) => {
-                a.iter().map(|it| it.to_bits()).eq(b.iter().map(|it| it.to_bits()))
-            }
+            (Self::Vector(a), Self::Vector(b)) => a
+                .iter()
+                .map(|element| element.to_bits())
+                .eq(b.iter().map(|element| element.to_bits())),
             _ => false,
         }
     }

@@ -11,27 +11,29 @@ use std::sync::Arc;
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};
 
-use super::{DIMENSIONS_MAX, check_element, forms, renamed};
+use super::{DIMENSIONS_MAX, check_element, forms, with_type_name};
 use crate::float::write_real;
 use crate::lexical::too_short;
 use crate::{Datum, TypeId};
 
 const SIGN: u16 = 0x8000;
 const INFINITY: u16 = 0x7C00;
-/// The least positive value is the inverse of this.
+/// 2^24. The smallest positive binary16 is the reciprocal of this.
 const SUBNORMAL_SCALE: f32 = 16_777_216.0;
-/// The difference between the biases of both exponents, in the place of the shorter.
+/// The difference between the exponent biases of `f32` and binary16, shifted to the position of binary16's
+/// exponent.
 const BIAS_DIFFERENCE: u32 = (127 - 15) << 10;
 
 /// The nearest binary16, ties to even; `None` if that is infinite.
 fn narrow(value: f32) -> Option<u16> {
     let (size, bits) = (value.abs(), value.abs().to_bits());
+    // A subnormal is a multiple of 2^-24. A normal number loses 13 bits of its mantissa.
     let rounded = if size * SUBNORMAL_SCALE < 1024.0 {
         ((size * SUBNORMAL_SCALE).round_ties_even() as i32).cast_unsigned()
     } else {
         ((bits + 0xFFF + (bits >> 13 & 1)) >> 13) - BIAS_DIFFERENCE
     };
-    let rounded = u16::try_from(rounded).ok().filter(|it| *it < INFINITY)?;
+    let rounded = u16::try_from(rounded).ok().filter(|half| *half < INFINITY)?;
     Some(if value.is_sign_negative() { rounded | SIGN } else { rounded })
 }
 
@@ -46,14 +48,14 @@ fn widen(half: u16) -> f32 {
 }
 
 fn halves(packed: &[u8]) -> impl Iterator<Item = u16> {
-    let ordered = packed.as_chunks().0.iter().map(|it| u16::from_be_bytes(*it));
-    ordered.map(|it| if it & SIGN == 0 { !it } else { it ^ SIGN })
+    let ordered = packed.as_chunks().0.iter().map(|bytes| u16::from_be_bytes(*bytes));
+    ordered.map(|bits| if bits & SIGN == 0 { !bits } else { bits ^ SIGN })
 }
 
 /// Bytes that compare like a packed value: its own, with 0 in place of -0.
 pub(crate) fn sort_key(packed: &[u8]) -> Vec<u8> {
-    let ordered = packed.as_chunks().0.iter().map(|it| u16::from_be_bytes(*it));
-    ordered.flat_map(|it| if it == !SIGN { SIGN } else { it }.to_be_bytes()).collect()
+    let ordered = packed.as_chunks().0.iter().map(|bytes| u16::from_be_bytes(*bytes));
+    ordered.flat_map(|bits| if bits == !SIGN { SIGN } else { bits }.to_be_bytes()).collect()
 }
 
 /// The elements of a packed value.
@@ -91,21 +93,21 @@ pub fn computed(elements: &[f32]) -> Result<Datum> {
 }
 
 /// Whether bytes are a packed value.
-pub(crate) fn is_whole(packed: &[u8]) -> bool {
+pub(crate) fn is_valid(packed: &[u8]) -> bool {
     packed.len().is_multiple_of(2)
         && (1..=DIMENSIONS_MAX).contains(&(packed.len() / 2))
-        && halves(packed).all(|it| it & !SIGN < INFINITY)
+        && halves(packed).all(|half| half & !SIGN < INFINITY)
 }
 
 pub(crate) fn read_text(text: &str, typmod: i32) -> Result<Datum> {
-    pack(&renamed(forms::read_text(text, typmod), TypeId::HALFVEC)?)
+    pack(&with_type_name(forms::read_text(text, typmod), TypeId::HALFVEC)?)
 }
 
 pub(crate) fn read_binary(reader: &mut Reader<'_>, typmod: i32) -> Result<Datum> {
-    let count = renamed(forms::read_header(reader, typmod), TypeId::HALFVEC)?;
+    let count = with_type_name(forms::read_header(reader, typmod), TypeId::HALFVEC)?;
     let (halves, _) = reader.take(count * 2).map_err(|_| too_short())?.as_chunks();
-    let elements = halves.iter().map(|it| check_element(widen(u16::from_be_bytes(*it))));
-    pack(&renamed(elements.collect::<Result<Vec<_>>>(), TypeId::HALFVEC)?)
+    let elements = halves.iter().map(|bytes| check_element(widen(u16::from_be_bytes(*bytes))));
+    pack(&with_type_name(elements.collect::<Result<Vec<_>>>(), TypeId::HALFVEC)?)
 }
 
 pub(crate) fn write_binary(packed: &[u8], out: &mut Vec<u8>) {
@@ -123,7 +125,7 @@ mod tests {
         for half in 0..INFINITY {
             assert_eq!(narrow(widen(half)), Some(half));
             let middle = widen(half).midpoint(widen(half + 1).min(65_536.0));
-            assert_eq!(narrow(middle), Some(half + half % 2).filter(|it| *it < INFINITY));
+            assert_eq!(narrow(middle), Some(half + half % 2).filter(|even| *even < INFINITY));
         }
     }
 }

@@ -52,8 +52,8 @@ fn bad_data(message: impl Into<String>) -> Error {
     Error::new(sqlstate::DATA_EXCEPTION, message)
 }
 
-/// Makes an error about `vector` name another type.
-pub fn renamed<T>(result: Result<T>, ty: TypeId) -> Result<T> {
+/// Replaces the word `vector` in an error's message with the name of `ty`.
+pub fn with_type_name<T>(result: Result<T>, ty: TypeId) -> Result<T> {
     result.map_err(|error| {
         let message = error.message.replacen("vector", ty.sql_name(), 1);
         Error::new(error.sqlstate, message).with_detail(error.detail.clone())

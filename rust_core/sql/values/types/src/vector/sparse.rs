@@ -13,7 +13,7 @@ use std::fmt::Write as _;
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};
 
-use super::{DIMENSIONS_MAX, bad_data, check_element, check_typmod, forms, renamed};
+use super::{DIMENSIONS_MAX, bad_data, check_element, check_typmod, forms, with_type_name};
 use crate::float::write_real;
 use crate::lexical::{TO_STRING, is_space, too_short};
 use crate::type_id::SPARSE_DIMENSIONS_MAX;
@@ -27,7 +27,7 @@ const POSITIVE: u8 = 3;
 pub struct Sparse {
     /// The number of dimensions, those with zeros included.
     pub dimensions: usize,
-    /// By ascending index, from 0.
+    /// The indexes, from 0 and ascending, each with its value.
     pub elements: Vec<(u32, f32)>,
 }
 
@@ -53,7 +53,7 @@ impl Sparse {
     fn new(dimensions: usize, given: impl Iterator<Item = (i64, f32)>) -> Result<Self> {
         let mut elements: Vec<(u32, f32)> = Vec::new();
         for (index, value) in given {
-            let index = u32::try_from(index).ok().filter(|it| (*it as usize) < dimensions);
+            let index = u32::try_from(index).ok().filter(|index| (*index as usize) < dimensions);
             let index = index.ok_or_else(|| bad_data("sparsevec index out of bounds"))?;
             match elements.last().map(|last| index.cmp(&last.0)) {
                 Some(std::cmp::Ordering::Less) => {
@@ -76,7 +76,7 @@ impl Sparse {
     /// Reads the stored form.
     pub fn unpack(packed: &[u8]) -> Self {
         let (entries, end) = packed.as_chunks::<9>();
-        let word = |bytes: &[u8]| bytes.first_chunk().map_or(0, |it| u32::from_be_bytes(*it));
+        let word = |bytes: &[u8]| bytes.first_chunk().map_or(0, |chunk| u32::from_be_bytes(*chunk));
         let element = |entry: &[u8; 9]| match (entry[0], word(&entry[1..]), word(&entry[5..])) {
             (NEGATIVE, index, bits) => (index, f32::from_bits(!bits)),
             (_, index, bits) => (!index, f32::from_bits(bits)),
@@ -88,7 +88,7 @@ impl Sparse {
     /// Leaves zeros out. Fails with 54000 if too many elements remain.
     pub fn pack(&self) -> Result<Datum> {
         let mut packed = Vec::with_capacity(9 * self.elements.len() + 5);
-        for &(index, value) in self.elements.iter().filter(|it| it.1 != 0.0) {
+        for &(index, value) in self.elements.iter().filter(|(_, value)| *value != 0.0) {
             let (tag, index, bits) = if value < 0.0 {
                 (NEGATIVE, index, !value.to_bits())
             } else {
@@ -106,12 +106,15 @@ impl Sparse {
     /// The elements of two vectors in each dimension in which either has one.
     pub fn aligned(&self, other: &Self) -> (Vec<f32>, Vec<f32>) {
         let mut indexes: Vec<u32> =
-            self.elements.iter().chain(&other.elements).map(|it| it.0).collect();
+            self.elements.iter().chain(&other.elements).map(|(index, _)| *index).collect();
         indexes.sort_unstable();
         indexes.dedup();
-        let values = |of: &Self| {
-            let mut rest = of.elements.iter().peekable();
-            indexes.iter().map(|at| rest.next_if(|it| it.0 == *at).map_or(0.0, |it| it.1)).collect()
+        let values = |vector: &Self| {
+            let mut rest = vector.elements.iter().peekable();
+            indexes
+                .iter()
+                .map(|at| rest.next_if(|(index, _)| index == at).map_or(0.0, |(_, value)| *value))
+                .collect()
         };
         (values(self), values(other))
     }
@@ -128,18 +131,20 @@ impl Sparse {
     pub(crate) fn write_binary(&self, out: &mut Vec<u8>) {
         let header = [self.dimensions as u32, self.elements.len() as u32, 0];
         let (indexes, values) = (self.elements.iter(), self.elements.iter());
-        let words = indexes.map(|it| it.0).chain(values.map(|it| it.1.to_bits()));
+        let words =
+            indexes.map(|(index, _)| *index).chain(values.map(|(_, value)| value.to_bits()));
         out.extend(header.into_iter().chain(words).flat_map(u32::to_be_bytes));
     }
 }
 
 /// Whether bytes are a packed value.
-pub(crate) fn is_whole(packed: &[u8]) -> bool {
+pub(crate) fn is_valid(packed: &[u8]) -> bool {
     let Sparse { dimensions, elements } = Sparse::unpack(packed);
-    let again = Sparse::new(dimensions, elements.iter().map(|it| (it.0.into(), it.1)));
+    let rebuilt =
+        Sparse::new(dimensions, elements.iter().map(|&(index, value)| (index.into(), value)));
     (1..=SPARSE_DIMENSIONS_MAX).contains(&dimensions)
-        && elements.iter().all(|it| it.1.is_finite())
-        && matches!(again.and_then(|it| it.pack()), Ok(Datum::Packed(_, it)) if **it == *packed)
+        && elements.iter().all(|(_, value)| value.is_finite())
+        && matches!(rebuilt.and_then(|sparse| sparse.pack()), Ok(Datum::Packed(_, bytes)) if **bytes == *packed)
 }
 
 pub(crate) fn read_text(text: &str, typmod: i32) -> Result<Datum> {
@@ -147,7 +152,8 @@ pub(crate) fn read_text(text: &str, typmod: i32) -> Result<Datum> {
         let message = format!("invalid input syntax for type sparsevec: \"{text}\"");
         Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, message)
     };
-    let integer = |it: &str| it.trim_matches(is_space).parse::<i64>().map_err(|_| invalid());
+    let integer =
+        |digits: &str| digits.trim_matches(is_space).parse::<i64>().map_err(|_| invalid());
     check_count(text.matches(',').count() + 1)?;
     let Some(rest) = text.trim_start_matches(is_space).strip_prefix('{') else {
         return Err(invalid().with_detail("Vector contents must start with \"{\"."));
@@ -158,12 +164,12 @@ pub(crate) fn read_text(text: &str, typmod: i32) -> Result<Datum> {
         let (index, value) = entry.split_once(':').ok_or_else(invalid)?;
         let index = integer(index)?.saturating_sub(1);
         let value = forms::read_element(value.trim_matches(is_space)).ok_or_else(invalid)?;
-        elements.push((index, renamed(value, TypeId::SPARSEVEC)?));
+        elements.push((index, with_type_name(value, TypeId::SPARSEVEC)?));
     }
     let dimensions = rest.trim_start_matches(is_space).strip_prefix('/').ok_or_else(invalid)?;
     let dimensions = checked_dimensions(integer(dimensions)?, typmod)?;
-    elements.retain(|it| it.1 != 0.0);
-    elements.sort_by_key(|it| it.0);
+    elements.retain(|(_, value)| *value != 0.0);
+    elements.sort_by_key(|(index, _)| *index);
     Sparse::new(dimensions, elements.into_iter())?.pack()
 }
 
@@ -179,7 +185,7 @@ pub(crate) fn read_binary(reader: &mut Reader<'_>, typmod: i32) -> Result<Datum>
     }
     let indexes = (0..count).map(|_| word().map(i64::from)).collect::<Result<Vec<_>>>()?;
     let values = (0..count).map(|_| check_element(f32::from_bits(word()?.cast_unsigned())));
-    let values = renamed(values.collect::<Result<Vec<_>>>(), TypeId::SPARSEVEC)?;
+    let values = with_type_name(values.collect::<Result<Vec<_>>>(), TypeId::SPARSEVEC)?;
     if values.contains(&0.0) {
         return Err(bad_data("binary representation of sparsevec cannot contain zero values"));
     }

@@ -37,7 +37,7 @@ use phantom_leader::work::{
 };
 use phantom_leader::{run_bytes, snapshot_too_old};
 use phantom_memory::Meter;
-use phantom_mvcc::Reading;
+use phantom_mvcc::ReadGuard;
 use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_runtime::Pool;
 use phantom_statement::Planned;
@@ -62,7 +62,7 @@ enum Step {
     /// Binds the expressions of a moved table's indexes.
     Bind(usize),
     /// Takes the next snapshot.
-    Stamp,
+    Snapshot,
     /// Copies the snapshot's rows, and fills the global indexes.
     Copy(usize),
     /// Has each shard build its other indexes.
@@ -70,7 +70,7 @@ enum Step {
     /// Applies the changes between the last two snapshots.
     CatchUp(usize),
     /// Decides between another round of catching up and the lock.
-    Judge,
+    ChooseNextRound,
     /// Waits for the other answers of a step that has met a bad row.
     Drain,
     Lock,
@@ -96,8 +96,8 @@ pub struct Backfill {
     outbox: Outbox,
     /// The timestamps of the last two snapshots.
     window: (Timestamp, Timestamp),
-    /// Keeps the versions since the older one.
-    pins: VecDeque<Reading>,
+    /// Keeps the row versions since the older snapshot.
+    pins: VecDeque<ReadGuard>,
     rounds: u32,
     /// The rows that the passes have read since the last snapshot.
     rows: u64,
@@ -116,7 +116,8 @@ impl Drop for Backfill {
 }
 
 impl Backfill {
-    /// A job for these fills. Unless its switch is online, they must only have indexes that are not global.
+    /// A job for these fills. Unless its switch is online, the fills may only have indexes that are not
+    /// global.
     pub fn new(
         fills: Vec<Fill>,
         switch: Switch,
@@ -125,8 +126,8 @@ impl Backfill {
     ) -> Self {
         let each = |step: fn(usize) -> Step| (0..fills.len()).map(step);
         let steps = if switch.is_online() {
-            let first = each(Step::Bind).chain([Step::Stamp]).chain(each(Step::Copy));
-            first.chain(each(Step::Build)).chain([Step::Judge]).collect()
+            let first = each(Step::Bind).chain([Step::Snapshot]).chain(each(Step::Copy));
+            first.chain(each(Step::Build)).chain([Step::ChooseNextRound]).collect()
         } else {
             [Step::Lock].into_iter().chain(each(Step::Build)).collect()
         };
@@ -171,12 +172,12 @@ impl Backfill {
             read_at(flows, None);
             let has_begun = match step {
                 Step::Bind(fill) => self.bind(fill, flows),
-                Step::Stamp => self.stamp(flows),
+                Step::Snapshot => self.request_snapshot(flows),
                 Step::Copy(fill) => self.copy(fill, flows),
                 Step::Build(fill) => self.build(fill, flows),
                 Step::CatchUp(fill) => self.catch_up(fill, flows),
-                Step::Judge => {
-                    self.judge();
+                Step::ChooseNextRound => {
+                    self.choose_next_round();
                     false
                 }
                 Step::Drain => flows.is_waiting(),
@@ -191,13 +192,13 @@ impl Backfill {
             self.steps.pop_front();
         }
         let kept = std::mem::take(&mut self.kept).into_iter().collect();
-        flows.end(FlowEvent::Spanned(Box::new(SpanResult { count: 0, kept })));
+        flows.end(FlowEvent::Spanned(Box::new(SpanResult { count: 0, accepted_writes: kept })));
     }
 
     /// Reports a step that has begun to the session.
     fn report(&self, step: Step, flows: &mut Flows<'_, '_>) {
         let (phase, fill) = match step {
-            Step::Bind(_) | Step::Stamp | Step::Judge | Step::Drain => return,
+            Step::Bind(_) | Step::Snapshot | Step::ChooseNextRound | Step::Drain => return,
             Step::Copy(fill) => (FillPhase::Copying, fill),
             Step::Build(fill) => (FillPhase::Building, fill),
             Step::CatchUp(fill) => (FillPhase::CatchingUp, fill),
@@ -208,14 +209,14 @@ impl Backfill {
 
     fn add_round(&mut self) {
         self.rounds += 1;
-        self.steps.push_back(Step::Stamp);
+        self.steps.push_back(Step::Snapshot);
         self.steps.extend((0..self.fills.len()).map(Step::CatchUp));
     }
 
-    fn judge(&mut self) {
+    fn choose_next_round(&mut self) {
         if self.rounds == 0 || self.rows > CHANGES_FEW && self.rounds < ROUNDS_MAX {
             self.add_round();
-            self.steps.push_back(Step::Judge);
+            self.steps.push_back(Step::ChooseNextRound);
         } else {
             self.steps.push_back(Step::Lock);
         }
@@ -234,7 +235,7 @@ impl Backfill {
     }
 
     /// Asks the leaders of the sources for timestamps above all their commits.
-    fn stamp(&mut self, flows: &mut Flows<'_, '_>) -> bool {
+    fn request_snapshot(&mut self, flows: &mut Flows<'_, '_>) -> bool {
         (self.window.0, self.rows) = (self.window.1, 0);
         let sets =
             self.fills.iter().flat_map(|fill| fill.source.read_sets().map(move |set| (set, fill)));
@@ -262,7 +263,7 @@ impl Backfill {
 
     fn copy(&mut self, fill: usize, flows: &mut Flows<'_, '_>) -> bool {
         let (fill, node) = (&self.fills[fill], &flows.context.node);
-        if !fill.moves_rows() && !fill.filled_indexes().any(|it| it.is_global(&fill.target)) {
+        if !fill.moves_rows() && !fill.filled_indexes().any(|index| index.is_global(&fill.target)) {
             return false;
         }
         let part_bytes = node.intents_from_bytes;
@@ -295,8 +296,8 @@ impl Backfill {
 
     fn build(&mut self, fill: usize, flows: &mut Flows<'_, '_>) -> bool {
         let fill = &self.fills[fill];
-        let own = fill.filled_indexes().filter(|index| !index.is_global(&fill.target));
-        let indexes: Vec<u32> = own.map(|index| index.oid).collect();
+        let local_indexes = fill.filled_indexes().filter(|index| !index.is_global(&fill.target));
+        let indexes: Vec<u32> = local_indexes.map(|index| index.oid).collect();
         if indexes.is_empty() {
             return false;
         }
@@ -308,7 +309,7 @@ impl Backfill {
         for set in fill.target.sets() {
             let call = Call::Local { planned: Arc::clone(&planned), parameters: Arc::from([]) };
             let query = Query::new(call, self.eval.clone(), false);
-            let query = Query { built: Some(Arc::clone(&fill.target)), ..query };
+            let query = Query { indexed_table: Some(Arc::clone(&fill.target)), ..query };
             self.outbox.push(group_of_set(set), Work::Query(Box::new(query)));
         }
         self.outbox.send(flows);
@@ -330,7 +331,7 @@ impl Backfill {
                 return Err(snapshot_too_old());
             }
             (_, FlowEvent::Failed(error)) => return self.on_error(error, flows),
-            (Some(Step::Stamp), FlowEvent::Shard(ShardReply::Newest(_, at))) => {
+            (Some(Step::Snapshot), FlowEvent::Shard(ShardReply::Newest(_, at))) => {
                 self.window.1 = self.window.1.max(at);
                 if !flows.is_waiting() {
                     self.pin(flows)?;
@@ -359,7 +360,7 @@ impl Backfill {
 
     /// Returns the error of a read, unless a concurrent schema change may be its cause.
     fn on_error(&mut self, error: Error, flows: &mut Flows<'_, '_>) -> Result<()> {
-        let is_before_lock = self.steps.back() == Some(&Step::Judge);
+        let is_before_lock = self.steps.back() == Some(&Step::ChooseNextRound);
         let is_of_row = [sqlstate::DATA_CORRUPTED, sqlstate::UNIQUE_VIOLATION]
             .contains(&error.sqlstate)
             || error.sqlstate.as_str().starts_with(DATA_EXCEPTIONS);
@@ -399,7 +400,7 @@ impl Backfill {
                 self.steps.push_back(if self.row_error.is_some() {
                     Step::Lock
                 } else {
-                    Step::Judge
+                    Step::ChooseNextRound
                 });
                 flows.wait(Wait::Until(until));
             }
@@ -448,7 +449,11 @@ impl Backfill {
     }
 
     /// Takes a worker's result.
-    pub(super) fn worked(&mut self, worked: TaskOutput, flows: &mut Flows<'_, '_>) -> Result<()> {
+    pub(super) fn on_task_output(
+        &mut self,
+        worked: TaskOutput,
+        flows: &mut Flows<'_, '_>,
+    ) -> Result<()> {
         match (worked, self.steps.front()) {
             (TaskOutput::Bound(bound), Some(Step::Bind(fill))) => self.fills[*fill] = bound?,
             (TaskOutput::Bound(_), _) => unreachable!("a step waits for its worker"),
@@ -478,7 +483,7 @@ fn read_at(flows: &mut Flows<'_, '_>, snapshot: Option<Timestamp>) {
     transaction.read_ts = snapshot;
 }
 
-/// Runs a task on a SQL worker, and passes its result to `Backfill::worked`.
+/// Runs a task on a SQL worker, and passes its result to `Backfill::on_task_output`.
 fn work(flows: &Flows<'_, '_>, task: impl FnOnce() -> TaskOutput + Send + 'static) {
     let (id, results) = (flows.id, flows.queues.backfilled.clone());
     flows.context.node.runtime.submit(Pool::Sql, Box::new(move || results.post((id, task()))));

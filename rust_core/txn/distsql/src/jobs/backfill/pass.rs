@@ -9,7 +9,7 @@ use std::collections::BinaryHeap;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Result, Timestamp};
 use phantom_catalog::Table;
-use phantom_executor::{CatchUp, Copied, RowCopy};
+use phantom_executor::{CatchUp, CopyStep, RowCopy};
 use phantom_leader::encode_run;
 use phantom_leader::work::{ApplyAction, ShardWork, Work};
 use phantom_lsm::{Op, OpKind, Ops};
@@ -40,7 +40,7 @@ struct Source {
     open: Option<Change>,
 }
 
-enum Kind {
+enum PassStage {
     Copy(Box<RowCopy>),
     /// The copy has found a duplicate, whose row is being read for the error.
     Duplicate(Box<RowCopy>),
@@ -52,7 +52,7 @@ enum Kind {
 
 /// The state of a pass.
 pub struct Pass {
-    kind: Kind,
+    kind: PassStage,
     table: Arc<Table>,
     sources: Map<GroupId, Source>,
     /// The snapshot, or the newer of the two.
@@ -70,7 +70,7 @@ impl Pass {
         at: Timestamp,
         part_bytes: usize,
     ) -> Self {
-        Self::new(Kind::Copy(Box::new(copy)), table, (None, at), part_bytes)
+        Self::new(PassStage::Copy(Box::new(copy)), table, (None, at), part_bytes)
     }
 
     /// A pass over the changes after one snapshot, up to another.
@@ -80,11 +80,11 @@ impl Pass {
         (from, to): (Timestamp, Timestamp),
         part_bytes: usize,
     ) -> Self {
-        Self::new(Kind::CatchUp(Box::new(catch_up)), table, (Some(from), to), part_bytes)
+        Self::new(PassStage::CatchUp(Box::new(catch_up)), table, (Some(from), to), part_bytes)
     }
 
     fn new(
-        kind: Kind,
+        kind: PassStage,
         table: &Arc<Table>,
         (from, to): (Option<Timestamp>, Timestamp),
         part_bytes: usize,
@@ -102,7 +102,7 @@ impl Pass {
     }
 
     pub(super) fn is_done(&self) -> bool {
-        matches!(self.kind, Kind::Done)
+        matches!(self.kind, PassStage::Done)
     }
 
     /// The rows or changes that it has read.
@@ -114,7 +114,7 @@ impl Pass {
     pub(super) fn reads(&self) -> Vec<(GroupId, ChangeRead)> {
         let due = self.sources.iter().filter_map(|(group, source)| {
             let read =
-                source.next.as_ref().filter(|it| 2 * source.ops.len() < it.bytes as usize)?;
+                source.next.as_ref().filter(|read| 2 * source.ops.len() < read.bytes as usize)?;
             Some((*group, read.clone()))
         });
         due.collect()
@@ -136,33 +136,34 @@ impl Pass {
 
     /// Consumes the pages, and returns the requests to send before the next call. May block on the disk.
     pub(super) fn run(&mut self) -> Result<Vec<(GroupId, Work)>> {
-        let is_read = self.sources.values().all(|source| source.next.is_none());
-        let (kind, requests) = match std::mem::replace(&mut self.kind, Kind::Done) {
-            Kind::Copy(mut copy) => {
+        let has_read_all = self.sources.values().all(|source| source.next.is_none());
+        let (kind, requests) = match std::mem::replace(&mut self.kind, PassStage::Done) {
+            PassStage::Copy(mut copy) => {
                 self.copy_rows(&mut copy)?;
-                if is_read {
+                if has_read_all {
                     copy.finish()?;
                 }
-                self.take_runs(copy, is_read)?
+                self.take_runs(copy, has_read_all)?
             }
-            Kind::Duplicate(copy) => {
-                let found = self.sources.values().find_map(|it| Ops::new(&it.ops).next());
-                let (_, row) = version(found.ok_or_else(malformed)?)?;
+            PassStage::Duplicate(copy) => {
+                let first_op =
+                    self.sources.values().find_map(|source| Ops::new(&source.ops).next());
+                let (_, row) = version(first_op.ok_or_else(malformed)?)?;
                 return Err(copy.duplicate(row.ok_or_else(malformed)?));
             }
-            Kind::CatchUp(mut catch_up) => {
+            PassStage::CatchUp(mut catch_up) => {
                 for source in self.sources.values_mut() {
                     self.rows += source.pass_changes(&mut catch_up)?;
                 }
-                if is_read {
+                if has_read_all {
                     catch_up.finish()?;
                     self.take_writes(catch_up)?
                 } else {
-                    (Kind::CatchUp(catch_up), Vec::new())
+                    (PassStage::CatchUp(catch_up), Vec::new())
                 }
             }
-            Kind::CaughtUp(catch_up) => self.take_writes(catch_up)?,
-            Kind::Done => unreachable!("the pass has already ended"),
+            PassStage::CaughtUp(catch_up) => self.take_writes(catch_up)?,
+            PassStage::Done => unreachable!("the pass has already ended"),
         };
         self.kind = kind;
         Ok(requests)
@@ -170,7 +171,8 @@ impl Pass {
 
     /// Merges the sources by key, until one needs its next page.
     fn copy_rows(&mut self, copy: &mut RowCopy) -> Result<()> {
-        let mut cursors: Vec<_> = self.sources.values().map(|it| (Ops::new(&it.ops), it)).collect();
+        let mut cursors: Vec<_> =
+            self.sources.values().map(|source| (Ops::new(&source.ops), source)).collect();
         let mut consumed = vec![0; cursors.len()];
         let (mut heads, mut due) = (BinaryHeap::new(), (0..cursors.len()).collect::<Vec<_>>());
         'merge: loop {
@@ -198,23 +200,23 @@ impl Pass {
         &mut self,
         mut copy: Box<RowCopy>,
         is_read: bool,
-    ) -> Result<(Kind, Vec<(GroupId, Work)>)> {
+    ) -> Result<(PassStage, Vec<(GroupId, Work)>)> {
         let mut requests = Vec::new();
         while !is_read || requests.len() < RUNS_MAX {
             match copy.next_run()? {
-                Copied::Run(run) => {
+                CopyStep::Run(run) => {
                     let group = group_of_set(run.set);
                     requests.push((group, Work::Shard(ShardWork::Run(encode_run(run)))));
                 }
-                Copied::Duplicate(key) => {
+                CopyStep::Duplicate(key) => {
                     self.read_only(&key);
-                    return Ok((Kind::Duplicate(copy), Vec::new()));
+                    return Ok((PassStage::Duplicate(copy), Vec::new()));
                 }
-                Copied::Nothing if is_read => return Ok((Kind::Done, requests)),
-                Copied::Nothing => break,
+                CopyStep::Nothing if is_read => return Ok((PassStage::Done, requests)),
+                CopyStep::Nothing => break,
             }
         }
-        Ok((Kind::Copy(copy), requests))
+        Ok((PassStage::Copy(copy), requests))
     }
 
     /// Replaces the sources by a read of one row.
@@ -232,12 +234,12 @@ impl Pass {
         self.sources = [(group_of_set(relation.set), source)].into();
     }
 
-    fn take_writes(&self, mut catch_up: Box<CatchUp>) -> Result<(Kind, Vec<(GroupId, Work)>)> {
+    fn take_writes(&self, mut catch_up: Box<CatchUp>) -> Result<(PassStage, Vec<(GroupId, Work)>)> {
         let writes = catch_up.next_writes(self.part_bytes / PAGES)?;
         let applies = split(&[], (&writes, &[]), ApplyAction::WriteIntents, true).into_iter();
         let request =
             |(group, apply)| (group, Work::Shard(ShardWork::Apply(Arc::new(apply), true)));
-        let kind = if writes.is_empty() { Kind::Done } else { Kind::CaughtUp(catch_up) };
+        let kind = if writes.is_empty() { PassStage::Done } else { PassStage::CaughtUp(catch_up) };
         Ok((kind, applies.map(request).collect()))
     }
 }

@@ -114,7 +114,10 @@ impl Switch {
             (_, FlowEvent::Failed(error)) => {
                 let busy = [sqlstate::LOCK_NOT_AVAILABLE, sqlstate::DEADLOCK_DETECTED];
                 self.waited_ms = self.waited_ms.saturating_add(wait_ms);
-                let has_time = self.timeout_ms.is_some_and(|it| it == 0 || self.waited_ms < it);
+                // A `lock_timeout` of 0 means no limit.
+                let has_time = self
+                    .timeout_ms
+                    .is_some_and(|timeout_ms| timeout_ms == 0 || self.waited_ms < timeout_ms);
                 if !(self.is_online && busy.contains(&error.sqlstate) && has_time) {
                     return Err(error);
                 }

@@ -61,7 +61,9 @@ impl Bundles {
     ) -> Vec<(GroupId, LogIndex)> {
         let is_late = flows.context.now >= self.sent_at + PATIENCE_NS;
         let is_given_up = |number: u64, peer: NodeId| match &event {
-            TaskEvent::Replied(of, reply) => *of == number && !matches!(reply, Reply::Fenced(_)),
+            TaskEvent::Replied(replied, reply) => {
+                *replied == number && !matches!(reply, Reply::Fenced(_))
+            }
             TaskEvent::PeerGone(gone) => *gone == peer,
             TaskEvent::Check => is_late,
             TaskEvent::Stepped(..) | TaskEvent::Admission => false,

@@ -97,18 +97,24 @@ fn reason_to_stay(query: &Query, plan: &Plan) -> Option<&'static str> {
 /// Whether a fragment may read rows or descriptors that its transaction has written, which no peer can see.
 fn needs_own_writes(query: &Query, plan: &Plan) -> bool {
     let planned = &query.planned;
-    let scanned = plan.fragments.iter().flat_map(|it| it.query.scanned());
-    let scanned: Vec<_> = scanned.filter_map(|it| planned.tables.get(usize::from(it))).collect();
-    let target = planned
-        .written_tables()
-        .next()
-        .filter(|target| planned.tables.iter().filter(|it| it.oid == target.oid).count() == 1);
-    let target = target.filter(|_| !plan.fragments.iter().any(|it| resolves_names(&it.query)));
-    let target_key = target.map(|it| RelationId::TABLES.key(&number_key(it.oid)));
+    let scanned = plan.fragments.iter().flat_map(|fragment| fragment.query.scanned());
+    let scanned: Vec<_> =
+        scanned.filter_map(|relation| planned.tables.get(usize::from(relation))).collect();
+    let target = planned.written_tables().next().filter(|target| {
+        planned.tables.iter().filter(|table| table.oid == target.oid).count() == 1
+    });
+    let target =
+        target.filter(|_| !plan.fragments.iter().any(|fragment| resolves_names(&fragment.query)));
+    let target_key = target.map(|table| RelationId::TABLES.key(&number_key(table.oid)));
 
-    let of_view = query.view.iter().flat_map(|it| &it.groups);
-    query.caller.transaction.iter().flat_map(|it| &it.groups).chain(of_view).any(
-        |(group, written)| {
+    let view_groups = query.view.iter().flat_map(|view| &view.groups);
+    query
+        .caller
+        .transaction
+        .iter()
+        .flat_map(|transaction| &transaction.groups)
+        .chain(view_groups)
+        .any(|(group, written)| {
             let has_key_in = |relation: RelationId| {
                 written
                     .overlay
@@ -118,16 +124,18 @@ fn needs_own_writes(query: &Query, plan: &Plan) -> bool {
             let set = set_of_group(*group);
             !written.intents.is_empty()
                 || has_key_in(RelationId::TABLES)
-                || scanned.iter().any(|it| has_key_in(RelationId { set, number: it.storage_id }))
-        },
-    )
+                || scanned
+                    .iter()
+                    .any(|table| has_key_in(RelationId { set, number: table.storage_id }))
+        })
 }
 
 /// Whether a query has a value such as a `regclass`, whose text depends on the catalog.
 fn resolves_names(query: &bound::Query) -> bool {
     let mut found = false;
     query.for_each_expr(&mut |expr| {
-        found |= expr.any(&mut |it| it.ty.element().unwrap_or(it.ty).is_registered());
+        found |=
+            expr.any(&mut |operand| operand.ty.element().unwrap_or(operand.ty).is_registered());
     });
     query.for_each_query(&mut |inner| found |= resolves_names(inner));
     found
@@ -265,7 +273,11 @@ impl Gather {
     }
 
     fn is_plan_only(&self) -> bool {
-        self.input.query.analysis.as_ref().is_some_and(|it| it.mode == AnalysisMode::PlanOnly)
+        self.input
+            .query
+            .analysis
+            .as_ref()
+            .is_some_and(|analysis| analysis.mode == AnalysisMode::PlanOnly)
     }
 
     fn storage(
@@ -412,7 +424,9 @@ impl Gather {
         }
         for range in ranges {
             let input = self.task_input(at, (1, count), Table::clone);
-            let tables = split.iter().filter_map(|it| input.tables.get(usize::from(*it)).cloned());
+            let tables = split
+                .iter()
+                .filter_map(|relation| input.tables.get(usize::from(*relation)).cloned());
             let storage = self.storage(Some(at), tables.collect(), range);
             let number = self.add_task(at, self.here, Vec::new(), flows);
             self.run(number, input, storage, flows);
@@ -431,12 +445,12 @@ impl Gather {
         let mut input = FragmentInput { query: Arc::clone(&fragment.query), ..self.input.clone() };
         let meter = Meter::of_query(&input.memory, Arc::clone(&self.is_stopped));
         input.eval = EvalContext { meter, ..input.eval };
-        for relation in fragment.split.iter().map(|it| usize::from(*it)) {
+        for relation in fragment.split.iter().map(|relation| usize::from(*relation)) {
             if let Some(table) = input.tables.get_mut(relation) {
                 *table = Arc::new(narrow(table));
             }
-            if let Some(Some(known)) = input.known.get_mut(relation) {
-                known.rows *= part as f64 / whole.max(1) as f64;
+            if let Some(Some(statistics)) = input.known.get_mut(relation) {
+                statistics.rows *= part as f64 / whole.max(1) as f64;
             }
         }
         input
@@ -498,7 +512,9 @@ impl Gather {
     }
 
     fn on_reply(&mut self, number: u64, reply: Reply, flows: &mut Flows<'_, '_>) {
-        let Some(task) = self.tasks.get(&number).filter(|it| it.node != self.here) else { return };
+        let Some(task) = self.tasks.get(&number).filter(|task| task.node != self.here) else {
+            return;
+        };
         match reply {
             Reply::Rows { count: 0, .. } | Reply::Fenced(_) => {}
             Reply::Rows { count, credit, bytes } => {
@@ -511,7 +527,7 @@ impl Gather {
             Reply::Queued(true) => _ = self.queued.insert(number),
             Reply::Queued(false) => _ = self.queued.remove(&number),
             Reply::RowsRead(count) => flows.report_rows_read(Some(count)),
-            Reply::Reads(spans) => _ = self.shards.reads.as_ref().inspect(|it| it.add(spans)),
+            Reply::Reads(spans) => _ = self.shards.reads.as_ref().inspect(|reads| reads.add(spans)),
             Reply::Done => self.end_task(number, None, flows),
             Reply::Failed(error) if is_about_node(&error) => {
                 self.lose_task(number, &format!("It answered: {}.", error.message), flows);

@@ -30,7 +30,7 @@ struct Queue {
     error: Option<Error>,
 }
 
-struct State {
+struct InboxState {
     queues: Vec<Queue>,
     /// The fragment for whose rows the gateway's query waits.
     awaited: Option<usize>,
@@ -40,7 +40,7 @@ struct State {
 
 /// Buffers the rows of a statement's fragments until the gateway's query reads them.
 pub struct Inbox {
-    state: Mutex<State>,
+    state: Mutex<InboxState>,
     /// The plan with its measurements so far; empty unless the statement is an EXPLAIN.
     pub report: Mutex<PlanReport>,
 }
@@ -49,7 +49,7 @@ impl Inbox {
     /// An inbox for the given number of fragments.
     pub fn new(fragments: usize, report: PlanReport) -> Self {
         let queues = std::iter::repeat_with(Queue::default).take(fragments).collect();
-        let state = State { queues, awaited: None, taken: Vec::new() };
+        let state = InboxState { queues, awaited: None, taken: Vec::new() };
         Self { state: Mutex::new(state), report: Mutex::new(report) }
     }
 

@@ -119,7 +119,8 @@ impl Fragments {
 
     /// Takes the workers' results and the due liveness checks, each with its job.
     pub(super) fn poll(&mut self, now: Nanos) -> Vec<(u64, TaskEvent)> {
-        let event = |(id, it): (TaskId, Stepped)| (id.job, TaskEvent::Stepped(id.number, it));
+        let event =
+            |(id, stepped): (TaskId, Stepped)| (id.job, TaskEvent::Stepped(id.number, stepped));
         let mut events: Vec<_> = self.stepped.take().into_iter().map(event).collect();
         if self.next_deadline().is_some_and(|at| at <= now) {
             events.extend(self.watched.iter().map(|job| (*job, TaskEvent::Check)));

@@ -1,8 +1,8 @@
 //! Serves the fragments of other gateways, and passes their replies to this node's statements.
 //!
-//! An order becomes a spanning statement that reads at the gateway's timestamp. Its plan has that
-//! one fragment, and its own query only forwards the rows. It ends when the gateway cancels it or
-//! the link closes.
+//! An `Order` (one node's share of a fragment) becomes a spanning statement that reads at the gateway's
+//! timestamp. Its plan has that one fragment, and its own query only forwards the rows. The statement ends
+//! when the gateway cancels it or the link closes.
 
 use phantom_base::cbor::Read;
 use phantom_base::sync::Arc;
@@ -39,7 +39,7 @@ impl Spans {
             Request::Run(_) | Request::Fence(_) if self.by_owner.contains_key(&owner) => {}
             Request::Fence(fences) => {
                 let works: Map<_, _> = fences.into_iter().collect();
-                let works = works.into_iter().map(|(group, it)| (group, Work::Shard(it)));
+                let works = works.into_iter().map(|(group, fence)| (group, Work::Shard(fence)));
                 let works: Vec<_> = works.collect();
                 if !works.is_empty() {
                     self.submit(
@@ -101,14 +101,19 @@ impl Spans {
         gateway: &mut Gateway,
         context: phantom_gateway::Context<'_>,
     ) {
-        let is_its = |owner: &&Owner| matches!(owner, Owner::Peer(node, _) if *node == peer);
-        for owner in self.by_owner.keys().filter(is_its).copied().collect::<Vec<_>>() {
+        let belongs_to_peer =
+            |owner: &&Owner| matches!(owner, Owner::Peer(node, _) if *node == peer);
+        for owner in self.by_owner.keys().filter(belongs_to_peer).copied().collect::<Vec<_>>() {
             self.cancel(owner, gateway, context);
         }
         let Self { queues, events, .. } = self;
         // Replies that were meant for the old link must not reach the peer's next incarnation.
         let outbox = &queues.fragments.outbox;
-        outbox.take().into_iter().filter(|(to, ..)| *to != peer).for_each(|it| outbox.post(it));
+        outbox
+            .take()
+            .into_iter()
+            .filter(|(to, ..)| *to != peer)
+            .for_each(|message| outbox.post(message));
         let watched = queues.fragments.watched.iter();
         events.extend(watched.map(|job| (*job, Event::Task(TaskEvent::PeerGone(peer)))));
     }
@@ -151,7 +156,8 @@ fn serve(order: Order, catalog: &Catalog) -> Result<Query> {
     let mut tables = Vec::with_capacity(sets.len());
     for (relation, sets) in query.relations.iter().zip(&sets) {
         let table = snapshot.table_by_oid(relation.table);
-        let table = table.filter(|it| it.version == relation.version).ok_or_else(stale_schema)?;
+        let table =
+            table.filter(|table| table.version == relation.version).ok_or_else(stale_schema)?;
         tables.push(if table.sets().all(|set| sets.contains(&set)) {
             Arc::clone(table)
         } else {

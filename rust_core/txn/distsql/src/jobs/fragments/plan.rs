@@ -28,7 +28,8 @@ pub struct Plan {
     pub(super) gateway: Option<Arc<Query>>,
     /// Why the gateway reads distributed tables itself, if it does.
     pub(super) reason: String,
-    /// Relations whose distribution column can only have certain values.
+    /// Relations whose distribution column can only have certain values. Each value comes with whether it is
+    /// an array of values.
     pub(super) pins: Vec<(u16, Vec<(Expr, bool)>)>,
     pub(super) fragments: Vec<FragmentPlan>,
     /// Whether unique keys lead to all shards that the statement reads.
@@ -116,7 +117,9 @@ impl Plan {
     /// The one set to which these parameters pin all scans of distributed tables, if there is one.
     pub fn only_set(&self, planned: &Planned, scope: &Scope<'_>) -> Option<u32> {
         let mut only = None;
-        for (relation, table) in planned.scanned_tables().filter(|(_, it)| it.is_distributed()) {
+        for (relation, table) in
+            planned.scanned_tables().filter(|(_, table)| table.is_distributed())
+        {
             let (_, values) = self.pins.iter().find(|(pinned, _)| *pinned == relation)?;
             for set in sets_of(table, values, scope)? {
                 if *only.get_or_insert(set) != set {
@@ -132,7 +135,7 @@ impl Plan {
 fn with_source(statement: &Query, source: &Arc<Query>) -> Arc<Query> {
     let Command::Insert(insert) = &statement.command else { return Arc::clone(source) };
     let mut insert = insert.clone();
-    insert.rows = vec![source.visible_targets().map(|it| it.expr.clone()).collect()];
+    insert.rows = vec![source.visible_targets().map(|target| target.expr.clone()).collect()];
     let (with, from, filter) = (source.with.clone(), source.from.clone(), source.filter.clone());
     Arc::new(Query { command: Command::Insert(insert), with, from, filter, ..statement.clone() })
 }
@@ -288,17 +291,19 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
     functions_called(&planned.query, &mut called);
     let of_operators = |names: &[&'static str]| -> Vec<u32> {
         let operators = names.iter().flat_map(|name| catalog::operators_named(name));
-        operators.map(|it| it.procedure).filter(|oid| called.contains(oid)).collect()
+        operators.map(|operator| operator.procedure).filter(|oid| called.contains(oid)).collect()
     };
     let is_volatile = |oid: &u32| {
-        let of_set = || catalog::set_procedure(*oid).map(|it| it.volatility);
-        let volatility = catalog::procedure(*oid).map(|it| it.volatility).or_else(of_set);
+        let of_set = || catalog::set_procedure(*oid).map(|procedure| procedure.volatility);
+        let volatility =
+            catalog::procedure(*oid).map(|procedure| procedure.volatility).or_else(of_set);
         let volatility = volatility.or_else(|| phantom_ir::bound::Pure::volatility_of(*oid));
-        volatility.is_none_or(|it| it == Volatility::Volatile)
+        volatility.is_none_or(|volatility| volatility == Volatility::Volatile)
     };
     let volatile: Vec<u32> = called.iter().copied().filter(is_volatile).collect();
-    let is_distance =
-        |oid: &u32| catalog::procedure(*oid).is_some_and(|it| it.properties.is_distance);
+    let is_distance = |oid: &u32| {
+        catalog::procedure(*oid).is_some_and(|procedure| procedure.properties.is_distance)
+    };
     let distances: Vec<u32> = called.iter().copied().filter(is_distance).collect();
     let listing: Vec<u32> = listing_aggregates().collect();
     let extremes: Vec<u32> = extreme_aggregates().collect();
@@ -342,7 +347,7 @@ fn table_facts(table: &Table, rows: u64, colocation: Option<usize>) -> TableFact
 
 /// The uses of the called functions that a table's inverted indexes serve.
 fn searches(table: &Table, called: &Set<u32>, equalities: &[u32]) -> Vec<(u32, u8, u16)> {
-    let mut found = Vec::new();
+    let mut served_uses = Vec::new();
     for index in &table.indexes {
         for (column, class) in index.columns().zip(index.classes(table).unwrap_or_default()) {
             let is_served = |(function, side): &(u32, u8)| match class {
@@ -350,10 +355,11 @@ fn searches(table: &Table, called: &Set<u32>, equalities: &[u32]) -> Vec<(u32, u
                 _ => class.test(*function, *side == 0).is_some(),
             };
             let uses = called.iter().flat_map(|function| [(*function, 0), (*function, 1)]);
-            found.extend(uses.filter(is_served).map(|(function, side)| (function, side, column)));
+            served_uses
+                .extend(uses.filter(is_served).map(|(function, side)| (function, side, column)));
         }
     }
-    found
+    served_uses
 }
 
 fn functions_called(query: &Query, into: &mut Set<u32>) {

@@ -24,7 +24,8 @@ pub fn describe(plan: &Plan, planned: &Planned, staying: Option<&str>) -> PlanRe
         details: vec![("Shards Pruned", pruned(&read))],
         nodes: Vec::new(),
     });
-    let fragments = plan.fragments.iter().map(|it| describe_fragment(it, tables, staying));
+    let fragments =
+        plan.fragments.iter().map(|fragment| describe_fragment(fragment, tables, staying));
     PlanReport { gateway, fragments: fragments.collect() }
 }
 
@@ -39,7 +40,8 @@ fn describe_fragment(
             let is_routed = fragment.split.is_empty() && table.is_distributed();
             !is_routed && fragment.split.contains(relation) == is_split
         };
-        let names: Set<&str> = read.iter().filter(is_meant).map(|(_, it)| &*it.name).collect();
+        let names: Set<&str> =
+            read.iter().filter(is_meant).map(|(_, table)| &*table.name).collect();
         names.into_iter().collect::<Vec<_>>().join(", ")
     };
     let is_distributed = read.iter().any(|(_, table)| table.is_distributed());
@@ -93,18 +95,19 @@ pub fn note(
 ) {
     let Some(FragmentReport { placement, .. }) = report.fragments.get_mut(fragment) else { return };
     let nodes = &mut placement.nodes;
-    if nodes.iter().all(|it| it.node != node.0) {
+    if nodes.iter().all(|entry| entry.node != node.0) {
         nodes.push(NodeReport { node: node.0, ..NodeReport::default() });
-        nodes.sort_by_key(|it| it.node);
+        nodes.sort_by_key(|entry| entry.node);
     }
-    change(nodes.iter_mut().find(|it| it.node == node.0).expect("the node is listed"));
-    nodes.retain(|it| it.task_count > 0);
-    placement.task_count = nodes.iter().map(|it| it.task_count).sum();
+    change(nodes.iter_mut().find(|entry| entry.node == node.0).expect("the node is listed"));
+    nodes.retain(|entry| entry.task_count > 0);
+    placement.task_count = nodes.iter().map(|entry| entry.task_count).sum();
 }
 
 /// Keeps the plan of the first task that finishes.
 pub fn keep_task_plan(report: &mut PlanReport, fragment: usize, lines: Vec<String>) {
-    if let Some(fragment) = report.fragments.get_mut(fragment).filter(|it| it.task_plan.is_empty())
+    if let Some(fragment) =
+        report.fragments.get_mut(fragment).filter(|fragment| fragment.task_plan.is_empty())
     {
         fragment.task_plan = lines;
     }

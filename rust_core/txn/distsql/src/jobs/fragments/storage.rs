@@ -154,7 +154,9 @@ impl Storage for TaskStorage {
         start: Option<&[u8]>,
         end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>> {
-        self.open((table, (start, end)), true, |of, (start, end)| of.scan(table, start, end))
+        self.open((table, (start, end)), true, |storage, (start, end)| {
+            storage.scan(table, start, end)
+        })
     }
 
     fn scan_unordered(
@@ -165,11 +167,13 @@ impl Storage for TaskStorage {
     ) -> Result<Box<dyn RowSource>> {
         // The gateway keeps key order, so that a query without fragments lists rows like a local one.
         let is_ordered = self.fragment.is_none();
-        self.open((table, (start, end)), is_ordered, |of, (start, end)| of.scan(table, start, end))
+        self.open((table, (start, end)), is_ordered, |storage, (start, end)| {
+            storage.scan(table, start, end)
+        })
     }
 
     fn scan_some(&self, table: &Table, span: KeySpan<'_>) -> Result<Box<dyn RowSource>> {
-        self.open((table, span), true, |of, span| of.scan_some(table, span))
+        self.open((table, span), true, |storage, span| storage.scan_some(table, span))
     }
 
     fn scan_back(
@@ -178,7 +182,9 @@ impl Storage for TaskStorage {
         start: Option<&[u8]>,
         end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>> {
-        self.open((table, (start, end)), true, |of, (start, end)| of.scan_back(table, start, end))
+        self.open((table, (start, end)), true, |storage, (start, end)| {
+            storage.scan_back(table, start, end)
+        })
     }
 
     fn exchange(&self) -> Option<&dyn Exchange> {

@@ -11,7 +11,7 @@ use phantom_executor::{
     Storage, StoredRow,
 };
 use phantom_leader::work::{NewRow, RowLock, SortedRows};
-use phantom_leader::{mode_of, whole_key_of};
+use phantom_leader::{mode_of, storage_key_of};
 use phantom_memory::Share;
 use phantom_mvcc::key::RelationId;
 use phantom_statement::Planned;
@@ -25,8 +25,8 @@ pub struct Encoded {
     pub parents: Vec<RowLock>,
     /// The number of inserted rows.
     pub count: u64,
-    /// The last values that it has drawn from sequences.
-    pub drawn: SideEffects,
+    /// The last values that the chunk has taken from sequences.
+    pub allocated: SideEffects,
     pub memory: Share,
 }
 
@@ -54,8 +54,13 @@ impl Storage for LoadStorage {
         self.get(table, key).map(Fetch::Found)
     }
 
-    fn scan(&self, of: &Table, _: Option<&[u8]>, _: Option<&[u8]>) -> Result<Box<dyn RowSource>> {
-        Err(Error::internal(format!("bulk load cannot scan table {}", of.name)))
+    fn scan(
+        &self,
+        table: &Table,
+        _: Option<&[u8]>,
+        _: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        Err(Error::internal(format!("bulk load cannot scan table {}", table.name)))
     }
 
     fn scan_back(
@@ -102,13 +107,14 @@ impl Encoder {
 
 fn pack(finished: &Finished, mut memory: Share) -> Result<Encoded> {
     let Finished { count, writes, locks, side_effects, .. } = finished;
-    let drawn = side_effects.clone().only_drawn();
+    let drawn = side_effects.clone().only_allocated();
     if drawn != *side_effects || finished.looked_for_children {
         return Err(Error::internal("bulk load can only insert rows"));
     }
     let mut prefix = RelationId { set: 0, number: 0 }.key(&[]);
-    let bytes =
-        writes.iter().map(|it| prefix.len() + it.key.len() + it.row.as_ref().map_or(0, Vec::len));
+    let bytes = writes
+        .iter()
+        .map(|write| prefix.len() + write.key.len() + write.row.as_ref().map_or(0, Vec::len));
     let mut rows = SortedRows::with_capacity(writes.len(), bytes.sum());
     for write in writes {
         let (Some(row), Seen::Nothing | Seen::Covered) = (&write.row, write.seen) else {
@@ -123,10 +129,10 @@ fn pack(finished: &Finished, mut memory: Share) -> Result<Encoded> {
     rows.sort();
     let parents: Vec<RowLock> = locks.iter().map(lock_of).collect();
     memory.resize(rows.size_bytes() + parents.iter().map(RowLock::size_bytes).sum::<usize>())?;
-    Ok(Encoded { rows, parents, count: *count, drawn, memory })
+    Ok(Encoded { rows, parents, count: *count, allocated: drawn, memory })
 }
 
 fn lock_of(row: &LockedRow) -> RowLock {
-    let (key, mode) = (whole_key_of(&row.table, &row.key), mode_of(row.strength));
-    RowLock { key, version: row.version, mode, taken: row.taken }
+    let (key, mode) = (storage_key_of(&row.table, &row.key), mode_of(row.strength));
+    RowLock { key, version: row.version, mode, wait_policy: row.taken }
 }

@@ -64,20 +64,20 @@ impl Merger {
         let (mut round, mut parents) = (std::mem::take(&mut self.round), Vec::new());
         for (chunk, _) in std::mem::take(&mut self.chunks) {
             round.count += chunk.count;
-            round.drawn = round.drawn.then(chunk.drawn);
+            round.last_values = round.last_values.then(chunk.allocated);
             parents.extend(chunk.parents);
             drop(chunk.memory);
         }
         parents.sort_by(|a, b| a.key.cmp(&b.key));
         parents.dedup_by(|a, b| a.key == b.key);
         round.memory.grow(parents.iter().map(RowLock::size_bytes).sum())?;
-        for of_set in parents.chunk_by(|a, b| set_of(&a.key) == set_of(&b.key)) {
-            let parts = round.parts.entry(group_of_set(set_of(&of_set[0].key))).or_default();
+        for set_parents in parents.chunk_by(|a, b| set_of(&a.key) == set_of(&b.key)) {
+            let parts = round.parts.entry(group_of_set(set_of(&set_parents[0].key))).or_default();
             parts.resize_with(
-                parts.len().max(of_set.len().div_ceil(PARENTS_MAX)),
+                parts.len().max(set_parents.len().div_ceil(PARENTS_MAX)),
                 RoundPart::default,
             );
-            for (part, parents) in parts.iter_mut().zip(of_set.chunks(PARENTS_MAX)) {
+            for (part, parents) in parts.iter_mut().zip(set_parents.chunks(PARENTS_MAX)) {
                 part.parents = parents.to_vec();
             }
         }
@@ -126,7 +126,7 @@ mod tests {
         }
         rows.sort();
         let (count, (parents, drawn, memory)) = (rows.count() as u64, Default::default());
-        Encoded { rows, parents, count, drawn, memory }
+        Encoded { rows, parents, count, allocated: drawn, memory }
     }
 
     fn merged(chunks: Vec<Encoded>, part_bytes: usize) -> Result<Round> {
@@ -142,7 +142,7 @@ mod tests {
         for parts in round.parts.values() {
             let counts: Vec<usize> = parts.iter().map(|part| part.rows.count()).collect();
             assert_eq!(counts, [167, 167, 166]);
-            assert!(parts.iter().flat_map(|part| part.rows.iter()).is_sorted_by_key(|it| it.key));
+            assert!(parts.iter().flat_map(|part| part.rows.iter()).is_sorted_by_key(|row| row.key));
         }
         assert_eq!(round.parts.len(), 2);
     }

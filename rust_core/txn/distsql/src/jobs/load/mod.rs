@@ -83,7 +83,7 @@ impl Load {
             parsing: None,
             parsed: None,
             writing: None,
-            written: Some(SpanResult { count: 0, kept: Vec::new() }),
+            written: Some(SpanResult { count: 0, accepted_writes: Vec::new() }),
         }
     }
 
@@ -98,7 +98,7 @@ impl Load {
             {
                 self.begin(Some(Vec::new()), flows);
             }
-            (Event::Start, _) => self.draw(flows),
+            (Event::Start, _) => self.request_values(flows),
             (Event::Answer(_, FlowEvent::Shard(ShardReply::Values(values))), Stage::Values) => {
                 self.values.extend(values);
                 self.on_values(flows);
@@ -123,18 +123,19 @@ impl Load {
         Ok(())
     }
 
-    fn draw(&self, flows: &mut Flows<'_, '_>) {
+    fn request_values(&self, flows: &mut Flows<'_, '_>) {
         let rows: u64 = self.chunks.iter().map(|chunk| chunk.rows() as u64).sum();
         let calls = self.query.planned.sequences.iter();
-        flows.draw(calls.map(|(of, calls)| (*of, rows * u64::from(*calls))).collect());
+        flows.request_values(calls.map(|(oid, calls)| (*oid, rows * u64::from(*calls))).collect());
     }
 
     /// Begins once all leaders have answered the requests for values.
     fn on_values(&mut self, flows: &Flows<'_, '_>) {
         if !flows.is_waiting() {
-            let of =
-                |(oid, _): &(u32, u32)| self.values.iter().find(|it| it.sequence == *oid).cloned();
-            self.begin(self.query.planned.sequences.iter().map(of).collect(), flows);
+            let values_of = |(oid, _): &(u32, u32)| {
+                self.values.iter().find(|values| values.sequence == *oid).cloned()
+            };
+            self.begin(self.query.planned.sequences.iter().map(values_of).collect(), flows);
         }
     }
 
@@ -172,7 +173,7 @@ impl Load {
 
     /// Keeps the workers and the leaders busy, and ends the step once both are done.
     fn advance(&mut self, flows: &mut Flows<'_, '_>) {
-        if let Some(writing) = self.writing.take_if(|it| !it.send(&self.query, flows)) {
+        if let Some(writing) = self.writing.take_if(|writing| !writing.send(&self.query, flows)) {
             self.written = writing.finish(flows);
             if self.written.is_some() {
                 self.earlier_values.clear();
@@ -187,7 +188,8 @@ impl Load {
         if self.writing.is_some() {
             return;
         }
-        // Rows that have failed will draw their values again. The leader takes back the later ones first.
+        // Rows that have failed will request their sequence values again. The leader takes back the later
+        // ones first.
         let unused = [&self.values[..], &self.earlier_values].concat();
         if self.parsed.is_some() || unused.is_empty() {
             return self.end(flows);
@@ -201,7 +203,8 @@ impl Load {
             let (input_bytes, account) = (self.input.held(), &flows.context.node.memory.account);
             self.input.release();
             round.values = std::mem::take(&mut self.values);
-            let spare = account.as_ref().map_or(usize::MAX, |it| it.spare(round.memory.held()));
+            let spare =
+                account.as_ref().map_or(usize::MAX, |account| account.spare(round.memory.held()));
             let next_bytes = next_input_bytes(&round, input_bytes, spare);
             // The session reads the next chunks while it keeps this round's.
             round.memory.count(round.memory.held() + input_bytes + next_bytes);

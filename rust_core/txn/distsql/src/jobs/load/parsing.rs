@@ -7,7 +7,7 @@ use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Map, Result};
 use phantom_executor::{Chunk, FragmentInput};
 use phantom_gateway::Round;
-use phantom_leader::{cancelled, hidden_keys};
+use phantom_leader::{cancelled, generate_row_ids};
 use phantom_memory::{Meter, QueryMemory};
 use phantom_types::{EvalContext, SequenceValues, VolatileState};
 
@@ -70,8 +70,9 @@ impl Parsing {
             && let Some(chunk) = self.waiting.front().cloned()
         {
             let cluster = &mut *flows.context.cluster;
-            let Some(ids) = hidden_keys(cluster.node(), || cluster.tick(), &query.planned) else {
-                return flows.wait(Wait::Stamps);
+            let Some(ids) = generate_row_ids(cluster.node(), || cluster.tick(), &query.planned)
+            else {
+                return flows.wait(Wait::Timestamps);
             };
             self.waiting.pop_front();
             let input = self.input(query, chunk.rows() as u64, ids, flows);
@@ -79,7 +80,7 @@ impl Parsing {
             let position = self.submitted;
             self.submitted += 1;
             self.run(flows, move || {
-                Ok(encoder.step()?.map(|it| TaskOutput::Encoded(position, it)))
+                Ok(encoder.step()?.map(|encoded| TaskOutput::Encoded(position, encoded)))
             });
         }
     }
@@ -89,25 +90,27 @@ impl Parsing {
         &mut self,
         query: &Query,
         rows: u64,
-        hidden_keys: Vec<[u8; 12]>,
+        row_ids: Vec<[u8; 12]>,
         flows: &mut Flows<'_, '_>,
     ) -> FragmentInput {
         let cluster_time = flows.context.cluster.clock_now();
         let clock_ms = flows.context.cluster.wall_ms(cluster_time);
         let node = &mut *flows.context.node;
         let clock = Some(Arc::clone(&node.clock));
-        let draws = VolatileState::of(&mut node.random).at(clock_ms).with_clock(clock.clone());
+        let volatile_state = VolatileState::seeded_from(&mut node.random)
+            .with_cluster_time(clock_ms)
+            .with_clock(clock.clone());
         let ranges = self.values.iter_mut().zip(&query.planned.sequences);
         let take =
             |(range, (_, calls)): (_, &(u32, u32))| split_off(range, rows * u64::from(*calls));
-        draws.add(ranges.map(take).collect());
+        volatile_state.add(ranges.map(take).collect());
         let meter = Meter::of_query(&self.memory, Arc::clone(&self.is_cancelled));
         FragmentInput {
             query: Arc::clone(&query.planned.query),
             tables: query.planned.tables.clone(),
             parameters: Arc::clone(&query.parameters),
-            eval: EvalContext { meter, draws, ..query.eval.clone() },
-            hidden_keys,
+            eval: EvalContext { meter, volatile_state, ..query.eval.clone() },
+            hidden_keys: row_ids,
             memory: self.memory.clone(),
             defers: query.defers,
             clock,

@@ -6,7 +6,7 @@ use phantom_gateway::{Round, RoundPart, SpanResult};
 use phantom_leader::work::{
     Apply, ApplyAction, FlowId, ShardWork, UncommittedResult, Verdict, Work,
 };
-use phantom_mvcc::{Mode, Own, SortedKeys};
+use phantom_mvcc::{BufferedRow, Mode, SortedKeys};
 
 use crate::jobs::writes::empty;
 use crate::jobs::{Flows, Query};
@@ -28,7 +28,8 @@ pub struct Writing {
 impl Writing {
     /// Starts a round. Its rows stay in the write buffer if the transaction is still small with them.
     pub fn new(mut round: Round, query: &Query, flows: &Flows<'_, '_>) -> Self {
-        let mut groups = query.caller.transaction.iter().flat_map(|it| it.groups.values());
+        let mut groups =
+            query.caller.transaction.iter().flat_map(|transaction| transaction.groups.values());
         let is_large = groups.any(|written| !written.intents.is_empty())
             || query.written_bytes() + round.buffered_bytes > flows.context.node.intents_from_bytes;
         if let Some(held) = query.caller.held {
@@ -75,8 +76,8 @@ impl Writing {
             flows.undo(self.first_flow);
             return None;
         }
-        flows.report_sequences(self.round.drawn);
-        Some(SpanResult { count: self.round.count, kept: self.kept })
+        flows.report_sequences(self.round.last_values);
+        Some(SpanResult { count: self.round.count, accepted_writes: self.kept })
     }
 }
 
@@ -86,7 +87,11 @@ fn apply_of(RoundPart { rows, parents }: RoundPart, mut apply: Apply) -> Apply {
     if apply.then == ApplyAction::Keep {
         // Buffered rows need locks until the commit.
         apply.writes.extend(rows.iter().map(|new| {
-            (new.key.to_vec(), Own { row: Some(new.row.into()), seen: new.seen() }, Mode::Update)
+            (
+                new.key.to_vec(),
+                BufferedRow { row: Some(new.row.into()), seen: new.seen() },
+                Mode::Update,
+            )
         }));
     } else if rows.count() > 0 {
         apply.inserts = Some(Arc::new(rows));

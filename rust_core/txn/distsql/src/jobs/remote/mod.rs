@@ -19,14 +19,14 @@ use phantom_gateway::{FlowEvent, Gateway, Input, Owner, Start};
 use phantom_leader::cancelled;
 use phantom_leader::work::{ShardRead, ShardReply, ShardWork, Work};
 use phantom_memory::QueryMemory;
-use phantom_mvcc::Reading;
+use phantom_mvcc::ReadGuard;
 use phantom_runtime::{Coroutine, Mailbox, Pauser, Runtime, Steps};
 
 pub use self::pages::{Pages, RequestedSpans};
 pub use self::storage::RemoteStorage;
 
 /// Where the reply to a request is put.
-type Slot = Arc<Mutex<Option<Result<ShardReply>>>>;
+type ReplySlot = Arc<Mutex<Option<Result<ShardReply>>>>;
 
 /// A run that is paused until its requests are answered.
 struct Paused {
@@ -44,7 +44,7 @@ pub struct Fetchers {
 
 impl Fetchers {
     /// A fetcher for one run of a statement, which keeps its snapshot registered.
-    pub fn create(&self, reading: Reading) -> Arc<Fetcher> {
+    pub fn create(&self, reading: ReadGuard) -> Arc<Fetcher> {
         let (queued, pauser) = Default::default();
         let (node, reading) = (self.clone(), Arc::new(reading));
         Arc::new(Fetcher { node, queued, pauser, reading })
@@ -54,10 +54,10 @@ impl Fetchers {
 /// The remote reads of one run of a statement.
 pub struct Fetcher {
     node: Fetchers,
-    queued: Mutex<Vec<(GroupId, ShardRead, Slot)>>,
+    queued: Mutex<Vec<(GroupId, ShardRead, ReplySlot)>>,
     /// The pauser of the coroutine that is running the statement.
     pauser: Mutex<Option<Pauser>>,
-    reading: Arc<Reading>,
+    reading: Arc<ReadGuard>,
 }
 
 impl Fetcher {
@@ -69,14 +69,14 @@ impl Fetcher {
     }
 
     /// Queues a request. It is sent, with all others, when the run next waits.
-    fn request(&self, group: GroupId, read: ShardRead) -> Slot {
-        let slot = Slot::default();
+    fn request(&self, group: GroupId, read: ShardRead) -> ReplySlot {
+        let slot = ReplySlot::default();
         self.queued.lock().push((group, read, Arc::clone(&slot)));
         slot
     }
 
     /// Pauses the run until a request is answered.
-    fn wait(&self, slot: &Slot) -> Result<ShardReply> {
+    fn wait(&self, slot: &ReplySlot) -> Result<ShardReply> {
         loop {
             if let Some(reply) = slot.lock().take() {
                 return reply;
@@ -138,7 +138,7 @@ impl Paused {
 pub struct RemoteReads {
     fetchers: Fetchers,
     /// Each paused run, with the slots of its unanswered requests.
-    waiting: Map<u64, (Paused, Map<u64, Slot>)>,
+    waiting: Map<u64, (Paused, Map<u64, ReplySlot>)>,
     next: u64,
     sent: u64,
 }

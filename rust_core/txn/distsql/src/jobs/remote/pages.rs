@@ -14,7 +14,7 @@ use phantom_lsm::Visibility;
 use phantom_memory::Share;
 use phantom_mvcc::key::RelationId;
 
-use super::{Fetcher, Slot, unexpected_reply};
+use super::{Fetcher, ReplySlot, unexpected_reply};
 
 /// The least, the first and the greatest size of a page, in bytes.
 const PAGE_BYTES_MIN: u32 = 1 << 10;
@@ -27,7 +27,7 @@ const CACHE_BYTES_MAX: usize = 256 << 10;
 /// This many requests for a relation read no further than they must.
 const EXACT_REQUESTS: u32 = 4;
 
-/// All stored rows of a range of whole keys.
+/// All stored rows of a range of storage keys.
 pub struct Page {
     pub range: KeyRange,
     /// In key order.
@@ -38,13 +38,13 @@ pub struct Page {
 /// A page that is cached, or has been requested.
 pub enum PageLookup {
     Cached(Arc<Page>),
-    Requested { slot: Slot, range: KeyRange, is_backward: bool },
+    Requested { slot: ReplySlot, range: KeyRange, is_backward: bool },
 }
 
 /// A request for many spans of one shard.
 pub struct RequestedSpans<'a> {
     pages: &'a Pages,
-    slot: Slot,
+    slot: ReplySlot,
     /// Sorted and disjoint.
     ranges: Arc<[KeyRange]>,
 }
@@ -58,8 +58,8 @@ impl RequestedSpans<'_> {
         for (start, end) in self.ranges.iter() {
             let end = reached.as_ref().map_or(end, |reached| reached.min(end));
             if start < end {
-                let own = std::iter::from_fn(|| rows.next_if(|row| row.key < *end)).collect();
-                pages.push(self.pages.page((start.clone(), end.clone()), own)?);
+                let span_rows = std::iter::from_fn(|| rows.next_if(|row| row.key < *end)).collect();
+                pages.push(self.pages.page((start.clone(), end.clone()), span_rows)?);
             }
         }
         self.pages.cache(&pages);
@@ -86,11 +86,14 @@ struct Cache {
 pub struct Pages {
     fetcher: Arc<Fetcher>,
     group: GroupId,
+    /// The timestamp at which the rows are read.
     at: Timestamp,
+    /// The timestamp of the transaction's snapshot. It is earlier than `with_read_ts` for the newest rows.
     snapshot: Timestamp,
+    /// The timestamps of the transaction's own intents in this group.
     intents: Arc<[u64]>,
     /// The snapshot's visibility information, known from the first page on.
-    sight: Arc<OnceLock<Visibility>>,
+    visibility: Arc<OnceLock<Visibility>>,
     cache: JobMutex<Cache>,
 }
 
@@ -98,46 +101,47 @@ impl Pages {
     /// The rows at a snapshot, for a transaction with these intents.
     pub fn new(fetcher: Arc<Fetcher>, group: GroupId, at: Timestamp, intents: Arc<[u64]>) -> Self {
         let (sight, cache) = Default::default();
-        Self { fetcher, group, at, snapshot: at, intents, sight, cache }
+        Self { fetcher, group, at, snapshot: at, intents, visibility: sight, cache }
     }
 
     /// The rows of the same shard at a later timestamp.
-    pub(super) fn at(&self, at: Timestamp) -> Self {
+    pub(super) fn with_read_ts(&self, at: Timestamp) -> Self {
         let (fetcher, intents) = (Arc::clone(&self.fetcher), Arc::clone(&self.intents));
-        let sight = Arc::clone(&self.sight);
-        Self { at, sight, ..Self::new(fetcher, self.group, self.snapshot, intents) }
+        let sight = Arc::clone(&self.visibility);
+        Self { at, visibility: sight, ..Self::new(fetcher, self.group, self.snapshot, intents) }
     }
 
     /// The same rows, read through another fetcher.
     pub(super) fn fork(&self, fetcher: &Arc<Fetcher>) -> Self {
-        Self { fetcher: Arc::clone(fetcher), ..self.at(self.at) }
+        Self { fetcher: Arc::clone(fetcher), ..self.with_read_ts(self.at) }
     }
 
     pub(super) fn intents(&self) -> &[u64] {
         &self.intents
     }
 
-    /// Whether the snapshot sees a version that a page has shown, at either timestamp.
+    /// Whether the snapshot sees a version that a page has returned, whether that page was read at `at` or at
+    /// `snapshot`.
     pub(super) fn snapshot_sees(&self, version: Timestamp) -> bool {
-        self.sight.get().is_some_and(|sight| sight.sees(version.0))
+        self.visibility.get().is_some_and(|visibility| visibility.sees(version.0))
     }
 
     /// Finds or requests the page at which a scan of `range` begins, or with which it goes on.
-    pub(super) fn want(
+    pub(super) fn request_page(
         &self,
         relation: RelationId,
         mut range: KeyRange,
         is_backward: bool,
-        goes_on: bool,
+        is_continuation: bool,
     ) -> PageLookup {
         let Cache { pages, usage, .. } = &mut *self.cache.lock();
         let first = || Usage { requests: 0, has_hit: false, page_bytes: PAGE_BYTES_FIRST };
         let usage = usage.entry(relation.number).or_insert_with(first);
 
         let cached = if is_backward {
-            pages.range(..range.1.clone()).next_back().filter(|(_, it)| it.range.1 >= range.1)
+            pages.range(..range.1.clone()).next_back().filter(|(_, page)| page.range.1 >= range.1)
         } else {
-            pages.range(..=range.0.clone()).next_back().filter(|(_, it)| it.range.1 > range.0)
+            pages.range(..=range.0.clone()).next_back().filter(|(_, page)| page.range.1 > range.0)
         };
         if let Some((_, page)) = cached {
             usage.has_hit = true;
@@ -147,7 +151,7 @@ impl Pages {
         // Read ahead after repeated misses. Pages grow while they are used, and shrink otherwise.
         usage.requests += 1;
         let reads_ahead = usage.requests > EXACT_REQUESTS && !is_backward;
-        if std::mem::take(&mut usage.has_hit) || goes_on {
+        if std::mem::take(&mut usage.has_hit) || is_continuation {
             usage.page_bytes = PAGE_BYTES_MAX.min(usage.page_bytes * 2);
         } else if reads_ahead {
             usage.page_bytes = PAGE_BYTES_MIN.max(usage.page_bytes / 2);
@@ -161,7 +165,7 @@ impl Pages {
     }
 
     /// Waits for a page, if it has been requested.
-    pub(super) fn take(&self, wanted: PageLookup) -> Result<Arc<Page>> {
+    pub(super) fn await_page(&self, wanted: PageLookup) -> Result<Arc<Page>> {
         let (slot, mut range, is_backward) = match wanted {
             PageLookup::Cached(page) => return Ok(page),
             PageLookup::Requested { slot, range, is_backward } => (slot, range, is_backward),
@@ -180,8 +184,8 @@ impl Pages {
         Ok(page)
     }
 
-    /// Requests the disjoint ranges that no cached page begins, all at once.
-    pub(super) fn want_all(&self, mut ranges: Vec<KeyRange>) -> Option<RequestedSpans<'_>> {
+    /// Requests, all at once, those of these disjoint ranges whose start key is not cached.
+    pub(super) fn prefetch(&self, mut ranges: Vec<KeyRange>) -> Option<RequestedSpans<'_>> {
         let cache = self.cache.lock();
         ranges.retain(|(start, end)| {
             let before = cache.pages.range(..=start.clone()).next_back();
@@ -195,12 +199,16 @@ impl Pages {
         Some(RequestedSpans { pages: self, slot, ranges })
     }
 
-    fn receive(&self, slot: &Slot) -> Result<RowPage> {
+    fn receive(&self, slot: &ReplySlot) -> Result<RowPage> {
         let ShardReply::Page(page) = self.fetcher.wait(slot)? else {
             return Err(unexpected_reply());
         };
         let (hidden, own) = (page.hidden.as_slice(), Arc::clone(&self.intents));
-        self.sight.get_or_init(|| Visibility { at: self.snapshot.0, hidden: hidden.into(), own });
+        self.visibility.get_or_init(|| Visibility {
+            at: self.snapshot.0,
+            hidden: hidden.into(),
+            own,
+        });
         Ok(*page)
     }
 
@@ -227,7 +235,7 @@ impl Pages {
         self.fetcher.wait(&self.request(range, kind))
     }
 
-    fn request(&self, range: KeyRange, kind: ReadKind) -> Slot {
+    fn request(&self, range: KeyRange, kind: ReadKind) -> ReplySlot {
         let intents = Arc::clone(&self.intents);
         let read = ShardRead { at: self.at, snapshot: self.snapshot, intents, range, kind };
         self.fetcher.request(self.group, read)

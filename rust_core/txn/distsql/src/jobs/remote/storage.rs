@@ -8,7 +8,7 @@ use phantom_ir::bound::LockStrength;
 use phantom_leader::catalog::schema_value;
 use phantom_leader::read_set::ReadSet;
 use phantom_leader::work::{KeyRange, PageRow, ReadKind, ShardReply};
-use phantom_leader::{TakenRows, mode_of, schema_key_in, whole_span};
+use phantom_leader::{TakenRows, mode_of, schema_key_in, storage_span};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{OWN, Overlay, reused_key};
 use phantom_optimizer::path::Place;
@@ -62,7 +62,7 @@ impl RemoteStorage {
     pub fn newest_at(&self, at: Timestamp) -> Self {
         Self::new(
             self.set,
-            self.pages.at(at),
+            self.pages.with_read_ts(at),
             Arc::clone(&self.overlay),
             TakenRows::new(),
             false,
@@ -85,10 +85,10 @@ impl RemoteStorage {
         let relation = self.relation(table);
         let range = |place: &&Place| match place {
             Place::Key(key) => (relation.key(key), key_after(&relation.key(key))),
-            Place::Span(span) => whole_span(relation, span.bounds()),
+            Place::Span(span) => storage_span(relation, span.bounds()),
         };
         let is_asked = !self.assumed_empty.contains(&relation.number);
-        is_asked.then(|| self.pages.want_all(places.iter().map(range).collect()))?
+        is_asked.then(|| self.pages.prefetch(places.iter().map(range).collect()))?
     }
 
     fn relation(&self, table: &Table) -> RelationId {
@@ -99,8 +99,9 @@ impl RemoteStorage {
         if self.assumed_empty.contains(&relation.number) {
             return Ok(None);
         }
-        let wanted = self.pages.want(relation, (key.to_vec(), key_after(key)), false, false);
-        let page = self.pages.take(wanted)?;
+        let wanted =
+            self.pages.request_page(relation, (key.to_vec(), key_after(key)), false, false);
+        let page = self.pages.await_page(wanted)?;
         let row = page.rows.get(page.position(key)).filter(|row| row.key == key);
         Ok(row.map(|row| StoredRow { bytes: row.bytes.clone(), version: row.version }))
     }
@@ -113,7 +114,7 @@ impl RemoteStorage {
                 Err(reused_key())
             }
             Some(own) => {
-                Ok(own.row.as_ref().map(|it| StoredRow { bytes: it.to_vec(), version: OWN }))
+                Ok(own.row.as_ref().map(|row| StoredRow { bytes: row.to_vec(), version: OWN }))
             }
             None => self.stored(relation, key),
         }
@@ -121,10 +122,10 @@ impl RemoteStorage {
 
     fn open(&self, table: &Table, span: KeySpan<'_>, is_backward: bool) -> Box<dyn RowSource> {
         let relation = self.relation(table);
-        let left = whole_span(relation, span);
+        let left = storage_span(relation, span);
         // Requested now, so that the scans of all shards share a round trip.
-        let first =
-            (left.0 < left.1).then(|| self.pages.want(relation, left.clone(), is_backward, false));
+        let first = (left.0 < left.1)
+            .then(|| self.pages.request_page(relation, left.clone(), is_backward, false));
         let rows = Box::new(Scan {
             pages: Arc::clone(&self.pages),
             overlay: Arc::clone(&self.overlay),
@@ -137,7 +138,7 @@ impl RemoteStorage {
             positions: 0..0,
         });
         let Some(reads) = &self.reads else { return rows };
-        reads.record(rows, relation, whole_span(relation, span), is_backward)
+        reads.record(rows, relation, storage_span(relation, span), is_backward)
     }
 }
 
@@ -189,7 +190,7 @@ impl Storage for RemoteStorage {
     }
 
     fn size_bytes(&self, table: &Table, span: KeySpan<'_>) -> Result<u64> {
-        match self.pages.ask(whole_span(self.relation(table), span), ReadKind::Size)? {
+        match self.pages.ask(storage_span(self.relation(table), span), ReadKind::Size)? {
             ShardReply::Size(bytes) => Ok(bytes),
             _ => Err(unexpected_reply()),
         }
@@ -202,7 +203,7 @@ impl Storage for RemoteStorage {
         pieces: usize,
     ) -> Result<Vec<Vec<u8>>> {
         let kind = ReadKind::Split(u32::try_from(pieces).unwrap_or(u32::MAX));
-        let reply = self.pages.ask(whole_span(self.relation(table), span), kind)?;
+        let reply = self.pages.ask(storage_span(self.relation(table), span), kind)?;
         let ShardReply::Split(keys) = reply else { return Err(unexpected_reply()) };
         Ok(keys.iter().filter_map(|key| Some(RelationId::parse(key)?.1.to_vec())).collect())
     }
@@ -226,7 +227,7 @@ impl Storage for RemoteStorage {
     }
 }
 
-/// A whole key without its relation.
+/// A storage key without its relation.
 fn columns(key: &[u8]) -> &[u8] {
     RelationId::parse(key).map_or(&[], |(_, columns)| columns)
 }
@@ -254,8 +255,9 @@ struct Scan {
 
 impl Scan {
     fn next_page(&mut self) -> Result<()> {
-        let next = || self.pages.want(self.relation, self.left.clone(), self.is_backward, true);
-        let page = self.pages.take(self.first.take().unwrap_or_else(next))?;
+        let next =
+            || self.pages.request_page(self.relation, self.left.clone(), self.is_backward, true);
+        let page = self.pages.await_page(self.first.take().unwrap_or_else(next))?;
         let start = self.left.0.clone().max(page.range.0.clone());
         let end = self.left.1.clone().min(page.range.1.clone());
         self.positions = page.position(&start)..page.position(&end);
@@ -305,10 +307,10 @@ impl RowSource for Scan {
             Rows::Merged(rows) => rows,
         };
         let row = at.and_then(|at| rows.get(at));
-        Ok(row.map(|it| ScannedRow {
-            key: columns(&it.key),
-            bytes: &it.bytes,
-            version: it.version,
+        Ok(row.map(|row| ScannedRow {
+            key: columns(&row.key),
+            bytes: &row.bytes,
+            version: row.version,
         }))
     }
 }

@@ -30,7 +30,7 @@ use phantom_leader::work::{
     Apply, ApplyAction, FlowId, Rows, ShardReply, UncommittedResult, Verdict,
 };
 use phantom_leader::{
-    CREDIT_BYTES, Progress, Restarts, Running, Stepped, hidden_keys, is_snapshot_conflict,
+    CREDIT_BYTES, Progress, Restarts, Running, Stepped, generate_row_ids, is_snapshot_conflict,
     lost_locks, removal_locks,
 };
 use phantom_mvcc::Mode;
@@ -153,14 +153,14 @@ impl Statement {
         if self.query.planned.sequences.is_empty() || !self.values.is_empty() {
             return self.begin_run(flows);
         }
-        self.draw(flows);
+        self.request_values(flows);
         Ok(())
     }
 
-    fn draw(&mut self, flows: &mut Flows<'_, '_>) {
+    fn request_values(&mut self, flows: &mut Flows<'_, '_>) {
         let calls = self.query.planned.sequences.iter();
-        let calls = calls.map(|(of, count)| (*of, u64::from(*count) * self.values_factor));
-        flows.draw(calls.collect());
+        let calls = calls.map(|(oid, count)| (*oid, u64::from(*count) * self.values_factor));
+        flows.request_values(calls.collect());
         self.stage = Stage::Values;
     }
 
@@ -226,8 +226,9 @@ impl Statement {
             return Ok(());
         }
         let cluster = &mut *flows.context.cluster;
-        let Some(keys) = hidden_keys(cluster.node(), || cluster.tick(), &self.query.planned) else {
-            flows.wait(Wait::Stamps);
+        let Some(keys) = generate_row_ids(cluster.node(), || cluster.tick(), &self.query.planned)
+        else {
+            flows.wait(Wait::Timestamps);
             return Ok(());
         };
         let Stage::Fences(fences) = std::mem::replace(&mut self.stage, Stage::Working) else {
@@ -244,7 +245,7 @@ impl Statement {
     fn open(
         &mut self,
         fences: Fences,
-        hidden_keys: Vec<[u8; 12]>,
+        row_ids: Vec<[u8; 12]>,
         flows: &mut Flows<'_, '_>,
     ) -> Result<()> {
         if !self.is_unfenced {
@@ -257,8 +258,7 @@ impl Statement {
         let is_incremental =
             self.query.planned.query.pauses_for_effects() && self.unchecked.is_none();
         self.run.fences = (is_incremental || storage.misses.is_some()).then_some(fences);
-        let input =
-            input_of(&self.query, hidden_keys, self.values.clone(), &self.is_cancelled, flows);
+        let input = input_of(&self.query, row_ids, self.values.clone(), &self.is_cancelled, flows);
         let storage = Arc::clone(self.run.storage.insert(Arc::new(storage)));
         let cancelled = Arc::clone(&self.is_cancelled);
 
@@ -273,7 +273,7 @@ impl Statement {
             Running::spanning(input, rows, check, part_bytes, cancelled, flows.ticket());
         running.is_local = !matches!(flows.job.owner, Owner::Peer(..));
         running.yields_left = storage.misses.as_ref().map(|_| super::demand::YIELDS_MAX);
-        running.unchecked = self.unchecked.as_ref().map(|it| Arc::clone(&it.changes));
+        running.unchecked = self.unchecked.as_ref().map(|run| Arc::clone(&run.changes));
         flows.work(running, &storage);
         Ok(())
     }
@@ -339,8 +339,8 @@ impl Statement {
     /// Handles the result of a worker's step.
     pub fn stepped(&mut self, stepped: Stepped, flows: &mut Flows<'_, '_>) -> Result<()> {
         let needed =
-            self.demand.as_mut().map(|it| it.grow(&self.query, &self.run, &stepped.result));
-        if let Some(groups) = needed.filter(|it| !it.is_empty()) {
+            self.demand.as_mut().map(|demand| demand.grow(&self.query, &self.run, &stepped.result));
+        if let Some(groups) = needed.filter(|groups| !groups.is_empty()) {
             let mut fences =
                 std::mem::take(&mut self.run).fences.expect("the run has kept its fences");
             fences.demand(groups, &self.query, flows);
@@ -372,14 +372,14 @@ impl Statement {
             }
             Ok(Progress::Run(_)) => unreachable!("only leaders run builds"),
             Ok(Progress::Done(finished)) => {
-                flows.report_sequences(stepped.running.drawn());
+                flows.report_sequences(stepped.running.allocated_values());
                 drop(stepped.running);
                 self.computed(finished, flows)
             }
             Err(error) if has_used_up_values(&error) => {
                 self.values_factor *= 2;
                 self.discard_run(flows);
-                self.draw(flows);
+                self.request_values(flows);
                 Ok(())
             }
             Err(error) if is_damaged_copy(&error) && self.can_fail_over() => {
@@ -394,7 +394,7 @@ impl Statement {
             }
             Err(_) if self.is_unfenced => self.run_again(flows),
             Err(error) => {
-                flows.report_sequences(stepped.running.drawn());
+                flows.report_sequences(stepped.running.allocated_values());
                 if self.demand.is_some() && !self.query.planned.takes_locks() {
                     self.run.release_rows(flows);
                 }
@@ -438,7 +438,7 @@ impl Statement {
         let planned = &self.query.planned;
         let may_run_again = planned.takes_locks()
             || !planned.sequences.is_empty()
-            || self.run.storage.as_ref().is_some_and(|it| it.misses.is_some());
+            || self.run.storage.as_ref().is_some_and(|storage| storage.misses.is_some());
         for rows in rows {
             let delivery = delivery_of(rows, flows)?;
             if may_run_again {
@@ -461,7 +461,8 @@ impl Statement {
             gather.return_credit(flows);
             gather.is_starved()
         });
-        flows.report_queued(self.run.gather.as_ref().is_some_and(|it| it.has_queued_task()));
+        flows
+            .report_queued(self.run.gather.as_ref().is_some_and(|gather| gather.has_queued_task()));
         if self.credit > 0
             && !is_starved
             && !flows.is_queued()
@@ -534,7 +535,8 @@ impl Statement {
         // The writers that it will wait for may be waiting for its rows.
         self.discard_run(flows);
         self.release_locks(flows);
-        let stored = self.query.planned.tables.iter().filter(|it| it.colocation != NO_COLOCATION);
+        let stored =
+            self.query.planned.tables.iter().filter(|table| table.colocation != NO_COLOCATION);
         if let Some(mut locking) = TableLocking::of(stored, Mode::Update) {
             locking.start(flows);
             self.stage = Stage::Locking(locking);
@@ -669,7 +671,10 @@ impl Statement {
         let mut kept = std::mem::take(&mut self.grants);
         kept.extend(run.kept);
         flows.end(match self.query.caller.transaction {
-            Some(_) => FlowEvent::Spanned(Box::new(SpanResult { count: finished.count, kept })),
+            Some(_) => FlowEvent::Spanned(Box::new(SpanResult {
+                count: finished.count,
+                accepted_writes: kept,
+            })),
             None => FlowEvent::Finished(finished.count, Timestamp::MIN),
         });
     }

@@ -49,7 +49,10 @@ impl Statement {
             self.run.release_rows(flows);
         }
         self.stage = Stage::Paused;
-        flows.notify(FlowEvent::Paused(request, Box::new(SpanResult { count: 0, kept })));
+        flows.notify(FlowEvent::Paused(
+            request,
+            Box::new(SpanResult { count: 0, accepted_writes: kept }),
+        ));
     }
 
     /// Continues after the session has made the calls of a pause.
@@ -89,8 +92,12 @@ impl Statement {
         self.has_effects = false;
         self.first_flows.1 = flows.next_flow();
         self.query.view = None;
-        if let Some(transaction) =
-            self.query.caller.transaction.as_mut().filter(|it| it.level == Level::ReadCommitted)
+        if let Some(transaction) = self
+            .query
+            .caller
+            .transaction
+            .as_mut()
+            .filter(|transaction| transaction.level == Level::ReadCommitted)
         {
             transaction.read_ts = None;
         }

@@ -11,10 +11,10 @@ use phantom_catalog::{Position, Table};
 use phantom_executor::{StepBudget, StoredRow};
 use phantom_memory::Share;
 use phantom_mvcc::key::{RelationId, set_of_group};
-use phantom_mvcc::{Admissions, Mode, RequestId};
+use phantom_mvcc::{LockTable, Mode, RequestId};
 use phantom_types::SequenceValues;
 
-use super::{Calls, Shortage, see_sequences, used_up};
+use super::{Calls, Shortage, refresh_sequences, used_up};
 use crate::catalog::number_key;
 use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::commit::Put;
@@ -44,7 +44,9 @@ impl Active {
     fn sequence(&self, context: &Context<'_>, oid: u32) -> Result<Arc<Table>> {
         let catalog = context.shared.catalog.all_seen_by(&self.overlay)?;
         let sent = match &self.job {
-            Job::Shard(ShardWork::Draw(draw)) => draw.sequences.iter().find(|it| it.oid == oid),
+            Job::Shard(ShardWork::Draw(draw)) => {
+                draw.sequences.iter().find(|sequence| sequence.oid == oid)
+            }
             _ => None,
         };
         match sent.or_else(|| catalog.table_by_oid(oid)) {
@@ -60,12 +62,15 @@ impl Active {
         }
     }
 
-    /// Removes the positions of sequences from the locks of a schema change that must wait for others, and returns whether
-    /// it has. A table's holder may need a reservation meanwhile, and its wait for that is in no wait graph.
+    /// If a schema change must wait for other locks, removes the positions of sequences from the locks that
+    /// it requests. Returns whether it removed any.
+    ///
+    /// The holder of the awaited table may need a reservation meanwhile. Its wait for that is in no wait
+    /// graph, so a deadlock would go undetected.
     pub(in crate::leader) fn postpone_positions(
         &mut self,
         group: GroupId,
-        admissions: &Admissions,
+        lock_table: &LockTable,
         wanted: &mut Vec<(Vec<u8>, Mode)>,
     ) -> bool {
         let positions = RelationId::sequences(set_of_group(group)).prefix();
@@ -73,7 +78,7 @@ impl Active {
         let is_partial = matches!(self.job, Job::WriteRows(_))
             && wanted.iter().any(|(key, _)| is_position(key))
             && wanted.iter().any(|(key, mode)| {
-                !is_position(key) && admissions.is_taken(self.scope.owner, key, *mode)
+                !is_position(key) && lock_table.is_taken(self.scope.owner, key, *mode)
             });
         if is_partial {
             wanted.retain(|(key, _)| !is_position(key));
@@ -93,8 +98,9 @@ impl Active {
         match &mut self.job {
             Job::Reservation(reservation) => {
                 let Some((values, is_last)) = reservation.values.take() else { return };
-                let of = (reservation.sequence.storage_id, reservation.sequence.version);
-                context.shared.sequences(set).fill(values, is_last, of);
+                let storage_and_version =
+                    (reservation.sequence.storage_id, reservation.sequence.version);
+                context.shared.sequences(set).fill(values, is_last, storage_and_version);
             }
             Job::WriteRows(puts) => {
                 for put in rows::keys_of(puts, RelationId::sequences(set)) {
@@ -108,16 +114,20 @@ impl Active {
 
 impl GroupLeader {
     /// Gives a request its sequence values and resumes it, or makes it wait for a reservation.
-    pub(in crate::leader) fn draw_values(&mut self, context: &mut Context<'_>, request: RequestId) {
+    pub(in crate::leader) fn allocate_values(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+    ) {
         let set = self.set();
         let active = &mut self.active[request];
         let owner = active.scope.owner;
         if let Job::Shard(_) = active.job {
-            return self.draw_for_gateway(context, request);
+            return self.allocate_for_gateway(context, request);
         }
         if let Job::Steps(job) = &active.job {
-            let locks = SchemaLocks::new(&self.admissions, self.group, owner);
-            match see_sequences(
+            let locks = SchemaLocks::new(&self.lock_table, self.group, owner);
+            match refresh_sequences(
                 context.shared,
                 &job.planned().sequences,
                 &[],
@@ -132,7 +142,7 @@ impl GroupLeader {
 
         let calls: Calls = match &active.job {
             Job::WantsValues(_, calls) => calls.clone(),
-            Job::Steps(job) => job.calls(),
+            Job::Steps(job) => job.wanted_sequence_values(),
             _ => unreachable!("this job uses no sequences"),
         };
 
@@ -140,29 +150,29 @@ impl GroupLeader {
         if let Job::Steps(job) = &mut active.job {
             match context.shared.sequences(set).take(&calls) {
                 Ok(more) => {
-                    job.draw_also(more);
+                    job.add_sequence_values(more);
                     self.run_again(context, request);
                 }
-                Err(lacking) => self.await_values(context, request, lacking),
+                Err(shortage) => self.await_values(context, request, shortage),
             }
             return;
         }
 
-        // Any other job is built again, which draws its values.
-        let own = Arc::clone(&active.overlay);
+        // Any other job is built again, which allocates its values.
+        let overlay = Arc::clone(&active.overlay);
         let job = std::mem::replace(&mut active.job, Job::ReadRows(Vec::new()));
         let Job::WantsValues(query, _) = job else { unreachable!("the query awaits values") };
         match point::query_job(
             context,
             *query,
-            &own,
-            SchemaLocks::new(&self.admissions, self.group, owner),
+            &overlay,
+            SchemaLocks::new(&self.lock_table, self.group, owner),
         ) {
             Ok(Some(Job::WantsValues(query, calls))) => {
-                let lacking =
+                let shortage =
                     context.shared.sequences(set).take(&calls).expect_err("values are missing");
                 self.active[request].job = Job::WantsValues(query, calls);
-                self.await_values(context, request, lacking);
+                self.await_values(context, request, shortage);
             }
             Ok(Some(job)) => {
                 self.active[request].job = job;
@@ -178,21 +188,21 @@ impl GroupLeader {
     }
 
     /// Sends values to a statement that runs at its gateway, after taking its unused ones back.
-    fn draw_for_gateway(&mut self, context: &mut Context<'_>, request: RequestId) {
+    fn allocate_for_gateway(&mut self, context: &mut Context<'_>, request: RequestId) {
         let set = self.set();
         let active = &mut self.active[request];
         let Job::Shard(ShardWork::Draw(draw)) = &mut active.job else {
             unreachable!("this shard work uses no sequences")
         };
         context.shared.sequences(set).give_back(&std::mem::take(&mut draw.unused));
-        let drawn: Vec<_> =
-            draw.calls.iter().map(|(of, count)| (*of, u32::from(*count > 0))).collect();
-        match see_sequences(
+        let call_counts: Vec<_> =
+            draw.calls.iter().map(|(oid, count)| (*oid, u32::from(*count > 0))).collect();
+        match refresh_sequences(
             context.shared,
-            &drawn,
+            &call_counts,
             &draw.sequences,
             &active.overlay,
-            SchemaLocks::new(&self.admissions, self.group, active.scope.owner),
+            SchemaLocks::new(&self.lock_table, self.group, active.scope.owner),
         ) {
             Ok(None) => {}
             Ok(Some(blocker)) => return self.block(context, request, blocker),
@@ -200,17 +210,17 @@ impl GroupLeader {
         }
         match context.shared.sequences(set).take(&draw.calls) {
             Ok(values) => self.end_with(context, request, ShardReply::Values(values)),
-            Err(lacking) => self.await_values(context, request, lacking),
+            Err(shortage) => self.await_values(context, request, shortage),
         }
     }
 
     /// Parks a request until values are reserved, and starts the reservation unless one is in progress.
-    fn await_values(&mut self, context: &mut Context<'_>, request: RequestId, lacking: Shortage) {
-        let Shortage { sequence, count } = lacking;
+    fn await_values(&mut self, context: &mut Context<'_>, request: RequestId, shortage: Shortage) {
+        let Shortage { sequence, count } = shortage;
         let set = self.set();
         let active = &mut self.active[request];
-        let found = match active.sequence(context, sequence) {
-            Ok(found) => found,
+        let descriptor = match active.sequence(context, sequence) {
+            Ok(descriptor) => descriptor,
             Err(error) => return self.fail(context, request, error),
         };
 
@@ -223,24 +233,24 @@ impl GroupLeader {
         }
 
         // The reservation is a transaction of its own, so that no rollback undoes it.
-        let own = context.shared.next_request();
-        let count = context.shared.sequences(set).count_of(sequence, count);
+        let reservation_request = context.shared.next_request();
+        let count = context.shared.sequences(set).reservation_size(sequence, count);
         let scope = Scope {
             txn: [0; 16],
-            owner: own,
+            owner: reservation_request,
             pid: 0,
             level: Level::ReadCommitted,
             read_ts: None,
             intents: Arc::default(),
             finish: Finish::Commit,
             grant: None,
-            held: None,
+            session_locks: None,
             mark: 0,
             staleness: None,
         };
         let origin = Origin { gateway: NodeId::NONE, flow: 0 };
         let job = Job::Reservation(Box::new(SequenceReservation {
-            sequence: found,
+            sequence: descriptor,
             count,
             values: None,
         }));
@@ -248,8 +258,8 @@ impl GroupLeader {
         let memory = &context.shared.memory;
         let active =
             Active::new(origin, scope, Arc::default(), job, budget, Share::default(), memory);
-        self.active.insert(own, active);
-        self.begin(context, own);
+        self.active.insert(reservation_request, active);
+        self.begin(context, reservation_request);
     }
 
     /// Computes the range to reserve from the sequence's stored position, and proposes the new position.
@@ -266,7 +276,7 @@ impl GroupLeader {
         };
         let stored = found.first().and_then(|row| Position::decode(&row.as_ref()?.bytes));
         let position =
-            context.shared.sequences(set).goes_on_from(reservation.sequence.oid).or(stored);
+            context.shared.sequences(set).resume_position(reservation.sequence.oid).or(stored);
         let mut sequence = reservation.sequence.sequence.expect("the relation is a sequence");
         let mut last = None;
         match position {
@@ -282,13 +292,14 @@ impl GroupLeader {
         if reservation.count == 0 {
             // A reader gets the position itself, even if it is outside of new bounds.
             let first = sequence.restart.unwrap_or(sequence.start);
-            next = last.map_or(first, |it| it.wrapping_add(increment));
+            next = last.map_or(first, |value| value.wrapping_add(increment));
 
             // Earlier releases stored `setval(.., false)` as the step before, which can lie outside the committed bounds.
             let catalog = context.shared.catalog.snapshot();
             let committed =
-                catalog.table_by_oid(reservation.sequence.oid).and_then(|it| it.sequence);
-            let was_within = |last| committed.is_none_or(|it| (it.min..=it.max).contains(&last));
+                catalog.table_by_oid(reservation.sequence.oid).and_then(|table| table.sequence);
+            let was_within =
+                |last| committed.is_none_or(|options| (options.min..=options.max).contains(&last));
             is_called |= last.is_some_and(|last| was_within(last) || !is_within(next));
             ends = false;
         }
@@ -302,7 +313,7 @@ impl GroupLeader {
         if reservation.count == 0 {
             // No values are needed: the waiters only read the sequence's position.
             active.update_reservations(context, self.group);
-            self.prove(context, request, true, Ok(Answer::default()));
+            self.confirm_and_reply(context, request, true, Ok(Answer::default()));
             return;
         }
         // An exhausted sequence rewrites the same row, which proves that this node leads.

@@ -29,13 +29,14 @@ impl GroupLeader {
         let active = &mut self.active[request];
         let (apply, waits) = active.as_apply().expect("the job applies writes");
         let owner = active.scope.owner;
-        let is_taken = |key: &[u8], mode| self.admissions.is_taken(owner, key, mode);
-        let mut impatient = apply.locks.iter().filter(|lock| lock.taken > WaitPolicy::Wait);
-        let refused = impatient.find(|lock| is_taken(&lock.key, lock.mode)).map(|lock| lock.taken);
+        let is_taken = |key: &[u8], mode| self.lock_table.is_taken(owner, key, mode);
+        let mut impatient = apply.locks.iter().filter(|lock| lock.wait_policy > WaitPolicy::Wait);
+        let refused =
+            impatient.find(|lock| is_taken(&lock.key, lock.mode)).map(|lock| lock.wait_policy);
         let is_busy = || {
             apply.compared().any(|(key, mode)| is_taken(key, mode))
                 || active
-                    .schema_locks(self.group, &self.admissions)
+                    .schema_locks(self.group, &self.lock_table)
                     .iter()
                     .any(|(key, mode)| is_taken(key, *mode))
         };
@@ -67,12 +68,12 @@ impl GroupLeader {
     ) {
         let active = &self.active[request];
         let (apply, waits) = active.as_apply().expect("the job applies writes");
-        self.freed.extend(active.release_passed(&mut self.admissions));
+        self.resumable.extend(active.release_passed(&mut self.lock_table));
         self.shards.removals += u64::from(apply.locks.iter().any(|lock| is_proxy(&lock.key)));
         if let Err(error) = self.check_schema(context.shared, request, &apply.tables) {
-            return self.prove(context, request, true, Err(error));
+            return self.confirm_and_reply(context, request, true, Err(error));
         }
-        let written = apply.writes.iter().map(|(_, own, _)| own.seen);
+        let written = apply.writes.iter().map(|(_, write, _)| write.seen);
         let written = written.filter(|seen| *seen != COVERED).map(Some);
         let mut seen = written.chain(apply.locks.iter().map(|lock| lock.version)).zip(found);
         let is_same = seen.all(|(seen, found)| match (seen, found) {
@@ -80,10 +81,11 @@ impl GroupLeader {
             (None, found) => found.is_some(),
         });
         if !is_same {
-            active.release_absent(&mut self.admissions, &mut self.freed, found);
+            active.release_absent(&mut self.lock_table, &mut self.resumable, found);
             return self.send_verdict(context, request, Verdict::Changed);
         }
-        let inserted = apply.inserts.iter().flat_map(|rows| rows.iter()).map(|it| it.key.to_vec());
+        let inserted =
+            apply.inserts.iter().flat_map(|rows| rows.iter()).map(|row| row.key.to_vec());
         let keys = apply.writes.iter().map(|(key, ..)| key.clone()).chain(inserted);
         if let Some(guard) = guard_of_statement(self, request, keys) {
             if waits {
@@ -101,12 +103,13 @@ impl GroupLeader {
         match apply.then {
             ApplyAction::WriteIntents if !apply.writes.is_empty() => {
                 let writes =
-                    writes.map(|(key, own, _)| (key.clone(), own.row.as_deref(), own.seen));
+                    writes.map(|(key, write, _)| (key.clone(), write.row.as_deref(), write.seen));
                 return self.write_intents(context, request, &apply.tables, writes, Some(answer));
             }
             ApplyAction::Keep => {
-                answer.kept = writes.map(|(key, own, _)| (key.clone(), own.clone())).collect();
-                active.note_removals(&mut self.admissions, &answer.kept);
+                answer.writes_to_buffer =
+                    writes.map(|(key, write, _)| (key.clone(), write.clone())).collect();
+                active.note_removals(&mut self.lock_table, &answer.writes_to_buffer);
             }
             ApplyAction::WriteIntents | ApplyAction::Hold | ApplyAction::HoldTables => {}
         }

@@ -71,7 +71,7 @@ impl OpenChanges {
     /// Reads the page, blocking on the disk if necessary. An empty page is never compressed.
     pub fn run(self) -> Result<ShardReply> {
         let page = self.scan.run();
-        let ChangePage { ops, next } = page.map_err(|it| self.scan.client_error(&it))?;
+        let ChangePage { ops, next } = page.map_err(|error| self.scan.client_error(&error))?;
         let ops = if self.is_compressed && !ops.is_empty() { compress_ops(ops) } else { ops };
         Ok(ShardReply::Changes(Box::new(ChangePage { ops, next })))
     }

@@ -4,8 +4,8 @@
 //! and each leader treats its part as committed from then on. The resolution is proposed just before the
 //! group's next entry, so that both share a message and a sync, or after a delay.
 //!
-//! - Lookups by key see the decided rows (`PreparedParts::over`). Reads of a span wait for the resolution,
-//!   and hurry it.
+//! - Lookups by key see the decided rows (`PreparedParts::with_decided_rows`). Reads of a span wait for
+//!   the resolution, and hurry it.
 //! - No entry is proposed before the pending resolutions are accepted. A log that has a later write or
 //!   Prepare of a key thus has the resolution too, and a new leader never restores two holders of one lock.
 //! - The commit counts as a recent write from the decision on, for serializable transactions and foreign keys.
@@ -25,14 +25,14 @@ use crate::leader::work::{PartState, Reply, Resolution, ShardReply};
 use crate::leader::{Context, Effect, GroupLeader};
 
 /// A resolution that replication has refused is proposed again after this long.
-const AGAIN_NS: Nanos = 50_000_000;
+const RETRY_NS: Nanos = 50_000_000;
 
 /// The resolution of a decided part.
 struct Resolving {
     txn: TxnId,
     commit: Timestamp,
     entry: NewEntry,
-    /// When it is proposed without another entry.
+    /// When the resolution is proposed even if no other entry follows.
     due_at: Nanos,
     /// The requests that are answered once it is applied, and whether their replies are lazy.
     waiters: Vec<(RequestId, bool)>,
@@ -58,12 +58,12 @@ impl Resolutions {
     /// Whether that time has come. If so, sets the time of the next attempt.
     pub(super) fn take_due(&mut self, now: Nanos) -> bool {
         let first = self.pending.front_mut().filter(|(_, first)| first.due_at <= now);
-        first.map(|(_, first)| first.due_at = now + AGAIN_NS).is_some()
+        first.map(|(_, first)| first.due_at = now + RETRY_NS).is_some()
     }
 
-    fn of(&mut self, txn: TxnId) -> Option<&mut Resolving> {
-        let pending = self.pending.iter_mut().map(|(_, it)| it);
-        pending.chain(self.proposed.values_mut()).find(|it| it.txn == txn)
+    fn find_mut(&mut self, txn: TxnId) -> Option<&mut Resolving> {
+        let pending = self.pending.iter_mut().map(|(_, decision)| decision);
+        pending.chain(self.proposed.values_mut()).find(|decision| decision.txn == txn)
     }
 
     fn propose<E>(
@@ -88,7 +88,7 @@ impl Shards {
         group: GroupId,
         request: RequestId,
         active: &mut Active,
-        stamp: Timestamp,
+        timestamp: Timestamp,
         term: Term,
     ) -> bool {
         if self.prepared.is_empty() || matches!(active.job, Job::Point(_)) {
@@ -101,7 +101,7 @@ impl Shards {
             return false;
         }
         mark!("a_scan_waits_for_a_decided_part");
-        (active.stage, active.has_met_prepared) = (Stage::InFlight(stamp, term), false);
+        (active.stage, active.has_met_prepared) = (Stage::InFlight(timestamp, term), false);
         self.parked.push(request);
         hurry(group, context);
         true
@@ -137,7 +137,7 @@ impl GroupLeader {
         how: Resolution,
     ) {
         let is_lazy = matches!(how, Resolution::Decided(_));
-        if let (Resolution::Decided(commit), None) = (how, self.shards.resolutions.of(txn)) {
+        if let (Resolution::Decided(commit), None) = (how, self.shards.resolutions.find_mut(txn)) {
             // Later votes and reads then lie above the commit.
             if !context.replica.observe(commit) {
                 return self.return_to_gateway(context, request);
@@ -145,9 +145,11 @@ impl GroupLeader {
             self.release_decided(context, txn, commit);
         }
         self.active[request].stage = Stage::Resolution;
-        let resolving = self.shards.resolutions.of(txn).expect("a decided part has a resolution");
+        let resolving =
+            self.shards.resolutions.find_mut(txn).expect("a decided part has a resolution");
         resolving.waiters.push((request, is_lazy));
-        if !is_lazy || self.shards.prepared.get_mut(txn).is_some_and(|it| it.is_awaited) {
+        if !is_lazy || self.shards.prepared.get_mut(txn).is_some_and(|prepared| prepared.is_awaited)
+        {
             hurry(self.group, context);
         }
     }
@@ -157,11 +159,12 @@ impl GroupLeader {
         prepared.commit = Some(commit);
         let (owner, record) = (prepared.owner, prepared.record.clone());
         if !mutant!("decision_is_no_recent_write") {
-            self.recent.wrote(commit, prepared.keys(), context.shared);
+            self.recent.record_keys(commit, prepared.keys(), context.shared);
         }
         self.shards.newest_decision = self.shards.newest_decision.max(commit);
 
-        // The entry may overtake entries that were made earlier, so it forgets no intents: their floor must only rise.
+        // The entry may overtake entries that were made earlier. So it deletes no status records of intents:
+        // the timestamp up to which those are deleted must only rise.
         let forgotten = self.shards.forgettable.take_outcomes();
         let entry = resolution((self.group, txn), Some(&record), Some(commit), &forgotten);
         let entry = NewEntry { is_lazy: true, ..entry };
@@ -169,7 +172,7 @@ impl GroupLeader {
         let resolving = Resolving { txn, commit, entry, due_at, waiters: Vec::new() };
         self.shards.resolutions.pending.push_back((context.shared.next_request(), resolving));
         self.release_locks(owner);
-        self.freed.extend(std::mem::take(&mut self.shards.parked));
+        self.resumable.extend(std::mem::take(&mut self.shards.parked));
     }
 
     /// Ends a decided part whose resolution has been applied.
@@ -182,7 +185,8 @@ impl GroupLeader {
         let resolutions = &mut self.shards.resolutions;
         let resolving = resolutions.proposed.remove(&token).expect("the token was proposed");
         if outcome != Outcome::Committed {
-            // Leadership is being lost. Until then, the rule of order still holds.
+            // Leadership is being lost. Until then, no entry may be proposed before this resolution, so queue
+            // it again.
             return resolutions.pending.push_back((token, resolving));
         }
         self.drop_prepared(resolving.txn);

@@ -42,23 +42,23 @@ pub fn guarded_reads() -> Error {
 pub(super) fn detach(leader: &mut GroupLeader, request: RequestId) -> Result<Hold> {
     let active = &leader.active[request];
     let (txn, owner) = (active.scope.txn, active.scope.owner);
-    let of_session = leader.advisory_locks_of(active.scope.held);
-    if of_session.iter().any(|(key, _)| leader.admissions.holds(owner, key, Mode::KeyShare)) {
+    let session_locks = leader.advisory_locks_of(active.scope.session_locks);
+    if session_locks.iter().any(|(key, _)| leader.lock_table.holds(owner, key, Mode::KeyShare)) {
         let message = "cannot PREPARE while holding both session-level and transaction-level \
                        locks on the same object";
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
-    leader.admissions.detach(owner);
+    leader.lock_table.detach(owner);
 
     if active.scope.level == Level::Serializable {
-        let locked = leader.admissions.lock(request, owner, vec![(guard_key(txn), Mode::Update)]);
+        let locked = leader.lock_table.lock(request, owner, vec![(guard_key(txn), Mode::Update)]);
         assert_eq!(locked, LockOutcome::Held, "a new guard key cannot be locked already");
     }
     Ok(Hold {
         has_voted: false,
         reads: leader.transactions.reads_of(txn).into_iter().collect(),
         intent_keys: active.intent_keys.under(&[]),
-        removals: leader.admissions.removals.of(owner),
+        removals: leader.lock_table.removals.deleted_by(owner),
     })
 }
 
@@ -69,7 +69,7 @@ pub(super) fn detach(leader: &mut GroupLeader, request: RequestId) -> Result<Hol
 /// `53200` for a held part that does not fit.
 pub(super) fn check_memory(shared: &Shared, record: &Record) -> Result<()> {
     let bytes = record.held_bytes();
-    let limit = shared.memory.account.as_ref().map_or(usize::MAX, |it| it.limit());
+    let limit = shared.memory.account.as_ref().map_or(usize::MAX, |account| account.limit());
     if bytes == 0 || shared.records.held_bytes() + bytes <= limit {
         return Ok(());
     }
@@ -86,21 +86,22 @@ pub(super) fn vote(
     request: RequestId,
     txn: TxnId,
 ) {
-    let Some(now) = context.tick_with_parity(1) else {
+    let Some(now) = context.next_timestamp_with_parity(1) else {
         return leader.return_to_gateway(context, request);
     };
     let group = leader.group;
     let mut prepared = leader.shards.prepared.remove(txn).expect("the part is held");
-    let vote = if mutant!("vote_at_the_time_of_the_hold") { prepared.record.stamp } else { now };
-    prepared.record = Arc::new(Record { stamp: vote, ..with_vote(&prepared.record, true) });
+    let vote =
+        if mutant!("vote_at_the_time_of_the_hold") { prepared.record.timestamp } else { now };
+    prepared.record = Arc::new(Record { timestamp: vote, ..with_vote(&prepared.record, true) });
     let entry = NewEntry::vote(txn, &[], |ops| prepared.record.put(group, txn, ops));
 
     // Reads wait for the part from now on, while its entry is still in flight.
-    let is_wide = blocks_all_reads(prepared.part());
+    let blocks_reads = blocks_all_reads(prepared.part());
     if !mutant!("reader_passes_a_vote") {
-        leader.admissions.proposed(prepared.owner, vote, is_wide);
+        leader.lock_table.mark_proposed(prepared.owner, vote, blocks_reads);
     }
-    prepared.raised = leader.raise(prepared.keys(), is_wide);
+    prepared.raised_keys = leader.raise_keys(prepared.keys(), blocks_reads);
     prepared.is_in_flight = true;
     leader.shards.prepared.insert(txn, prepared);
 
@@ -117,9 +118,9 @@ pub(super) fn note_vote(leader: &mut GroupLeader, txn: TxnId, is_logged: bool) {
     prepared.is_in_flight = false;
     if !is_logged {
         prepared.record = Arc::new(with_vote(&prepared.record, false));
-        prepared.raised = None;
-        leader.freed.extend(leader.admissions.withdraw(prepared.owner));
-        leader.freed.extend(std::mem::take(&mut leader.shards.parked));
+        prepared.raised_keys = None;
+        leader.resumable.extend(leader.lock_table.withdraw(prepared.owner));
+        leader.resumable.extend(std::mem::take(&mut leader.shards.parked));
     }
     leader.shards.prepared.insert(txn, prepared);
 }

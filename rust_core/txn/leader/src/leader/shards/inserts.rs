@@ -7,7 +7,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Result, Timestamp, mark, mutant};
 use phantom_memory::QueryMemory;
-use phantom_mvcc::{Admissions, Owner, RequestId, SortedKeys, View};
+use phantom_mvcc::{LockTable, Owner, RequestId, SortedKeys, View};
 
 use super::PreparedParts;
 use crate::leader::absence::AbsenceCheck;
@@ -22,7 +22,7 @@ pub struct BulkAdmission<'a> {
     pub request: RequestId,
     pub owner: Owner,
     pub set: u32,
-    pub admissions: &'a mut Admissions,
+    pub lock_table: &'a mut LockTable,
     pub watches: &'a mut Watches,
     pub prepared: &'a PreparedParts,
     pub memory: &'a QueryMemory,
@@ -41,10 +41,10 @@ impl BulkAdmission<'_> {
         keys: Vec<Vec<u8>>,
     ) -> Result<Option<Task>> {
         let set = self.set.to_be_bytes();
-        let is_here =
+        let is_in_shard =
             |(first, last): &(&[u8], &[u8])| first.starts_with(&set) && last.starts_with(&set);
-        let (first, last) = rows.bounds().filter(is_here).ok_or_else(misrouted)?;
-        if !self.admissions.latch_bulk(self.request, self.owner, rows.clone()) {
+        let (first, last) = rows.bounds().filter(is_in_shard).ok_or_else(misrouted)?;
+        if !self.lock_table.latch_bulk(self.request, self.owner, rows.clone()) {
             mark!("a_load_meets_a_locked_key");
             return Ok(None);
         }
@@ -57,8 +57,9 @@ impl BulkAdmission<'_> {
         let decided = decided.filter(|_| !mutant!("load_ignores_decided_rows"));
         let unstored: Vec<Vec<u8>> =
             buffered.chain(decided).filter(|key| rows.contains(key)).cloned().collect();
-        let view = self.prepared.over(view, &[&keys[..], &unstored].concat()).into_owned();
-        let checks = Checks { open, ..Checks::default() };
+        let view =
+            self.prepared.with_decided_rows(view, &[&keys[..], &unstored].concat()).into_owned();
+        let checks = Checks { open_intents: open, ..Checks::default() };
         let memory = self.memory.share();
         let fetch = Fetch { view, keys, checks, wanted: LookupData::Versions, memory };
         let task =

@@ -99,7 +99,7 @@ impl GroupLeader {
             unreachable!("the job is shard work")
         };
         match work {
-            // The barrier's stamp then lies above the fence, and so do the commits of later leaders.
+            // The barrier's timestamp then lies above the fence, and so do the commits of later leaders.
             _ if work.read_ts().is_some_and(|at| context.replica.observe(at)) => {
                 self.ask_barrier(context, request, Stage::Barrier);
             }
@@ -113,7 +113,7 @@ impl GroupLeader {
                 self.return_to_gateway(context, request);
             }
             ShardWork::Apply(..) | ShardWork::Run(_) => self.latch(context, request),
-            ShardWork::Draw(..) => self.draw_values(context, request),
+            ShardWork::Draw(..) => self.allocate_values(context, request),
             &ShardWork::Resolve(txn, how) => self.resolve(context, request, txn, how),
             ShardWork::Waits => self.end_with(context, request, ShardReply::Waits(self.waits())),
             &ShardWork::BreakDeadlock(txn, victim) => {
@@ -125,7 +125,12 @@ impl GroupLeader {
     }
 
     /// Answers a fence or serves a read, once no proposal below its timestamp is in flight.
-    pub(super) fn fenced(&mut self, context: &mut Context<'_>, request: RequestId, at: Timestamp) {
+    pub(super) fn answer_fence_or_read(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        at: Timestamp,
+    ) {
         let active = &mut self.active[request];
         let fence = match &active.job {
             Job::Shard(ShardWork::Fence(fence)) => fence,
@@ -144,22 +149,26 @@ impl GroupLeader {
             }
             _ => unreachable!("no other shard work reads"),
         };
+
+        // List the keys that the statement must skip or wait for: closed gates, locked rows, and rows that
+        // others are deleting.
         let (owner, Fence { reads, skips, conflicts, .. }) =
             (active.scope.owner, Fence::clone(fence));
         for (start, end) in reads {
             self.transactions.note_reads(active, &Reads::Span(start, end));
         }
-        let taken = skips.iter().flat_map(|(start, end)| self.admissions.taken(owner, start, end));
+        let taken =
+            skips.iter().flat_map(|(start, end)| self.lock_table.contended_keys(owner, start, end));
         let is_listed =
             |key: &&Vec<u8>| skips.iter().any(|(start, end)| start <= *key && *key < end);
         let gated = self
             .gates
-            .closed_to(active, &self.admissions)
+            .closed_to(active, &self.lock_table)
             .filter(is_listed)
             .map(|key| (key.clone(), WRITER));
         let removed = active.removed_rows(
             phantom_mvcc::key::set_of_group(self.group),
-            &self.admissions,
+            &self.lock_table,
             conflicts.into_iter(),
         );
         let taken = gated.chain(taken).chain(removed).collect();
@@ -179,8 +188,9 @@ impl GroupLeader {
     pub fn frontier(&self, leased: Timestamp) -> Option<Timestamp> {
         let decided = self.shards.prepared.oldest_decision();
         let decided = decided.filter(|_| !mutant!("frontier_passes_a_decided_part"));
-        let oldest = self.admissions.oldest_proposed().into_iter().chain(decided).min();
-        self.is_ready.then(|| oldest.map_or(leased, |it| it.previous().min(leased)))
+        let oldest = self.lock_table.oldest_proposed().into_iter().chain(decided).min();
+        self.is_ready
+            .then(|| oldest.map_or(leased, |oldest_commit| oldest_commit.previous().min(leased)))
     }
 
     /// Ends a request with its reply.
@@ -214,7 +224,7 @@ impl GroupLeader {
     /// Reports long waits, logs the resolutions and deletes the outcomes that no entry has taken along,
     /// and forgets old keys and unused pieces.
     pub(super) fn tidy(&mut self, context: &mut Context<'_>, now: Nanos) {
-        self.shards.alarms.report_long_waits(context, &self.admissions, now);
+        self.shards.alarms.report_long_waits(context, &self.lock_table, now);
         if self.shards.resolutions.take_due(now) {
             context.effects.push_back(Effect::Resolve(self.group));
         }
@@ -225,8 +235,8 @@ impl GroupLeader {
         if self.may_have_pieces {
             self.may_have_pieces = super::pieces::drop_unused(&self.active, context, self.group);
         }
-        if let Some(stamp) = context.replica.tick() {
-            let old = Timestamp::from_ms(stamp.ms().saturating_sub(RECENT_MS));
+        if let Some(timestamp) = context.replica.next_timestamp() {
+            let old = Timestamp::from_ms(timestamp.ms().saturating_sub(RECENT_MS));
             let oldest =
                 self.transactions.oldest_serializable().map_or(old, |snapshot| snapshot.min(old));
             self.recent.forget(Some(oldest));

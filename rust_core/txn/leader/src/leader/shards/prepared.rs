@@ -2,7 +2,8 @@
 //!
 //! A part counts as prepared from the proposal of its record until its resolution is applied. Until
 //! it is decided it holds its locks, and a serializable one also protects its read set.
-//! Parts without a vote (`held`) are kept apart, since reads and impatient requests ignore them.
+//! Parts without a vote (`held`) are kept apart, since reads and requests that never wait for locks ignore
+//! them.
 
 use std::borrow::Cow;
 
@@ -11,9 +12,9 @@ use phantom_base::sync::Arc;
 use phantom_base::{Map, Set, Timestamp, mark, mutant};
 use phantom_groups::entry::TxnId;
 use phantom_ir::bound::WaitPolicy;
-use phantom_mvcc::{Admissions, DecidedRows, KeySpans, Mode, Owner, View};
+use phantom_mvcc::{DecidedRows, KeySpans, LockTable, Mode, Owner, View};
 
-use crate::commit_records::{Part, Record};
+use crate::commit_records::{PreparedPart, Record};
 use crate::leader::active::{Active, Job};
 use crate::leader::work::{Advisory, AdvisoryAsk, KeyRange, ShardWork};
 
@@ -32,8 +33,8 @@ pub struct Prepared {
     pub commit: Option<Timestamp>,
     /// Whether a reader of a replica waits for its resolution.
     pub is_awaited: bool,
-    /// Its keys, which session threads must not read until it is resolved.
-    pub raised: Option<Raised>,
+    /// The part's keys, which session threads must not read until it is resolved.
+    pub raised_keys: Option<Raised>,
 }
 
 impl Prepared {
@@ -48,7 +49,7 @@ impl Prepared {
         };
         let intent_keys = match hold {
             Some(hold) => Some(spans_of(&hold.intent_keys)),
-            None => record.part.iter().all(|it| it.intents.is_empty()).then(KeySpans::default),
+            None => record.part.iter().all(|part| part.intents.is_empty()).then(KeySpans::default),
         };
         Self {
             owner,
@@ -58,7 +59,7 @@ impl Prepared {
             is_in_flight,
             commit: None,
             is_awaited: false,
-            raised: None,
+            raised_keys: None,
         }
     }
 
@@ -67,7 +68,7 @@ impl Prepared {
         self.part().rows.iter().map(|(key, _)| key)
     }
 
-    pub fn part(&self) -> &Part {
+    pub fn part(&self) -> &PreparedPart {
         self.record.part.as_ref().expect("a prepared record has a part")
     }
 
@@ -78,7 +79,7 @@ impl Prepared {
         first.is_some_and(|(key, _)| key.as_slice() < end)
     }
 
-    /// Whether it is serializable, and has read one of these keys, or one of those of some intents.
+    /// Whether the part is serializable, and has read one of `keys` or a key within `intent_keys`.
     fn has_read<'a>(
         &self,
         mut keys: impl Iterator<Item = &'a Vec<u8>>,
@@ -146,14 +147,15 @@ impl PreparedParts {
         self.voted.values().filter_map(|prepared| Some((prepared.commit?, prepared)))
     }
 
-    /// The holders of their locks.
+    /// The lock owners of the undecided and the held parts.
     pub fn owners(&self) -> impl Iterator<Item = Owner> {
         self.undecided().map(|prepared| prepared.owner).chain(self.held_owners.iter().copied())
     }
 
     /// Whether an owner is one of `owners`.
     pub fn has_owner(&self, owner: Owner) -> bool {
-        self.held_owners.contains(&owner) || self.undecided().any(|it| it.owner == owner)
+        self.held_owners.contains(&owner)
+            || self.undecided().any(|prepared| prepared.owner == owner)
     }
 
     /// The oldest commit whose rows are not stored yet.
@@ -174,22 +176,24 @@ impl PreparedParts {
     /// Whether a decided part that commits after `at` deletes a key.
     pub fn has_deletion_after(&self, key: &[u8], at: Timestamp) -> bool {
         let later = self.decided().filter(|(commit, _)| *commit > at);
-        later.filter_map(|(_, it)| it.part().write_of(key)).any(|(_, row)| row.is_none())
+        later
+            .filter_map(|(_, prepared)| prepared.part().write_of(key))
+            .any(|(_, row)| row.is_none())
     }
 
     /// Whether a decided part with a vote up to `upto` writes a key in `start..end`.
     pub fn has_decided_in(&self, start: &[u8], end: &[u8], upto: Timestamp) -> bool {
         self.decided()
-            .filter(|(_, it)| it.record.stamp <= upto)
+            .filter(|(_, prepared)| prepared.record.timestamp <= upto)
             .any(|(_, prepared)| prepared.has_row_in(start, end))
     }
 
     /// A view that also has the decided rows under these keys, as far as its timestamp sees them.
     ///
-    /// No stored version is newer than a decided one: its entry would follow the resolution, and its
-    /// writer holds the key until it has learned of both.
-    pub fn over<'v>(&self, view: &'v View, keys: &[Vec<u8>]) -> Cow<'v, View> {
-        let at = Timestamp(view.stored().sight().at);
+    /// No stored version is newer than a decided one. The entry of such a version would follow the part's
+    /// resolution in the log, and its writer holds the key until it has learned of both entries.
+    pub fn with_decided_rows<'v>(&self, view: &'v View, keys: &[Vec<u8>]) -> Cow<'v, View> {
+        let at = Timestamp(view.stored().visibility().at);
         let mut rows = DecidedRows::new();
         for (commit, prepared) in self.decided().filter(|(commit, _)| *commit <= at) {
             for (key, row) in keys.iter().filter_map(|key| prepared.part().write_of(key)) {
@@ -207,14 +211,17 @@ impl PreparedParts {
 
     /// Whether a part may hold any lock: a former leader has prepared it without listing them.
     pub fn has_unknown_locks(&self) -> bool {
-        self.undecided().any(|it| it.reads.is_none() && it.part().has_unlisted_locks())
+        self.undecided()
+            .any(|prepared| prepared.reads.is_none() && prepared.part().has_unlisted_locks())
             && !mutant!("unlisted_locks_lost")
     }
 
     /// The undecided parts that clients have prepared, with or without a vote.
     fn of_clients(&self) -> impl Iterator<Item = (&TxnId, &Prepared)> {
-        let committing =
-            self.voted.iter().filter(|(_, it)| it.part().hold.is_some() && it.commit.is_none());
+        let committing = self
+            .voted
+            .iter()
+            .filter(|(_, prepared)| prepared.part().hold.is_some() && prepared.commit.is_none());
         self.held.iter().chain(committing)
     }
 
@@ -228,19 +235,19 @@ impl PreparedParts {
         // The cost follows the read set, because a large part may be held for long.
         let spans = std::cell::LazyCell::new(|| reads.under(&[]));
         let held = self.held.values().filter(|_| !mutant!("validation_passes_held_rows"));
-        self.undecided().chain(held).any(|it| {
-            it.intent_keys.as_ref().is_none_or(|keys| keys.overlaps(reads))
-                || spans.iter().any(|(start, end)| it.has_row_in(start, end))
+        self.undecided().chain(held).any(|prepared| {
+            prepared.intent_keys.as_ref().is_none_or(|keys| keys.overlaps(reads))
+                || spans.iter().any(|(start, end)| prepared.has_row_in(start, end))
         })
     }
 
-    /// Whether a serializable one with a vote has read one of these keys, or one of those of some intents.
+    /// Whether a serializable part with a vote has read one of `keys` or a key within `intent_keys`.
     pub fn has_reader_of<'a>(
         &self,
         keys: &(impl Iterator<Item = &'a Vec<u8>> + Clone),
         intent_keys: &KeySpans,
     ) -> bool {
-        self.undecided().any(|it| it.has_read(keys.clone(), intent_keys))
+        self.undecided().any(|prepared| prepared.has_read(keys.clone(), intent_keys))
     }
 
     /// Like `has_reader_of`, for the transactions that clients have prepared. Returns one of them.
@@ -249,33 +256,35 @@ impl PreparedParts {
         keys: &(impl Iterator<Item = &'a Vec<u8>> + Clone),
         intent_keys: &KeySpans,
     ) -> Option<TxnId> {
-        let found = self.of_clients().find(|(_, it)| it.has_read(keys.clone(), intent_keys));
+        let found =
+            self.of_clients().find(|(_, prepared)| prepared.has_read(keys.clone(), intent_keys));
         found.map(|(txn, _)| *txn)
     }
 
     /// Whether a request that normally does not wait for locks is blocked by a prepared part. The
     /// request then waits anyway: the part's client may have seen the commit acknowledged, and
     /// expects the locks to be released. A part whose locks are unknown blocks every request.
-    pub fn is_blocking(&self, active: &Active, admissions: &Admissions) -> bool {
+    pub fn is_blocking(&self, active: &Active, lock_table: &LockTable) -> bool {
         if self.is_empty() {
             return false;
         }
         let is_impatient = match &active.job {
             Job::Advisory(Advisory { ask: AdvisoryAsk::Take { waits, .. }, .. }) => !waits,
             Job::Shard(ShardWork::Apply(apply, waits)) => {
-                !waits || apply.locks.iter().any(|lock| lock.taken > WaitPolicy::Wait)
+                !waits || apply.locks.iter().any(|lock| lock.wait_policy > WaitPolicy::Wait)
             }
-            _ => active.taken_row(admissions).is_some(),
+            _ => active.contended_row(lock_table).is_some(),
         };
         self.has_unknown_locks()
             || is_impatient
-                && self.has_lock_on_any(admissions, &active.job.latched_keys(&active.overlay))
+                && self.has_lock_on_any(lock_table, &active.job.latched_keys(&active.overlay))
     }
 
     /// Whether a part with a vote holds one of these keys.
-    fn has_lock_on_any(&self, admissions: &Admissions, keys: &[(Vec<u8>, Mode)]) -> bool {
-        self.undecided()
-            .any(|it| keys.iter().any(|(key, _)| admissions.holds(it.owner, key, Mode::KeyShare)))
+    fn has_lock_on_any(&self, lock_table: &LockTable, keys: &[(Vec<u8>, Mode)]) -> bool {
+        self.undecided().any(|prepared| {
+            keys.iter().any(|(key, _)| lock_table.holds(prepared.owner, key, Mode::KeyShare))
+        })
     }
 }
 
@@ -289,8 +298,10 @@ mod tests {
         for has_voted in [false, true] {
             let hold = Hold { has_voted, reads: vec![(vec![1; 9], vec![2; 9])], ..Hold::default() };
             let (rows, locks, intents) = Default::default();
-            let part = Part { is_serializable: true, rows, locks, intents, hold: Some(hold) };
-            let record = Record { stamp: Timestamp(1), participants: Vec::new(), part: Some(part) };
+            let part =
+                PreparedPart { is_serializable: true, rows, locks, intents, hold: Some(hold) };
+            let record =
+                Record { timestamp: Timestamp(1), participants: Vec::new(), part: Some(part) };
             let mut parts = PreparedParts::default();
             parts.insert(TxnId::default(), Prepared::new(1, Arc::new(record), None));
 

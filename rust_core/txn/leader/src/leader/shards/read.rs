@@ -19,6 +19,7 @@ const PIECES_MAX: u32 = 4_096;
 pub struct OpenRead {
     reader: Reader,
     read: ShardRead,
+    /// The timestamps of the intents that the statement's snapshot must not see.
     hidden: Vec<u64>,
 }
 
@@ -45,7 +46,7 @@ impl GroupLeader {
                 .with_hint("Nothing was done; the transaction might succeed if retried.");
             return self.fail(context, request, error);
         };
-        let hidden = snapshot.sight().hidden.to_vec();
+        let hidden = snapshot.visibility().hidden.to_vec();
         let reader = Reader::new(Arc::clone(&context.shared.engine), reading);
         self.give_to_worker(
             context,
@@ -82,10 +83,13 @@ impl OpenRead {
             // Only the whole range was admitted.
             let mut scan = self.reader.scan_towards(direction, from.max(start), to.min(end))?;
             while bytes < bytes_max as usize
-                && let Some(it) = scan.next()?
+                && let Some(entry) = scan.next()?
             {
-                let row =
-                    PageRow { key: it.key.to_vec(), bytes: it.row.to_vec(), version: it.version };
+                let row = PageRow {
+                    key: entry.key.to_vec(),
+                    bytes: entry.row.to_vec(),
+                    version: entry.version,
+                };
                 bytes += row.size_bytes();
                 rows.push(row);
             }

@@ -15,13 +15,13 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Set, Timestamp, mark, mutant, sqlstate};
 use phantom_groups::entry::{BoundTable, NewEntry, TxnId};
-use phantom_mvcc::{Admissions, LockOutcome, Mode, Owner, RequestId};
+use phantom_mvcc::{LockOutcome, LockTable, Mode, Owner, RequestId};
 use phantom_raft::Outcome;
 
 use super::forget::Forgotten;
 use super::held::{self, guarded_reads};
 use super::prepared::{Prepared, PreparedParts};
-use crate::commit_records::{Part, Record, write_resolution};
+use crate::commit_records::{PreparedPart, Record, write_resolution};
 use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::commit::{adds_no_row, check_write_bytes, unknown_outcome};
 use crate::leader::transactions::OWNERS;
@@ -39,19 +39,19 @@ impl GroupLeader {
         tables: &[BoundTable],
     ) {
         if !self.is_in_its_term(request) {
-            return self.outlived(context, request);
+            return self.retry_after_lost_term(context, request);
         }
         if let Err(error) = check_readers(&self.shards.prepared, &self.active[request]) {
             return self.fail(context, request, error);
         }
 
-        // Odd, while the intents that are written beside a prepared part get even timestamps: a
-        // commit at the timestamp of intents would share their fate.
-        let Some(vote) = context.tick_with_parity(1) else {
-            return self.await_stamp(context, request, None);
+        // A vote is odd, while the intents that are written beside a prepared part get even timestamps. A
+        // commit at the same timestamp as some intents would share their status.
+        let Some(vote) = context.next_timestamp_with_parity(1) else {
+            return self.await_timestamp(context, request, None);
         };
 
-        let is_held = self.active[request].prepare.as_ref().is_some_and(|it| it.is_held);
+        let is_held = self.active[request].prepare.as_ref().is_some_and(|prepare| prepare.is_held);
         let hold = match is_held.then(|| held::detach(self, request)).transpose() {
             Ok(hold) => hold,
             Err(error) => return self.fail(context, request, error),
@@ -60,25 +60,29 @@ impl GroupLeader {
         // Log the rows together with their locks, so that the next leader can restore both.
         let active = &self.active[request];
         let (txn, owner) = (active.scope.txn, active.scope.owner);
-        let part = Part {
+        let part = PreparedPart {
             is_serializable: active.scope.level == Level::Serializable,
-            rows: active.overlay.iter().map(|(key, own)| (key.clone(), own.row.clone())).collect(),
-            locks: listed_locks(&self.admissions, context, owner, is_held),
+            rows: active
+                .overlay
+                .iter()
+                .map(|(key, write)| (key.clone(), write.row.clone()))
+                .collect(),
+            locks: listed_locks(&self.lock_table, context, owner, is_held),
             intents: active.intents.clone(),
             hold,
         };
         let is_removal = part.rows.iter().all(|(key, row)| adds_no_row(key, row.is_some()));
-        let is_wide = blocks_all_reads(&part);
+        let blocks_reads = blocks_all_reads(&part);
         let participants =
             active.prepare.as_ref().expect("the request is a Prepare").participants.clone();
-        let record = Arc::new(Record { stamp: vote, participants, part: Some(part) });
+        let record = Arc::new(Record { timestamp: vote, participants, part: Some(part) });
         let group = self.group;
         let mut entry = NewEntry::vote(txn, tables, |ops| record.put(group, txn, ops));
         entry.is_removal = is_removal;
         let (active, bytes) = (&mut self.active[request], entry.body_bytes());
         if let Err(error) = check_write_bytes(bytes)
             .and_then(|()| held::check_memory(context.shared, &record))
-            .and_then(|()| active.held.grow(bytes))
+            .and_then(|()| active.result_memory.grow(bytes))
         {
             return self.fail(context, request, error);
         }
@@ -86,13 +90,13 @@ impl GroupLeader {
         // The part counts as prepared from now on, while its entry is still in flight.
         active.stage = Stage::Proposed(Answer::default(), vote);
         if !is_held {
-            self.admissions.proposed(owner, vote, is_wide);
+            self.lock_table.mark_proposed(owner, vote, blocks_reads);
         }
         let reads = Some(self.transactions.reads_of(txn));
         let intent_keys = Some(active.intent_keys.clone());
         let mut prepared = Prepared { intent_keys, ..Prepared::new(owner, record, reads) };
         if !is_held && !mutant!("gate_open_for_a_prepared_part") {
-            prepared.raised = self.raise(prepared.keys(), is_wide);
+            prepared.raised_keys = self.raise_keys(prepared.keys(), blocks_reads);
         }
         self.shards.prepared.insert(txn, prepared);
         context.effects.push_back(Effect::Propose(group, request, entry));
@@ -110,20 +114,20 @@ impl GroupLeader {
         let is_ending = self.transactions.is_ending(txn);
         let prepared = self.shards.prepared.get_mut(txn);
         // The gateway asks again in a moment.
-        if !self.is_ready || is_ending || prepared.as_ref().is_some_and(|it| it.is_in_flight) {
+        if !self.is_ready || is_ending || prepared.as_ref().is_some_and(|part| part.is_in_flight) {
             return self.return_to_gateway(context, request);
         }
 
-        let is_held = prepared.as_ref().is_some_and(|it| it.record.is_held());
+        let is_held = prepared.as_ref().is_some_and(|part| part.record.is_held());
         if is_held && how == Resolution::Status {
             return held::vote(self, context, request, txn);
         }
 
         // Some decisions take effect before they are logged.
-        let is_early = prepared.as_ref().is_some_and(|it| match how {
+        let is_early = prepared.as_ref().is_some_and(|part| match how {
             Resolution::Status | Resolution::DiscardHeld => false,
-            Resolution::Decided(_) => !is_held && !blocks_all_reads(it.part()),
-            Resolution::Commit(_) | Resolution::Abort => it.commit.is_some(),
+            Resolution::Decided(_) => !is_held && !blocks_all_reads(part.part()),
+            Resolution::Commit(_) | Resolution::Abort => part.commit.is_some(),
         });
         if is_early {
             return self.decide(context, request, txn, how);
@@ -131,14 +135,14 @@ impl GroupLeader {
 
         // Reply at once if the request changes nothing.
         let record = prepared.map(|prepared| Arc::clone(&prepared.record));
-        let known = match (&record, how) {
+        let known_state = match (&record, how) {
             (Some(_), Resolution::Abort) => None,
             (Some(_), Resolution::DiscardHeld) if is_held => None,
             (Some(_), Resolution::Commit(_) | Resolution::Decided(_)) if !is_held => None,
             (Some(record), _) => Some(state_of(record)),
             (None, _) => context.shared.records.get(group, txn).as_deref().map(state_of),
         };
-        if let Some(state) = known {
+        if let Some(state) = known_state {
             return self.end_with(context, request, ShardReply::Part(state));
         }
 
@@ -148,7 +152,7 @@ impl GroupLeader {
             _ => None,
         };
         let is_observed = commit.is_none_or(|at| context.replica.observe(at));
-        let Some(now) = context.replica.tick().filter(|_| is_observed) else {
+        let Some(now) = context.replica.next_timestamp().filter(|_| is_observed) else {
             return self.return_to_gateway(context, request);
         };
         self.shards.newest_decision = self.shards.newest_decision.max(commit.unwrap_or_default());
@@ -162,8 +166,8 @@ impl GroupLeader {
                 prepared.is_in_flight = true;
                 match (commit, &prepared.intent_keys) {
                     (Some(at), Some(spans)) => {
-                        self.recent.wrote(at, prepared.keys(), context.shared);
-                        self.recent.wrote_spans(at, spans);
+                        self.recent.record_keys(at, prepared.keys(), context.shared);
+                        self.recent.record_spans(at, spans);
                     }
                     (Some(at), None) => self.recent.restart(at),
                     (None, _) => mark!("a_prepared_part_is_aborted"),
@@ -188,7 +192,9 @@ impl GroupLeader {
     ) -> bool {
         let active = &mut self.active[request];
         let state = match (&active.job, &active.stage) {
-            (_, Stage::Proposed(..)) if active.prepare.as_ref().is_some_and(|it| it.is_held) => {
+            (_, Stage::Proposed(..))
+                if active.prepare.as_ref().is_some_and(|prepare| prepare.is_held) =>
+            {
                 PartState::Held
             }
             (_, Stage::Proposed(_, vote)) if active.prepare.is_some() || is_late_vote(active) => {
@@ -233,7 +239,7 @@ impl GroupLeader {
     pub(super) fn drop_prepared(&mut self, txn: TxnId) {
         if let Some(prepared) = self.shards.prepared.remove(txn) {
             self.release_locks(prepared.owner);
-            self.freed.extend(std::mem::take(&mut self.shards.parked));
+            self.resumable.extend(std::mem::take(&mut self.shards.parked));
         }
     }
 
@@ -266,19 +272,19 @@ impl GroupLeader {
             let (owner, part) = (prepared.owner, prepared.part());
             let locks =
                 if mutant!("prepared_locks_lost") { Vec::new() } else { part.locks.clone() };
-            let locked = self.admissions.lock(request, owner, locks);
+            let locked = self.lock_table.lock(request, owner, locks);
             assert_eq!(locked, LockOutcome::Held, "prepared parts do not conflict with each other");
-            let is_wide = blocks_all_reads(part) || part.has_unlisted_locks();
+            let blocks_reads = blocks_all_reads(part) || part.has_unlisted_locks();
             let has_voted = !prepared.record.is_held();
             if has_voted {
-                self.admissions.proposed(owner, prepared.record.stamp, is_wide);
+                self.lock_table.mark_proposed(owner, prepared.record.timestamp, blocks_reads);
             }
             for key in part.hold.iter().flat_map(|hold| &hold.removals) {
-                self.admissions.removals.add(owner, key);
+                self.lock_table.removals.add(owner, key);
             }
             intents.extend(&part.intents);
             if has_voted && !mutant!("gate_open_for_a_restored_part") {
-                prepared.raised = self.raise(prepared.keys(), is_wide);
+                prepared.raised_keys = self.raise_keys(prepared.keys(), blocks_reads);
             }
             self.shards.prepared.insert(txn, prepared);
         }
@@ -309,8 +315,8 @@ fn is_late_vote(active: &Active) -> bool {
 fn state_of(record: &Record) -> PartState {
     match record.part {
         Some(_) if record.is_held() => PartState::Held,
-        Some(_) => PartState::Prepared(record.stamp),
-        None => PartState::Committed(record.stamp),
+        Some(_) => PartState::Prepared(record.timestamp),
+        None => PartState::Committed(record.timestamp),
     }
 }
 
@@ -329,7 +335,7 @@ pub(super) fn resolution(
 }
 
 /// Whether every read must wait for a part, because its locks do not cover all of its changes.
-pub(super) fn blocks_all_reads(part: &Part) -> bool {
+pub(super) fn blocks_all_reads(part: &PreparedPart) -> bool {
     !part.intents.is_empty() || part.rows.iter().any(|(key, _)| is_schema_key(key))
 }
 
@@ -342,16 +348,16 @@ pub fn lost_registration() -> Error {
 
 /// The locks of an owner as its record lists them. A held part lists all.
 fn listed_locks(
-    admissions: &Admissions,
+    lock_table: &LockTable,
     context: &Context<'_>,
     owner: Owner,
     is_held: bool,
 ) -> Vec<(Vec<u8>, Mode)> {
-    let mut locks = admissions.held_by(owner);
+    let mut locks = lock_table.held_by(owner);
     let bytes: usize = locks.iter().map(|(key, _)| key.len()).sum();
     if !is_held && bytes > context.shared.intents_from_bytes / 2 {
         locks.retain(|(key, _)| is_schema_key(key));
-        locks.push(Part::UNLISTED_LOCKS);
+        locks.push(PreparedPart::UNLISTED_LOCKS);
     }
     locks
 }

@@ -2,7 +2,7 @@
 
 use phantom_base::{Nanos, Set, mark};
 use phantom_groups::entry::TxnId;
-use phantom_mvcc::{Admissions, RequestId};
+use phantom_mvcc::{LockTable, RequestId};
 
 use crate::leader::active::Job;
 use crate::leader::refusals::deadlock;
@@ -31,13 +31,13 @@ impl WaitAlarms {
     pub(super) fn report_long_waits(
         &mut self,
         context: &mut Context<'_>,
-        admissions: &Admissions,
+        lock_table: &LockTable,
         now: Nanos,
     ) {
         let alarms = &mut self.0;
         while let Some((_, request)) = alarms.first().copied().filter(|(at, _)| *at <= now) {
             alarms.pop_first();
-            if admissions.is_waiting(request) {
+            if lock_table.is_waiting(request) {
                 context.shared.has_long_wait = true;
                 alarms.insert((now + NEXT_ALARM_NS, request));
             }
@@ -48,14 +48,15 @@ impl WaitAlarms {
 impl GroupLeader {
     /// The requests that wait for other sessions. Prepared parts are left out: they never wait.
     pub(super) fn waits(&self) -> Vec<LockWait> {
-        let waits = self.admissions.waits();
+        let waits = self.lock_table.waits();
         let pids =
             if waits.is_empty() { return Vec::new() } else { self.transactions.pids(&self.active) };
         let shown = waits.into_iter().filter_map(|(request, owners)| {
             let active = self.active.get(request)?;
             let (txn, pid) = (active.scope.txn, active.scope.pid);
             let blockers = owners.iter().filter_map(|owner| pids.get(owner).copied());
-            let blockers: Set<u32> = blockers.filter(|it| *it != pid && *it != 0).collect();
+            let blockers: Set<u32> =
+                blockers.filter(|blocker| *blocker != pid && *blocker != 0).collect();
             let wants_table = match &active.job {
                 Job::Shard(ShardWork::Apply(apply, _)) => apply.then == ApplyAction::HoldTables,
                 job => matches!(job, Job::WriteRows(_)) || job.table_locks().is_some(),
@@ -73,8 +74,9 @@ impl GroupLeader {
         txn: TxnId,
         victim: RequestId,
     ) {
-        let is_it = self.active.get(victim).is_some_and(|active| active.scope.txn == txn);
-        if is_it && self.admissions.is_waiting(victim) {
+        let is_same_transaction =
+            self.active.get(victim).is_some_and(|active| active.scope.txn == txn);
+        if is_same_transaction && self.lock_table.is_waiting(victim) {
             mark!("a_deadlock_across_groups_is_broken");
             context.shared.deadlocks += 1;
             self.fail(context, victim, deadlock());

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 
 use phantom_base::Timestamp;
 use phantom_executor::{Seen, StoredRow, concurrent_update};
-use phantom_mvcc::{Admissions, RequestId};
+use phantom_mvcc::{LockTable, RequestId};
 
-use super::{Restarts, Tables, compared, leaves_its_shard};
+use super::{Restarts, TableLockStage, leaves_its_shard, validated_writes};
 use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::commit::{bound_to, keyed};
 use crate::leader::refusals::deadlock;
@@ -15,21 +15,21 @@ use crate::leader::{Context, GroupLeader};
 impl Active {
     /// Whether a statement that searched for child rows cannot have missed any: either nothing was proposed
     /// between its read and its locks on the parents, or it held the locks before it read.
-    fn has_seen_all(&mut self, last_write: Timestamp) -> bool {
+    fn has_seen_all_children(&mut self, last_write: Timestamp) -> bool {
         let term = self.latched_in;
         // Rows that have become intents are no longer locked.
         let has_row_locks = self.intents.is_empty();
         let job = self.steps_job();
-        job.tables_since == Some(Tables::Had(term))
+        job.table_locks == Some(TableLockStage::Granted(term))
             || last_write <= job.read_at
-            || has_row_locks && job.has_held_its_locks(term)
+            || has_row_locks && job.record_parent_locks(term)
     }
 
-    /// Releases the locks on keys under which no row was found. The next run may not need them, and the
+    /// Releases the locks on keys under which no row was found. The next attempt may not need them, and the
     /// transaction would otherwise block inserts of those keys.
     pub(in crate::leader) fn release_absent(
         &self,
-        admissions: &mut Admissions,
+        lock_table: &mut LockTable,
         freed: &mut VecDeque<RequestId>,
         found: &[Option<StoredRow>],
     ) {
@@ -39,7 +39,7 @@ impl Active {
         absent.sort_unstable();
         let scope = &self.scope;
         let (owner, mark) = (scope.owner, scope.mark);
-        freed.extend(admissions.release(owner, mark, &absent));
+        freed.extend(lock_table.release(owner, mark, &absent));
     }
 }
 
@@ -52,15 +52,15 @@ impl GroupLeader {
         found: &[Option<StoredRow>],
     ) {
         let active = &mut self.active[request];
-        self.freed.extend(active.release_passed(&mut self.admissions));
+        self.resumable.extend(active.release_passed(&mut self.lock_table));
         let job = active.steps_job();
         let finished = job.finished.clone().expect("the query has finished");
 
         // Run again if a row changed between the scan and its lock.
-        let seen = compared(&finished.writes).map(|write| write.seen);
+        let seen = validated_writes(&finished.writes).map(|write| write.seen);
         let seen = seen.map(Some);
         let seen = seen.chain(finished.locks.iter().map(|row| row.version.map(Seen::Version)));
-        let looked_up = compared(&finished.writes).count() + finished.locks.len();
+        let looked_up = validated_writes(&finished.writes).count() + finished.locks.len();
         assert_eq!(looked_up, found.len(), "a row was looked up for each write and lock");
         let is_same = seen.zip(found).all(|(seen, found)| match (seen, found) {
             (Some(Seen::Nothing), None) | (None, Some(_)) => true,
@@ -70,10 +70,10 @@ impl GroupLeader {
         if !is_same {
             phantom_base::mark!("a_scanned_row_changed");
             // An autocommit statement ends soon. Until then, its locks keep the other waiters in line.
-            if active.scope.keeps() {
-                active.release_absent(&mut self.admissions, &mut self.freed, found);
+            if active.scope.stays_open() {
+                active.release_absent(&mut self.lock_table, &mut self.resumable, found);
             }
-            self.repeat(context, request);
+            self.on_changed_row(context, request);
             return;
         }
 
@@ -83,10 +83,10 @@ impl GroupLeader {
         }
         let planned = job.planned.clone();
         let is_part = job.parked.is_some();
-        let written = found.get(..compared(&finished.writes).count()).unwrap_or_default();
-        // A second run may have read rows newer than the transaction's snapshot.
-        let looks_again = job.looks_again();
-        if looks_again && self.transactions.is_beyond_snapshot(active, written.iter().flatten()) {
+        let written = found.get(..validated_writes(&finished.writes).count()).unwrap_or_default();
+        // A second attempt may have read rows newer than the transaction's snapshot.
+        let is_rereading = job.is_rereading_under_locks();
+        if is_rereading && self.transactions.is_beyond_snapshot(active, written.iter().flatten()) {
             self.fail(context, request, concurrent_update());
             return;
         }
@@ -97,20 +97,19 @@ impl GroupLeader {
         }
 
         // Repeat foreign key checks that concurrent commits may have invalidated.
-        let can_look_again =
-            !active.steps_job().restarts.needs_tables() && active.intents.is_empty();
-        if finished.looked_for_children && !active.has_seen_all(self.recent.last()) {
-            if can_look_again {
-                self.look_again(context, request);
+        let can_reread = !active.steps_job().restarts.needs_tables() && active.intents.is_empty();
+        if finished.looked_for_children && !active.has_seen_all_children(self.recent.last()) {
+            if can_reread {
+                self.reread_under_locks(context, request);
             } else {
-                self.take_tables(context, request);
+                self.lock_tables_and_restart(context, request);
             }
             return;
         }
         if !self.active[request].has_current_parents(self.shards.removals) {
             phantom_base::mark!("a_pinned_query_reads_its_parents_again");
-            if can_look_again {
-                self.look_again(context, request);
+            if can_reread {
+                self.reread_under_locks(context, request);
             } else {
                 self.fail(context, request, leaves_its_shard());
             }
@@ -119,7 +118,7 @@ impl GroupLeader {
 
         // All checks have passed.
         let job = self.active[request].steps_job();
-        let rows = std::mem::take(&mut job.held);
+        let rows = std::mem::take(&mut job.held_back_rows);
         // A table must not change until its new constraint is committed. The absence of child rows holds only
         // while their parents stay locked.
         let locks_rows = !finished.locks.is_empty()
@@ -127,44 +126,44 @@ impl GroupLeader {
             || finished.looked_for_children
             || job.enforces();
         let (count, side_effects) = (finished.count, finished.side_effects.clone());
-        let answer = Answer { rows, count, kept: Vec::new(), locks_rows, side_effects };
+        let answer = Answer { rows, count, writes_to_buffer: Vec::new(), locks_rows, side_effects };
         let tables = if job.is_build { &[][..] } else { &planned.tables };
         self.write(context, request, tables, &finished.writes, answer);
     }
 
     /// Restarts a statement under the locks that it holds, to read the newest children or parents.
-    fn look_again(&mut self, context: &mut Context<'_>, request: RequestId) {
+    fn reread_under_locks(&mut self, context: &mut Context<'_>, request: RequestId) {
         phantom_base::mark!("a_statement_looks_for_children_again");
         let active = &mut self.active[request];
         let job = active.steps_job();
-        let held = job.held_since.take();
+        let locks_term = job.row_locks_term.take();
         job.reset();
-        job.held_since = held;
+        job.row_locks_term = locks_term;
         job.has_former_locks = true;
-        active.held.release();
-        context.shared.repeats += 1;
+        active.result_memory.release();
+        context.shared.restarts += 1;
         self.ask_barrier(context, request, Stage::Barrier);
     }
 
     /// Locks a statement's tables as a schema change would, then restarts it. A search for child rows needs
     /// this once the statement has written intents, because it no longer holds their row locks.
-    fn take_tables(&mut self, context: &mut Context<'_>, request: RequestId) {
+    fn lock_tables_and_restart(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = &mut self.active[request];
         let term = active.latched_in;
         let job = active.steps_job();
-        job.held_since = None;
-        if job.tables_since == Some(Tables::Wanted(term)) {
+        job.row_locks_term = None;
+        if job.table_locks == Some(TableLockStage::Requested(term)) {
             phantom_base::mark!("a_statement_has_its_tables_to_itself");
-            job.tables_since = Some(Tables::Had(term));
+            job.table_locks = Some(TableLockStage::Granted(term));
             self.run_again(context, request);
         } else {
-            job.tables_since = Some(Tables::Wanted(term));
+            job.table_locks = Some(TableLockStage::Requested(term));
             self.latch(context, request);
         }
     }
 
     /// Handles a row that changed after a statement scanned it: restarts, or fails with 40001.
-    fn repeat(&mut self, context: &mut Context<'_>, request: RequestId) {
+    fn on_changed_row(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = &mut self.active[request];
         if active.scope.has_snapshot() {
             self.fail(context, request, concurrent_update());
@@ -173,24 +172,25 @@ impl GroupLeader {
         let (term, has_intents) = (active.latched_in, !active.intents.is_empty());
         let job = active.steps_job();
         job.restarts.note_conflict(has_intents);
-        // The rows that it has waited for stay locked, so they cannot change again.
+        // The rows that the statement has waited for stay locked, so they cannot change again.
         job.has_former_locks = true;
-        // A queue's worker may lose any number of races, since another one wins each.
+        // A statement with SKIP LOCKED may lose any number of races without locking its tables, since another
+        // statement wins each race.
         if job.restarts.needs_tables() && !job.takes_tables() && job.planned.queue().is_none() {
-            job.tables_since = Some(Tables::Wanted(term));
-            // The writers that it will wait for may be waiting for its rows.
+            job.table_locks = Some(TableLockStage::Requested(term));
+            // The writers that the statement will wait for may be waiting for its rows, so release those.
             self.release(request);
         }
         self.run_again(context, request);
     }
 
-    /// Handles a lock wait that would deadlock. If locks of discarded runs may be the cause, the statement releases
-    /// them and starts afresh.
+    /// Handles a lock wait that would deadlock. If locks of discarded attempts may be the cause, the
+    /// statement releases them and starts afresh.
     pub(in crate::leader) fn on_deadlock(&mut self, context: &mut Context<'_>, request: RequestId) {
         match &mut self.active[request].job {
             Job::Steps(job) if job.has_former_locks => {
                 job.has_former_locks = false;
-                if job.tables_since.take().is_some() {
+                if job.table_locks.take().is_some() {
                     job.restarts = Restarts::default();
                 }
                 self.release(request);
@@ -204,12 +204,12 @@ impl GroupLeader {
     pub(in crate::leader) fn run_again(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = &mut self.active[request];
         active.steps_job().reset();
-        active.held.release();
-        active.kept.clear();
+        active.result_memory.release();
+        active.writes_to_buffer.clear();
         let intents = std::mem::take(&mut active.intents);
         self.give_up_intents(intents);
-        context.shared.repeats += 1;
-        if let Some(table) = self.active[request].job.queue() {
+        context.shared.restarts += 1;
+        if let Some(table) = self.active[request].job.skip_locked_table() {
             self.claims.contest(table, request);
         }
         self.read_in_turn(context, request);

@@ -45,7 +45,7 @@ pub use running::{Progress, Running, Stepped};
 use super::active::{Active, Answer, Job, Stage, Task};
 use super::rows::rows_for;
 use super::sequences::Calls;
-use super::storage::{GroupStorage, relation_in, whole_key, whole_key_of};
+use super::storage::{GroupStorage, relation_in, storage_key, storage_key_of};
 use super::transactions::locks::{LOCK_BYTES, lost_locks, mode_of, mode_of_write};
 use super::transactions::snapshots::StorageCheck;
 use super::work::{KeyRange, Reply, Rows};
@@ -57,49 +57,52 @@ pub struct StepsJob {
     planned: Arc<Planned>,
     parameters: Arc<[Datum]>,
     eval: EvalContext,
-    hidden_keys: Vec<[u8; 12]>,
+    /// The generated row IDs for new rows of a table without a primary key.
+    row_ids: Vec<[u8; 12]>,
     /// Whether the gateway is on this node, so that rows need no encoding.
     is_local: bool,
-    /// See `Query::defers`.
-    defers: bool,
-    /// See `Query::needs_worker`.
+    /// Whether foreign key checks may be deferred to the commit.
+    defers_checks: bool,
+    /// Whether a session thread has already found that the query is too long to run inline.
     pub(in crate::leader) needs_worker: bool,
     /// The execution state, between two steps.
     parked: Option<Box<Running>>,
     /// The storage that the running query reads.
     storage: Option<Arc<GroupStorage>>,
     /// RETURNING rows, held back until the commit.
-    held: Vec<Rows>,
-    /// The writes to validate: all of them once the query has finished, or else one part.
+    held_back_rows: Vec<Rows>,
+    /// The writes to validate: all of them once the query has finished, or else one part (a batch that is
+    /// stored while the query goes on).
     finished: Option<Arc<Finished>>,
-    /// The values that its last run has drawn from sequences.
-    pub(in crate::leader) drawn: SideEffects,
+    /// The values that the query's last attempt has taken from sequences.
+    pub(in crate::leader) allocated_values: SideEffects,
     /// The timestamp at which the query read.
     read_at: Timestamp,
-    /// In a second search for children or parents, the term in which the first took its locks.
-    held_since: Option<Term>,
+    /// Set while the query repeats its search for the children or parents of foreign keys: the term in which
+    /// the first search took its locks.
+    row_locks_term: Option<Term>,
     pub(in crate::leader) restarts: Restarts,
-    /// Whether it holds locks of discarded runs, which the current run may not need.
+    /// Whether the query holds locks of discarded attempts, which the current attempt may not need.
     has_former_locks: bool,
     /// Set if the query locks whole tables, because its row locks do not let it finish.
-    tables_since: Option<Tables>,
+    table_locks: Option<TableLockStage>,
     /// The multiplier for sequence values, doubled whenever the query runs out of them.
     values_factor: u64,
     /// Set if the query runs in a shard.
     pin: Option<pinned::Pin>,
-    /// Whether it builds indexes whose descriptor is not written yet.
+    /// Whether the query builds indexes whose descriptor is not written yet.
     is_build: bool,
-    /// The run that such a build is writing.
+    /// The sorted run of index entries that such a build is writing.
     run: Option<Run>,
 }
 
-/// The progress of a statement that locks whole tables, with the term.
+/// The progress of a statement that locks whole tables, with the term in which it requested the locks.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Tables {
+enum TableLockStage {
     /// Waiting for the table locks.
-    Wanted(Option<Term>),
+    Requested(Option<Term>),
     /// The table locks have been held since before the read.
-    Had(Option<Term>),
+    Granted(Option<Term>),
 }
 
 impl StepsJob {
@@ -114,20 +117,20 @@ impl StepsJob {
             planned,
             parameters,
             eval,
-            hidden_keys,
+            row_ids: hidden_keys,
             is_local,
-            defers,
+            defers_checks: defers,
             needs_worker: false,
             parked: None,
             storage: None,
-            held: Vec::new(),
+            held_back_rows: Vec::new(),
             finished: None,
-            drawn: SideEffects::default(),
+            allocated_values: SideEffects::default(),
             read_at: Timestamp::MIN,
-            held_since: None,
+            row_locks_term: None,
             restarts: Restarts::default(),
             has_former_locks: false,
-            tables_since: None,
+            table_locks: None,
             values_factor: 1,
             pin: None,
             is_build: false,
@@ -135,31 +138,32 @@ impl StepsJob {
         }
     }
 
-    /// Pins the query to its leader's set, if it has distributed tables.
+    /// If the query has distributed tables, pins it to the shard `set`: it must then read and write no other
+    /// shard (`pinned`).
     #[must_use]
     pub fn in_set(self, set: u32) -> Self {
         Self { pin: pinned::Pin::of(&self.planned, set), ..self }
     }
 
-    /// Whether one of its distributed tables has no shard in a set.
+    /// Whether one of the query's distributed tables has no shard in `set`.
     pub fn is_outside(&self, set: u32) -> bool {
         self.tables().iter().any(|table| table.is_distributed() && !table.sets().contains(&set))
     }
 
-    /// See `Job::references_at`.
+    /// The timestamp at which a pinned query reads local and reference tables, once that is chosen.
     pub fn references_at(&self) -> Option<Timestamp> {
         self.pin.as_ref()?.references_at
     }
 
     /// The additional sequence values to request. The counts grow with each restart.
-    pub fn calls(&self) -> Calls {
+    pub fn wanted_sequence_values(&self) -> Calls {
         let calls = self.planned.sequences.iter();
-        calls.map(|(of, count)| (*of, u64::from(*count) * self.values_factor)).collect()
+        calls.map(|(sequence, count)| (*sequence, u64::from(*count) * self.values_factor)).collect()
     }
 
-    /// Adds sequence values for the next run.
-    pub fn draw_also(&mut self, values: Vec<SequenceValues>) {
-        self.eval.draws.add(values);
+    /// Adds sequence values for the next attempt.
+    pub fn add_sequence_values(&mut self, values: Vec<SequenceValues>) {
+        self.eval.volatile_state.add(values);
     }
 
     /// The tables that the plan is bound to.
@@ -167,7 +171,7 @@ impl StepsJob {
         &self.planned.tables
     }
 
-    /// The tables whose schema keys must still have the versions that it was bound to.
+    /// The tables whose schema keys must still have the versions that the plan was bound to.
     pub fn checked_tables(&self) -> &[Arc<Table>] {
         if self.is_build { &[] } else { self.tables() }
     }
@@ -214,12 +218,12 @@ impl StepsJob {
         self.parked.is_some()
     }
 
-    /// The run or else the writes that it is about to store.
+    /// What the query is about to store: a sorted run if it is an index build, or else its writes.
     pub fn to_store(&self) -> (Option<&Run>, &[RowWrite]) {
-        (self.run.as_ref(), self.finished.as_ref().map_or(&[], |it| &it.writes))
+        (self.run.as_ref(), self.finished.as_ref().map_or(&[], |finished| &finished.writes))
     }
 
-    /// The size of the writes or the run that it is about to store.
+    /// The size of the writes or the sorted run that the query is about to store.
     pub fn written_bytes(&self) -> usize {
         let writes = self.finished.iter().flat_map(|finished| &finished.writes);
         writes.map(RowWrite::size_bytes).chain(self.run.as_ref().map(|run| run.0.len())).sum()
@@ -230,24 +234,27 @@ impl StepsJob {
         self.finished.as_ref().map_or(&[], |finished| &finished.locks)
     }
 
-    /// The full keys of the query's writes, in order, then those of its row locks, each with its lock mode.
+    /// The storage keys of the query's writes, in order, then those of its row locks, each with its lock
+    /// mode.
     pub fn latched_keys(&self) -> Vec<(Vec<u8>, Mode)> {
         let writes = self.finished.as_ref().map_or(&[][..], |finished| &finished.writes);
         let writes = writes.iter().zip(write_modes(self.tables(), writes));
         let writes = writes.filter(|(write, _)| write.seen != Seen::Covered);
         let locks = self.locks().iter();
-        let locks = locks.map(|row| (whole_key_of(&row.table, &row.key), mode_of(row.strength)));
-        writes.map(|(write, mode)| (whole_key(write), mode)).chain(locks).collect()
+        let locks = locks.map(|row| (storage_key_of(&row.table, &row.key), mode_of(row.strength)));
+        writes.map(|(write, mode)| (storage_key(write), mode)).chain(locks).collect()
     }
 
-    /// The proxies that the finished query locks in place of its parents in reference tables.
+    /// The stand-in keys that the finished query locks in place of its parents in reference tables
+    /// (`proxies`).
     pub fn proxies(&self) -> &[(Vec<u8>, Mode)] {
         self.pin.as_ref().map_or(&[], |pin| &pin.proxies)
     }
 
-    /// Whether the query has held its locks on parents since before it read. If not, notes them for its next run.
-    fn has_held_its_locks(&mut self, term: Option<Term>) -> bool {
-        if std::mem::replace(&mut self.held_since, term) != term {
+    /// Records the locks on parents that this attempt needs, for the next attempt. Returns whether the query
+    /// has held them all since before it read.
+    fn record_parent_locks(&mut self, term: Option<Term>) -> bool {
+        if std::mem::replace(&mut self.row_locks_term, term) != term {
             self.restarts.forget_parents();
         }
         let writes = self.finished.as_ref().map_or(&[][..], |finished| &finished.writes);
@@ -256,18 +263,19 @@ impl StepsJob {
     }
 
     /// Takes back the RETURNING rows of a commit that was postponed.
-    pub fn hold_again(&mut self, rows: Vec<Rows>) {
-        self.held = rows;
+    pub fn restore_held_back_rows(&mut self, rows: Vec<Rows>) {
+        self.held_back_rows = rows;
     }
 
-    /// See `Job::looks_again`.
-    pub fn looks_again(&self) -> bool {
-        self.held_since.is_some() || matches!(self.tables_since, Some(Tables::Had(_)))
+    /// Whether the query is running again on the newest rows, now that it holds its locks.
+    pub fn is_rereading_under_locks(&self) -> bool {
+        self.row_locks_term.is_some()
+            || matches!(self.table_locks, Some(TableLockStage::Granted(_)))
     }
 
     /// Whether the query holds or waits for exclusive locks on its tables.
     pub fn takes_tables(&self) -> bool {
-        self.tables_since.is_some()
+        self.table_locks.is_some()
     }
 
     /// The executor's input, without statistics and a clock.
@@ -277,20 +285,20 @@ impl StepsJob {
             tables,
             parameters: self.parameters.clone(),
             eval: self.eval.clone(),
-            hidden_keys: self.hidden_keys.clone(),
+            hidden_keys: self.row_ids.clone(),
             memory,
-            defers: self.defers,
+            defers: self.defers_checks,
             clock: None,
             known: Vec::new(),
         }
     }
 
-    /// Discards the state of a run before a restart.
+    /// Discards the state of an attempt before a restart.
     fn reset(&mut self) {
-        self.held_since = None;
+        self.row_locks_term = None;
         self.parked = None;
         self.storage = None;
-        self.held.clear();
+        self.held_back_rows.clear();
         self.finished = None;
         if let Some(pin) = &mut self.pin {
             pin.references_at = None;
@@ -309,14 +317,16 @@ impl Active {
 
     /// A view of the newest rows, if the request reads at an older snapshot.
     fn newest_view(&self, context: &Context<'_>, group: GroupId) -> Option<View> {
+        // Without a read timestamp the request has no older snapshot, and needs no second view.
         self.scope.read_ts?;
         // Open intents are waited for later, when the rows are validated.
-        let (sight, _) = context.shared.horizon.newest(group, &self.scope.intents);
-        let newest = Reader::newest(Arc::clone(&context.shared.engine), sight);
+        let (visibility, _) = context.shared.horizon.newest(group, &self.scope.intents);
+        let newest = Reader::newest(Arc::clone(&context.shared.engine), visibility);
         Some(View::new(newest, &self.overlay))
     }
 
-    /// Runs its query on this thread if that is short, and holds its rows back.
+    /// Runs the request's query on this thread if the query is short, and holds its rows back. Returns `None`
+    /// if a worker must run it.
     fn run_short(
         &mut self,
         context: &mut Context<'_>,
@@ -330,13 +340,13 @@ impl Active {
         let shared = &mut *context.shared;
         let input = job.input(tables.to_vec(), QueryMemory::alone(shared.memory.bytes));
         let result = short::attempt(&job.planned, input, storage, &shared.catalog, &self.overlay)
-            .filter(|it| {
-                it.finished.writes.iter().map(RowWrite::size_bytes).sum::<usize>()
+            .filter(|attempt| {
+                attempt.finished.writes.iter().map(RowWrite::size_bytes).sum::<usize>()
                     <= shared.intents_from_bytes
             })
-            .filter(|it| {
-                self.held
-                    .grow(it.batches.iter().map(phantom_types::Batch::size_bytes).sum())
+            .filter(|attempt| {
+                self.result_memory
+                    .grow(attempt.batches.iter().map(phantom_types::Batch::size_bytes).sum())
                     .is_ok()
             });
         job.planned.short_runs.note_attempt(result.is_some());
@@ -348,8 +358,9 @@ impl Active {
             context.reply(self.origin, Reply::RowsRead(result.rows_read));
         }
         job.storage = None;
-        job.drawn = result.finished.side_effects.clone().only_drawn();
-        job.held.extend(result.batches.into_iter().flat_map(|it| rows_for(job.is_local, it)));
+        job.allocated_values = result.finished.side_effects.clone().only_allocated();
+        job.held_back_rows
+            .extend(result.batches.into_iter().flat_map(|batch| rows_for(job.is_local, batch)));
         Some(result.finished)
     }
 
@@ -371,14 +382,16 @@ impl GroupLeader {
         (view, check): (View, StorageCheck),
         at: Timestamp,
     ) {
+        // A new constraint is validated under exclusive table locks, which may have been lost.
         let active = &mut self.active[request];
         let job = active.steps_job();
         let is_build = job.is_build;
-        if job.enforces() && !is_build && !active.has_exclusive_tables(&self.admissions) {
+        if job.enforces() && !is_build && !active.has_exclusive_tables(&self.lock_table) {
             self.fail(context, request, lost_locks());
             return;
         }
 
+        // Open the storage, and try to finish without a worker.
         let mut tables = active.job.tables().to_vec();
         let check = (!check.is_empty()).then(|| (check, view.stored().clone()));
         active.steps_job().read_at = at;
@@ -395,12 +408,13 @@ impl GroupLeader {
 
         // A worker builds the fragment and runs its first step.
         context.shared.queries.on_workers += 1;
-        let (is_cancelled, budget) = (active.flag(), active.budget);
+        let (is_cancelled, budget) = (active.cancellation_flag(), active.budget);
         let mut input = active.steps_job().input(tables, context.shared.memory.for_fragments());
         input.eval.meter = Meter::of_query(&input.memory, Arc::clone(&is_cancelled));
         input.clock.clone_from(&context.shared.clock);
         if active.steps_job().planned.needs_statistics() {
-            input.known = context.shared.catalog.known(active.job.tables(), &active.overlay);
+            input.known =
+                context.shared.catalog.planner_statistics(active.job.tables(), &active.overlay);
         }
         let job = active.steps_job();
         let (is_local, is_pinned) = (job.is_local, job.pin.is_some());
@@ -421,7 +435,7 @@ impl GroupLeader {
             is_pinned,
             is_cancelled,
             ticket: context.shared.ticket(self.group, request),
-            peeks: running::LookaheadSteps::default(),
+            lookahead: running::LookaheadSteps::default(),
             yields_left: None,
         });
         self.give_to_worker(context, request, Task::Step(running));
@@ -433,8 +447,8 @@ impl GroupLeader {
         active.write_ticket = None;
         let job = active.steps_job();
         (job.finished, job.run) = (None, None);
-        let rows = job.held.iter().map(Rows::size_bytes).sum();
-        match active.held.resize(rows) {
+        let rows = job.held_back_rows.iter().map(Rows::size_bytes).sum();
+        match active.result_memory.resize(rows) {
             Ok(()) => self.next_step(context, request),
             Err(error) => self.fail(context, request, error),
         }
@@ -444,7 +458,7 @@ impl GroupLeader {
     fn next_step(&mut self, context: &mut Context<'_>, request: RequestId) {
         let parked = &mut self.active[request].steps_job().parked;
         assert!(parked.is_some(), "a query is parked between steps");
-        match parked.take_if(|it| !it.ticket.is_queued()) {
+        match parked.take_if(|parked_query| !parked_query.ticket.is_queued()) {
             Some(running) => self.give_to_worker(context, request, Task::Step(running)),
             None => self.active[request].stage = Stage::Credit,
         }
@@ -457,8 +471,9 @@ impl GroupLeader {
         request: RequestId,
         is_queued: bool,
     ) {
-        let Some(origin) = self.active.get(request).map(|it| it.origin) else { return };
+        let Some(origin) = self.active.get(request).map(|active| active.origin) else { return };
         context.reply(origin, Reply::Queued(is_queued));
+        // No credit is added: this only resumes the query if it can go on.
         self.credit(context, origin, 0);
     }
 
@@ -479,7 +494,7 @@ impl GroupLeader {
         stepped: Stepped,
     ) {
         let active = &mut self.active[request];
-        active.steps_job().drawn = stepped.running.drawn();
+        active.steps_job().allocated_values = stepped.running.allocated_values();
         active.report_counts(context, self.group, &stepped);
         if matches!(stepped.result, Ok(Progress::Done(_))) {
             active.steps_job().planned.short_runs.note_execution(stepped.rows_read().unwrap_or(0));
@@ -505,7 +520,7 @@ impl GroupLeader {
             }
             Err(error) if has_used_up_values(&error) => {
                 self.active[request].steps_job().values_factor *= 2;
-                self.draw_values(context, request);
+                self.allocate_values(context, request);
             }
             Err(error)
                 if error.sqlstate == sqlstate::FOREIGN_KEY_VIOLATION
@@ -513,7 +528,7 @@ impl GroupLeader {
                         .steps_job()
                         .storage
                         .as_ref()
-                        .is_some_and(|it| it.has_missed_deleted_row()) =>
+                        .is_some_and(|storage| storage.has_missed_deleted_row()) =>
             {
                 self.fail(context, request, concurrent_update());
             }
@@ -522,9 +537,9 @@ impl GroupLeader {
                     .steps_job()
                     .storage
                     .as_ref()
-                    .is_some_and(|it| it.has_met_newer_row()) =>
+                    .is_some_and(|storage| storage.has_met_newer_row()) =>
             {
-                let error = self.conflict_or(request, error);
+                let error = self.serialization_failure_or(request, error);
                 self.fail(context, request, error);
             }
             Err(error) => self.fail(context, request, error),
@@ -561,10 +576,10 @@ impl GroupLeader {
             // Hold rows back until the commit, until they are locked, or while the query may still restart
             // for lack of sequence values.
             let bytes = rows.iter().map(Rows::size_bytes).sum();
-            job.held.extend(rows);
-            let held = &mut active.held;
-            match held.grow(bytes) {
-                Ok(()) if held.held() > bytes_max => {
+            job.held_back_rows.extend(rows);
+            let reservation = &mut active.result_memory;
+            match reservation.grow(bytes) {
+                Ok(()) if reservation.held() > bytes_max => {
                     self.fail(context, request, too_much_returned(bytes_max));
                 }
                 Ok(()) => self.next_step(context, request),
@@ -593,10 +608,10 @@ impl GroupLeader {
         let active = &mut self.active[request];
         let has_intents = !active.intents.is_empty();
         let job = active.steps_job();
-        let is_nothing = finished.writes.is_empty() && finished.locks.is_empty();
-        if is_nothing && !has_intents && !job.enforces() {
+        let has_no_effect = finished.writes.is_empty() && finished.locks.is_empty();
+        if has_no_effect && !has_intents && !job.enforces() {
             // The query's barrier has already confirmed its reads.
-            let rows = std::mem::take(&mut job.held);
+            let rows = std::mem::take(&mut job.held_back_rows);
             let Finished { count, side_effects, .. } = finished;
             let answer = Answer { rows, count, side_effects, ..Answer::default() };
             self.answer(context, request, Ok(answer), Timestamp::MIN);
@@ -614,23 +629,23 @@ impl GroupLeader {
     ) {
         let locks = finished.locks.len();
         let active = &mut self.active[request];
-        if active.steps_job().pin.as_mut().is_some_and(|pin| !pin.holds(&mut finished)) {
+        if active.steps_job().pin.as_mut().is_some_and(|pin| !pin.confine_locks(&mut finished)) {
             return self.fail(context, request, leaves_its_shard());
         }
         let row = |write: &RowWrite| write.row.as_ref().map_or(0, Vec::len);
         let written: usize = finished.writes.iter().map(|write| write.key.len() + row(write)).sum();
-        // A query that goes on still has its own reservation for the writes.
+        // A query that goes on still has its own memory reservation for the writes.
         let bytes =
             if active.steps_job().is_storing_a_part() { 0 } else { written + locks * LOCK_BYTES };
         active.steps_job().finished = Some(Arc::new(finished));
-        match active.held.grow(bytes) {
+        match active.result_memory.grow(bytes) {
             Ok(()) => self.latch(context, request),
             Err(error) => self.fail(context, request, error),
         }
     }
 }
 
-/// Opens the storage that a request's query reads, and confines its tables to that.
+/// Opens the storage that a request's query reads. For a pinned query, also restricts `tables` to its shard.
 fn open_storage(
     leader: &mut GroupLeader,
     context: &Context<'_>,
@@ -641,27 +656,33 @@ fn open_storage(
     let set = leader.set();
     let active = &mut leader.active[request];
     let planned = Arc::clone(&active.steps_job().planned);
-    let taken = active.taken_rows(leader.group, &leader.admissions, &planned);
+    let rows_locked_by_others =
+        active.rows_locked_by_others(leader.group, &leader.lock_table, &planned);
     let newest =
         planned.query.is_write().then(|| active.newest_view(context, leader.group)).flatten();
-    let settles = matches!(planned.query.command, Command::Settle(_));
-    let earlier = settles.then(|| leader.transactions.snapshot_view(context, active)).flatten();
+    let checks_deferred_constraints = matches!(planned.query.command, Command::Settle(_));
+    let snapshot = checks_deferred_constraints
+        .then(|| leader.transactions.snapshot_view(context, active))
+        .flatten();
     let scope = &active.scope;
     let reads = leader.transactions.read_set(scope).cloned();
     let storage = GroupStorage::over(
         set,
         (view, newest),
-        taken,
+        rows_locked_by_others,
         Arc::clone(&scope.intents),
-        (scope.has_snapshot(), earlier),
+        (scope.has_snapshot(), snapshot),
     );
     let storage = Arc::new(storage.of_request(context.shared, request).recording(reads));
     active.steps_job().storage = Some(Arc::clone(&storage));
-    active.confine(context, &storage, tables)
+    active.confine_to_shard(context, &storage, tables)
 }
 
-/// The mode in which each of a statement's writes locks its row. A row that gets a new value in a unique index
-/// changes a key, since a foreign key could refer to that; its new entry names it.
+/// The mode in which each of a statement's writes locks its row.
+///
+/// A row that gets a new value in a unique index counts as changing its key, because a foreign key could
+/// refer to the old value. Such rows are found through the new index entries, whose values are the keys of
+/// their rows.
 pub fn write_modes<'a>(
     tables: &'a [Arc<Table>],
     writes: &'a [RowWrite],
@@ -669,7 +690,7 @@ pub fn write_modes<'a>(
     let rekeyed = LazyCell::new(move || {
         let mut rows = Set::new();
         for table in tables {
-            for index in table.indexes.iter().filter(|it| it.keeps_columns()) {
+            for index in table.indexes.iter().filter(|index| index.is_referenceable()) {
                 let entries = writes.iter().filter(|write| write.table.oid == index.oid);
                 rows.extend(entries.filter_map(|entry| Some((table.oid, entry.row.as_ref()?))));
             }
@@ -683,8 +704,9 @@ pub fn write_modes<'a>(
     })
 }
 
-/// The writes that are latched and validated. The others are covered by the write of their row.
-fn compared(writes: &[RowWrite]) -> impl Iterator<Item = &RowWrite> {
+/// The writes that are latched and validated. The others are index entries that the write of their row
+/// covers.
+fn validated_writes(writes: &[RowWrite]) -> impl Iterator<Item = &RowWrite> {
     writes.iter().filter(|write| write.seen != Seen::Covered)
 }
 

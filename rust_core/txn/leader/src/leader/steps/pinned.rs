@@ -3,10 +3,10 @@
 //! - The gateway has proved that all scans of distributed tables stay in the shard. Lookups, writes and
 //!   locks are checked here. If one leaves the shard, the query has no effect, and its gateway runs it
 //!   over all shards.
-//! - Local and reference tables are read from this node's replica, at the same timestamp. The query is
-//!   admitted twice for that. After the first time the clock is above every acknowledged commit that the
+//! - Local and reference tables are read from this node's replica, at the same timestamp. The query passes
+//!   two barriers for that. After the first, the clock is above every acknowledged commit that the
 //!   query must see in the shard. The leader of those tables then chooses a later timestamp, which covers
-//!   its own commits too, and the query is admitted again at that one.
+//!   its own commits too, and the query reads at that timestamp after the second barrier.
 //! - Parents in reference tables are read in the same way, and locked by proxy (`leader::proxies`).
 
 use phantom_base::sync::Arc;
@@ -46,10 +46,11 @@ pub struct Pin {
     pub set: u32,
     /// The local and reference tables that the query reads.
     references: Vec<Arc<Table>>,
-    /// The timestamp at which this node's replica of them is up to date.
+    /// The timestamp at which this node's replica of those tables is up to date.
     pub references_at: Option<Timestamp>,
-    /// The term and its count of removals when that was requested; `None` if a removal was under way.
-    removals_then: Option<(Option<Term>, u64)>,
+    /// The term, and the leader's count of removals of parents, when that timestamp was requested; `None` if
+    /// a removal was under way.
+    removals_at_read: Option<(Option<Term>, u64)>,
     /// The proxies of the parents that the finished query has found.
     pub proxies: Vec<(Vec<u8>, Mode)>,
 }
@@ -59,13 +60,19 @@ impl Pin {
     pub fn of(planned: &Planned, set: u32) -> Option<Self> {
         planned.tables.iter().any(|table| table.is_distributed()).then(|| {
             let references = planned.read_references().cloned().collect();
-            Self { set, references, references_at: None, removals_then: None, proxies: Vec::new() }
+            Self {
+                set,
+                references,
+                references_at: None,
+                removals_at_read: None,
+                proxies: Vec::new(),
+            }
         })
     }
 
     /// Replaces the locks on parents in reference tables by proxies. Returns whether all other writes and locks
     /// lie in the shard.
-    pub fn holds(&mut self, finished: &mut Finished) -> bool {
+    pub fn confine_locks(&mut self, finished: &mut Finished) -> bool {
         let mut proxies = Set::new();
         for row in finished.locks.extract_if(.., |row| is_proxied(row)) {
             proxies.extend([&*row.key, &[]].map(|key| proxy(self.set, row.table.oid, key)));
@@ -83,38 +90,46 @@ impl Pin {
 }
 
 impl Active {
-    /// Whether no parent that a query has found can have been removed before it got the proxies.
+    /// Whether the parents that a query has found are sure to exist still: none can have been removed before
+    /// the query locked their proxies.
     pub(super) fn has_current_parents(&mut self, removals: u64) -> bool {
         let now = (self.latched_in, removals);
         let job = self.steps_job();
         let Some(pin) = job.pin.as_ref().filter(|pin| !pin.proxies.is_empty()) else { return true };
-        pin.removals_then == Some(now)
+        pin.removals_at_read == Some(now)
             || mutant!("parents_not_confirmed")
-            || job.has_held_its_locks(now.0)
+            || job.record_parent_locks(now.0)
     }
 
     /// The storage that a query's executor reads, given that of its group. A query in a shard that only
     /// reads also loses its global indexes, so that it never leaves the shard after it has sent rows.
-    pub(super) fn confine(
+    pub(super) fn confine_to_shard(
         &mut self,
         context: &Context<'_>,
-        own: &Arc<GroupStorage>,
+        shard_storage: &Arc<GroupStorage>,
         tables: &mut [Arc<Table>],
     ) -> Result<Arc<dyn Storage>> {
         let snapshot = self.scope.read_ts;
         let job = self.steps_job();
-        let Some(pin) = &job.pin else { return Ok(own.clone()) };
+        let Some(pin) = &job.pin else { return Ok(shard_storage.clone()) };
         let (set, is_write) = (pin.set, job.planned.query.is_write());
         for table in tables.iter_mut().filter(|table| !is_write && table.has_global_index()) {
-            *table = Arc::new(table.narrowed(|it| it == set));
+            *table = Arc::new(table.narrowed(|shard| shard == set));
         }
-        let storage = |own, snapshot: Option<Timestamp>, newest| {
+        let storage = |shard_storage, snapshot: Option<Timestamp>, newest| {
             let open = |at| open_references(context, &pin.references, snapshot.unwrap_or(at));
             let references = pin.references_at.map(open).transpose()?;
-            Ok::<_, Error>(PinnedStorage { set, is_write, own, references, newest })
+            Ok::<_, Error>(PinnedStorage {
+                set,
+                is_write,
+                shard: shard_storage,
+                references,
+                newest,
+            })
         };
-        let newest = own.shared_newest().map(|newest| storage(newest, None, None)).transpose()?;
-        Ok(Arc::new(storage(Arc::clone(own), snapshot, newest.map(Box::new))?))
+        let newest =
+            shard_storage.shared_newest().map(|newest| storage(newest, None, None)).transpose()?;
+        Ok(Arc::new(storage(Arc::clone(shard_storage), snapshot, newest.map(Box::new))?))
     }
 }
 
@@ -135,9 +150,9 @@ impl GroupLeader {
         mark!("a_pinned_query_reads_reference_tables");
         let is_removed_from = |table: &Arc<Table>| {
             let key = proxy(pin.set, table.oid, &[]);
-            self.admissions.is_taken(active.scope.owner, &key, Mode::NoKeyUpdate)
+            self.lock_table.is_taken(active.scope.owner, &key, Mode::NoKeyUpdate)
         };
-        pin.removals_then = (!pin.references.iter().any(is_removed_from)).then_some(removals);
+        pin.removals_at_read = (!pin.references.iter().any(is_removed_from)).then_some(removals);
         active.stage = Stage::References;
         context.effects.push_back(Effect::References(group, request, range));
         true
@@ -205,37 +220,37 @@ struct PinnedStorage {
     set: u32,
     /// A read never needs rows of other shards. A write may, to check a constraint.
     is_write: bool,
-    own: Arc<GroupStorage>,
+    shard: Arc<GroupStorage>,
     references: Option<GroupStorage>,
     newest: Option<Box<Self>>,
 }
 
 impl PinnedStorage {
-    fn of_table(&self, table: &Table) -> Result<&GroupStorage> {
+    fn storage_of_table(&self, table: &Table) -> Result<&GroupStorage> {
         if table.is_distributed() {
-            return Ok(&self.own);
+            return Ok(&self.shard);
         }
         self.references.as_ref().ok_or_else(leaves_its_shard)
     }
 
-    fn of_key(&self, table: &Table, key: &[u8]) -> Result<&GroupStorage> {
+    fn storage_of_key(&self, table: &Table, key: &[u8]) -> Result<&GroupStorage> {
         if self.is_write && table.is_distributed() && table.set_of(key) != self.set {
             return Err(leaves_its_shard());
         }
-        self.of_table(table)
+        self.storage_of_table(table)
     }
 
-    fn of_span(&self, table: &Table, (start, end): KeySpan<'_>) -> Result<&GroupStorage> {
+    fn storage_of_span(&self, table: &Table, (start, end): KeySpan<'_>) -> Result<&GroupStorage> {
         if table.is_global_index() && table.sets_of_span(start, end) != (self.set..self.set + 1) {
             return Err(leaves_its_shard());
         }
-        self.of_table(table)
+        self.storage_of_table(table)
     }
 }
 
 impl Storage for PinnedStorage {
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
-        self.of_key(table, key)?.get(table, key)
+        self.storage_of_key(table, key)?.get(table, key)
     }
 
     fn newest(&self) -> Option<&dyn Storage> {
@@ -243,53 +258,53 @@ impl Storage for PinnedStorage {
     }
 
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
-        self.of_key(table, key)?.get_cached(table, key)
+        self.storage_of_key(table, key)?.get_cached(table, key)
     }
 
     fn may_be_removed(&self, table: &Table, key: &[u8]) -> bool {
-        self.own.may_be_removed(table, key)
+        self.shard.may_be_removed(table, key)
     }
 
     fn is_disk_bound(&self) -> bool {
-        self.own.is_disk_bound()
+        self.shard.is_disk_bound()
     }
 
     fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
         // Only a read may make the statement leave its shard.
-        self.of_table(table).map_or(Ok(()), |storage| storage.prefetch(table, places))
+        self.storage_of_table(table).map_or(Ok(()), |storage| storage.prefetch(table, places))
     }
 
     fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {
-        self.own.is_taken(table, key, strength)
+        self.shard.is_taken(table, key, strength)
     }
 
     fn records_reads(&self) -> bool {
-        self.own.records_reads()
+        self.shard.records_reads()
     }
 
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {
-        self.of_table(table)?.is_as_new_as(table)
+        self.storage_of_table(table)?.is_as_new_as(table)
     }
 
     fn written(&self, table: &Table) -> Option<Vec<Vec<u8>>> {
         // Of any other table, the transaction may have written other shards too.
-        table.home().and_then(|_| self.own.written(table))
+        table.home().and_then(|_| self.shard.written(table))
     }
 
     fn before(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
-        self.of_key(table, key)?.before(table, key)
+        self.storage_of_key(table, key)?.before(table, key)
     }
 
     fn is_own(&self, version: Timestamp) -> bool {
-        self.own.is_own(version)
+        self.shard.is_own(version)
     }
 
     fn size_bytes(&self, table: &Table, span: KeySpan<'_>) -> Result<u64> {
-        self.of_table(table)?.size_bytes(table, span)
+        self.storage_of_table(table)?.size_bytes(table, span)
     }
 
     fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {
-        self.of_table(table).ok()?.nearest(table, search)
+        self.storage_of_table(table).ok()?.nearest(table, search)
     }
 
     fn scan(
@@ -298,7 +313,7 @@ impl Storage for PinnedStorage {
         start: Option<&[u8]>,
         end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>> {
-        self.of_span(table, (start, end))?.scan(table, start, end)
+        self.storage_of_span(table, (start, end))?.scan(table, start, end)
     }
 
     fn scan_back(
@@ -307,6 +322,6 @@ impl Storage for PinnedStorage {
         start: Option<&[u8]>,
         end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>> {
-        self.of_span(table, (start, end))?.scan_back(table, start, end)
+        self.storage_of_span(table, (start, end))?.scan_back(table, start, end)
     }
 }

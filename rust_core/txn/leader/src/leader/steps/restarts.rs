@@ -1,7 +1,8 @@
 //! The bookkeeping that ends the restarts of a statement, at a leader or at a gateway.
 //!
-//! A statement keeps its row locks when it runs again, so it usually succeeds the second time. But each run may pick
-//! other rows. After a limited number of runs the statement locks its tables, and then no row can change.
+//! A statement keeps its row locks when it runs again, so it usually succeeds the second time. But each
+//! attempt may pick other rows. After a limited number of attempts the statement locks its tables, and then
+//! no row can change.
 
 use phantom_base::Map;
 use phantom_base::sync::Arc;
@@ -10,27 +11,27 @@ use phantom_executor::{RowWrite, Seen};
 use phantom_mvcc::Mode;
 
 use super::write_modes;
-use crate::leader::storage::whole_key;
+use crate::leader::storage::storage_key;
 
-/// The limit on runs that find a changed row.
+/// The limit on attempts that find a changed row.
 const CONFLICTS_MAX: u32 = 50;
-/// The limit on such runs that have written intents, and so were expensive.
+/// The limit on such attempts that have written intents, and so were expensive.
 const LARGE_CONFLICTS_MAX: u32 = 3;
-/// The limit on consecutive runs that find further parents to lock.
+/// The limit on consecutive attempts that find further parents to lock.
 const SEARCHES_MAX: u32 = 16;
 
-/// The discarded runs of one statement.
+/// The discarded attempts of one statement.
 #[derive(Default)]
 pub struct Restarts {
     conflicts: u32,
     large_conflicts: u32,
     searches: u32,
-    /// The locks on parents that were held before the current run began.
+    /// The locks on parents that were held before the current attempt began.
     parents: Map<Vec<u8>, Mode>,
 }
 
 impl Restarts {
-    /// Counts a run that has found a changed row.
+    /// Counts an attempt that has found a changed row.
     pub fn note_conflict(&mut self, has_intents: bool) {
         self.conflicts += 1;
         self.large_conflicts += u32::from(has_intents);
@@ -70,8 +71,8 @@ impl Restarts {
     }
 }
 
-/// The locks of the writes that may remove a parent's key. New keys are left out: they have no children, and hidden
-/// or random ones differ in each run.
+/// The locks of the writes that may remove a parent's key. New keys are left out: they have no children, and
+/// row IDs and random keys differ in each attempt.
 pub fn removal_locks<'a>(
     tables: &'a [Arc<Table>],
     writes: &'a [RowWrite],
@@ -82,5 +83,5 @@ pub fn removal_locks<'a>(
             Seen::Nothing => write.row.is_none(),
             Seen::Covered => false,
         });
-    removals.map(|(write, mode)| (whole_key(write), mode))
+    removals.map(|(write, mode)| (storage_key(write), mode))
 }

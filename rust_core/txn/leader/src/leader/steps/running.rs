@@ -57,15 +57,16 @@ pub struct Running {
     pub(super) intents_from_bytes: usize,
     /// The size of those parts.
     pub(super) part_bytes: usize,
-    /// Whether it hands index entries over as runs.
+    /// Whether the query builds an index, and so hands its entries over as sorted runs.
     pub(super) is_build: bool,
     /// Whether the statement's gateway is on this node.
     pub is_local: bool,
-    /// Whether it runs in a shard, where no leader compares its parents in reference tables.
+    /// Whether the query runs in a shard. No leader then validates its parents in reference tables, so the
+    /// worker checks them.
     pub(super) is_pinned: bool,
     pub(super) is_cancelled: Arc<AtomicBool>,
     pub(super) ticket: Ticket,
-    pub(super) peeks: LookaheadSteps,
+    pub(super) lookahead: LookaheadSteps,
     /// How many more steps may end without a result, before each returns an empty list of rows.
     pub yields_left: Option<u32>,
     pub(super) tally: Option<Tally>,
@@ -83,10 +84,15 @@ impl Stepped {
     /// The rows that the query has scanned, if there are any and this step has ended it.
     pub fn rows_read(&self) -> Option<u64> {
         let has_ended = matches!(self.result, Ok(Progress::Done(_)) | Err(_));
-        self.running.fragment.as_ref().map(|it| it.rows_read()).filter(|it| has_ended && *it > 0)
+        self.running
+            .fragment
+            .as_ref()
+            .map(|fragment| fragment.rows_read())
+            .filter(|count| has_ended && *count > 0)
     }
 
-    /// The counts so far of a bulk statement that goes on. `group` names the part that it is.
+    /// The counts so far of a bulk statement that has not finished. `group` is the group in which this part
+    /// of the statement runs.
     pub fn counts(&self, group: GroupId) -> Option<RowCounts> {
         let goes_on = match &self.result {
             Ok(Progress::Writes(_) | Progress::Run(_)) => true,
@@ -139,7 +145,7 @@ impl Running {
             is_pinned: false,
             is_cancelled,
             ticket,
-            peeks: LookaheadSteps::default(),
+            lookahead: LookaheadSteps::default(),
             yields_left: None,
         })
     }
@@ -148,7 +154,7 @@ impl Running {
     pub fn step(mut self: Box<Self>) -> std::result::Result<Stepped, Box<Self>> {
         let progress = if self.is_cancelled.load(Ordering::Relaxed) {
             Err(cancelled())
-        } else if let Some(next) = self.peeks.next.take() {
+        } else if let Some(next) = self.lookahead.next.take() {
             next.map(Some)
         } else {
             contain("executor", || self.progress(self.budget))
@@ -172,7 +178,7 @@ impl Running {
     pub fn resume(&mut self, results: CallResults, format: &Arc<SessionFormat>) {
         self.fragment.as_mut().expect("a paused query has a fragment").resume(results, format);
         // The next rows are probably followed by another pause.
-        self.peeks.count = 0;
+        self.lookahead.count = 0;
     }
 
     /// Replaces the storage with one that has the transaction's newer writes.
@@ -180,15 +186,15 @@ impl Running {
         self.storage = storage;
     }
 
-    /// The values that the query has drawn from sequences so far.
-    pub fn drawn(&self) -> phantom_types::SideEffects {
+    /// The values that the query has taken from sequences so far.
+    pub fn allocated_values(&self) -> phantom_types::SideEffects {
         self.fragment.as_ref().map_or_default(|fragment| fragment.drawn())
     }
 
-    /// Tries to get the next result of a query with calls on this thread.
+    /// Tries to compute, on this thread, the next result of a query that pauses for calls to its session.
     pub fn step_briefly(&mut self) {
-        if self.peeks.next.is_none()
-            && self.fragment.as_ref().is_some_and(|it| it.allows_brief_steps())
+        if self.lookahead.next.is_none()
+            && self.fragment.as_ref().is_some_and(|fragment| fragment.allows_brief_steps())
         {
             self.look_ahead(StepBudget::BRIEF);
         }
@@ -196,22 +202,22 @@ impl Running {
 
     /// Whether the next `step` only returns a stored result, and so needs no worker.
     pub fn has_next_result(&self) -> bool {
-        self.peeks.next.is_some()
+        self.lookahead.next.is_some()
     }
 
     fn peek(&mut self) {
-        self.peeks.count += 1;
+        self.lookahead.count += 1;
         self.look_ahead(StepBudget { rows: PEEK_ROWS });
     }
 
     fn look_ahead(&mut self, budget: StepBudget) {
         let next = contain("executor", || self.progress(budget)).transpose();
-        // A wait may be over by the next step.
-        self.peeks.next =
-            next.filter(|it| !matches!(it, Ok(Progress::Rows(rows)) if rows.is_empty()));
+        // Do not keep an empty batch: it stands for a wait, which may be over by the next step.
+        self.lookahead.next = next
+            .filter(|progress| !matches!(progress, Ok(Progress::Rows(rows)) if rows.is_empty()));
     }
 
-    /// `None` if the budget was used up.
+    /// Advances the query to its next result; `None` if the budget was used up first.
     fn progress(&mut self, budget: StepBudget) -> Result<Option<Progress>> {
         // The first step validates the storage and builds the fragment.
         if let Some((check, snapshot)) = self.check.take() {
@@ -236,7 +242,7 @@ impl Running {
         // Run one step, once the query is admitted.
         let fragment = self.fragment.as_mut().expect("the fragment was built");
         let Some(budget) = self.ticket.begin_step(fragment.demand_bytes(), budget) else {
-            // The node's thread parks it until it is admitted.
+            // The node's thread parks the query until it is admitted.
             return Ok(Some(Progress::Rows(Vec::new())));
         };
         fragment.set_precedence(self.ticket.has_slot());
@@ -249,7 +255,7 @@ impl Running {
         Ok(match step {
             Step::Batch(batch) => {
                 let is_small = batch.rows() < PEEK_ROWS as usize && batch.size_bytes() < PEEK_BYTES;
-                if is_small && budget.rows > PEEK_ROWS && self.peeks.count < PEEKS_MAX {
+                if is_small && budget.rows > PEEK_ROWS && self.lookahead.count < PEEKS_MAX {
                     self.peek();
                 }
                 Some(Progress::Rows(rows_for(self.is_local, batch)))
@@ -258,13 +264,13 @@ impl Running {
                 self.writes = fragment.take_writes().into_iter();
                 self.next_part()
             }
-            // The node's thread parks it until its fragments deliver.
+            // The node's thread parks the query until its remote fragments deliver rows.
             Step::Yield if self.storage.exchange().is_some_and(Exchange::is_starved) => {
                 Some(Progress::Rows(Vec::new()))
             }
-            // The node's thread reports the counts, and resumes it.
+            // The node's thread reports the counts, and resumes the query.
             Step::Yield
-                if self.tally.as_ref().is_some_and(|it| it.is_due(fragment.rows_read())) =>
+                if self.tally.as_ref().is_some_and(|tally| tally.is_due(fragment.rows_read())) =>
             {
                 Some(Progress::Rows(Vec::new()))
             }

@@ -1,4 +1,5 @@
-//! Runs a query that has been short on the thread that has its request, with only cached blocks.
+//! Runs a query inline, on the thread that has its request, if its earlier executions were short. Only cached
+//! blocks are read.
 
 use phantom_executor::{FragmentInput, ShortResult, Storage};
 use phantom_lsm::brief;
@@ -41,13 +42,17 @@ pub fn attempt(
     input: FragmentInput,
     storage: &dyn Storage,
     catalog: &Catalog,
-    own: &Overlay,
+    overlay: &Overlay,
 ) -> Option<ShortResult> {
-    let known = || {
-        if planned.needs_statistics() { catalog.known(&planned.tables, own) } else { Vec::new() }
+    let statistics = || {
+        if planned.needs_statistics() {
+            catalog.planner_statistics(&planned.tables, overlay)
+        } else {
+            Vec::new()
+        }
     };
     let run = || {
-        let result = planned.short_runs.attempt(input, storage, catalog.version(), known)?;
+        let result = planned.short_runs.attempt(input, storage, catalog.version(), statistics)?;
         (!planned.mixes_shards_and_references() || check_parents(storage, &result.finished).is_ok())
             .then_some(result)
     };

@@ -13,13 +13,13 @@
 use phantom_base::{Error, Map, Severity, Term, sqlstate};
 use phantom_groups::entry::TxnId;
 use phantom_mvcc::key::RelationId;
-use phantom_mvcc::{Admissions, Mode, RequestId};
+use phantom_mvcc::{LockTable, Mode, RequestId};
 
 use super::Transactions;
 use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::requests::Requests;
 use crate::leader::transactions::locks::LOCK_BYTES;
-use crate::leader::work::{Advisory, AdvisoryAsk, Held, Shown};
+use crate::leader::work::{Advisory, AdvisoryAsk, ListedLock, SessionLocks};
 use crate::leader::{Context, GroupLeader};
 
 /// The limit on the number of locks in one listing.
@@ -30,8 +30,8 @@ const NUMBER_BYTES: usize = 10;
 
 /// A lock's key without its database; `None` for the key of a table lock.
 fn in_all_databases(key: &[u8]) -> Option<&[u8]> {
-    let (_, columns) =
-        RelationId::parse(key).filter(|(it, _)| *it == RelationId::advisory(it.set))?;
+    let (_, columns) = RelationId::parse(key)
+        .filter(|(relation, _)| *relation == RelationId::advisory(relation.set))?;
     Some(&key[..key.len() - columns.len().saturating_sub(NUMBER_BYTES)])
 }
 
@@ -39,12 +39,12 @@ fn in_all_databases(key: &[u8]) -> Option<&[u8]> {
 ///
 /// # Errors
 /// `40001` if that form needs the database, which a gateway omits until it has learnt the cluster's level.
-fn match_form(key: &mut Vec<u8>, admissions: &Admissions) -> Result<(), Error> {
+fn match_form(key: &mut Vec<u8>, lock_table: &LockTable) -> Result<(), Error> {
     let Some(short) = in_all_databases(key) else { return Ok(()) };
     let (first, end) = ([short, &[0]].concat(), [short, &[u8::MAX; 5]].concat());
-    if !admissions.is_free(short, &first) {
+    if !lock_table.is_free(short, &first) {
         key.truncate(short.len());
-    } else if short.len() == key.len() && !admissions.is_free(&first, &end) {
+    } else if short.len() == key.len() && !lock_table.is_free(&first, &end) {
         let message = "could not take an advisory lock because the cluster is being upgraded";
         return Err(Error::new(sqlstate::SERIALIZATION_FAILURE, message));
     }
@@ -55,22 +55,29 @@ fn match_form(key: &mut Vec<u8>, admissions: &Admissions) -> Result<(), Error> {
 fn as_held(
     locks: &[(Vec<u8>, Option<Mode>)],
     owner: u64,
-    admissions: &Admissions,
+    lock_table: &LockTable,
 ) -> Vec<(Vec<u8>, Option<Mode>)> {
-    if locks.iter().all(|(key, _)| admissions.holds(owner, key, Mode::Share)) {
+    if locks.iter().all(|(key, _)| lock_table.holds(owner, key, Mode::Share)) {
         return locks.to_vec();
     }
-    let held = admissions.held_by(owner);
+    let held = lock_table.held_by(owner);
     let forms: Map<_, _> =
         held.iter().filter_map(|(key, _)| Some((in_all_databases(key)?, key))).collect();
-    let form_of = |key| in_all_databases(key).and_then(|it| forms.get(it).copied());
-    locks.iter().map(|(key, left)| (form_of(key).unwrap_or(key).clone(), *left)).collect()
+    let form_of = |key| in_all_databases(key).and_then(|number| forms.get(number).copied());
+    locks
+        .iter()
+        .map(|(key, remaining_mode)| (form_of(key).unwrap_or(key).clone(), *remaining_mode))
+        .collect()
 }
 
 impl Transactions {
     /// Whether this leader still has the advisory locks that a session claims to hold.
-    pub(in crate::leader) fn has_locks_of(&self, term: Option<Term>, held: Option<Held>) -> bool {
-        held.is_none_or(|Held { txn, grant, .. }| {
+    pub(in crate::leader) fn has_locks_of(
+        &self,
+        term: Option<Term>,
+        held: Option<SessionLocks>,
+    ) -> bool {
+        held.is_none_or(|SessionLocks { txn, grant, .. }| {
             let transaction = self.open.get(&txn);
             let has_owner = transaction.is_some_and(|transaction| transaction.owner == grant.owner);
             term == Some(grant.term) && has_owner
@@ -82,16 +89,17 @@ impl Transactions {
     pub(in crate::leader) fn attach_session_locks(
         &self,
         active: &Active,
-        admissions: &mut Admissions,
+        lock_table: &mut LockTable,
     ) -> bool {
-        let (owner, held) = (active.scope.owner, active.scope.held);
+        let (owner, held) = (active.scope.owner, active.scope.session_locks);
         let advisory =
             if let Job::Advisory(advisory) = &active.job { Some(advisory) } else { None };
         let is_advisory = advisory.is_some();
-        let beside = advisory.and_then(|advisory| advisory.beside).or(held.map(|held| held.txn));
+        let beside =
+            advisory.and_then(|advisory| advisory.sibling_txn).or(held.map(|held| held.txn));
         let other = beside.and_then(|txn| self.open.get(&txn)).map(|other| other.owner);
         if let Some(other) = other.filter(|other| *other != owner) {
-            admissions.attach(owner, other);
+            lock_table.attach(owner, other);
         }
         is_advisory
     }
@@ -99,27 +107,33 @@ impl Transactions {
     /// The pids of the sessions that hold or request locks, by owner.
     pub(in crate::leader) fn pids(&self, requests: &Requests) -> Map<u64, u32> {
         let active = requests.values().map(|active| (active.scope.owner, active.scope.pid));
-        active.chain(self.open.values().map(|it| (it.owner, it.pid))).collect()
+        active
+            .chain(self.open.values().map(|transaction| (transaction.owner, transaction.pid)))
+            .collect()
     }
 
     /// Lists all advisory locks, the locks on schema keys and names, and the row locks that have waiters.
     pub(in crate::leader) fn shown_locks(
         &self,
         requests: &Requests,
-        admissions: &Admissions,
+        lock_table: &LockTable,
     ) -> Vec<(Vec<u8>, u64)> {
         let pids = self.pids(requests);
         let is_wanted = |key: &[u8]| {
             let relation = RelationId::parse(key).map(|(relation, _)| relation);
-            relation.is_some_and(|it| {
-                [RelationId::advisory(it.set), RelationId::NAMES, RelationId::schema(it.set)]
-                    .contains(&it)
+            relation.is_some_and(|relation| {
+                [
+                    RelationId::advisory(relation.set),
+                    RelationId::NAMES,
+                    RelationId::schema(relation.set),
+                ]
+                .contains(&relation)
             })
         };
-        let shown = admissions.shown(is_wanted).into_iter().take(SHOWN_MAX);
+        let shown = lock_table.list_locks(is_wanted).into_iter().take(SHOWN_MAX);
         let shown = shown.map(|(key, owner, mode, is_held)| {
             let pid = pids.get(&owner).copied().unwrap_or_default();
-            (key.to_vec(), Shown { pid, mode, is_held }.into())
+            (key.to_vec(), ListedLock { pid, mode, is_held }.into())
         });
         shown.collect()
     }
@@ -127,7 +141,11 @@ impl Transactions {
 
 impl GroupLeader {
     /// Takes or releases advisory locks as a request specifies.
-    pub(in crate::leader) fn advise(&mut self, context: &mut Context<'_>, request: RequestId) {
+    pub(in crate::leader) fn run_advisory_request(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+    ) {
         let term = self.term;
         let active = &mut self.active[request];
         active.latched_in = term;
@@ -136,28 +154,28 @@ impl GroupLeader {
             unreachable!("the caller matched the job")
         };
         if let AdvisoryAsk::Take { key, .. } = ask
-            && let Err(error) = match_form(key, &self.admissions)
+            && let Err(error) = match_form(key, &self.lock_table)
         {
             return self.fail(context, request, error);
         }
 
         match ask.clone() {
             AdvisoryAsk::Take { key, mode, waits: false }
-                if self.admissions.is_taken(owner, &key, mode) =>
+                if self.lock_table.is_taken(owner, &key, mode) =>
             {
-                self.advised(context, request, false);
+                self.answer_advisory_request(context, request, false);
             }
             AdvisoryAsk::Take { .. } => self.lock(context, request),
             AdvisoryAsk::Leave(locks) => {
-                self.lower(owner, &locks);
-                self.advised(context, request, true);
+                self.downgrade_locks(owner, &locks);
+                self.answer_advisory_request(context, request, true);
             }
             AdvisoryAsk::Tables(locks) => self.lock_tables(context, request, &locks),
         }
     }
 
     /// Replies to an advisory lock request, after a barrier has confirmed that this node leads.
-    pub(in crate::leader) fn advised(
+    pub(in crate::leader) fn answer_advisory_request(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
@@ -166,43 +184,50 @@ impl GroupLeader {
         self.end_table_step(request);
         let scope = &self.active[request].scope;
         let (txn, owner) = (scope.txn, scope.owner);
-        let held = self.admissions.mark(owner);
+        let lock_count = self.lock_table.mark(owner);
         let Some(transaction) = self.transactions.open.get_mut(&txn) else {
-            return self.outlived(context, request);
+            return self.retry_after_lost_term(context, request);
         };
         if !transaction.locked.is_counted() {
             transaction.locked = context.shared.memory.share();
         }
-        if let Err(error) = transaction.locked.resize(held * LOCK_BYTES) {
+        if let Err(error) = transaction.locked.resize(lock_count * LOCK_BYTES) {
             self.fail(context, request, error);
             return;
         }
         let answer =
-            Answer { count: u64::from(is_done), locks_rows: held > 0, ..Answer::default() };
+            Answer { count: u64::from(is_done), locks_rows: lock_count > 0, ..Answer::default() };
         self.ask_barrier(context, request, Stage::Confirm(Ok(answer)));
     }
 
     /// The advisory locks of a session.
-    pub(in crate::leader) fn advisory_locks_of(&self, held: Option<Held>) -> Vec<(Vec<u8>, Mode)> {
-        held.map_or_default(|held| self.admissions.held_by(held.grant.owner))
+    pub(in crate::leader) fn advisory_locks_of(
+        &self,
+        held: Option<SessionLocks>,
+    ) -> Vec<(Vec<u8>, Mode)> {
+        held.map_or_default(|held| self.lock_table.held_by(held.grant.owner))
     }
 
     /// Releases or downgrades advisory locks of an open transaction.
-    pub(in crate::leader) fn leave_locks(&mut self, txn: TxnId, locks: &[(Vec<u8>, Option<Mode>)]) {
+    pub(in crate::leader) fn release_advisory_locks(
+        &mut self,
+        txn: TxnId,
+        locks: &[(Vec<u8>, Option<Mode>)],
+    ) {
         if let Some(owner) = self.transactions.owner_of(txn) {
-            self.lower(owner, locks);
+            self.downgrade_locks(owner, locks);
         }
     }
 
-    fn lower(&mut self, owner: u64, locks: &[(Vec<u8>, Option<Mode>)]) {
-        let locks = as_held(locks, owner, &self.admissions);
+    fn downgrade_locks(&mut self, owner: u64, locks: &[(Vec<u8>, Option<Mode>)]) {
+        let locks = as_held(locks, owner, &self.lock_table);
         for (key, left) in locks.iter().filter(|(_, left)| left.is_some()) {
-            self.freed.extend(self.admissions.lower(owner, key, *left));
+            self.resumable.extend(self.lock_table.downgrade(owner, key, *left));
         }
         let gone = locks.iter().filter(|(_, left)| left.is_none());
         let mut gone: Vec<_> = gone.map(|(key, _)| key.clone()).collect();
         gone.sort_unstable();
-        self.freed.extend(self.admissions.release(owner, 0, &gone));
+        self.resumable.extend(self.lock_table.release(owner, 0, &gone));
     }
 }
 

@@ -14,15 +14,15 @@ const GENERATION_MS: u64 = 20_000;
 /// The limit on transactions in one generation.
 const COUNT_MAX: usize = 100_000;
 /// The clock skew allowed for, in milliseconds. A transaction's start time comes from its gateway's clock.
-const APART_MS: u64 = 1_000;
+const CLOCK_SKEW_MS: u64 = 1_000;
 
 /// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum CommitStatus {
     /// Committed at this timestamp.
     Committed(Timestamp),
     /// Not committed.
-    Not,
+    NotCommitted,
     /// The transaction is older than the record.
     Unknown,
 }
@@ -64,15 +64,19 @@ impl Commits {
     }
 
     /// Looks up the outcome of a transaction that is no longer in progress.
-    pub fn ended(&self, group: GroupId, txn: TxnId) -> Ended {
+    pub fn ended(&self, group: GroupId, txn: TxnId) -> CommitStatus {
         let groups = self.0.lock();
-        let Some(recent) = groups.get(&group) else { return Ended::Not };
+        let Some(recent) = groups.get(&group) else { return CommitStatus::NotCommitted };
         if let Some(at) = recent.newer.get(&txn).or_else(|| recent.older.get(&txn)) {
-            return Ended::Committed(*at);
+            return CommitStatus::Committed(*at);
         }
-        let is_remembered = super::began(txn).ms() > recent.from.ms() + APART_MS;
+        let is_remembered = super::began(txn).ms() > recent.from.ms() + CLOCK_SKEW_MS;
         let is_certain = is_remembered || recent.from == Timestamp::MIN;
-        if is_certain || mutant!("forgotten_commits_denied") { Ended::Not } else { Ended::Unknown }
+        if is_certain || mutant!("forgotten_commits_denied") {
+            CommitStatus::NotCommitted
+        } else {
+            CommitStatus::Unknown
+        }
     }
 }
 
@@ -98,10 +102,10 @@ mod tests {
         commits.begin(GROUP, at(50_000));
         commits.add(GROUP, txn(60_000), at(60_001));
         let ended = |begun| commits.ended(GROUP, txn(begun));
-        assert_eq!(ended(60_000), Ended::Committed(at(60_001)));
+        assert_eq!(ended(60_000), CommitStatus::Committed(at(60_001)));
         assert_eq!(
             [ended(49_000), ended(50_900), ended(51_001)],
-            [Ended::Unknown, Ended::Unknown, Ended::Not]
+            [CommitStatus::Unknown, CommitStatus::Unknown, CommitStatus::NotCommitted]
         );
     }
 
@@ -114,12 +118,12 @@ mod tests {
             commits.add(GROUP, txn(now), at(now + 1));
             for past in 1..=number {
                 let ended = commits.ended(GROUP, txn(past * step));
-                assert_ne!(ended, Ended::Not, "{past} at {number}");
+                assert_ne!(ended, CommitStatus::NotCommitted, "{past} at {number}");
                 let is_young = (number - past) * step < GENERATION_MS;
-                assert!(!is_young || ended != Ended::Unknown, "{past} at {number}");
+                assert!(!is_young || ended != CommitStatus::Unknown, "{past} at {number}");
             }
         }
-        assert_eq!(commits.ended(GROUP, txn(99 * step + 7)), Ended::Not);
+        assert_eq!(commits.ended(GROUP, txn(99 * step + 7)), CommitStatus::NotCommitted);
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! Orders a writer's plain reads, which take no table lock, against the holders of exclusive locks.
 //!
-//! In PostgreSQL, ACCESS EXCLUSIVE keeps a table's readers from overlapping with its holder. Here a transaction locks the
-//! tables that it has read only for its commit, and fails if one has a holder, or a holder has committed writes since those reads.
-//! It never waits for the holder: that may need its rows next, and would then be the victim of a deadlock.
+//! In PostgreSQL, ACCESS EXCLUSIVE keeps a table's readers from overlapping with the lock's holder. Here a
+//! transaction locks the tables that it has read only for its commit. It fails if one of them is locked
+//! exclusively, or if a holder has committed writes since those reads. It never waits for the holder, because
+//! the holder may need the transaction's rows next, and would then be the victim of a deadlock.
 //!
 //! That holder leaves a *mark* in each group of the table: an empty row beside the idempotency keys, which expires with them.
 
@@ -10,18 +11,18 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Timestamp, sqlstate};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::RelationId;
-use phantom_mvcc::{Admissions, Mode, Owner, View};
+use phantom_mvcc::{LockTable, Mode, Owner, View};
 
-/// The whole key of a table's mark. No encoded idempotency key begins with these bytes.
+/// The storage key of a table's mark. No encoded idempotency key begins with these bytes.
 pub fn mark_key(set: u32, table: u32) -> Vec<u8> {
     RelationId::outcomes(set).key(&[&[0xFF, 0], &table.to_be_bytes()[..]].concat())
 }
 
-/// The bit that `of_key_changes` sets in an OID.
+/// The bit that `key_changes_mark` sets in an OID.
 const KEY_CHANGES: u32 = 1 << 31;
 
 /// The number under which the changes of a table's primary keys are marked and locked, like a table of their own.
-pub fn of_key_changes(table: u32) -> u32 {
+pub fn key_changes_mark(table: u32) -> u32 {
     table | KEY_CHANGES
 }
 
@@ -29,24 +30,24 @@ pub fn of_key_changes(table: u32) -> u32 {
 const PAIRED: u32 = 1 << 30;
 
 /// The number of a table's mark in the groups where its holder has written other tables.
-pub fn of_holder(table: u32) -> u32 {
+pub fn holder_mark(table: u32) -> u32 {
     table | PAIRED
 }
 
 /// The number of the mark of a table that the holder of another has written.
-pub fn of_holders_writes(table: u32) -> u32 {
+pub fn holders_writes_mark(table: u32) -> u32 {
     table | PAIRED | KEY_CHANGES
 }
 
 /// Whether the mark with a number is newer than a timestamp. Blocks on the disk.
 pub(super) fn is_marked(newest: &View, set: u32, (number, since): (u32, u64)) -> Result<bool> {
-    Ok(newest.get(&mark_key(set, number))?.is_some_and(|it| it.version().0 > since))
+    Ok(newest.get(&mark_key(set, number))?.is_some_and(|mark| mark.version().0 > since))
 }
 
 /// Like `is_marked`, but also true if that would need the disk.
 pub(super) fn may_be_marked(newest: &View, set: u32, (number, since): (u32, u64)) -> bool {
     !matches!(newest.get_cached(&mark_key(set, number)),
-        Ok(Cached::Hit(mark)) if mark.as_ref().is_none_or(|it| it.version().0 <= since))
+        Ok(Cached::Hit(mark)) if mark.as_ref().is_none_or(|row| row.version().0 <= since))
 }
 
 fn conflict(marked: u32) -> Error {
@@ -57,7 +58,8 @@ fn conflict(marked: u32) -> Error {
 .with_hint("Retry the transaction. The cursor may have missed a row.")
 }
 
-/// The whole key that committing readers of a table lock. Its schema key would conflict with CREATE INDEX too.
+/// The storage key that the readers of a table lock when they commit. Locking the table's schema key instead
+/// would conflict with CREATE INDEX too.
 ///
 /// An exclusive holder takes this key after the schema keys, so the table's writers never find it taken.
 pub fn readers_key(set: u32, table: u32) -> Vec<u8> {
@@ -100,15 +102,14 @@ impl UnlockedReads {
     }
 
     /// Fails if another owner has closed one of the read tables.
-    pub(in crate::leader) fn check_open(
-        &self,
-        admissions: &Admissions,
-        owner: Owner,
-    ) -> Result<()> {
+    pub(in crate::leader) fn check_open(&self, lock_table: &LockTable, owner: Owner) -> Result<()> {
         let is_closed = |(table, _): &(u32, u64)| {
-            admissions.is_taken(owner, &readers_key(self.set, *table), Mode::KeyShare)
+            lock_table.is_taken(owner, &readers_key(self.set, *table), Mode::KeyShare)
         };
-        self.read.iter().find(|it| is_closed(it)).map_or(Ok(()), |(table, _)| Err(conflict(*table)))
+        self.read
+            .iter()
+            .find(|read| is_closed(read))
+            .map_or(Ok(()), |(table, _)| Err(conflict(*table)))
     }
 
     /// The keys of the marks that may conflict.

@@ -11,7 +11,7 @@
 //! - Gates only order requests. The locks on schema keys exclude them.
 
 use phantom_base::{Map, Set, Timestamp, mark};
-use phantom_mvcc::{Admissions, LockOutcome, Mode, Owner, RequestId};
+use phantom_mvcc::{LockOutcome, LockTable, Mode, Owner, RequestId};
 
 use super::began;
 use super::locks::lost_locks;
@@ -69,14 +69,14 @@ impl Gates {
     pub(in crate::leader) fn closed_to(
         &self,
         active: &Active,
-        admissions: &Admissions,
+        lock_table: &LockTable,
     ) -> impl Iterator<Item = &Vec<u8>> {
         let scope = &active.scope;
         let closed = self.0.iter().filter(move |(key, gate)| {
             gate.owner != scope.owner
                 && began(scope.txn) > gate.admits_upto
-                && admissions.holds(gate.owner, &gate_key(key), Mode::Update)
-                && !admissions.holds(scope.owner, key, Mode::KeyShare)
+                && lock_table.holds(gate.owner, &gate_key(key), Mode::Update)
+                && !lock_table.holds(scope.owner, key, Mode::KeyShare)
         });
         closed.map(|(key, _)| key)
     }
@@ -91,23 +91,23 @@ impl GroupLeader {
         locks: &TableLocks,
     ) {
         let owner = self.active[request].scope.owner;
-        let taken = locks.keys.iter().find(|key| self.admissions.is_taken(owner, key, locks.mode));
+        let taken = locks.keys.iter().find(|key| self.lock_table.is_taken(owner, key, locks.mode));
 
         // A prepared reader would stop the write of the schema keys later, while all writers wait.
         let written = locks.keys.iter().filter(|_| locks.mode == Mode::Update).cloned();
         let guard =
             guard_of_statement(self, request, written).map(|txn| (guard_key(txn), Mode::KeyShare));
         match (locks.step, taken.map(|key| (key.clone(), locks.mode)).or(guard)) {
-            (TableStep::Try, Some(_)) => self.advised(context, request, false),
+            (TableStep::Try, Some(_)) => self.answer_advisory_request(context, request, false),
             (TableStep::Try | TableStep::Close, _) => self.lock(context, request),
             (TableStep::Drain(upto), _) if !self.admit_upto(owner, &locks.keys, upto) => {
                 self.fail(context, request, lost_locks());
             }
-            (TableStep::Drain(_), None) => self.advised(context, request, true),
+            (TableStep::Drain(_), None) => self.answer_advisory_request(context, request, true),
             (TableStep::Drain(_), Some((key, mode))) => {
                 self.active[request].stage = Stage::Latches;
                 if self.wait_for(context, request, vec![(key.clone(), mode)]) {
-                    self.admissions.let_pass(request, &key);
+                    self.lock_table.let_pass(request, &key);
                 }
             }
         }
@@ -139,12 +139,13 @@ impl GroupLeader {
         let admitted = self.active.iter().filter(|(request, active)| {
             matches!(active.stage, Stage::Gate(_))
                 && began(active.scope.txn) <= upto
-                && self.admissions.is_waiting(**request)
+                && self.lock_table.is_waiting(**request)
         });
-        let admitted: Set<_> = admitted.map(|(request, it)| (*request, it.scope.owner)).collect();
+        let admitted: Set<_> =
+            admitted.map(|(request, active)| (*request, active.scope.owner)).collect();
         for (request, owner) in admitted {
-            self.freed.extend(self.admissions.give_up(owner));
-            self.freed.push_back(request);
+            self.resumable.extend(self.lock_table.cancel_wait(owner));
+            self.resumable.push_back(request);
         }
         true
     }
@@ -160,15 +161,15 @@ impl GroupLeader {
         }
         self.gates
             .0
-            .retain(|key, it| self.admissions.holds(it.owner, &gate_key(key), Mode::Update));
+            .retain(|key, gate| self.lock_table.holds(gate.owner, &gate_key(key), Mode::Update));
         let (set, term) = (self.set(), self.term);
         let active = &mut self.active[request];
         let wanted = wanted_tables(&active.job, set);
         let closed =
-            self.gates.closed_to(active, &self.admissions).find(|key| wanted.contains(key));
+            self.gates.closed_to(active, &self.lock_table).find(|key| wanted.contains(key));
         let Some(gate) = closed.map(|key| gate_key(key)) else { return false };
         if self.transactions.is_lost(active) {
-            self.outlived(context, request);
+            self.retry_after_lost_term(context, request);
             return true;
         }
         match active.job {
@@ -177,12 +178,12 @@ impl GroupLeader {
             }
             Job::Advisory(Advisory { ask: AdvisoryAsk::Take { waits: false, .. }, .. }) => {
                 active.latched_in = term;
-                self.advised(context, request, false);
+                self.answer_advisory_request(context, request, false);
             }
             _ => {
                 mark!("a_writer_waits_at_a_gate");
                 active.stage = Stage::Gate(gate.clone());
-                self.transactions.attach_session_locks(active, &mut self.admissions);
+                self.transactions.attach_session_locks(active, &mut self.lock_table);
                 self.wait_for(context, request, vec![(gate, Mode::KeyShare)]);
             }
         }
@@ -197,7 +198,7 @@ impl GroupLeader {
         };
         active.waits_until = None;
         let (owner, mark) = (active.scope.owner, active.scope.mark);
-        self.freed.extend(self.admissions.release(owner, mark, &[gate]));
+        self.resumable.extend(self.lock_table.release(owner, mark, &[gate]));
         self.begin(context, request);
     }
 
@@ -209,13 +210,13 @@ impl GroupLeader {
         locks: Vec<(Vec<u8>, Mode)>,
     ) -> bool {
         let owner = self.active[request].scope.owner;
-        let asked = self.admissions.lock(request, owner, locks);
-        self.freed.extend(self.admissions.overtaking.drain(..));
-        match asked {
-            LockOutcome::Held => self.freed.push_back(request),
+        let outcome = self.lock_table.lock(request, owner, locks);
+        self.resumable.extend(self.lock_table.overtaking.drain(..));
+        match outcome {
+            LockOutcome::Held => self.resumable.push_back(request),
             LockOutcome::Waits => self.begin_to_wait(context, request),
             LockOutcome::Deadlock => self.on_deadlock(context, request),
         }
-        asked == LockOutcome::Waits
+        outcome == LockOutcome::Waits
     }
 }

@@ -19,7 +19,7 @@ use phantom_groups::pieces::reference;
 use phantom_ir::bound::WaitPolicy;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::run::Run;
-use phantom_mvcc::{Fate, KeySpans, LockOutcome, Mode, Own, RequestId, SortedKeys};
+use phantom_mvcc::{BufferedRow, IntentStatus, KeySpans, LockOutcome, Mode, RequestId, SortedKeys};
 use phantom_raft::Outcome;
 use phantom_types::FIRST_USER_OID;
 
@@ -56,7 +56,7 @@ impl AbandonedIntents {
         }
         let new = std::mem::take(&mut self.new);
         for at in &new {
-            context.shared.horizon.set_fate(group, *at, Fate::Aborted);
+            context.shared.horizon.set_intent_status(group, *at, IntentStatus::Aborted);
         }
         self.unlogged.extend(new);
         self.log_aborts(context, group);
@@ -70,7 +70,7 @@ impl AbandonedIntents {
         std::mem::swap(unlogged, proposed);
         let mut entry = NewEntry::intents(TxnId::default(), &[], |ops| {
             for at in &*proposed {
-                Fate::Aborted.write(group, *at, ops);
+                IntentStatus::Aborted.write(group, *at, ops);
             }
         });
         entry.is_removal = true;
@@ -117,7 +117,7 @@ impl Active {
     fn nowait_table(&self) -> Option<String> {
         match &self.job {
             Job::Point(job) => {
-                let is_nowait = job.lock().is_some_and(|lock| lock.taken == WaitPolicy::Fail);
+                let is_nowait = job.lock().is_some_and(|lock| lock.wait_policy == WaitPolicy::Fail);
                 let table = job.tables().first().filter(|_| is_nowait || job.watches_locks());
                 table.map(|table| table.name.clone())
             }
@@ -136,8 +136,10 @@ impl Active {
 impl Transactions {
     /// Whether a transaction lists intents that this leader does not know, as after a leader change.
     pub(in crate::leader) fn has_lost_intents(&self, fragment: &Fragment) -> bool {
-        let known = self.open.get(&fragment.txn).map(|transaction| &transaction.intents);
-        let is_known = |at: &u64| known.is_some_and(|known| known.contains(&Timestamp(*at)));
+        let known_intents = self.open.get(&fragment.txn).map(|transaction| &transaction.intents);
+        let is_known = |at: &u64| {
+            known_intents.is_some_and(|known_intents| known_intents.contains(&Timestamp(*at)))
+        };
         !fragment.intents.iter().all(is_known) && !mutant!("lost_intents_trusted")
     }
 
@@ -150,8 +152,8 @@ impl Transactions {
         wanted: &[u64],
     ) -> (Vec<Timestamp>, KeySpans) {
         let transaction = self.open.get_mut(&txn);
-        let (all, keys) = transaction.map_or_default(|it| {
-            (std::mem::take(&mut it.intents), std::mem::take(&mut it.intent_keys))
+        let (all, keys) = transaction.map_or_default(|transaction| {
+            (std::mem::take(&mut transaction.intents), std::mem::take(&mut transaction.intent_keys))
         });
         let is_wanted = |at: &Timestamp| wanted.binary_search(&at.0).is_ok();
         let (commits, given_up): (Vec<_>, Vec<_>) = all.into_iter().partition(is_wanted);
@@ -161,7 +163,7 @@ impl Transactions {
 
     /// Hands the intents of a successful statement to its open transaction, and returns them.
     pub(in crate::leader) fn keep_intents(&mut self, active: &mut Active) -> Vec<Timestamp> {
-        if !active.scope.keeps() {
+        if !active.scope.stays_open() {
             return Vec::new();
         }
         let (txn, intents) = (active.scope.txn, std::mem::take(&mut active.intents));
@@ -199,32 +201,38 @@ impl GroupLeader {
         writes: impl Iterator<Item = KeyedWrite<'a>>,
         mut then: Option<Answer>,
     ) {
-        if self.active[request].reuses_key.as_ref().is_some_and(|it| it.load(Ordering::Relaxed)) {
+        if self.active[request]
+            .reuses_key
+            .as_ref()
+            .is_some_and(|is_reused| is_reused.load(Ordering::Relaxed))
+        {
             return self.fail(context, request, phantom_mvcc::reused_key());
         }
-        let Some(at) = self.stamp_intents(context, request, tables, &mut then) else { return };
+        let Some(at) = self.timestamp_for_intents(context, request, tables, &mut then) else {
+            return;
+        };
         let group = self.group;
         let active = &mut self.active[request];
         let txn = active.scope.txn;
         // A row buffered at the gateway would hide an intent, so writes over such rows are buffered too.
-        let (at_home, new): (Vec<_>, Vec<_>) =
+        let (over_buffered_rows, new): (Vec<_>, Vec<_>) =
             writes.partition(|(key, ..)| active.overlay.get(key).is_some());
-        let is_removal = at_home.iter().chain(&new).all(|(_, row, _)| row.is_none());
-        let removed = at_home.iter().chain(&new).filter(|(_, row, _)| row.is_none());
+        let is_removal = over_buffered_rows.iter().chain(&new).all(|(_, row, _)| row.is_none());
+        let removed = over_buffered_rows.iter().chain(&new).filter(|(_, row, _)| row.is_none());
         let relations: phantom_base::Set<_> =
             removed.filter_map(|(key, ..)| Some(RelationId::parse(key)?.0.key(&[]))).collect();
         for prefix in relations {
-            self.admissions.removals.add(active.scope.owner, &prefix);
+            self.lock_table.removals.add(active.scope.owner, &prefix);
         }
-        active.kept.extend(
-            at_home
+        active.writes_to_buffer.extend(
+            over_buffered_rows
                 .into_iter()
-                .map(|(key, row, seen)| (key, Own { row: row.map(Arc::from), seen })),
+                .map(|(key, row, seen)| (key, BufferedRow { row: row.map(Arc::from), seen })),
         );
         let mut keys = Vec::with_capacity(new.len());
         let mut large = LargeRows::of(active);
         let mut entry = NewEntry::intents(txn, tables, |ops| {
-            Fate::Pending.write(group, at, ops);
+            IntentStatus::Pending.write(group, at, ops);
             for (key, row, _) in new {
                 large.add_version(ops, &key, at, row);
                 keys.push(key);
@@ -251,11 +259,13 @@ impl GroupLeader {
             let writes = rows.iter().map(|new| (new.key.to_vec(), Some(new.row), new.seen()));
             return self.write_intents(context, request, tables, writes, then);
         }
-        let Some(at) = self.stamp_intents(context, request, tables, &mut then) else { return };
+        let Some(at) = self.timestamp_for_intents(context, request, tables, &mut then) else {
+            return;
+        };
         let group = self.group;
         let mut large = LargeRows::of(&mut self.active[request]);
         let mut entry = NewEntry::intents(txn, tables, |ops| {
-            Fate::Pending.write(group, at, ops);
+            IntentStatus::Pending.write(group, at, ops);
             ops.reserve(rows.iter().map(NewRow::entry_bytes).sum());
             for new in rows.iter() {
                 large.add_version(ops, new.key, at, Some(new.row));
@@ -278,11 +288,12 @@ impl GroupLeader {
         run: &Run,
         mut then: Option<Answer>,
     ) {
-        let is_own = |it: RelationId| it.set == self.set() && it.number >= FIRST_USER_OID;
+        let is_own =
+            |relation: RelationId| relation.set == self.set() && relation.number >= FIRST_USER_OID;
         if !run.relation().is_some_and(is_own) {
             return self.fail(context, request, misrouted());
         }
-        let Some(at) = self.stamp_intents(context, request, &[], &mut then) else { return };
+        let Some(at) = self.timestamp_for_intents(context, request, &[], &mut then) else { return };
         phantom_base::mark!("a_run_is_proposed");
         let active = &mut self.active[request];
         let logged = active.pieces.take_logged().id_of(&run.0).map(|id| Run(reference(id).into()));
@@ -294,7 +305,7 @@ impl GroupLeader {
     }
 
     /// The timestamp for a request's next intents. If there is none, the request has ended or waits.
-    fn stamp_intents(
+    fn timestamp_for_intents(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
@@ -302,21 +313,21 @@ impl GroupLeader {
         then: &mut Option<Answer>,
     ) -> Option<Timestamp> {
         if !self.is_in_its_term(request) {
-            self.outlived(context, request);
+            self.retry_after_lost_term(context, request);
             return None;
         }
         if let Err(error) = self.check_schema(context.shared, request, tables) {
-            self.prove(context, request, true, Err(error));
+            self.confirm_and_reply(context, request, true, Err(error));
             return None;
         }
         // While parts are prepared, use an even timestamp: they commit at odd ones.
         let at = if self.shards.prepared.is_empty() {
-            context.replica.tick()
+            context.replica.next_timestamp()
         } else {
-            context.tick_with_parity(0)
+            context.next_timestamp_with_parity(0)
         };
         if at.is_none() {
-            self.await_stamp(context, request, then.take());
+            self.await_timestamp(context, request, then.take());
         }
         at
     }
@@ -332,18 +343,18 @@ impl GroupLeader {
         let group = self.group;
         let active = &mut self.active[request];
         let (owner, bytes) = (active.scope.owner, entry.body_bytes());
-        let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
-        if let Err(error) = held {
+        let reserved = check_write_bytes(bytes).and_then(|()| active.result_memory.grow(bytes));
+        if let Err(error) = reserved {
             return self.fail(context, request, error);
         }
         active.intents.push(at);
         match &written {
             Written::Keys(keys) => active.intent_keys.add_bounds(keys.iter().map(Vec::as_slice)),
-            Written::Load(rows) => active.intent_keys.add_bounds(rows.iter().map(|it| it.key)),
+            Written::Load(rows) => active.intent_keys.add_bounds(rows.iter().map(|row| row.key)),
         }
         active.stage = Stage::Writing(written, then);
-        context.shared.horizon.set_fate(group, at, Fate::Pending);
-        let locked = self.admissions.lock(request, owner, vec![(key_of_intents(at), Mode::Update)]);
+        context.shared.horizon.set_intent_status(group, at, IntentStatus::Pending);
+        let locked = self.lock_table.lock(request, owner, vec![(key_of_intents(at), Mode::Update)]);
         assert_eq!(locked, LockOutcome::Held, "new intents cannot be locked already");
         context.effects.push_back(Effect::Propose(group, request, entry));
     }
@@ -358,17 +369,17 @@ impl GroupLeader {
     ) {
         if outcome != Outcome::Committed || !self.is_in_its_term(request) {
             // The intents were never visible and will never commit, so a retry is safe.
-            return self.outlived(context, request);
+            return self.retry_after_lost_term(context, request);
         }
         let active = &mut self.active[request];
         if active.is_cancelled {
             return self.fail(context, request, cancelled());
         }
         let (owner, mark) = (active.scope.owner, active.scope.mark);
-        self.freed.extend(match written {
-            Written::Keys(keys) => self.admissions.release(owner, mark, &keys),
+        self.resumable.extend(match written {
+            Written::Keys(keys) => self.lock_table.release(owner, mark, &keys),
             Written::Load(rows) => self
-                .admissions
+                .lock_table
                 .narrow(owner, mark, |key| (!rows.contains(key)).then_some(Mode::Update)),
         });
         match then {
@@ -387,7 +398,7 @@ impl GroupLeader {
     ) {
         let active = &mut self.active[request];
         let is_open =
-            self.admissions.is_taken(active.scope.owner, &key_of_intents(at), Mode::KeyShare);
+            self.lock_table.is_taken(active.scope.owner, &key_of_intents(at), Mode::KeyShare);
         if !is_open && active.latched_in.is_some() {
             // The intents were decided during the lookup. Or their transaction has ended before the
             // request that wrote them, which will abort them.
@@ -413,7 +424,7 @@ impl GroupLeader {
         let locked = active.job.latched_keys(&active.overlay);
         let mut keys: Vec<Vec<u8>> = locked.into_iter().map(|(key, _)| key).collect();
         keys.sort_unstable();
-        self.freed.extend(self.admissions.release(owner, mark, &keys));
+        self.resumable.extend(self.lock_table.release(owner, mark, &keys));
         self.wait_for(context, request, vec![(key_of_intents(at), Mode::KeyShare)]);
     }
 
@@ -427,7 +438,7 @@ impl GroupLeader {
         let active = &mut self.active[request];
         active.waits_until = None;
         let (owner, mark) = (active.scope.owner, active.scope.mark);
-        self.freed.extend(self.admissions.release(owner, mark, &[key_of_intents(at)]));
+        self.resumable.extend(self.lock_table.release(owner, mark, &[key_of_intents(at)]));
         self.latch(context, request);
     }
 

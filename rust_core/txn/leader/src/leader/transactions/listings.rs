@@ -11,11 +11,11 @@ use phantom_base::{Result, Set, Timestamp};
 use phantom_lsm::{Cached, Engine, Keyspace, Snapshot};
 use phantom_mvcc::damage::read_error;
 use phantom_mvcc::key::{RelationId, group_of_set};
-use phantom_mvcc::{OWN, Reading, Seen, View};
+use phantom_mvcc::{OWN, ReadGuard, View, ViewRow};
 use phantom_statement::KeyReuse;
 use phantom_statement::routine::view::replaced_row;
 
-use super::exclusive::{mark_key, of_key_changes};
+use super::exclusive::{key_changes_mark, mark_key};
 use crate::leader::active::Active;
 use crate::leader::refusals::snapshot_too_old;
 use crate::leader::shards::PreparedParts;
@@ -25,7 +25,7 @@ fn set_of(key: &[u8]) -> u32 {
     RelationId::parse(key).expect("a row's key begins with its relation").0.set
 }
 
-/// The whole key of a row's reuse mark. No encoded idempotency key begins with these bytes.
+/// The storage key of a row's reuse mark. No encoded idempotency key begins with these bytes.
 pub fn reuse_mark(key: &[u8], reuse: KeyReuse) -> Vec<u8> {
     let kind = match reuse {
         KeyReuse::Certain => 2,
@@ -36,15 +36,15 @@ pub fn reuse_mark(key: &[u8], reuse: KeyReuse) -> Vec<u8> {
 }
 
 /// Whether a key has a row that another transaction has written since the listing.
-fn is_newer(row: Option<&Seen<'_>>, listing: &Reading) -> bool {
-    row.is_some_and(|it| it.version() != OWN && !listing.sight().sees(it.version().0))
+fn is_newer(row: Option<&ViewRow<'_>>, listing: &ReadGuard) -> bool {
+    row.is_some_and(|row| row.version() != OWN && !listing.visibility().sees(row.version().0))
 }
 
 /// A search for replaced rows among the latched keys of a request.
 pub struct ListingCheck {
     engine: Arc<Engine>,
     stored: Snapshot,
-    listing: Reading,
+    listing: ReadGuard,
     newest: View,
     /// The keys whose rows may have changed.
     keys: Vec<Vec<u8>>,
@@ -66,7 +66,7 @@ impl ListingCheck {
         newest: &View,
         keys: &[Vec<u8>],
     ) -> Result<Option<Box<Self>>> {
-        let listed_at = active.unlocked_reads.as_ref().and_then(|it| it.listed_at);
+        let listed_at = active.unlocked_reads.as_ref().and_then(|reads| reads.listed_at);
         let Some((at, first)) = listed_at.map(Timestamp).zip(keys.first()) else { return Ok(None) };
         let set = set_of(first);
         let group = group_of_set(set);
@@ -76,11 +76,11 @@ impl ListingCheck {
 
         let tables = active.job.bound_tables();
         let key_changes: Vec<Vec<u8>> =
-            tables.iter().map(|table| mark_key(set, of_key_changes(table.oid))).collect();
+            tables.iter().map(|table| mark_key(set, key_changes_mark(table.oid))).collect();
         let newest = if prepared.is_empty() {
             newest.clone()
         } else {
-            prepared.over(newest, &[keys, &key_changes].concat()).into_owned()
+            prepared.with_decided_rows(newest, &[keys, &key_changes].concat()).into_owned()
         };
         let is_unchanged = |key: &[u8]| matches!(newest.get_cached(key), Ok(Cached::Hit(row)) if !is_newer(row.as_ref(), &listing));
         let keys: Vec<Vec<u8>> = keys.iter().filter(|key| !is_unchanged(key)).cloned().collect();
@@ -125,7 +125,7 @@ impl ListingCheck {
             }
         }
         let was_deleted = |key: &[u8]| {
-            self.finds_a_deletion(key).map_err(|it| read_error(self.engine.integrity(), &it))
+            self.finds_a_deletion(key).map_err(|error| read_error(self.engine.integrity(), &error))
         };
         if was_deleted(key)? || was_deleted(&reuse_mark(key, KeyReuse::Certain))? {
             return Ok(Some(KeyReuse::Certain));
@@ -139,11 +139,11 @@ impl ListingCheck {
             return Ok(true);
         }
         // Intents that were written before the listing may have been committed after it.
-        let (then, now) = (self.listing.sight(), self.newest.stored().sight());
+        let (then, now) = (self.listing.visibility(), self.newest.stored().visibility());
         let above = then.hidden.iter().fold(then.at, |above, at| above.min(at.saturating_sub(1)));
         let end = [key, &[0]].concat();
         let mut history = self.engine.history(&self.stored, Keyspace::DATA, (key, &end), above)?;
-        while let Some(version) = history.current().filter(|it| it.timestamp > above) {
+        while let Some(version) = history.current().filter(|version| version.timestamp > above) {
             if version.value.is_none()
                 && now.sees(version.timestamp)
                 && !then.sees(version.timestamp)

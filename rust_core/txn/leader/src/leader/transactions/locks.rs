@@ -5,11 +5,11 @@ use phantom_base::{Error, GroupId, Nanos, Set, sqlstate};
 use phantom_catalog::Table;
 use phantom_ir::bound::{LockStrength, WaitPolicy};
 use phantom_mvcc::key::{RelationId, set_of_group};
-use phantom_mvcc::{Admissions, COVERED, Mode, Own, RequestId};
+use phantom_mvcc::{BufferedRow, COVERED, LockTable, Mode, RequestId};
 use phantom_statement::Planned;
 
 use crate::leader::active::{Active, Job, Stage};
-use crate::leader::storage::{TakenRows, relation_in, whole_key_of};
+use crate::leader::storage::{TakenRows, relation_in, storage_key_of};
 use crate::leader::{Context, GroupLeader};
 
 /// The approximate memory of one held row lock, in bytes.
@@ -35,20 +35,20 @@ pub fn mode_of_write(was_there: bool, is_there: bool) -> Mode {
 impl Active {
     /// Finds a row that the request locks with NOWAIT or SKIP LOCKED and that another transaction holds.
     /// Returns the wait policy and the table.
-    pub(in crate::leader) fn taken_row(
+    pub(in crate::leader) fn contended_row(
         &self,
-        admissions: &Admissions,
+        lock_table: &LockTable,
     ) -> Option<(WaitPolicy, Arc<Table>)> {
         let owner = self.scope.owner;
         let is_taken = |table: &Table, key: &[u8], strength| {
-            admissions.is_taken(owner, &whole_key_of(table, key), mode_of(strength))
+            lock_table.is_taken(owner, &storage_key_of(table, key), mode_of(strength))
         };
         match &self.job {
             Job::Point(job) => {
-                let lock = job.lock().filter(|lock| lock.taken == WaitPolicy::Fail)?;
+                let lock = job.lock().filter(|lock| lock.wait_policy == WaitPolicy::Fail)?;
                 let table = job.tables().first()?;
                 let is_taken = job.keys().iter().any(|key| is_taken(table, key, lock.strength));
-                is_taken.then(|| (lock.taken, Arc::clone(table)))
+                is_taken.then(|| (lock.wait_policy, Arc::clone(table)))
             }
             Job::Steps(job) => {
                 let mut locks = job.locks().iter().filter(|row| row.taken > WaitPolicy::Wait);
@@ -60,16 +60,16 @@ impl Active {
     }
 
     /// Releases the locks that the request has only waited for. Returns the requests that may continue.
-    pub(in crate::leader) fn release_passed(&self, admissions: &mut Admissions) -> Vec<RequestId> {
+    pub(in crate::leader) fn release_passed(&self, lock_table: &mut LockTable) -> Vec<RequestId> {
         let passed: Vec<Vec<u8>> = match (&self.job, self.as_apply()) {
             // An earlier part of a large statement may rely on the same lock.
             (Job::Steps(job), _) if self.intents.is_empty() => {
-                let passed = job.locks().iter().filter(|it| it.taken == WaitPolicy::Pass);
-                passed.map(|it| whole_key_of(&it.table, &it.key)).collect()
+                let passed = job.locks().iter().filter(|lock| lock.taken == WaitPolicy::Pass);
+                passed.map(|lock| storage_key_of(&lock.table, &lock.key)).collect()
             }
             (_, Some((apply, _))) if self.prepare.is_none() => {
-                let passed = apply.locks.iter().filter(|it| it.taken == WaitPolicy::Pass);
-                passed.map(|it| it.key.clone()).collect()
+                let passed = apply.locks.iter().filter(|lock| lock.wait_policy == WaitPolicy::Pass);
+                passed.map(|lock| lock.key.clone()).collect()
             }
             _ => Vec::new(),
         };
@@ -84,27 +84,27 @@ impl Active {
                 passed.remove(&key);
             }
         }
-        admissions.release(self.scope.owner, self.scope.mark, &Vec::from_iter(passed))
+        lock_table.release(self.scope.owner, self.scope.mark, &Vec::from_iter(passed))
     }
 
     /// The rows locked by other transactions in the tables that a statement reads with SKIP LOCKED, and the
     /// rows that they are deleting from those that it writes with DO NOTHING.
-    pub(in crate::leader) fn taken_rows(
+    pub(in crate::leader) fn rows_locked_by_others(
         &self,
         group: GroupId,
-        admissions: &Admissions,
+        lock_table: &LockTable,
         planned: &Planned,
     ) -> TakenRows {
         let owner = self.scope.owner;
-        let skips = planned.locks.iter().filter(|lock| lock.taken == WaitPolicy::Skip);
+        let skips = planned.locks.iter().filter(|lock| lock.wait_policy == WaitPolicy::Skip);
         let mut taken = TakenRows::new();
         let set = set_of_group(group);
         let tables = skips.filter_map(|lock| planned.tables.get(usize::from(lock.relation)));
 
         for relation in tables.map(|table| relation_in(set, table)) {
-            taken.extend(admissions.taken(owner, &relation.prefix(), &relation.end()));
+            taken.extend(lock_table.contended_keys(owner, &relation.prefix(), &relation.end()));
         }
-        taken.extend(self.removed_rows(set, admissions, planned.awaited_conflicts()));
+        taken.extend(self.removed_rows(set, lock_table, planned.awaited_conflicts()));
         taken
     }
 
@@ -112,31 +112,34 @@ impl Active {
     pub(in crate::leader) fn removed_rows(
         &self,
         set: u32,
-        admissions: &Admissions,
+        lock_table: &LockTable,
         storages: impl Iterator<Item = u32>,
     ) -> Vec<(Vec<u8>, Mode)> {
-        let mut found = Vec::new();
+        let mut removed_keys = Vec::new();
         for number in storages {
             let relation = RelationId { set, number };
             let prefix = relation.prefix();
-            let removed = || admissions.removals.of_others(self.scope.owner, &prefix);
+            let removed = || lock_table.removals.deleted_by_others(self.scope.owner, &prefix);
             if removed().nth(LISTED_REMOVALS_MAX).is_some() {
-                found.push((relation.key(&[]), Mode::KeyShare));
+                // Too many to list: the relation's bare prefix stands for all of its keys.
+                removed_keys.push((relation.key(&[]), Mode::KeyShare));
             } else {
-                found.extend(removed().map(|key| (key.clone(), Mode::KeyShare)));
+                removed_keys.extend(removed().map(|key| (key.clone(), Mode::KeyShare)));
             }
         }
-        found
+        removed_keys
     }
 
     /// Records the committed rows and unique entries that the request deletes in an open transaction.
     pub(in crate::leader) fn note_removals(
         &self,
-        admissions: &mut Admissions,
-        kept: &[(Vec<u8>, Own)],
+        lock_table: &mut LockTable,
+        buffered_writes: &[(Vec<u8>, BufferedRow)],
     ) {
-        for (key, _) in kept.iter().filter(|(_, own)| own.row.is_none() && own.seen != COVERED) {
-            admissions.removals.add(self.scope.owner, key);
+        for (key, _) in
+            buffered_writes.iter().filter(|(_, write)| write.row.is_none() && write.seen != COVERED)
+        {
+            lock_table.removals.add(self.scope.owner, key);
         }
     }
 }

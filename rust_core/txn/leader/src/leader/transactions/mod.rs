@@ -32,12 +32,12 @@ use phantom_groups::entry::TxnId;
 use phantom_memory::Share;
 use phantom_mvcc::key::set_of_group;
 use phantom_mvcc::{
-    Admissions, KeySpans, Mode, OWN, Overlay, Own, Owner, Reading, Reads, RequestId,
+    BufferedRow, KeySpans, LockTable, Mode, OWN, Overlay, Owner, ReadGuard, Reads, RequestId,
 };
 pub(super) use recent::RecentWrites;
 
 use super::active::Active;
-use super::work::{Finish, FlowId, Fragment, Grant, Held, Level, Origin, Staleness, Visit};
+use super::work::{Finish, FlowId, Fragment, Grant, Level, Origin, SessionLocks, Staleness, Visit};
 use super::{Context, GroupLeader, Shared};
 use crate::read_set::ReadSet;
 
@@ -47,7 +47,7 @@ pub(super) const OWNERS: Owner = 1 << 61;
 
 /// When a transaction began, by its gateway's clock.
 pub fn began(txn: TxnId) -> Timestamp {
-    Timestamp(txn.first_chunk().map_or(0, |stamp| u64::from_be_bytes(*stamp)))
+    Timestamp(txn.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes)))
 }
 
 /// An open transaction.
@@ -60,7 +60,7 @@ struct Transaction {
     /// lock, only the latest is listed.
     marks: Vec<(FlowId, usize)>,
     /// Pins the versions of the snapshot against garbage collection.
-    snapshot: Option<Reading>,
+    snapshot: Option<ReadGuard>,
     /// The timestamp of its snapshot, once it has one.
     read_ts: Option<Timestamp>,
     /// Whether the commit must validate the reads.
@@ -122,8 +122,9 @@ pub(super) struct Scope {
     /// The term and owner under which the transaction locked rows that it has not written.
     pub grant: Option<Grant>,
     /// The advisory locks of its session.
-    pub held: Option<Held>,
-    /// The number of locks that the owner held before this request.
+    pub session_locks: Option<SessionLocks>,
+    /// The number of locks that the owner held before this request. It works as a savepoint: the later locks
+    /// are the request's own.
     pub mark: usize,
     /// The staleness bound of a follower read. Set only if this node does not lead the group.
     pub staleness: Option<Staleness>,
@@ -132,13 +133,26 @@ pub(super) struct Scope {
 impl Scope {
     /// The scope of a gateway's request, before `Transactions::enter` attaches it to its transaction.
     pub fn of(fragment: &Fragment, owner: Owner, staleness: Option<Staleness>) -> Self {
-        let Fragment { txn, pid, level, read_ts, finish, grant, held, .. } = *fragment;
+        let Fragment { txn, pid, level, read_ts, finish, grant, session_locks: held, .. } =
+            *fragment;
         let intents = Arc::clone(&fragment.intents);
-        Self { txn, owner, pid, level, read_ts, intents, finish, grant, held, mark: 0, staleness }
+        Self {
+            txn,
+            owner,
+            pid,
+            level,
+            read_ts,
+            intents,
+            finish,
+            grant,
+            session_locks: held,
+            mark: 0,
+            staleness,
+        }
     }
 
     /// Whether the transaction stays open after this request.
-    pub fn keeps(&self) -> bool {
+    pub fn stays_open(&self) -> bool {
         self.finish == Finish::Keep
     }
 
@@ -172,7 +186,7 @@ impl Transactions {
     /// commit takes over the transaction's locks and releases them when it ends.
     pub(super) fn enter(
         &mut self,
-        admissions: &Admissions,
+        lock_table: &LockTable,
         recent: &mut RecentWrites,
         mut scope: Scope,
         origin: Origin,
@@ -184,7 +198,7 @@ impl Transactions {
                 transaction.is_ending = true;
                 scope.owner = transaction.owner;
             }
-        } else if scope.keeps() {
+        } else if scope.stays_open() {
             let new = || Transaction::new(&scope, origin.gateway, visit);
             let transaction = self.open.entry(scope.txn).or_insert_with(new);
             transaction.is_serializable |= scope.level == Level::Serializable;
@@ -202,7 +216,7 @@ impl Transactions {
                 recent.begin();
             }
             scope.owner = transaction.owner;
-            scope.mark = admissions.mark(transaction.owner);
+            scope.mark = lock_table.mark(transaction.owner);
             let marks = &mut transaction.marks;
             marks.truncate(marks.partition_point(|(_, mark)| *mark < scope.mark));
             marks.push((origin.flow, scope.mark));
@@ -213,9 +227,10 @@ impl Transactions {
     /// Whether a request is still its transaction's current statement. A statement cancelled on a worker may
     /// return after the next has begun, and must then leave that statement's locks and waits alone.
     pub(super) fn is_latest(&self, active: &Active) -> bool {
-        let transaction = self.open.get(&active.scope.txn).filter(|_| active.scope.keeps());
-        transaction.is_none_or(|it| {
-            !it.is_ending && it.marks.last().is_some_and(|(flow, _)| *flow == active.origin.flow)
+        let transaction = self.open.get(&active.scope.txn).filter(|_| active.scope.stays_open());
+        transaction.is_none_or(|transaction| {
+            !transaction.is_ending
+                && transaction.marks.last().is_some_and(|(flow, _)| *flow == active.origin.flow)
         })
     }
 
@@ -247,9 +262,12 @@ impl Transactions {
     ) -> bool {
         let scope = &active.scope;
         let transaction = self.open.get(&scope.txn);
-        let Some(snapshot) = transaction.and_then(|it| it.snapshot.as_ref()) else { return false };
+        let Some(snapshot) = transaction.and_then(|transaction| transaction.snapshot.as_ref())
+        else {
+            return false;
+        };
         let is_own = |at: Timestamp| at == OWN || scope.intents.binary_search(&at.0).is_ok();
-        rows.any(|row| !is_own(row.version) && !snapshot.sight().sees(row.version.0))
+        rows.any(|row| !is_own(row.version) && !snapshot.visibility().sees(row.version.0))
     }
 
     /// The read set that must record a request's reads, if any. Rewrites and constraint checks run at a lower level,
@@ -278,13 +296,15 @@ impl Transactions {
     /// a worker runs it. Locks that it took now would never be released.
     pub(super) fn is_lost(&self, active: &Active) -> bool {
         let scope = &active.scope;
-        scope.keeps() && self.owner_of(scope.txn) != Some(scope.owner)
+        scope.stays_open() && self.owner_of(scope.txn) != Some(scope.owner)
     }
 
     /// The transaction's earlier writes. Returns `None` if the gateway omitted them and no matching copy is
     /// cached here.
     pub(super) fn written_before(&self, fragment: &Fragment) -> Option<Arc<Overlay>> {
-        let Some(revision) = fragment.known else { return Some(Arc::clone(&fragment.overlay)) };
+        let Some(revision) = fragment.overlay_revision else {
+            return Some(Arc::clone(&fragment.overlay));
+        };
         let transaction = self.open.get(&fragment.txn)?;
         transaction.written.clone().filter(|written| written.revision() == revision)
     }
@@ -295,16 +315,16 @@ impl Transactions {
         &mut self,
         shared: &Shared,
         active: Active,
-        writes: &[(Vec<u8>, Own)],
+        writes: &[(Vec<u8>, BufferedRow)],
     ) {
         let Active { origin, scope, mut overlay, .. } = active;
-        let is_away = !shared.is_here(origin.gateway);
-        let transaction = self.open.get_mut(&scope.txn).filter(|_| is_away);
+        let is_remote = !shared.is_here(origin.gateway);
+        let transaction = self.open.get_mut(&scope.txn).filter(|_| is_remote);
         let Some(transaction) = transaction else { return };
         transaction.written = None;
         let written = Arc::make_mut(&mut overlay);
-        for (key, own) in writes {
-            written.write(key.clone(), own.row.clone(), own.seen);
+        for (key, write) in writes {
+            written.write(key.clone(), write.row.clone(), write.seen);
         }
         if !transaction.memory.is_counted() {
             transaction.memory = shared.memory.share();
@@ -319,32 +339,32 @@ impl Transactions {
         &mut self,
         shared: &Shared,
         active: &Active,
-        admissions: &Admissions,
+        lock_table: &LockTable,
     ) -> Option<Grant> {
         let (owner, term) = (active.scope.owner, active.latched_in?);
         let transaction = self.open.get_mut(&active.scope.txn)?;
         if !transaction.locked.is_counted() {
             transaction.locked = shared.memory.share();
         }
-        transaction.locked.count(admissions.mark(owner) * locks::LOCK_BYTES);
+        transaction.locked.count(lock_table.mark(owner) * locks::LOCK_BYTES);
         Some(Grant { term, owner })
     }
 
     /// The oldest snapshot of the serializable transactions that are known here.
     pub(super) fn oldest_serializable(&self) -> Option<Timestamp> {
-        let live = self.open.values().filter(|it| it.is_serializable);
-        live.map(|it| it.read_ts.unwrap_or(Timestamp::MIN)).min()
+        let live = self.open.values().filter(|transaction| transaction.is_serializable);
+        live.map(|transaction| transaction.read_ts.unwrap_or(Timestamp::MIN)).min()
     }
 
     /// The receipt of a transaction that is known here, and whose commit has not begun.
     pub(super) fn receipt_of(&self, term: Option<Term>, txn: TxnId) -> Option<Grant> {
-        let transaction = self.open.get(&txn).filter(|it| !it.is_ending)?;
+        let transaction = self.open.get(&txn).filter(|transaction| !transaction.is_ending)?;
         Some(Grant { term: term?, owner: transaction.owner })
     }
 
     /// Whether a transaction's commit or Prepare is in progress.
     pub(super) fn is_ending(&self, txn: TxnId) -> bool {
-        self.open.get(&txn).is_some_and(|it| it.is_ending)
+        self.open.get(&txn).is_some_and(|transaction| transaction.is_ending)
     }
 
     /// Removes a transaction whose commit has ended, whatever the outcome.
@@ -354,20 +374,24 @@ impl Transactions {
 
     /// The keys that a transaction has read.
     pub(super) fn reads_of(&self, txn: TxnId) -> KeySpans {
-        self.open.get(&txn).and_then(|it| Some(it.reads.as_ref()?.all(&[]))).unwrap_or_default()
+        self.open
+            .get(&txn)
+            .and_then(|transaction| Some(transaction.reads.as_ref()?.all(&[])))
+            .unwrap_or_default()
     }
 }
 
 impl GroupLeader {
     /// Rolls back to a savepoint: releases the locks and intents of flow `from` and all later flows.
     pub(super) fn undo(&mut self, txn: TxnId, from: FlowId) {
-        let transaction = self.transactions.open.get_mut(&txn).filter(|it| !it.is_ending);
+        let transaction =
+            self.transactions.open.get_mut(&txn).filter(|transaction| !transaction.is_ending);
         let Some(Transaction { owner, marks, intents, .. }) = transaction else { return };
         let undone = marks.split_off(marks.partition_point(|(flow, _)| *flow < from));
         let Some((_, mark)) = undone.first() else { return };
-        self.freed.extend(self.admissions.finish_since(*owner, *mark));
+        self.resumable.extend(self.lock_table.finish_since(*owner, *mark));
         let is_held =
-            |at: &Timestamp| self.admissions.holds(*owner, &key_of_intents(*at), Mode::Update);
+            |at: &Timestamp| self.lock_table.holds(*owner, &key_of_intents(*at), Mode::Update);
         let given_up;
         (*intents, given_up) = intents.iter().copied().partition(is_held);
         self.give_up_intents(given_up);
@@ -382,16 +406,17 @@ impl GroupLeader {
         let (txn, Level::Serializable) = (scope.txn, scope.level) else { return Ok(()) };
         // An unregistered transaction has read under a former leader.
         let transaction = self.transactions.open.get(&txn);
-        let stands = transaction.is_some_and(|transaction| {
+        let are_reads_valid = transaction.is_some_and(|transaction| {
             let reads = &self.transactions.reads_of(txn);
-            let leaves = |at| {
-                self.recent.leaves(reads, (*reads_checked_upto).max(at))
+            let is_unchanged_since = |at| {
+                self.recent.are_reads_unchanged(reads, (*reads_checked_upto).max(at))
                     && !self.shards.prepared.writes_into(reads)
             };
             !transaction.has_former_reads
-                && (reads.is_empty() || transaction.read_ts.or(scope.read_ts).is_some_and(leaves))
+                && (reads.is_empty()
+                    || transaction.read_ts.or(scope.read_ts).is_some_and(is_unchanged_since))
         });
-        if stands || mutant!("reads_not_compared") {
+        if are_reads_valid || mutant!("reads_not_compared") {
             return Ok(());
         }
         mark!("a_serializable_transaction_has_read_what_was_changed");
@@ -407,10 +432,13 @@ impl GroupLeader {
         }
     }
 
-    /// Ends the transactions of one gateway, or all transactions if `of` is `None`.
-    pub(super) fn end_transactions(&mut self, of: Option<NodeId>) {
-        let is_of = |transaction: &Transaction| of.is_none_or(|of| transaction.gateway == of);
-        let ended = self.transactions.open.iter().filter(|(_, transaction)| is_of(transaction));
+    /// Ends the transactions of one gateway, or all transactions if `gateway` is `None`.
+    pub(super) fn end_transactions(&mut self, gateway: Option<NodeId>) {
+        let is_affected = |transaction: &Transaction| {
+            gateway.is_none_or(|gateway| transaction.gateway == gateway)
+        };
+        let ended =
+            self.transactions.open.iter().filter(|(_, transaction)| is_affected(transaction));
         for txn in ended.map(|(txn, _)| *txn).collect::<Vec<_>>() {
             self.end_transaction(txn);
         }
@@ -428,8 +456,8 @@ impl GroupLeader {
 
     /// Releases all locks of an owner, unless it is a prepared part.
     pub(super) fn release_locks(&mut self, owner: Owner) {
-        if self.admissions.is_writing(owner) && !self.shards.prepared.has_owner(owner) {
-            self.freed.extend(self.admissions.finish(owner));
+        if self.lock_table.is_writing(owner) && !self.shards.prepared.has_owner(owner) {
+            self.resumable.extend(self.lock_table.finish(owner));
         }
         if self.recent.is_kept_for_transactions() {
             self.recent.forget(self.transactions.oldest_serializable());
@@ -441,10 +469,10 @@ impl GroupLeader {
     pub(super) fn release(&mut self, request: RequestId) {
         let active = &self.active[request];
         let Scope { owner, mark, .. } = active.scope;
-        if !active.scope.keeps() {
+        if !active.scope.stays_open() {
             self.release_locks(owner);
         } else if self.transactions.is_latest(active) {
-            self.freed.extend(self.admissions.finish_since(owner, mark));
+            self.resumable.extend(self.lock_table.finish_since(owner, mark));
         }
     }
 }

@@ -15,13 +15,13 @@ const GRACE_MS: u64 = 3_600_000;
 const EPOCH_MS: i64 = 946_684_800_000;
 
 /// The timestamp up to which rows have expired on every leader's clock, and may be deleted.
-pub fn expired(now: Timestamp) -> Timestamp {
+pub fn expired_upto(now: Timestamp) -> Timestamp {
     Timestamp::from_ms(now.ms().saturating_sub(KEPT_MS + GRACE_MS))
 }
 
 /// Returns the "already committed" error if a key's row, of this version, has not expired. `MIN` means no
 /// row.
-pub fn before(version: Timestamp, now: Timestamp) -> Option<Error> {
+pub fn already_committed(version: Timestamp, now: Timestamp) -> Option<Error> {
     let is_used = version > Timestamp::MIN && now.ms() < version.ms() + KEPT_MS;
     if !is_used || mutant!("key_used_again") {
         return None;
@@ -45,15 +45,15 @@ mod tests {
     fn a_key_is_used_for_a_day_and_its_row_outlives_that() {
         let at = Timestamp::from_ms(1_766_577_600_123);
         let later = |ms| Timestamp::from_ms(at.ms() + ms);
-        assert_eq!(before(Timestamp::MIN, at), None);
+        assert_eq!(already_committed(Timestamp::MIN, at), None);
         for now in [at, later(KEPT_MS - 1)] {
-            let error = before(at, now).expect("it is used");
+            let error = already_committed(at, now).expect("it is used");
             assert_eq!(error.sqlstate, sqlstate::ALREADY_COMMITTED);
             assert!(error.detail.ends_with("2025-12-24 12:00:00.123+00."), "{}", error.detail);
-            assert!(expired(now) < at);
+            assert!(expired_upto(now) < at);
         }
-        assert_eq!(before(at, later(KEPT_MS)), None);
-        assert!(expired(later(KEPT_MS)) < at, "leaders differ about what has just expired");
-        assert!(expired(later(KEPT_MS + GRACE_MS)) >= at);
+        assert_eq!(already_committed(at, later(KEPT_MS)), None);
+        assert!(expired_upto(later(KEPT_MS)) < at, "leaders differ about what has just expired");
+        assert!(expired_upto(later(KEPT_MS + GRACE_MS)) >= at);
     }
 }

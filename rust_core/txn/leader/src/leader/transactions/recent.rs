@@ -106,7 +106,7 @@ impl RecentWrites {
 
     /// Records the keys of a proposed commit. The entries of inverted indexes are only summarised, because a few
     /// hundred documents would fill the history with them.
-    pub fn wrote<'a>(
+    pub fn record_keys<'a>(
         &mut self,
         commit: Timestamp,
         keys: impl ExactSizeIterator<Item = &'a Vec<u8>>,
@@ -119,7 +119,8 @@ impl RecentWrites {
         }
         let catalog = (keys.len() > UNFILTERED_MAX).then(|| shared.catalog.snapshot());
         let is_entry = |key: &[u8]| {
-            let relation = catalog.as_ref().and_then(|it| Some((it, RelationId::parse(key)?.0)));
+            let relation =
+                catalog.as_ref().and_then(|catalog| Some((catalog, RelationId::parse(key)?.0)));
             relation.is_some_and(|(catalog, relation)| catalog.is_inverted(relation.number))
         };
         let is_large = keys.len() > KEYS_MAX / 8;
@@ -147,8 +148,8 @@ impl RecentWrites {
         }
     }
 
-    /// Records the intents of a commit that `wrote` has recorded.
-    pub fn wrote_spans(&mut self, commit: Timestamp, spans: &KeySpans) {
+    /// Records the intents of a commit that `record_keys` has recorded.
+    pub fn record_spans(&mut self, commit: Timestamp, spans: &KeySpans) {
         if mutant!("large_commit_fails_all_readers") {
             self.summaries.add(commit, &[], &[u8::MAX]);
         }
@@ -167,20 +168,23 @@ impl RecentWrites {
             self.keys -= keys.len();
             self.since = self.since.max(Some(commit));
         }
-        let dropped = self.summaries.0.values().map(|it| it.newest).filter(|it| *it <= oldest);
+        let dropped = self
+            .summaries
+            .0
+            .values()
+            .map(|summary| summary.newest)
+            .filter(|newest| *newest <= oldest);
         self.since = self.since.max(dropped.max());
-        self.summaries.0.retain(|_, it| it.newest > oldest);
+        self.summaries.0.retain(|_, summary| summary.newest > oldest);
     }
 
     /// Whether the history reaches back to `snapshot` and shows no later write to `reads`.
-    pub fn leaves(&self, reads: &KeySpans, snapshot: Timestamp) -> bool {
+    pub fn are_reads_unchanged(&self, reads: &KeySpans, snapshot: Timestamp) -> bool {
         let later = self.writes.iter().filter(|(commit, _)| *commit > snapshot);
         self.since.is_some_and(|since| since <= snapshot)
             && !later.flat_map(|(_, keys)| keys).any(|key| reads.has(key))
-            && !self
-                .summaries
-                .0
-                .values()
-                .any(|it| it.newest > snapshot && reads.has_any(&it.start, &it.end))
+            && !self.summaries.0.values().any(|summary| {
+                summary.newest > snapshot && reads.has_any(&summary.start, &summary.end)
+            })
     }
 }

@@ -10,7 +10,7 @@ use phantom_mvcc::key::set_of_group;
 use phantom_mvcc::{Reader, RequestId, View};
 
 use super::exclusive::{
-    changed_since_use, is_marked, mark_key, may_be_marked, of_holder, of_holders_writes,
+    changed_since_use, holder_mark, holders_writes_mark, is_marked, mark_key, may_be_marked,
 };
 use crate::leader::{Context, GroupLeader};
 
@@ -22,11 +22,12 @@ const INLINE_TABLES_MAX: usize = 32;
 pub struct RepeatedReads {
     /// The tables and sequences that the statement uses again.
     #[n(0)]
-    pub again: Vec<(u32, u64)>,
+    pub reused: Vec<(u32, u64)>,
     /// All tables that earlier statements have read, or `ANY_TABLE`.
     #[n(1)]
     pub earlier: Vec<(u32, u64)>,
-    /// The tables of the statement, in which a holder of one of those may have written. Parents stand for their partitions.
+    /// The tables of the statement, which the exclusive holder of a table in `earlier` may have written.
+    /// Parents stand for their partitions.
     #[n(2)]
     pub tables: Vec<u32>,
 }
@@ -37,25 +38,26 @@ impl RepeatedReads {
 
     /// Whether there is nothing to check.
     pub fn is_empty(&self) -> bool {
-        self.again.is_empty() && self.tables.is_empty()
+        self.reused.is_empty() && self.tables.is_empty()
     }
 
     /// The marks that show whether a holder has written the statement's tables, each with the time of the first read.
     fn written_marks(&self) -> impl Iterator<Item = (u32, u64)> {
         let since = self.earlier.iter().map(|(_, since)| *since).min().unwrap_or(u64::MAX);
-        self.tables.iter().map(move |table| (of_holders_writes(*table), since))
+        self.tables.iter().map(move |table| (holders_writes_mark(*table), since))
     }
 
     /// Whether cached rows alone show that the statement passes in a group.
     pub(in crate::leader) fn pass_cached(&self, group: GroupId, newest: &View) -> bool {
-        let mut marks = self.again.iter().copied().chain(self.written_marks());
-        self.again.len().max(self.tables.len()) <= INLINE_TABLES_MAX
+        let mut marks = self.reused.iter().copied().chain(self.written_marks());
+        self.reused.len().max(self.tables.len()) <= INLINE_TABLES_MAX
             && !marks.any(|mark| may_be_marked(newest, set_of_group(group), mark))
     }
 
     /// Whether the marks of a group fail the statement. Blocks on the disk.
     ///
-    /// A holder's marks do not pair its tables, because their number would be a product. So two holders may pass for one.
+    /// A holder's marks do not record which locked table goes with which written table, because that would
+    /// need a mark for each pair. So the marks of two holders may be mistaken for those of one.
     fn conflict(&self, group: GroupId, newest: &View) -> Result<bool> {
         let has_any = |marks: &mut dyn Iterator<Item = (u32, u64)>| -> Result<bool> {
             for mark in marks {
@@ -66,16 +68,19 @@ impl RepeatedReads {
             Ok(false)
         };
         let has_any_table = self.earlier.iter().any(|(table, _)| *table == Self::ANY_TABLE);
-        let mut held = self.earlier.iter().map(|(table, since)| (of_holder(*table), *since));
-        Ok(has_any(&mut self.again.iter().copied())?
-            || has_any(&mut self.written_marks())? && (has_any_table || has_any(&mut held)?))
+        let mut holder_marks =
+            self.earlier.iter().map(|(table, since)| (holder_mark(*table), *since));
+        Ok(has_any(&mut self.reused.iter().copied())?
+            || has_any(&mut self.written_marks())?
+                && (has_any_table || has_any(&mut holder_marks)?))
     }
 
     /// The keys of all marks that `conflict` may read.
     fn keys(&self, group: GroupId) -> Vec<Vec<u8>> {
-        let numbers = self.again.iter().copied().chain(self.written_marks()).map(|it| it.0);
-        let held = self.earlier.iter().map(|(table, _)| of_holder(*table));
-        numbers.chain(held).map(|number| mark_key(set_of_group(group), number)).collect()
+        let numbers =
+            self.reused.iter().copied().chain(self.written_marks()).map(|(number, _)| number);
+        let holder_marks = self.earlier.iter().map(|(table, _)| holder_mark(*table));
+        numbers.chain(holder_marks).map(|number| mark_key(set_of_group(group), number)).collect()
     }
 }
 
@@ -116,13 +121,13 @@ pub(in crate::leader) fn check_marks(
     }
 
     // A query in a shard reads local and reference tables from this node's replica.
-    let of_references = active.job.references_at().map(|_| GroupId::ROWS);
-    for group in [leader.group].into_iter().chain(of_references) {
-        let (sight, _) = context.shared.horizon.newest(group, &active.scope.intents);
-        let reader = Reader::newest(Arc::clone(&context.shared.engine), sight);
+    let reference_group = active.job.references_at().map(|_| GroupId::ROWS);
+    for group in [leader.group].into_iter().chain(reference_group) {
+        let (visibility, _) = context.shared.horizon.newest(group, &active.scope.intents);
+        let reader = Reader::newest(Arc::clone(&context.shared.engine), visibility);
         let newest = View::new(reader, &active.overlay);
         let keys = if leader.shards.prepared.is_empty() { Vec::new() } else { reads.keys(group) };
-        let marks = leader.shards.prepared.over(&newest, &keys);
+        let marks = leader.shards.prepared.with_decided_rows(&newest, &keys);
         if !reads.pass_cached(group, &marks) {
             check.0.push((reads.clone(), group, marks.into_owned()));
         }

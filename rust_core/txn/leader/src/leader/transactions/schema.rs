@@ -12,7 +12,7 @@ use phantom_base::{Error, GroupId};
 use phantom_catalog::Table;
 use phantom_groups::entry::BoundTable;
 use phantom_mvcc::key::{RelationId, set_of_group};
-use phantom_mvcc::{Admissions, Mode, Overlay, Owner, Reads, RequestId};
+use phantom_mvcc::{LockTable, Mode, Overlay, Owner, Reads, RequestId};
 
 use crate::catalog::number_key;
 use crate::leader::GroupLeader;
@@ -33,22 +33,22 @@ pub fn schema_key_in(set: u32, oid: u32) -> Vec<u8> {
     RelationId::schema(set).key(&number_key(oid))
 }
 
-/// Whether a whole key is the schema key of some table.
+/// Whether a storage key is the schema key of some table.
 pub fn is_schema_key(key: &[u8]) -> bool {
-    RelationId::parse(key).is_some_and(|(of, _)| of == RelationId::schema(of.set))
+    RelationId::parse(key).is_some_and(|(relation, _)| relation == RelationId::schema(relation.set))
 }
 
 /// The locks on schema keys, from the point of view of one owner.
 #[derive(Clone, Copy)]
 pub struct SchemaLocks<'a> {
-    admissions: &'a Admissions,
+    lock_table: &'a LockTable,
     set: u32,
     owner: Owner,
 }
 
 impl<'a> SchemaLocks<'a> {
-    pub fn new(admissions: &'a Admissions, group: GroupId, owner: Owner) -> Self {
-        Self { admissions, set: set_of_group(group), owner }
+    pub fn new(admissions: &'a LockTable, group: GroupId, owner: Owner) -> Self {
+        Self { lock_table: admissions, set: set_of_group(group), owner }
     }
 
     /// The set whose schema keys these are.
@@ -57,10 +57,10 @@ impl<'a> SchemaLocks<'a> {
     }
 
     /// Whether another owner keeps writers out of a table or sequence, or waits to.
-    pub fn is_closed(self, oid: u32) -> bool {
+    pub fn blocks_writers(self, oid: u32) -> bool {
         let schema = RelationId::schema(self.set);
-        !self.admissions.is_free(&schema.prefix(), &schema.end())
-            && self.admissions.is_taken(self.owner, &schema_key_in(self.set, oid), WRITER)
+        !self.lock_table.is_free(&schema.prefix(), &schema.end())
+            && self.lock_table.is_taken(self.owner, &schema_key_in(self.set, oid), WRITER)
     }
 }
 
@@ -70,11 +70,11 @@ impl Active {
     pub(in crate::leader) fn with_schema_changes(
         &self,
         group: GroupId,
-        admissions: &Admissions,
+        lock_table: &LockTable,
         reads: Reads,
     ) -> Reads {
-        let locks = SchemaLocks::new(admissions, group, self.scope.owner);
-        let is_changing = |table: &Arc<Table>| locks.is_closed(table.oid);
+        let locks = SchemaLocks::new(lock_table, group, self.scope.owner);
+        let is_changing = |table: &Arc<Table>| locks.blocks_writers(table.oid);
         if self.scope.read_ts.is_some() && self.job.tables().iter().any(is_changing) {
             return Reads::Span(Vec::new(), vec![u8::MAX]);
         }
@@ -85,7 +85,7 @@ impl Active {
     pub(in crate::leader) fn schema_locks(
         &self,
         group: GroupId,
-        admissions: &Admissions,
+        lock_table: &LockTable,
     ) -> Vec<(Vec<u8>, Mode)> {
         let mode = match &self.job {
             Job::Steps(job) if job.takes_tables() => Mode::Update,
@@ -95,21 +95,21 @@ impl Active {
             _ => WRITER,
         };
         let is_autocommit =
-            !self.scope.keeps() && !matches!(self.job, Job::Commit(_)) && mode == WRITER;
-        let locks = SchemaLocks::new(admissions, group, self.scope.owner);
-        let is_wanted = |table: &BoundTable| !is_autocommit || locks.is_closed(table.oid);
+            !self.scope.stays_open() && !matches!(self.job, Job::Commit(_)) && mode == WRITER;
+        let locks = SchemaLocks::new(lock_table, group, self.scope.owner);
+        let is_wanted = |table: &BoundTable| !is_autocommit || locks.blocks_writers(table.oid);
         let tables = self.job.bound_tables().into_iter().filter(is_wanted);
         let written = tables.map(|table| (schema_key_in(set_of_group(group), table.oid), mode));
-        written.chain(self.unlocked_reads.iter().flat_map(|it| it.locks())).collect()
+        written.chain(self.unlocked_reads.iter().flat_map(|reads| reads.locks())).collect()
     }
 
     /// Whether the request's transaction still holds exclusive locks on the tables that it has given a new
     /// version, so that no other transaction writes their rows.
-    pub(in crate::leader) fn has_exclusive_tables(&self, admissions: &Admissions) -> bool {
+    pub(in crate::leader) fn has_exclusive_tables(&self, lock_table: &LockTable) -> bool {
         let owner = self.scope.owner;
         let keys = self.job.tables().iter().map(|table| schema_key(table));
         keys.filter(|key| self.overlay.get(key).is_some())
-            .all(|key| admissions.holds(owner, &key, Mode::Update))
+            .all(|key| lock_table.holds(owner, &key, Mode::Update))
     }
 
     /// Whether a request's tables still have the schema versions that it was bound to.
@@ -133,15 +133,16 @@ impl GroupLeader {
         tables: &[BoundTable],
     ) -> Result<(), Error> {
         let active = &self.active[request];
-        let locks = SchemaLocks::new(&self.admissions, self.group, active.scope.owner);
+        let locks = SchemaLocks::new(&self.lock_table, self.group, active.scope.owner);
         let is_stale = |table: &BoundTable| {
-            !is_current(self.set(), shared, &active.overlay, *table) || locks.is_closed(table.oid)
+            !is_current(self.set(), shared, &active.overlay, *table)
+                || locks.blocks_writers(table.oid)
         };
         if tables.iter().any(is_stale) { Err(stale_schema()) } else { Ok(()) }
     }
 }
 
 /// Whether a table's schema key in a set has the version that a statement was bound to.
-fn is_current(set: u32, shared: &Shared, own: &Overlay, table: BoundTable) -> bool {
-    shared.catalog.schema_version(set, table.oid, own) == Some(table.version)
+fn is_current(set: u32, shared: &Shared, overlay: &Overlay, table: BoundTable) -> bool {
+    shared.catalog.schema_version(set, table.oid, overlay) == Some(table.version)
 }

@@ -30,7 +30,7 @@ pub struct StorageCheck {
     /// The catalog of those descriptors, if there are any.
     catalog: Option<Arc<CatalogSnapshot>>,
     /// Whether the statement reads a replica, and can simply start again at a newer timestamp.
-    is_of_replica: bool,
+    is_follower_read: bool,
     /// The tables that may have had an exclusive holder since an earlier read.
     pub(in crate::leader) marks: MarkCheck,
 }
@@ -55,7 +55,7 @@ impl StorageCheck {
         let Some(catalog) = &self.catalog else { return Ok(()) };
         for table in &self.tables {
             if let Some(change) = change_since(snapshot, table, catalog)? {
-                return Err(if self.is_of_replica {
+                return Err(if self.is_follower_read {
                     stale_schema()
                 } else {
                     changed_table(table, change)
@@ -79,8 +79,8 @@ fn change_since(
     // A table that is newer than the snapshot is empty in it.
     let Some(then) = table_in(snapshot, table.oid)? else { return Ok(None) };
 
-    let sources = |of: &Table| -> Set<u32> {
-        of.view.iter().flat_map(|view| &view.tables).map(|source| source.oid).collect()
+    let sources = |descriptor: &Table| -> Set<u32> {
+        descriptor.view.iter().flat_map(|view| &view.tables).map(|source| source.oid).collect()
     };
     let is_replaced =
         |name: &str| table.attnum(name).is_some_and(|now| then.attnum(name) != Some(now));
@@ -110,16 +110,22 @@ fn has_same_partitions(
     now: &Table,
     catalog: &CatalogSnapshot,
 ) -> Result<bool> {
-    let partitions = |of: &Table| -> Set<u32> {
-        of.partitioning.iter().flat_map(|it| &it.partitions).copied().collect()
+    let partitions = |table: &Table| -> Set<u32> {
+        table
+            .partitioning
+            .iter()
+            .flat_map(|partitioning| &partitioning.partitions)
+            .copied()
+            .collect()
     };
     let (mut has_new, mut has_default) = (false, false);
     for oid in partitions(then).union(&partitions(now)) {
         let Some(newest) = catalog.table_by_oid(*oid) else { return Ok(false) };
         match table_in(snapshot, *oid)? {
             Some(former) if former.partition == newest.partition => {
-                has_default |=
-                    former.partition.is_some_and(|it| it.bound == PartitionBound::Default);
+                has_default |= former
+                    .partition
+                    .is_some_and(|partition| partition.bound == PartitionBound::Default);
             }
             // A new partitioned table may have taken over older ones.
             None if newest.partitioning.is_none() => has_new = true,
@@ -138,11 +144,11 @@ fn has_same_children(
     catalog: &CatalogSnapshot,
 ) -> Result<bool> {
     let [before, after] =
-        [then, now].map(|it| it.inheritance.children.iter().copied().collect::<Set<_>>());
+        [then, now].map(|table| table.inheritance.children.iter().copied().collect::<Set<_>>());
     for new in after
         .difference(&before)
         .filter_map(|oid| catalog.table_by_oid(*oid))
-        .flat_map(|it| catalog.family(it))
+        .flat_map(|child| catalog.family(child))
     {
         if table_in(snapshot, new.oid)?.is_some() {
             return Ok(false);
@@ -177,7 +183,7 @@ impl Active {
         let catalog = shared.catalog.snapshot();
         // Storage that the catalog does not name is the transaction's own, and complete.
         let committed = self.job.tables().iter().filter_map(|bound| {
-            catalog.table_by_oid(bound.oid).filter(|it| it.storage_id == bound.storage_id)
+            catalog.table_by_oid(bound.oid).filter(|table| table.storage_id == bound.storage_id)
         });
         let is_unchanged = |table: &Table| match snapshot.get_cached(&schema_key(table)) {
             Ok(Cached::Hit(row)) => {
@@ -185,11 +191,12 @@ impl Active {
             }
             Ok(Cached::Miss) | Err(_) => false,
         };
-        let local = committed.filter(|it| it.colocation != NO_COLOCATION && !it.is_distributed());
-        let doubtful = local.filter(|it| !is_unchanged(it));
+        let local =
+            committed.filter(|table| table.colocation != NO_COLOCATION && !table.is_distributed());
+        let doubtful = local.filter(|table| !is_unchanged(table));
         let is_of_replica = self.scope.staleness.is_some();
         let tables = doubtful.cloned().collect();
-        StorageCheck { is_of_replica, ..StorageCheck::of(tables, catalog) }
+        StorageCheck { is_follower_read: is_of_replica, ..StorageCheck::of(tables, catalog) }
     }
 }
 
@@ -217,8 +224,8 @@ impl Transactions {
         active: &Active,
     ) -> Option<View> {
         // Constraint checks come without the timestamp of their transaction's snapshot.
-        let known = || self.open.get(&active.scope.txn)?.read_ts;
-        let at = active.scope.read_ts.or_else(known)?;
+        let registered_ts = || self.open.get(&active.scope.txn)?.read_ts;
+        let at = active.scope.read_ts.or_else(registered_ts)?;
         let reading = context.shared.horizon.read(self.group, at, &active.scope.intents)?;
         Some(View::new(Reader::new(Arc::clone(&context.shared.engine), reading), &active.overlay))
     }
@@ -227,7 +234,11 @@ impl Transactions {
 impl GroupLeader {
     /// The error to report for a statement that has met a row newer than its snapshot. A constraint violation
     /// becomes `40001` if the transaction is serializable and its reads are out of date.
-    pub(in crate::leader) fn conflict_or(&mut self, request: RequestId, error: Error) -> Error {
+    pub(in crate::leader) fn serialization_failure_or(
+        &mut self,
+        request: RequestId,
+        error: Error,
+    ) -> Error {
         let violations = [sqlstate::UNIQUE_VIOLATION, sqlstate::FOREIGN_KEY_VIOLATION];
         if !violations.contains(&error.sqlstate) {
             return error;

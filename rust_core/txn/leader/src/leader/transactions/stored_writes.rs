@@ -6,7 +6,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Result, mark, mutant};
 use phantom_lsm::{Engine, Keyspace, Visibility};
-use phantom_mvcc::{KeySpans, Reading, RequestId};
+use phantom_mvcc::{KeySpans, ReadGuard, RequestId};
 
 use super::snapshots::changed_reads;
 use crate::leader::active::Job;
@@ -16,7 +16,7 @@ use crate::leader::{Context, GroupLeader, Level};
 pub struct StoredWritesCheck {
     engine: Arc<Engine>,
     reads: KeySpans,
-    snapshot: Reading,
+    snapshot: ReadGuard,
     committed: Visibility,
 }
 
@@ -61,7 +61,7 @@ impl StoredWritesCheck {
     pub fn run(&self) -> Result<()> {
         let is_changed = self.finds_a_write();
         let is_changed = is_changed
-            .map_err(|it| phantom_mvcc::damage::read_error(self.engine.integrity(), &it))?;
+            .map_err(|error| phantom_mvcc::damage::read_error(self.engine.integrity(), &error))?;
         if is_changed && !mutant!("stored_writes_not_compared") {
             Err(changed_reads())
         } else {
@@ -71,7 +71,7 @@ impl StoredWritesCheck {
 
     fn finds_a_write(&self) -> phantom_lsm::Result<bool> {
         // Intents that were written before the snapshot may have been committed after it.
-        let then = self.snapshot.sight();
+        let then = self.snapshot.visibility();
         let above = then.hidden.iter().fold(then.at, |above, at| above.min(at.saturating_sub(1)));
         let stored = self.engine.snapshot();
         for (start, end) in self.reads.under(&[]) {

@@ -74,15 +74,15 @@ impl GroupLeader {
         let table = job.tables().first().filter(|_| is_at_leader && job.watches_locks());
         let Some(table) = table else { return Ok(Vec::new()) };
         let keys = [keys, &[schema_key_in(set, table.oid)]].concat();
-        if keys.iter().any(|key| self.admissions.is_taken(owner, key, Mode::Share)) {
+        if keys.iter().any(|key| self.lock_table.is_taken(owner, key, Mode::Share)) {
             return Err(not_available(&table.name));
         }
-        let draws = job.draws_mut();
+        let volatile_state = job.draws_mut();
         let mut sum = 0_u64;
         for key in &keys {
-            sum = sum.wrapping_add(self.watches.token(key, draws.next_u64()));
+            sum = sum.wrapping_add(self.watches.token(key, volatile_state.next_u64()));
         }
-        draws.set_lock_token(sum);
+        volatile_state.set_lock_token(sum);
         Ok(self.transactions.intents_of_others(active, context.shared.horizon.pending(self.group)))
     }
 }

@@ -18,10 +18,11 @@ pub struct Draw {
 }
 
 impl Draw {
-    /// The group that stores a sequence. The catalog's group reports an OID that is none.
+    /// The group that stores a sequence. An OID that names no sequence goes to the catalog's group, which
+    /// reports the error.
     pub fn group_of(catalog: &CatalogSnapshot, oid: u32) -> GroupId {
-        let sequence = catalog.table_by_oid(oid).filter(|it| it.sequence.is_some());
-        sequence.and_then(|it| it.home()).map_or(GroupId::ROWS, group_of_set)
+        let sequence = catalog.table_by_oid(oid).filter(|table| table.sequence.is_some());
+        sequence.and_then(|sequence| sequence.home()).map_or(GroupId::ROWS, group_of_set)
     }
 
     /// The requests that take values.
@@ -29,23 +30,27 @@ impl Draw {
         catalog: &CatalogSnapshot,
         calls: impl IntoIterator<Item = (u32, u64)>,
     ) -> Map<GroupId, Self> {
-        let mut draws: Map<GroupId, Self> = Map::new();
+        let mut requests: Map<GroupId, Self> = Map::new();
         for (oid, count) in calls {
             let group = Self::group_of(catalog, oid);
-            let draw = draws.entry(group).or_default();
+            let draw = requests.entry(group).or_default();
             draw.calls.push((oid, count));
             draw.sequences
                 .extend(catalog.table_by_oid(oid).filter(|_| group != GroupId::ROWS).cloned());
         }
-        draws
+        requests
     }
 
     /// The requests that return values.
     pub fn returning(catalog: &CatalogSnapshot, unused: Vec<SequenceValues>) -> Map<GroupId, Self> {
-        let mut draws: Map<GroupId, Self> = Map::new();
+        let mut requests: Map<GroupId, Self> = Map::new();
         for values in unused {
-            draws.entry(Self::group_of(catalog, values.sequence)).or_default().unused.push(values);
+            requests
+                .entry(Self::group_of(catalog, values.sequence))
+                .or_default()
+                .unused
+                .push(values);
         }
-        draws
+        requests
     }
 }

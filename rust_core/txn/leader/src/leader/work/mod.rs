@@ -69,16 +69,17 @@ pub struct Fragment {
     pub overlay: Arc<Overlay>,
     /// Keys that a serializable transaction has read elsewhere than at this leader.
     pub reads: Vec<KeyRange>,
-    /// For a commit, the plain reads that exclusive locks of others must not have followed. For a cursor, its listing.
+    /// For a commit: the tables read without locks, which no other transaction may have locked exclusively
+    /// since. For a cursor: the time of its listing.
     pub unlocked_reads: Option<Arc<super::UnlockedReads>>,
     /// If the overlay was not sent, the revision of the copy that the leader must have.
-    pub known: Option<u64>,
+    pub overlay_revision: Option<u64>,
     /// The grant for rows that the transaction has locked without writing them, if any.
     pub grant: Option<Grant>,
     /// The session's pid, or 0 without a session.
     pub pid: u32,
     /// The session's advisory locks, if any. The request is refused if they were lost.
-    pub held: Option<Held>,
+    pub session_locks: Option<SessionLocks>,
     /// The lock timeout in milliseconds; 0 means no limit.
     pub lock_timeout_ms: u32,
     /// The amount of work that a worker does before it yields to other requests.
@@ -134,7 +135,7 @@ cbor::record!(Grant, 2);
 
 /// A session's session-level advisory locks. They belong to a separate transaction that writes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Held {
+pub struct SessionLocks {
     /// The group that has the locks. Only requests to it name them.
     pub group: GroupId,
     /// The transaction that owns the locks.
@@ -158,7 +159,7 @@ pub enum Level {
     Serializable,
 }
 
-/// The fate of a transaction at the end of a statement.
+/// What happens to a transaction at the end of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finish {
     /// The transaction commits.
@@ -181,10 +182,10 @@ impl Fragment {
             overlay: Arc::default(),
             reads: Vec::new(),
             unlocked_reads: None,
-            known: None,
+            overlay_revision: None,
             grant: None,
             pid: 0,
-            held: None,
+            session_locks: None,
             lock_timeout_ms: 0,
             budget: StepBudget::WORKER,
             catalog_version,
@@ -216,7 +217,7 @@ pub enum Work {
     Commit(Vec<BoundTable>),
     /// An operation on advisory locks.
     Advisory(Advisory),
-    /// Lists lock holders and waiters, each as its key and an encoded `Shown`.
+    /// Lists lock holders and waiters, each as its key and an encoded `ListedLock`.
     Locks,
     /// Asks whether the transaction, sent to the leader of this term, has committed.
     Ask(Term),
@@ -226,7 +227,7 @@ pub enum Work {
 
 /// A held or awaited lock in a listing. Converts to and from a `u64`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shown {
+pub struct ListedLock {
     /// The session's pid, or 0 without a session.
     pub pid: u32,
     /// The lock mode.
@@ -235,13 +236,13 @@ pub struct Shown {
     pub is_held: bool,
 }
 
-impl From<Shown> for u64 {
-    fn from(shown: Shown) -> Self {
+impl From<ListedLock> for u64 {
+    fn from(shown: ListedLock) -> Self {
         Self::from(shown.pid) << 8 | (shown.mode as Self) << 1 | Self::from(shown.is_held)
     }
 }
 
-impl From<u64> for Shown {
+impl From<u64> for ListedLock {
     fn from(number: u64) -> Self {
         let mode = Mode::ALL.into_iter().find(|mode| *mode as u64 == number >> 1 & 0x7F);
         Self {
@@ -256,12 +257,12 @@ impl From<u64> for Shown {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Advisory {
     /// The session's other transaction, whose locks do not conflict with this one's.
-    pub beside: Option<TxnId>,
+    pub sibling_txn: Option<TxnId>,
     /// The operation to perform.
     pub ask: AdvisoryAsk,
 }
 
-/// An operation on advisory locks, which are identified by their full keys.
+/// An operation on advisory locks, which are identified by their storage keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AdvisoryAsk {
     /// Takes a lock. Without `waits`, a count of 0 in the reply means that the lock is held by others.
@@ -290,27 +291,28 @@ pub struct Query {
     /// The context in which expressions are evaluated.
     pub eval: EvalContext,
     /// Whether foreign key checks may be deferred to the commit. Set by the leader.
-    pub defers: bool,
-    /// The values of sequences that the gateway has drawn for it, from another group.
+    pub defers_checks: bool,
+    /// The sequence values that the gateway has obtained for the query from another group.
     pub values: Vec<SequenceValues>,
     /// Set if the query builds indexes of this descriptor, which is not written yet.
-    pub built: Option<Arc<Table>>,
-    /// The tables that its transaction has read before. Exclusive locks of others must not have followed.
+    pub indexed_table: Option<Arc<Table>>,
+    /// The tables that the query's transaction has read before. No other transaction may have locked them
+    /// exclusively since.
     pub repeated_reads: super::RepeatedReads,
-    /// Whether a session thread of this node has found that it is not short.
+    /// Whether a session thread of this node has found that the query is too long to run inline.
     pub needs_worker: bool,
 }
 
 impl Query {
-    /// A query for which no values are drawn yet.
+    /// A query for which no sequence values are allocated yet.
     pub fn new(call: Call, eval: EvalContext, is_point: bool) -> Self {
         Self {
             is_point,
             call,
             eval,
-            defers: false,
+            defers_checks: false,
             values: Vec::new(),
-            built: None,
+            indexed_table: None,
             repeated_reads: super::RepeatedReads::default(),
             needs_worker: false,
         }

@@ -1,7 +1,7 @@
 //! The leader's replies: result rows, final outcomes, and the state that an open transaction keeps.
 
 use phantom_base::{Error, NodeId, Timestamp};
-use phantom_mvcc::Own;
+use phantom_mvcc::BufferedRow;
 use phantom_types::{Batch, SideEffects};
 
 use super::{Grant, ShardReply};
@@ -67,8 +67,8 @@ pub struct UncommittedResult {
     pub count: u64,
     /// The read timestamp. If the transaction uses one snapshot, later statements read there too.
     pub read_ts: Timestamp,
-    /// The writes for the gateway to buffer, by full key.
-    pub writes: Vec<(Vec<u8>, Own)>,
+    /// The writes for the gateway to buffer, by storage key.
+    pub writes: Vec<(Vec<u8>, BufferedRow)>,
     /// The grant, if the statement locked rows without writing them, or wrote intents.
     pub grant: Option<Grant>,
     /// The timestamps of the statement's intents, ascending.

@@ -8,13 +8,13 @@ use phantom_groups::entry::{BoundTable, TxnId};
 use phantom_ir::bound::WaitPolicy;
 use phantom_mvcc::changes::{ChangePage, ChangeRead};
 use phantom_mvcc::run::Run;
-use phantom_mvcc::{COVERED, Mode, Own};
+use phantom_mvcc::{BufferedRow, COVERED, Mode};
 use phantom_types::SequenceValues;
 
 use super::{Grant, SortedRows};
 use crate::leader::transactions::locks::mode_of_write;
 
-/// Whole keys from the first, included, to the second, excluded.
+/// Storage keys from the first, included, to the second, excluded.
 pub type KeyRange = (Vec<u8>, Vec<u8>);
 
 /// A request to one of several groups.
@@ -117,7 +117,7 @@ pub struct RowPage {
 /// A row of a page.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PageRow {
-    /// Its whole key.
+    /// The row's storage key.
     #[cbor(n(0), with = "field")]
     pub key: Vec<u8>,
     /// Its bytes.
@@ -142,8 +142,8 @@ impl PageRow {
 pub struct Apply {
     /// The tables that the statement was bound to, as far as this group has their schema keys.
     pub tables: Vec<BoundTable>,
-    /// The rows to write, by whole key, with the modes of their locks.
-    pub writes: Vec<(Vec<u8>, Own, Mode)>,
+    /// The rows to write, by storage key, with the modes of their locks.
+    pub writes: Vec<(Vec<u8>, BufferedRow, Mode)>,
     /// The rows to lock only.
     pub locks: Vec<RowLock>,
     /// The table that the error of NOWAIT names.
@@ -159,7 +159,7 @@ pub struct Apply {
 /// A row that a statement locks without writing it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RowLock {
-    /// Its whole key.
+    /// The row's storage key.
     #[cbor(n(0), with = "field")]
     pub key: Vec<u8>,
     /// The version that the statement saw; `None` accepts any row.
@@ -170,7 +170,7 @@ pub struct RowLock {
     pub mode: Mode,
     /// The action to take if another transaction holds the lock.
     #[n(3)]
-    pub taken: WaitPolicy,
+    pub wait_policy: WaitPolicy,
 }
 
 cbor::record!(RowLock, 4);
@@ -307,7 +307,7 @@ pub enum ShardReply {
     Page(Box<RowPage>),
     /// The bytes of a range.
     Size(u64),
-    /// Whole keys that split a range.
+    /// Storage keys that split a range.
     Split(Vec<Vec<u8>>),
     /// A page of changes.
     Changes(Box<ChangePage>),
@@ -340,10 +340,10 @@ cbor::record!(LockWait, 6);
 
 impl Apply {
     /// Turns a transaction's buffered rows into intents, under the locks that its commit would take.
-    pub fn of_buffered(tables: Vec<BoundTable>, rows: Vec<(Vec<u8>, Own)>) -> Self {
-        let with_mode = |(key, own): (Vec<u8>, Own)| {
-            let mode = mode_of_write(own.seen > Timestamp::MIN, own.row.is_some());
-            (key, own, mode)
+    pub fn of_buffered(tables: Vec<BoundTable>, rows: Vec<(Vec<u8>, BufferedRow)>) -> Self {
+        let with_mode = |(key, write): (Vec<u8>, BufferedRow)| {
+            let mode = mode_of_write(write.seen > Timestamp::MIN, write.row.is_some());
+            (key, write, mode)
         };
         Self {
             tables,
@@ -355,14 +355,14 @@ impl Apply {
 
     /// The keys that it locks and compares, with their modes: writes first.
     pub fn compared(&self) -> impl Iterator<Item = (&Vec<u8>, Mode)> {
-        let writes = self.writes.iter().filter(|(_, own, _)| own.seen != COVERED);
+        let writes = self.writes.iter().filter(|(_, write, _)| write.seen != COVERED);
         let writes = writes.map(|(key, _, mode)| (key, *mode));
         writes.chain(self.locks.iter().map(|lock| (&lock.key, lock.mode)))
     }
 
     /// The bytes of its rows and keys.
     pub fn size_bytes(&self) -> usize {
-        let writes = self.writes.iter().map(|(key, own, _)| own.size_bytes(key));
+        let writes = self.writes.iter().map(|(key, write, _)| write.size_bytes(key));
         let inserts = self.inserts.as_deref().map(SortedRows::size_bytes);
         writes.chain(inserts).chain(self.locks.iter().map(RowLock::size_bytes)).sum()
     }

@@ -1,4 +1,4 @@
-//! The new rows of a bulk load, packed into one buffer and sorted by whole key.
+//! The new rows of a bulk load, packed into one buffer and sorted by storage key.
 
 use minicbor::{Decode, Encode};
 use phantom_base::Timestamp;
@@ -11,7 +11,7 @@ const ENTRY_OVERHEAD_BYTES: usize = 12 + 8 + 1;
 /// A row or an index entry to insert.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NewRow<'a> {
-    /// Its whole key.
+    /// The row's storage key.
     pub key: &'a [u8],
     /// Its bytes.
     pub row: &'a [u8],
@@ -31,7 +31,7 @@ impl NewRow<'_> {
     }
 }
 
-/// The place of a key, which its row follows.
+/// The position of a key in the buffer. The key's row follows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 struct Slot {
     #[n(0)]
@@ -55,7 +55,7 @@ impl Slot {
     }
 }
 
-/// New rows in the order of their whole keys.
+/// New rows in the order of their storage keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct SortedRows {
     #[cbor(n(0), with = "minicbor::bytes")]

@@ -2,14 +2,16 @@
 
 use phantom_base::golden::assert_golden;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, LogIndex, NodeId, Place, Severity, Term, Timestamp, sqlstate};
+use phantom_base::{
+    Error, GroupId, LogIndex, NodeId, Severity, SourceLocation, Term, Timestamp, sqlstate,
+};
 use phantom_catalog::{Database, Table};
 use phantom_functions::catalog::{built_in_view, default_format};
 use phantom_groups::entry::BoundTable;
 use phantom_ir::bound::WaitPolicy;
 use phantom_mvcc::changes::{ChangePage, ChangeRead};
 use phantom_mvcc::run::Run;
-use phantom_mvcc::{Mode, Overlay, Own};
+use phantom_mvcc::{BufferedRow, Mode, Overlay};
 use phantom_types::vector::SearchSettings;
 use phantom_types::{
     BytesOutput, DateOrder, DateOutput, EvalContext, IntervalOutput, Locales, Notification,
@@ -34,7 +36,7 @@ fn tables() -> Vec<BoundTable> {
 }
 
 fn repeated_reads() -> RepeatedReads {
-    RepeatedReads { again: vec![(1, 2)], earlier: vec![], tables: vec![3] }
+    RepeatedReads { reused: vec![(1, 2)], earlier: vec![], tables: vec![3] }
 }
 
 fn error() -> Error {
@@ -47,13 +49,13 @@ fn error() -> Error {
     fields.column = "c".into();
     fields.data_type = "y".into();
     fields.constraint = "k".into();
-    fields.place = Place::default();
+    fields.place = SourceLocation::default();
     Error::from_fields(fields)
 }
 
 fn errors() -> Vec<Error> {
     let mut placed = (*error()).clone();
-    placed.place = Place { file: "f".into(), line: 4, routine: "".into() };
+    placed.place = SourceLocation { file: "f".into(), line: 4, routine: "".into() };
     let placed = Error::from_fields(placed);
     let severities = [Severity::Info, Severity::Notice, Severity::Warning, Severity::Fatal];
     let mut errors: Vec<_> = severities.map(|severity| error().with_severity(severity)).into();
@@ -80,7 +82,7 @@ fn eval(format: SessionFormat) -> EvalContext {
         database: Database::first_name(),
         server_version: phantom_settings::version_text(),
         meter: phantom_memory::Meter::default(),
-        draws: phantom_types::VolatileState::default(),
+        volatile_state: phantom_types::VolatileState::default(),
     }
 }
 
@@ -101,8 +103,8 @@ fn formats() -> Vec<SessionFormat> {
             interval_output: IntervalOutput::SqlStandard,
             ..plain()
         },
-        SessionFormat { names: names().along(Some(["s".to_owned()].into())), ..plain() },
-        SessionFormat { names: names().asked_by(Some(10)), ..plain() },
+        SessionFormat { names: names().with_search_path(Some(["s".to_owned()].into())), ..plain() },
+        SessionFormat { names: names().with_role(Some(10)), ..plain() },
         SessionFormat { names: names().in_database(Some(11)), ..plain() },
         SessionFormat {
             hnsw,
@@ -130,7 +132,7 @@ fn queries() -> Vec<Work> {
         },
         Query { values: sequence_values(), ..plain() },
         Query { repeated_reads: repeated_reads(), ..plain() },
-        Query { built: Some(Arc::new(Table::default())), ..plain() },
+        Query { indexed_table: Some(Arc::new(Table::default())), ..plain() },
     ];
     queries.extend(formats().into_iter().map(query));
     queries.into_iter().map(|query| Work::Query(Box::new(query))).collect()
@@ -148,7 +150,7 @@ fn rows_and_locks() -> Vec<Work> {
     ];
     let spans =
         vec![RowSpan { relation: 9, key: None }, RowSpan { relation: 9, key: Some(vec![1]) }];
-    let advisory = |beside, ask| Work::Advisory(Advisory { beside, ask });
+    let advisory = |beside, ask| Work::Advisory(Advisory { sibling_txn: beside, ask });
     let table_step = |step| {
         advisory(
             None,
@@ -197,11 +199,11 @@ fn applies() -> Vec<ShardWork> {
         key: vec![4],
         version: (taken == WaitPolicy::Wait).then_some(AT),
         mode: Mode::KeyShare,
-        taken,
+        wait_policy: taken,
     };
     let full = Apply {
         tables: tables(),
-        writes: vec![(vec![1], Own { row: Some([2].into()), seen: AT }, Mode::Update)],
+        writes: vec![(vec![1], BufferedRow { row: Some([2].into()), seen: AT }, Mode::Update)],
         locks: [WaitPolicy::Pass, WaitPolicy::Wait, WaitPolicy::Skip, WaitPolicy::Fail]
             .map(lock)
             .into(),
@@ -288,12 +290,15 @@ fn transaction_states() -> Vec<Fragment> {
             overlay: overlay.into(),
             ..plain()
         },
-        Fragment { level: Level::RepeatableRead, known: Some(2), pid: 7, ..plain() },
+        Fragment { level: Level::RepeatableRead, overlay_revision: Some(2), pid: 7, ..plain() },
         Fragment { finish: Finish::Keep, ..plain() },
         Fragment { lock_timeout_ms: 5, ..plain() },
         Fragment { grant: Some(GRANT), ..plain() },
         Fragment { intents: [5, 6].into(), ..plain() },
-        Fragment { held: Some(Held { group: GROUP, txn: [4; 16], grant: GRANT }), ..plain() },
+        Fragment {
+            session_locks: Some(SessionLocks { group: GROUP, txn: [4; 16], grant: GRANT }),
+            ..plain()
+        },
         Fragment { pid: 7, ..plain() },
         Fragment { in_term: Term(4), ..plain() },
         Fragment { visit: Visit::First, ..plain() },
@@ -353,13 +358,13 @@ fn shard_replies() -> Vec<ShardReply> {
 #[test]
 fn replies_keep_their_bytes() {
     let writes = vec![
-        (vec![1], Own { row: Some([2].into()), seen: AT }),
-        (vec![3], Own { row: None, seen: AT }),
+        (vec![1], BufferedRow { row: Some([2].into()), seen: AT }),
+        (vec![3], BufferedRow { row: None, seen: AT }),
     ];
     let open = UncommittedResult { count: 2, read_ts: AT, writes, grant: None, intents: vec![] };
     let granted = UncommittedResult { grant: Some(GRANT), ..open.clone() };
     let effects =
-        SideEffects { drawn: vec![(7, -2)], set: vec![(8, 9, true)], ..SideEffects::default() };
+        SideEffects { allocated: vec![(7, -2)], set: vec![(8, 9, true)], ..SideEffects::default() };
     let notifications = vec![Notification::new("c", "p").unwrap()];
     let event = |old, new| RowEvent { table: 7, old, new };
     let events = vec![event(None, Some(vec![1])), event(Some(vec![2]), None)];

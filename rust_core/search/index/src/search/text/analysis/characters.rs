@@ -25,7 +25,8 @@ pub(super) enum CharFilter {
     Squeeze { pattern: Pattern },
 }
 
-/// A text, and for each replacement its range there and in the text before.
+/// A rewritten text. Each edit has the range of a replacement in this text, and the range that it replaced in
+/// the previous text.
 #[derive(Default)]
 struct Rewritten {
     text: String,
@@ -35,7 +36,10 @@ struct Rewritten {
 fn code_point(reference: &str) -> Option<char> {
     let digits = reference.strip_prefix("&#")?.strip_suffix(';')?;
     let hex = digits.strip_prefix(['x', 'X']);
-    char::from_u32(hex.map_or_else(|| digits.parse(), |it| u32::from_str_radix(it, 16)).ok()?)
+    char::from_u32(
+        hex.map_or_else(|| digits.parse(), |hex_digits| u32::from_str_radix(hex_digits, 16))
+            .ok()?,
+    )
 }
 
 impl CharFilter {
@@ -55,21 +59,25 @@ impl CharFilter {
     fn apply(&self, text: &str) -> Result<Rewritten> {
         let (mut out, mut copied) = (Rewritten::default(), 0);
         for groups in self.pattern().0.captures_iter(text) {
-            let Some(old) = groups.get_match().map(|it| it.range()) else { continue };
+            let Some(old) = groups.get_match().map(|span| span.range()) else { continue };
             out.text.push_str(&text[copied..old.start]);
-            let (start, found) = (out.text.len(), &text[old.clone()]);
+            let (start, matched) = (out.text.len(), &text[old.clone()]);
             match self {
                 Self::Replace { replacement, .. } => {
                     groups.interpolate_string_into(text, replacement, &mut out.text);
                 }
                 Self::Table { table, .. } => {
-                    out.text.push_str(table.get(found).map_or(found, String::as_str));
+                    out.text.push_str(table.get(matched).map_or(matched, String::as_str));
                 }
                 Self::Squeeze { .. } => {
                     let mut last = None;
-                    out.text.extend(found.chars().filter(|it| last.replace(*it) != Some(*it)));
+                    out.text.extend(
+                        matched
+                            .chars()
+                            .filter(|character| last.replace(*character) != Some(*character)),
+                    );
                 }
-                Self::CodePoints { .. } => out.text.push(code_point(found).unwrap_or('\u{FFFD}')),
+                Self::CodePoints { .. } => out.text.push(code_point(matched).unwrap_or('\u{FFFD}')),
             }
             if out.text.len() > TEXT_BYTES_MAX {
                 return Err(bad_request(format!(
@@ -107,7 +115,7 @@ pub(super) fn split(
 ) -> Result<Vec<Token<'static>>> {
     let mut steps: Vec<Rewritten> = Vec::new();
     for filter in filters {
-        let step = filter.apply(steps.last().map_or(text, |it| &it.text))?;
+        let step = filter.apply(steps.last().map_or(text, |previous| &previous.text))?;
         if let Some(before) = steps.last_mut() {
             before.text = String::new();
         }
@@ -122,7 +130,7 @@ pub(super) fn split(
         token
     };
     Ok(tokenizer
-        .split(steps.last().map_or(text, |it| &it.text))?
+        .split(steps.last().map_or(text, |last| &last.text))?
         .into_iter()
         .map(restore)
         .collect())

@@ -114,10 +114,10 @@ fn filtered(filter: &mut TextAnalyzer, term: &str) -> Option<String> {
 }
 
 /// Small Greek letters with an iota below stay as they are, because their capitals have two characters.
-fn uppercase(it: char) -> char {
-    match u32::from(it) {
-        0x1F80..=0x1FA7 | 0x1FB3 | 0x1FC3 | 0x1FF3 => it,
-        _ => simple_uppercase(it),
+fn uppercase(letter: char) -> char {
+    match u32::from(letter) {
+        0x1F80..=0x1FA7 | 0x1FB3 | 0x1FC3 | 0x1FF3 => letter,
+        _ => simple_uppercase(letter),
     }
 }
 
@@ -167,7 +167,7 @@ impl Filter {
             }
             Self::Stem(stemmer) => {
                 let mut stemmer = stemmer.clone();
-                for token in tokens.iter_mut().filter(|it| !it.is_protected) {
+                for token in tokens.iter_mut().filter(|token| !token.is_protected) {
                     token.text = filtered(&mut stemmer, &token.text).unwrap_or_default().into();
                 }
                 return Ok(tokens);
@@ -187,10 +187,10 @@ impl Filter {
                 let mut folder = folder.clone();
                 for token in tokens {
                     let text = (!token.text.is_ascii()).then(|| filtered(&mut folder, &token.text));
-                    let changed = text.flatten().filter(|it| *it != token.text);
+                    let changed = text.flatten().filter(|folded| *folded != token.text);
                     let is_kept = changed.is_none() || *keeps_original;
-                    changed.map_or(Ok(()), |it| out.push(token.with_text(it)))?;
-                    is_kept.then_some(token).map_or(Ok(()), |it| out.push(it))?;
+                    changed.map_or(Ok(()), |folded| out.push(token.with_text(folded)))?;
+                    is_kept.then_some(token).map_or(Ok(()), |original| out.push(original))?;
                 }
             }
             Self::Grams(grams, keeps_original) => {
@@ -226,7 +226,7 @@ impl Simple {
                 None
             }
             Self::Lowercase => {
-                let may_change = |it: u8| it.is_ascii_uppercase() || !it.is_ascii();
+                let may_change = |byte: u8| byte.is_ascii_uppercase() || !byte.is_ascii();
                 text.bytes().any(may_change).then(|| lower(text))
             }
             Self::Uppercase => Some(text.chars().map(uppercase).collect()),
@@ -236,11 +236,12 @@ impl Simple {
             Self::Porter => (!token.is_protected).then(|| porter::stem(text)),
             Self::Possessive => {
                 let stem =
-                    text.strip_suffix(['s', 'S']).and_then(|it| it.strip_suffix(APOSTROPHES));
+                    text.strip_suffix(['s', 'S']).and_then(|rest| rest.strip_suffix(APOSTROPHES));
                 stem.map(str::to_owned)
             }
             Self::Elision { articles } => {
-                let parts = text.split_once(APOSTROPHES).filter(|it| articles.contains(it.0));
+                let parts =
+                    text.split_once(APOSTROPHES).filter(|(article, _)| articles.contains(article));
                 parts.map(|(_, word)| word.to_owned())
             }
         };

@@ -168,7 +168,7 @@ impl Analyzer {
         } else {
             characters::split(&self.char_filters, &self.tokenizer, text)?
         };
-        let positions = tokens.last().map_or(0, |it| it.position + 1);
+        let positions = tokens.last().map_or(0, |token| token.position + 1);
         let extent = Extent { positions, bytes: text.len() as u32 };
         self.filters.iter().try_fold(tokens, |tokens, filter| filter.apply(tokens, extent))
     }
@@ -253,7 +253,10 @@ mod tests {
         let shown = |name: &str| {
             let analyzer = Analyzer::new(&name.into()).unwrap();
             let tokens = analyzer.tokens("The 2 QUICK Brown-Foxes' bone's").unwrap().into_iter();
-            tokens.map(|it| format!("{}:{}", it.position, it.text)).collect::<Vec<_>>().join(" ")
+            tokens
+                .map(|token| format!("{}:{}", token.position, token.text))
+                .collect::<Vec<_>>()
+                .join(" ")
         };
         assert_eq!(shown("standard"), "0:the 1:2 2:quick 3:brown 4:foxes 5:bone's");
         assert_eq!(shown("simple"), "0:the 1:quick 2:brown 3:foxes 4:bone 5:s");

@@ -18,7 +18,7 @@ const LAST_SUFFIXES: [&str; 19] = [
     "ism", "ate", "iti", "ous", "ive", "ize",
 ];
 
-/// For each letter, whether it is a vowel. A `y` is one behind a consonant.
+/// For each letter, whether it is a vowel. A `y` is a vowel after a consonant.
 fn vowels(word: &str) -> impl Iterator<Item = bool> {
     word.chars().scan(true, |is_vowel, letter| {
         *is_vowel = "aeiou".contains(letter) || letter == 'y' && !*is_vowel;
@@ -57,13 +57,16 @@ fn strip_inflection(word: &mut String) {
         return;
     }
     let stem = word.strip_suffix("ed").or_else(|| word.strip_suffix("ing"));
-    let Some(length) = stem.filter(|it| vowels(it).any(|it| it)).map(str::len) else { return };
+    let Some(length) = stem.filter(|stem| vowels(stem).any(|is_vowel| is_vowel)).map(str::len)
+    else {
+        return;
+    };
     word.truncate(length);
     if ends_doubled(word) {
         if !word.ends_with(['l', 's', 'z']) {
             word.pop();
         }
-    } else if ["at", "bl", "iz"].iter().any(|it| word.ends_with(it))
+    } else if ["at", "bl", "iz"].iter().any(|ending| word.ends_with(ending))
         || measure(word) == 1 && is_short(word)
     {
         word.push('e');
@@ -77,7 +80,7 @@ pub(super) fn stem(word: &str) -> String {
         return word;
     }
     strip_inflection(&mut word);
-    if word.strip_suffix('y').is_some_and(|stem| vowels(stem).any(|it| it)) {
+    if word.strip_suffix('y').is_some_and(|stem| vowels(stem).any(|is_vowel| is_vowel)) {
         word.replace_range(word.len() - 1.., "i");
     }
     for table in [&DOUBLE_SUFFIXES[..], &SUFFIXES] {
@@ -86,13 +89,13 @@ pub(super) fn stem(word: &str) -> String {
             word.replace_range(length.., new);
         }
     }
-    if let Some(suffix) = LAST_SUFFIXES.into_iter().find(|it| word.ends_with(it)) {
+    if let Some(suffix) = LAST_SUFFIXES.into_iter().find(|ending| word.ends_with(ending)) {
         let stem = &word[..word.len() - suffix.len()];
         if measure(stem) > 1 && (suffix != "ion" || stem.ends_with(['s', 't'])) {
             word.truncate(stem.len());
         }
     }
-    if word.strip_suffix('e').is_some_and(|it| measure(it) > usize::from(is_short(it))) {
+    if word.strip_suffix('e').is_some_and(|stem| measure(stem) > usize::from(is_short(stem))) {
         word.pop();
     }
     if word.ends_with("ll") && measure(&word) > 1 {

@@ -7,7 +7,7 @@ use super::{Extent, Token, Tokens};
 
 #[derive(Deserialize)]
 pub(super) struct Shingles {
-    /// The fewest and the most words of one.
+    /// The fewest and the most words of a shingle.
     min: usize,
     max: usize,
     separator: String,
@@ -34,7 +34,7 @@ impl Shingles {
         let keeps_words = self.keeps_words || self.keeps_few_words && words.len() < self.min;
         let mut out = Tokens::default();
         for (at, first) in words.iter().enumerate() {
-            let position = out.all.last().map_or(0, |it| it.position + 1);
+            let position = out.all.last().map_or(0, |token| token.position + 1);
             let mut text = String::new();
             let mut has_token = false;
             let count_before = out.all.len();

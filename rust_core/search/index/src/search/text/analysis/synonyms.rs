@@ -28,7 +28,7 @@ fn wording(text: &str, analyzer: &Analyzer) -> Result<Wording> {
             "the synonym [{text}] must be analyzed to between 1 and {WORDS_MAX} consecutive words"
         )));
     }
-    Ok(tokens.into_iter().map(|it| it.text.into_owned()).collect())
+    Ok(tokens.into_iter().map(|token| token.text.into_owned()).collect())
 }
 
 impl Synonyms {
@@ -37,19 +37,19 @@ impl Synonyms {
     pub fn new(rules: &[Rule], before: &Analyzer, is_lenient: bool) -> Result<Self> {
         let wordings = |texts: &[String]| {
             let all = texts.iter().map(|text| wording(text, before));
-            all.filter(|it| it.is_ok() || !is_lenient).collect::<Result<Vec<_>>>()
+            all.filter(|result| result.is_ok() || !is_lenient).collect::<Result<Vec<_>>>()
         };
         let mut all = Map::<_, Map<_, Vec<_>>>::new();
         for (from, to) in rules {
             let to = wordings(to)?;
             for passage in wordings(from)?.into_iter().filter(|_| !to.is_empty()) {
                 let word = passage[0].clone();
-                let known = all.entry(word.clone()).or_default().entry(passage).or_default();
+                let replacements = all.entry(word.clone()).or_default().entry(passage).or_default();
                 for wording in &to {
-                    if !known.contains(wording) {
-                        known.push(wording.clone());
+                    if !replacements.contains(wording) {
+                        replacements.push(wording.clone());
                     }
-                    if known.len() > WORDINGS_MAX {
+                    if replacements.len() > WORDINGS_MAX {
                         return Err(bad_request(format!(
                             "[{word}] has over {WORDINGS_MAX} synonyms"
                         )));
@@ -67,7 +67,7 @@ impl Synonyms {
             passage.len() <= tokens.len()
                 && pairs.all(|((word, token), at)| *word == token.text && token.position == at)
         };
-        // A passage sorts behind its own beginnings.
+        // A passage sorts after its own prefixes, so the last match is the longest.
         self.0.get(&*tokens[0].text)?.iter().rev().find(|(passage, _)| is_here(passage))
     }
 
@@ -79,14 +79,15 @@ impl Synonyms {
                 rest = &rest[1..];
                 continue;
             };
-            let (found, after) = rest.split_at(passage.len());
-            let has_branches = found.len() > 1 || wordings.iter().any(|it| it.len() > 1);
+            let (matched, after) = rest.split_at(passage.len());
+            let has_branches =
+                matched.len() > 1 || wordings.iter().any(|wording| wording.len() > 1);
             for (wording, number) in wordings.iter().zip(0..) {
-                let branch = Branch { first: first.position, width: found.len() as u16, number };
+                let branch = Branch { first: first.position, width: matched.len() as u16, number };
                 for (at, word) in wording.iter().enumerate() {
-                    let mut token = found[at.min(found.len() - 1)].with_text(word.clone());
+                    let mut token = matched[at.min(matched.len() - 1)].with_text(word.clone());
                     if at + 1 == wording.len() {
-                        token.end = found[found.len() - 1].end;
+                        token.end = matched[matched.len() - 1].end;
                     }
                     token.position = first.position + at as u32;
                     token.branch = has_branches.then_some(branch).or(token.branch);

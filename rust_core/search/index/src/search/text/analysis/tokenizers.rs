@@ -55,32 +55,36 @@ impl Grams {
     pub fn of(self, word: &str) -> impl Iterator<Item = Range<usize>> {
         let starts = word.char_indices().take(if self.is_edge { 1 } else { usize::MAX });
         starts.flat_map(move |(start, _)| {
-            let ends = word[start..].char_indices().map(move |(at, it)| start + at + it.len_utf8());
+            let ends = word[start..]
+                .char_indices()
+                .map(move |(at, character)| start + at + character.len_utf8());
             ends.take(self.max).skip(self.min.get() - 1).map(move |end| start..end)
         })
     }
 }
 
 /// Java's definition, which leaves out the spaces that forbid a line break.
-fn is_space(it: char) -> bool {
-    it.is_whitespace() && !matches!(it, '\u{85}' | '\u{A0}' | '\u{2007}' | '\u{202F}')
-        || matches!(it, '\u{1C}'..='\u{1F}')
+fn is_space(character: char) -> bool {
+    character.is_whitespace() && !matches!(character, '\u{85}' | '\u{A0}' | '\u{2007}' | '\u{202F}')
+        || matches!(character, '\u{1C}'..='\u{1F}')
 }
 
 /// Thai, Lao, Myanmar and Khmer have no spaces between words. Lucene keeps a run of their letters whole.
-fn is_unspaced(it: char) -> bool {
-    matches!(it, '\u{E00}'..='\u{EFF}' | '\u{1000}'..='\u{109F}' | '\u{1780}'..='\u{17FF}')
-        && is_alphabetic(it)
+fn is_unspaced(character: char) -> bool {
+    matches!(character, '\u{E00}'..='\u{EFF}' | '\u{1000}'..='\u{109F}' | '\u{1780}'..='\u{17FF}')
+        && is_alphabetic(character)
 }
 
 /// Whether a segment with this character is a word: a letter, a digit or an emoji.
-fn makes_word(it: char) -> bool {
-    match it {
+fn makes_word(character: char) -> bool {
+    match character {
         '²' | '³' | '¹' | '¼'..='¾' | '\u{2070}'..='\u{2089}' | '\u{2150}'..='\u{215F}' => {
             false
         }
         '\u{2600}'..='\u{2712}' | '\u{1F000}'..='\u{1FAFF}' => true,
-        _ => is_alphanumeric(it) || !it.is_ascii() && "©®™⭐✔✨❌❤".contains(it),
+        _ => {
+            is_alphanumeric(character) || !character.is_ascii() && "©®™⭐✔✨❌❤".contains(character)
+        }
     }
 }
 
@@ -89,7 +93,8 @@ fn unicode_words(text: &str) -> Vec<Range<usize>> {
         return text.unicode_word_indices().map(|(at, word)| at..at + word.len()).collect();
     }
     let (mut words, mut run_end) = (Vec::<Range<usize>>::new(), None);
-    for (at, word) in text.split_word_bound_indices().filter(|it| it.1.contains(makes_word)) {
+    for (at, word) in text.split_word_bound_indices().filter(|(_, word)| word.contains(makes_word))
+    {
         let (end, is_run) = (at + word.len(), word.starts_with(is_unspaced));
         match words.last_mut().filter(|_| is_run && run_end == Some(at)) {
             Some(last) => last.end = end,
@@ -103,16 +108,20 @@ fn unicode_words(text: &str) -> Vec<Range<usize>> {
 /// The ranges between some separators.
 fn between(separators: impl Iterator<Item = Range<usize>>, length: usize) -> Vec<Range<usize>> {
     let mut start = 0;
-    let before = |it: Range<usize>| std::mem::replace(&mut start, it.end)..it.start;
+    let before =
+        |separator: Range<usize>| std::mem::replace(&mut start, separator.end)..separator.start;
     separators
         .chain(std::iter::once(length..length))
         .map(before)
-        .filter(|it| !it.is_empty())
+        .filter(|range| !range.is_empty())
         .collect()
 }
 
 fn split_at(text: &str, separates: fn(char) -> bool) -> Vec<Range<usize>> {
-    between(text.match_indices(separates).map(|(at, it)| at..at + it.len()), text.len())
+    between(
+        text.match_indices(separates).map(|(at, separator)| at..at + separator.len()),
+        text.len(),
+    )
 }
 
 impl Tokenizer {
@@ -127,15 +136,17 @@ impl Tokenizer {
         let (words, length_max) = match self {
             Self::Standard { length_max } => (unicode_words(text), length_max.get()),
             Self::Letter { length_max } => {
-                (split_at(text, |it| !is_alphabetic(it)), length_max.get())
+                (split_at(text, |character| !is_alphabetic(character)), length_max.get())
             }
             Self::Whitespace { length_max } => (split_at(text, is_space), length_max.get()),
-            Self::Pattern { pattern, group: None } => {
-                (between(pattern.0.find_iter(text).map(|it| it.range()), text.len()), usize::MAX)
-            }
+            Self::Pattern { pattern, group: None } => (
+                between(pattern.0.find_iter(text).map(|separator| separator.range()), text.len()),
+                usize::MAX,
+            ),
             Self::Pattern { pattern, group: Some(group) } => {
-                let groups = pattern.0.captures_iter(text).filter_map(|it| it.get_group(*group));
-                (groups.map(|it| it.range()).collect(), usize::MAX)
+                let groups =
+                    pattern.0.captures_iter(text).filter_map(|captures| captures.get_group(*group));
+                (groups.map(|span| span.range()).collect(), usize::MAX)
             }
             Self::Keyword {} => return out.push_part(text, 0, text.len()).map(|()| out.all),
             Self::Grams { words, grams } => {

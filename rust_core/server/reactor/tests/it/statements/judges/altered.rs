@@ -126,9 +126,9 @@ impl Altered {
             self.lost(asked);
             // The result type that Parse reported had changed by the time of Execute.
             let is_other = matches!(asked, Asked::Scan(_)) && error.1 == OTHER_COLUMNS;
-            let is_nothing =
+            let is_empty_election =
                 is_other || error.0 == DEADLOCK || failure(asked, error) == Failure::Nothing;
-            return Some(if is_nothing { Failure::Nothing } else { Failure::Unknown });
+            return Some(if is_empty_election { Failure::Nothing } else { Failure::Unknown });
         }
         match asked {
             Asked::Change(part, comes) => {

@@ -214,8 +214,9 @@ impl Bank {
                 None
             }
             Some(error) => {
-                let is_nothing = error.0 == DEADLOCK;
-                let failure = if is_nothing { Failure::Nothing } else { failure(asked, error) };
+                let is_empty_election = error.0 == DEADLOCK;
+                let failure =
+                    if is_empty_election { Failure::Nothing } else { failure(asked, error) };
                 if failure == Failure::Nothing {
                     self.undone.insert(*last);
                 }

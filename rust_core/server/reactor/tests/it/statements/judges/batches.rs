@@ -173,7 +173,7 @@ impl Batches {
         // A concurrent removal may be visible.
         let stays = |number: &&u64| self.drawn[*number].fate == Fate::There;
         let lost: Vec<_> =
-            there.iter().filter(stays).filter(|it| !found.contains_key(it)).collect();
+            there.iter().filter(stays).filter(|key| !found.contains_key(key)).collect();
         assert!(lost.is_empty(), "batches {lost:?} are there, and were not found");
     }
 

@@ -129,7 +129,9 @@ pub fn first_wrong(events: &[Event]) -> Option<Vec<Event>> {
     }
     let until = |end: u64| -> Vec<Event> {
         let began = events.iter().filter(|event| event.began <= end);
-        began.map(|it| Event { ended: it.ended.filter(|(at, _)| *at <= end), ..*it }).collect()
+        began
+            .map(|event| Event { ended: event.ended.filter(|(at, _)| *at <= end), ..*event })
+            .collect()
     };
     let mut ends: Vec<u64> =
         events.iter().filter_map(|event| event.ended).map(|(at, _)| at).collect();
@@ -195,7 +197,7 @@ mod tests {
         ];
         for (anomaly, events) in histories {
             assert!(!is_linearizable(&events), "{anomaly}");
-            assert_eq!(first_wrong(&events).map(|it| it.len() <= events.len()), Some(true));
+            assert_eq!(first_wrong(&events).map(|prefix| prefix.len() <= events.len()), Some(true));
         }
     }
 
@@ -289,7 +291,7 @@ mod tests {
             let at = random.below(6) as usize;
             if let Some((_, response)) = &mut events[at].ended {
                 *response = match *response {
-                    Response::Done(it) => Response::Done(!it),
+                    Response::Done(succeeded) => Response::Done(!succeeded),
                     Response::Value(_) => Response::Value(Some(1 + random.below(3))),
                 };
             }

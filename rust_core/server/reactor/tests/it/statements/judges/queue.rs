@@ -81,15 +81,16 @@ impl Queue {
     /// Records a transaction's answer. Returns the kind of failure, if a fault made it fail.
     pub fn end(&mut self, asked: &Asked, answer: &Answer) -> Option<Failure> {
         if let Some(error) = &answer.error {
-            let is_nothing = error.0 == DEADLOCK || failure(asked, error) == Failure::Nothing;
+            let is_empty_election =
+                error.0 == DEADLOCK || failure(asked, error) == Failure::Nothing;
             match asked {
-                _ if !is_nothing => self.lost(asked),
+                _ if !is_empty_election => self.lost(asked),
                 Asked::Put(jobs) => {
                     self.jobs.extend(jobs.iter().map(|job| (*job, Fate::Undone)));
                 }
                 Asked::Take(_) | Asked::Peek => {}
             }
-            return Some(if is_nothing { Failure::Nothing } else { Failure::Unknown });
+            return Some(if is_empty_election { Failure::Nothing } else { Failure::Unknown });
         }
         match asked {
             Asked::Put(jobs) => {
@@ -108,7 +109,10 @@ impl Queue {
     fn take(&mut self, answer: &Answer) {
         for job in jobs(answer) {
             let fate = self.jobs.get(&job);
-            assert!(fate.is_some_and(|it| *it != Fate::Undone), "job {job} was not put: {fate:?}");
+            assert!(
+                fate.is_some_and(|outcome| *outcome != Fate::Undone),
+                "job {job} was not put: {fate:?}"
+            );
             assert!(self.taken.insert(job), "job {job} was taken twice");
             self.done[1] += 1;
         }

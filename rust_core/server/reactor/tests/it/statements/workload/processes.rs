@@ -64,7 +64,8 @@ fn clients_of_processes_get_correct_answers() {
         std::process::exit(1);
     }));
     let said = |name| std::env::var(name).expect(name);
-    let ports: Vec<u16> = said("PHANTOM_PORTS").split(' ').map(|it| it.parse().unwrap()).collect();
+    let ports: Vec<u16> =
+        said("PHANTOM_PORTS").split(' ').map(|port| port.parse().unwrap()).collect();
     let mut judges = Judges::named(said("PHANTOM_WORK").split_once(' ').unwrap().into());
     judges.batches = Batches::new(LARGE_IN_PROCESSES);
     let random = SeededRandom::new(said("PHANTOM_SEED").parse().unwrap());
@@ -81,7 +82,7 @@ fn clients_of_processes_get_correct_answers() {
             let mut shared = shared.lock().unwrap();
             shared.acknowledged = 0;
             changed.notify_all();
-            drop(changed.wait_while(shared, |it| it.acknowledged < ENOUGH).unwrap());
+            drop(changed.wait_while(shared, |state| state.acknowledged < ENOUGH).unwrap());
             println!("worked");
         }
         shared.lock().unwrap().goes_on = false;
@@ -95,8 +96,8 @@ fn clients_of_processes_get_correct_answers() {
 /// Runs one client, which reconnects when it loses its node.
 fn client(port: u16, shared: &Mutex<Shared>, changed: &Condvar) {
     while work(port, shared, changed).is_err() {
-        let waited =
-            changed.wait_timeout_while(shared.lock().unwrap(), CONNECT_AGAIN, |it| it.goes_on);
+        let waited = changed
+            .wait_timeout_while(shared.lock().unwrap(), CONNECT_AGAIN, |state| state.goes_on);
         if !waited.unwrap().0.goes_on {
             return;
         }
@@ -107,7 +108,7 @@ fn client(port: u16, shared: &Mutex<Shared>, changed: &Condvar) {
 fn work(port: u16, shared: &Mutex<Shared>, changed: &Condvar) -> io::Result<()> {
     let mut connection = Connection::open(port)?;
     loop {
-        let waits = |it: &mut Shared| it.goes_on && it.acknowledged >= TOO_MANY;
+        let waits = |state: &mut Shared| state.goes_on && state.acknowledged >= TOO_MANY;
         let mut drawing = changed.wait_while(shared.lock().unwrap(), waits).unwrap();
         let Shared { judges, random, goes_on: true, .. } = &mut *drawing else { return Ok(()) };
         let (asked, text, values) = judges.draw(random);

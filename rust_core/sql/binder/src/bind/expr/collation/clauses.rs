@@ -8,10 +8,10 @@ use phantom_functions::catalog::ROW_FIELD;
 use phantom_ir::bound::{
     Aggregate, Expr, ExprKind, Query, SetCall, SortKey, Target, Window, listing_aggregates,
 };
+use phantom_optimizer::collation::{adapt_set_call, collator_of, is_collatable, nondeterministic};
 use phantom_text::collator::Collator;
 
-use super::operations::nondeterministic;
-use super::{collator_of, common, has_own_order, is_collatable, is_extreme, resolved};
+use super::{common_collation, has_own_order, is_extreme, resolved};
 use crate::bind::calls::builtin::aggregates;
 use crate::bind::expr::collation::CollationPass;
 use crate::bind::scope::RangeColumn;
@@ -22,12 +22,12 @@ fn collator(
     value: &mut Expr,
 ) -> Result<Option<&'static Collator>> {
     check_row(collations.context, collations.range_table, value)?;
-    let collation = common(collations, [&mut *value])?;
+    let collation = common_collation(collations, [&mut *value])?;
     Ok(collator_of(value.ty, resolved(collations.context, collation)))
 }
 
-/// A collation among the fields of a row value that orders otherwise than that of the database.
-pub(crate) fn of_fields(
+/// A collation among the fields of a row value whose order differs from the database's.
+pub(crate) fn field_collation(
     context: &BindContext<'_>,
     range_table: &RangeTable,
     value: &Expr,
@@ -39,14 +39,15 @@ pub(crate) fn of_fields(
         }
         _ => None,
     };
-    let mut found = None;
+    let mut field_collation = None;
     if value.ty.has_rows() {
         value.any(&mut |node| {
-            found = collation_of(node).filter(|own| has_own_order(context.catalog, *own));
-            found.is_some()
+            field_collation =
+                collation_of(node).filter(|collation| has_own_order(context.catalog, *collation));
+            field_collation.is_some()
         });
     }
-    found
+    field_collation
 }
 
 /// Refuses to compare a row with collated fields, or to select a text from it, if it comes from a subquery or an
@@ -59,10 +60,10 @@ pub(super) fn check_returned_rows(
     let mut has_row = false;
     expr.for_each_operand(&mut |operand| {
         has_row |= (operand.ty.is_array() || matches!(operand.kind, ExprKind::Column { .. }))
-            && of_fields(context, range_table, operand).is_some();
+            && field_collation(context, range_table, operand).is_some();
     });
     let is_field = matches!(expr.kind, ExprKind::Call(ROW_FIELD, _)) && is_collatable(expr.ty);
-    if has_row && (is_field || super::compares(expr).is_some()) {
+    if has_row && (is_field || super::collated_operation(expr).is_some()) {
         return Err(Error::unsupported(
             "using the collated fields of a row from a subquery or an array",
         )
@@ -73,7 +74,7 @@ pub(super) fn check_returned_rows(
 
 /// Refuses to sort by a row with collated fields. Its sort key would ignore the collations.
 fn check_row(context: &BindContext<'_>, range_table: &RangeTable, value: &Expr) -> Result<()> {
-    if of_fields(context, range_table, value).is_some() {
+    if field_collation(context, range_table, value).is_some() {
         return Err(Error::unsupported(
             "sorting or grouping by a row whose fields have collations",
         )
@@ -130,15 +131,15 @@ pub(crate) fn adapt_order(
     Ok(replaced)
 }
 
-/// Adapts GROUP BY. A group of different texts shows one of them. `is_plain` is false if grouping sets or
-/// set-returning functions read the keys.
+/// Adapts GROUP BY. If a group contains different texts that compare equal, the result shows one of them.
+/// `is_plain` is false if grouping sets or set-returning functions read the keys.
 pub(crate) fn adapt_groups(
     collations: &mut CollationPass<'_>,
     query: &mut Query,
     is_plain: bool,
 ) -> Result<()> {
     let Some(grouping) = &mut query.grouping else { return Ok(()) };
-    let mut shown = Vec::new();
+    let mut replacements = Vec::new();
     for (at, key) in (0..).zip(&mut grouping.keys) {
         let Some(collator) =
             collator(collations, key)?.filter(|collator| !collator.is_deterministic())
@@ -150,7 +151,7 @@ pub(crate) fn adapt_groups(
                 "grouping with grouping sets, set-returning functions or volatile keys",
             ));
         }
-        shown.push((
+        replacements.push((
             ExprKind::GroupKey(at),
             ExprKind::AggregateRef(grouping.aggregates.len() as u16),
         ));
@@ -166,7 +167,7 @@ pub(crate) fn adapt_groups(
         });
         key.collate(collator);
     }
-    for (key, aggregate) in &shown {
+    for (key, aggregate) in &replacements {
         query.for_each_expr_mut(&mut |expr| replace(expr, key, aggregate));
     }
     Ok(())
@@ -265,7 +266,7 @@ pub(crate) fn adapt_aggregate(
 }
 
 /// The collation of a column of a set operation.
-pub(crate) fn of_set_column(left: Collation, right: Collation) -> Result<Collation> {
+pub(crate) fn set_column_collation(left: Collation, right: Collation) -> Result<Collation> {
     match (left.is_default(), right.is_default()) {
         (_, true) => Ok(left),
         (true, false) => Ok(right),
@@ -300,8 +301,9 @@ pub(crate) fn pass_to_columns(
     let mut at = 0;
     for call in calls {
         // A conflict was reported when the call was bound.
-        let collation = common(collations, &mut call.arguments).unwrap_or(Collation::Default);
-        super::operations::adapt_set_call(call, resolved(collations.context, collation).ctype());
+        let collation =
+            common_collation(collations, &mut call.arguments).unwrap_or(Collation::Default);
+        adapt_set_call(call, resolved(collations.context, collation).ctype());
         if let ([ty], Some(column)) = (&call.types[..], columns.get_mut(at))
             && is_collatable(*ty)
             && column.collation.is_default()

@@ -7,12 +7,11 @@
 //! compared (42P22).
 //!
 //! The executor knows no collations. `assign` picks the variants of case-aware functions, and has comparisons work
-//! on sort keys (`operations`), as `clauses` does for sorts and groups. COLLATE stays in the bound tree for GROUP BY,
+//! on sort keys (`phantom_optimizer::collation`), as `clauses` does for sorts and groups. COLLATE stays in the bound tree for GROUP BY,
 //! DISTINCT and ORDER BY, until `strip` removes it.
 
 pub(crate) mod clauses;
 mod names;
-mod operations;
 
 pub(super) use names::visibility;
 pub use names::{find, named};
@@ -21,12 +20,14 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{CatalogSnapshot, Collation};
 use phantom_functions::catalog;
 use phantom_ir::bound::{Aggregate, Collate, Expr, ExprKind, JoinTree, Query, SortKey, Target};
-use phantom_text::collator::Collator;
+use phantom_optimizer::collation::{adapt, is_collatable, type_collation};
 use phantom_types::{FIRST_USER_OID, TypeId};
 
 use crate::bind::calls::builtin;
 use crate::bind::stored::domain_rules::cast_target;
-use crate::bind::{BindContext, Binder, QueryLevel, RangeTable, TypedExpr, strings_of};
+use crate::bind::{
+    BindContext, Binder, NO_LOCATION, QueryLevel, RangeTable, TypedExpr, strings_of,
+};
 
 /// The parts of a binder that assign collations. As in PostgreSQL, that is a pass over bound expressions.
 pub struct CollationPass<'b> {
@@ -60,51 +61,29 @@ impl Derivation {
     }
 }
 
-/// The default collation of a type; `None` if it is not collatable.
-fn of_type(ty: TypeId) -> Option<Collation> {
-    match ty {
-        TypeId::NAME => Some(Collation::C),
-        ty if ty.is_text() || ty == TypeId::BPCHAR => Some(Collation::Default),
-        ty => of_type(ty.element()?),
-    }
-}
-
-/// Whether values of a type have collations at all.
-pub fn is_collatable(ty: TypeId) -> bool {
-    of_type(ty).is_some()
-}
-
 /// Replaces `Default` with the definition of the database's collation.
 pub fn resolved(context: &BindContext<'_>, collation: Collation) -> Collation {
     if collation == Collation::Default { context.catalog.database().collation } else { collation }
 }
 
 /// The collation that a new column of a type stores if it has no COLLATE.
-pub fn of_new_column(context: &BindContext<'_>, ty: TypeId) -> Collation {
-    if of_type(ty) == Some(Collation::Default) {
+pub fn new_column_collation(context: &BindContext<'_>, ty: TypeId) -> Collation {
+    if type_collation(ty) == Some(Collation::Default) {
         resolved(context, Collation::Default)
     } else {
         Collation::Default
     }
 }
 
-/// The collator that orders the values of a type. Some types take no COLLATE, but hold texts.
-fn collator_of(ty: TypeId, collation: Collation) -> Option<&'static Collator> {
-    let ty = ty.element().unwrap_or(ty);
-    collation.collator().filter(|_| {
-        is_collatable(ty) || ty.is_row() || matches!(ty, TypeId::JSONB | TypeId::CITEXT)
-    })
-}
-
 /// Assigns collations to expressions, and returns the one that they have together.
-pub(crate) fn common<'e>(
+pub(crate) fn common_collation<'e>(
     collations: &mut CollationPass<'_>,
     exprs: impl IntoIterator<Item = &'e mut Expr>,
 ) -> Result<Collation> {
     let mut common = Derivation::None;
     for expr in exprs {
         let derived = collations.assign(expr)?;
-        common = collations.context.met(common, derived)?;
+        common = collations.context.merge_derivations(common, derived)?;
     }
     Ok(common.collation())
 }
@@ -141,7 +120,7 @@ pub(crate) fn implicit(value: Expr, collation: Collation) -> Expr {
 
 /// Gives the value of a subquery the collation of the subquery's column, unless its type has that anyway.
 pub(super) fn of_subquery(context: &BindContext<'_>, value: Expr, column: Collation) -> Expr {
-    match of_type(value.ty) {
+    match type_collation(value.ty) {
         Some(of_type) if resolved(context, of_type) != resolved(context, column) => {
             implicit(value, column)
         }
@@ -149,13 +128,13 @@ pub(super) fn of_subquery(context: &BindContext<'_>, value: Expr, column: Collat
     }
 }
 
-/// Whether a collation orders otherwise than that of the database.
+/// Whether a collation's order differs from the database's.
 pub(crate) fn has_own_order(catalog: &CatalogSnapshot, collation: Collation) -> bool {
     !collation.is_default() && collation.collator() != catalog.database().collation.collator()
 }
 
 /// The collation that a call gives to the parameters and variables of a routine.
-pub(crate) fn of_call<'e>(
+pub(crate) fn call_collation<'e>(
     collations: &mut CollationPass<'_>,
 
     arguments: impl Iterator<Item = (TypeId, &'e Expr)>,
@@ -166,12 +145,12 @@ pub(crate) fn of_call<'e>(
         has_name |= declared == TypeId::NAME && value.ty == TypeId::UNKNOWN;
         texts.extend(is_collatable(value.ty).then(|| value.clone()));
     }
-    let found = common(collations, &mut texts)?;
-    Ok(if has_name && found.is_default() { Collation::C } else { found })
+    let collation = common_collation(collations, &mut texts)?;
+    Ok(if has_name && collation.is_default() { Collation::C } else { collation })
 }
 
 /// The collation, other than the default, of a field of a row.
-pub(crate) fn of_field(
+pub(crate) fn result_field_collation(
     catalog: &CatalogSnapshot,
     field: &phantom_statement::ResultColumn,
 ) -> Option<Collation> {
@@ -189,9 +168,11 @@ pub(crate) fn inherit<'e>(
     if !is_collatable(value.ty) {
         return value;
     }
-    // A conflict is reported where the sources stand.
+    // A conflict is ignored here, and reported when the sources themselves are assigned.
     let met = |before, source| {
-        collations.assign(source).and_then(|derived| collations.context.met(before, derived))
+        collations
+            .assign(source)
+            .and_then(|derived| collations.context.merge_derivations(before, derived))
     };
     let collate = match sources.into_iter().try_fold(Derivation::None, met) {
         Ok(Derivation::Explicit(collation, at)) => Collate { collation, location: Some(at) },
@@ -283,11 +264,11 @@ impl CollationPass<'_> {
 
     fn assign(&mut self, expr: &mut Expr) -> Result<Derivation> {
         let inputs = match &mut expr.kind {
-            ExprKind::Collate(collate, of) => {
-                self.assign(of)?;
+            ExprKind::Collate(collate, operand) => {
+                self.assign(operand)?;
                 return Ok(match collate.location {
                     Some(location) => Derivation::Explicit(collate.collation, location),
-                    None => Derivation::Implicit(collate.collation, -1),
+                    None => Derivation::Implicit(collate.collation, NO_LOCATION),
                 });
             }
             ExprKind::Column { relation, attnum } => {
@@ -295,12 +276,14 @@ impl CollationPass<'_> {
                 let column = self.range_table.column(relation, attnum);
                 let collation = column.map_or(Collation::Default, |column| column.collation);
                 // The texts of the system catalogs sort by bytes in every database.
-                let is_of_system = of_type(expr.ty) == Some(Collation::C)
+                let is_of_system = type_collation(expr.ty) == Some(Collation::C)
                     || column.is_some_and(|column| (1..FIRST_USER_OID).contains(&column.origin.0));
                 let collation = match resolved(self.context, collation) {
-                    own if own != collation && is_of_system => Collation::C,
+                    resolved_collation if resolved_collation != collation && is_of_system => {
+                        Collation::C
+                    }
                     Collation::Default if expr.ty == TypeId::NAME => Collation::C,
-                    own => own,
+                    resolved_collation => resolved_collation,
                 };
                 let place = self.range_table.used_at(relation, attnum);
                 let derived = Derivation::Implicit(collation, place);
@@ -316,20 +299,20 @@ impl CollationPass<'_> {
             _ => {
                 let inputs = self.assign_operands(expr)?;
                 of_domain_cast(self.context, expr)
-                    .map_or(inputs, |collation| Derivation::Implicit(collation, -1))
+                    .map_or(inputs, |collation| Derivation::Implicit(collation, NO_LOCATION))
             }
         };
         if let Derivation::Conflict(..) = inputs
-            && let Some(what) = compares(expr)
+            && let Some(what) = collated_operation(expr)
         {
             return Err(indeterminate(what));
         }
         clauses::check_returned_rows(self.context, self.range_table, expr)?;
-        operations::adapt(expr, resolved(self.context, inputs.collation()))?;
-        Ok(match (of_type(expr.ty), inputs) {
+        adapt(expr, resolved(self.context, inputs.collation()))?;
+        Ok(match (type_collation(expr.ty), inputs) {
             (None, _) => Derivation::None,
             (Some(of_type), Derivation::None) => {
-                Derivation::Implicit(resolved(self.context, of_type), -1)
+                Derivation::Implicit(resolved(self.context, of_type), NO_LOCATION)
             }
             (Some(_), inputs) => inputs,
         })
@@ -340,7 +323,9 @@ impl CollationPass<'_> {
         let mut inputs = Ok(Derivation::None);
         expr.for_each_operand_mut(&mut |operand| {
             if let Ok(before) = inputs {
-                inputs = self.assign(operand).and_then(|derived| self.context.met(before, derived));
+                inputs = self
+                    .assign(operand)
+                    .and_then(|derived| self.context.merge_derivations(before, derived));
             }
         });
         inputs
@@ -349,8 +334,8 @@ impl CollationPass<'_> {
     /// The combined derivation of an aggregate's arguments. Its FILTER and extra sort keys are
     /// independent.
     fn assign_aggregate(&mut self, at: usize) -> Result<Derivation> {
-        let known = self.level.aggregates.get(at).expect("the aggregate exists");
-        let mut aggregate = known.clone();
+        let current = self.level.aggregates.get(at).expect("the aggregate exists");
+        let mut aggregate = current.clone();
         let inputs = self.assign_parts(&mut aggregate);
         let procedure = aggregate.procedure;
         *self.level.aggregates.get_mut(at).expect("the aggregate exists") = aggregate;
@@ -370,7 +355,7 @@ impl CollationPass<'_> {
             if *distinct || sort.iter().any(|key| usize::from(key.target) == at) {
                 self.context.check_sorted(derived)?;
             }
-            inputs = self.context.met(inputs, derived)?;
+            inputs = self.context.merge_derivations(inputs, derived)?;
         }
         for key in keys {
             let derived = self.assign(key)?;
@@ -394,7 +379,7 @@ impl BindContext<'_> {
     }
 
     /// Combines the derivations of two operands.
-    fn met(&self, before: Derivation, derived: Derivation) -> Result<Derivation> {
+    fn merge_derivations(&self, before: Derivation, derived: Derivation) -> Result<Derivation> {
         use Derivation::{Conflict, Explicit, Implicit, None};
         Ok(match (before, derived) {
             (Explicit(first, _), Explicit(second, location)) if first != second => {
@@ -432,22 +417,27 @@ impl Binder<'_> {
 
     /// Binds `operand COLLATE name`. An untyped operand is coerced later, beneath the COLLATE.
     pub(crate) fn collate(&mut self, clause: &protobuf::CollateClause) -> Result<TypedExpr> {
-        let of = self.child(clause.arg.as_deref())?;
-        if !is_collatable(of.ty) {
-            let message = format!("collations are not supported by type {}", self.type_name(of.ty));
+        let operand = self.bind_operand(clause.arg.as_deref())?;
+        if !is_collatable(operand.ty) {
+            let message =
+                format!("collations are not supported by type {}", self.type_name(operand.ty));
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, clause.location, message));
         }
         let collation = self.collation_named(clause)?;
         names::note_schema(&self.context, &mut self.definition, clause, collation);
-        let (ty, typmod) = (of.ty, of.typmod);
+        let (ty, typmod) = (operand.ty, operand.typmod);
         let collate = Collate { collation, location: Some(clause.location) };
-        Ok(of.map(|of| Expr { kind: ExprKind::Collate(collate, Box::new(of)), ty, typmod }))
+        Ok(operand.map(|operand| Expr {
+            kind: ExprKind::Collate(collate, Box::new(operand)),
+            ty,
+            typmod,
+        }))
     }
 
     /// The collation that a COLLATE names.
     pub fn collation_named(&mut self, clause: &protobuf::CollateClause) -> Result<Collation> {
-        let found = named(self, &strings_of(&clause.collname));
-        self.at(clause.location, found)
+        let collation = named(self, &strings_of(&clause.collname));
+        self.at(clause.location, collation)
     }
 }
 
@@ -459,7 +449,7 @@ pub(crate) fn of_domain_cast(context: &BindContext<'_>, expr: &Expr) -> Option<C
 
 /// The name of the operation for errors, if the expression needs a collation. LIKE, `||` and most
 /// functions do not.
-fn compares(expr: &Expr) -> Option<&'static str> {
+fn collated_operation(expr: &Expr) -> Option<&'static str> {
     match &expr.kind {
         ExprKind::Call(procedure, _) => {
             let is_comparison = |name| matches!(name, "=" | "<>" | "<" | "<=" | ">" | ">=");
@@ -496,9 +486,9 @@ pub(crate) fn strip(query: &mut Query) {
 
 /// Removes COLLATE from one expression.
 pub(crate) fn strip_from(expr: &mut Expr) {
-    while let ExprKind::Collate(_, of) = &mut expr.kind {
-        let stand_in = Expr { kind: ExprKind::Previous, ty: of.ty, typmod: of.typmod };
-        *expr = std::mem::replace(of, stand_in);
+    while let ExprKind::Collate(_, operand) = &mut expr.kind {
+        let stand_in = Expr { kind: ExprKind::Previous, ty: operand.ty, typmod: operand.typmod };
+        *expr = std::mem::replace(operand, stand_in);
     }
     expr.for_each_operand_mut(&mut strip_from);
 }

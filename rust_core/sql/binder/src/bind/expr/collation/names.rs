@@ -49,7 +49,8 @@ pub fn find(binder: &mut Binder<'_>, words: &[&str]) -> Result<Option<Collation>
     Ok(found.map(|collation| super::resolved(&binder.context, collation)))
 }
 
-/// Has a stored query name a created collation with its schema.
+/// Records the schema of a user's collation that COLLATE names without one, so that the stored query is
+/// qualified.
 pub(super) fn note_schema(
     context: &BindContext<'_>,
     definition: &mut Definition,

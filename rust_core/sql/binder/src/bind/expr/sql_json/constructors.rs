@@ -7,10 +7,10 @@ use phantom_base::{Result, sqlstate};
 use phantom_ir::bound::Expr;
 use phantom_types::TypeId;
 
-use super::{call, cast, given, part, returned, text, to_json};
+use super::{apply_returning, call, cast, document_part, required, text, to_json};
 use crate::bind::expr::array::of_elements;
 use crate::bind::routines::expression_of;
-use crate::bind::{Binder, inner, word, wrapped};
+use crate::bind::{Binder, NO_LOCATION, node_of, word, wrap_node};
 
 fn default_type(values: &[Expr]) -> TypeId {
     let is_binary = |expr: &Expr| expr.ty.element().unwrap_or(expr.ty) == TypeId::JSONB;
@@ -25,13 +25,13 @@ fn array_of(binder: &mut Binder<'_>, values: Vec<Expr>, element: TypeId) -> Resu
 
 fn member(binder: &mut Binder<'_>, member: &protobuf::JsonKeyValue) -> Result<[Expr; 2]> {
     Ok([
-        to_json(binder, given(member.key.as_deref()))?,
-        part(binder, given(member.value.as_deref()))?,
+        to_json(binder, required(member.key.as_deref()))?,
+        document_part(binder, required(member.value.as_deref()))?,
     ])
 }
 
 /// Calls the function that writes a document, with its values and its options.
-fn written(
+fn write_document(
     binder: &mut Binder<'_>,
     function: &str,
     values: Expr,
@@ -48,18 +48,18 @@ pub(super) fn object(
 ) -> Result<Expr> {
     let mut values = Vec::new();
     for node in &object.exprs {
-        let Some(Node::JsonKeyValue(pair)) = inner(Some(node)) else { continue };
+        let Some(Node::JsonKeyValue(pair)) = node_of(Some(node)) else { continue };
         values.extend(member(binder, pair)?);
     }
     let ty = default_type(&values);
     let values = array_of(binder, values, TypeId::JSON)?;
-    let value = written(
+    let value = write_document(
         binder,
         "phantom.json_object_of",
         values,
         &[object.absent_on_null, object.unique, false],
     )?;
-    returned(binder, value, object.output.as_ref(), ty)
+    apply_returning(binder, value, object.output.as_ref(), ty)
 }
 
 pub(super) fn array(
@@ -68,13 +68,13 @@ pub(super) fn array(
 ) -> Result<Expr> {
     let mut values = Vec::new();
     for node in &array.exprs {
-        let Some(Node::JsonValueExpr(value)) = inner(Some(node)) else { continue };
-        values.push(part(binder, value)?);
+        let Some(Node::JsonValueExpr(value)) = node_of(Some(node)) else { continue };
+        values.push(document_part(binder, value)?);
     }
     let ty = default_type(&values);
     let values = array_of(binder, values, TypeId::JSON)?;
-    let value = written(binder, "phantom.json_array_of", values, &[array.absent_on_null])?;
-    returned(binder, value, array.output.as_ref(), ty)
+    let value = write_document(binder, "phantom.json_array_of", values, &[array.absent_on_null])?;
+    apply_returning(binder, value, array.output.as_ref(), ty)
 }
 
 /// `JSON_ARRAY(query)`, which aggregates the query's only column.
@@ -83,7 +83,7 @@ pub(super) fn array_of_query(
     array: &protobuf::JsonArrayQueryConstructor,
 ) -> Result<Expr> {
     let mut whole = expression_of("SELECT (SELECT JSON_ARRAYAGG(a) FROM (SELECT) q (a))")?;
-    given(fill_in(&mut whole, array));
+    required(fill_in(&mut whole, array));
     let bound = binder.expr(&whole)?;
     if binder
         .range_table
@@ -116,7 +116,7 @@ fn fill_in(template: &mut Node, array: &protobuf::JsonArrayQueryConstructor) -> 
 
     // A view's text is edited at the locations of its columns.
     let Node::ColumnRef(column) = argument.raw_expr.as_mut()?.node.as_mut()? else { return None };
-    column.location = -1;
+    column.location = NO_LOCATION;
     Some(())
 }
 
@@ -134,9 +134,9 @@ pub(super) fn aggregated_element(
     binder: &mut Binder<'_>,
     value: &protobuf::JsonValueExpr,
 ) -> Result<Expr> {
-    let node = inner(value.raw_expr.as_deref());
+    let node = node_of(value.raw_expr.as_deref());
     let is_row = matches!(node, Some(Node::RowExpr(_))) || binder.whole_row(node).is_some();
-    let element = part(binder, value)?;
+    let element = document_part(binder, value)?;
     let is_converted =
         matches!(element.operands()[..], [operand] if operand.ty.is_array() || operand.ty.is_row());
     if element.ty == TypeId::JSONB || !(is_row || is_converted) {
@@ -157,7 +157,7 @@ fn aggregate(
 ) -> Result<Expr> {
     let values = binder.function_call(&protobuf::FuncCall {
         funcname: vec![word("pg_catalog"), word("array_agg")],
-        args: vec![wrapped(argument)],
+        args: vec![wrap_node(argument)],
         agg_order: clauses.agg_order.clone(),
         agg_filter: clauses.agg_filter.clone(),
         over: clauses.over.clone(),
@@ -165,18 +165,18 @@ fn aggregate(
         ..protobuf::FuncCall::default()
     })?;
     let ty = default_type(std::slice::from_ref(&values));
-    let value = written(binder, function, values.expr, options)?;
-    returned(binder, value, clauses.output.as_ref(), ty)
+    let value = write_document(binder, function, values.expr, options)?;
+    apply_returning(binder, value, clauses.output.as_ref(), ty)
 }
 
 pub(super) fn object_aggregate(
     binder: &mut Binder<'_>,
     object: &protobuf::JsonObjectAgg,
 ) -> Result<Expr> {
-    let argument = Node::JsonKeyValue(given(object.arg.clone()));
+    let argument = Node::JsonKeyValue(required(object.arg.clone()));
     aggregate(
         binder,
-        given(object.constructor.as_deref()),
+        required(object.constructor.as_deref()),
         argument,
         "phantom.json_object_of",
         &[object.absent_on_null, object.unique, true],
@@ -187,10 +187,10 @@ pub(super) fn array_aggregate(
     binder: &mut Binder<'_>,
     array: &protobuf::JsonArrayAgg,
 ) -> Result<Expr> {
-    let argument = Node::JsonValueExpr(given(array.arg.clone()));
+    let argument = Node::JsonValueExpr(required(array.arg.clone()));
     aggregate(
         binder,
-        given(array.constructor.as_deref()),
+        required(array.constructor.as_deref()),
         argument,
         "phantom.json_array_of",
         &[array.absent_on_null],

@@ -11,13 +11,13 @@ use phantom_ir::bound::{Expr, JoinTree, Rows, SetCall};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::{
-    assigned, call, cast, document, given, has_format, is_json_type, is_string, part,
-    returned_type, text,
+    assignment_cast, call, cast, document, document_part, has_format, is_json_type, is_string,
+    required, returned_type, text,
 };
 use crate::bind::expr::int4;
 use crate::bind::query::rows::column;
 use crate::bind::scope::{RangeColumn, Scope};
-use crate::bind::{Binder, inner};
+use crate::bind::{Binder, node_of};
 
 /// PostgreSQL's limit on the columns of a function in FROM.
 const COLUMNS_MAX: usize = 1_664;
@@ -80,10 +80,10 @@ impl Extraction<'_> {
                 text(if self.ty.is_array() { "{}" } else { "[]" })
             }
             (_, Some(Behavior::JsonBehaviorEmptyObject)) if is_query => text("{}"),
-            (_, Some(Behavior::JsonBehaviorDefault)) => default_value(binder, given(clause))?,
+            (_, Some(Behavior::JsonBehaviorDefault)) => default_value(binder, required(clause))?,
             _ => return Err(invalid_behavior(event)),
         };
-        assigned(binder, value, self.ty, self.typmod).map(Some)
+        assignment_cast(binder, value, self.ty, self.typmod).map(Some)
     }
 
     fn truth(&self, value: bool) -> Expr {
@@ -96,12 +96,14 @@ fn invalid_behavior(event: &str) -> Error {
 }
 
 fn default_value(binder: &mut Binder<'_>, clause: &JsonBehavior) -> Result<Expr> {
-    let value = binder.without_sets("DEFAULT", |binder| binder.child(clause.expr.as_deref()))?;
+    let value = binder.forbidding_set_functions("DEFAULT", |binder| {
+        binder.bind_operand(clause.expr.as_deref())
+    })?;
     if value.reads_columns() || value.has_subquery() {
         let message = "DEFAULT expression must not contain column references or subqueries";
         return Err(binder.error(sqlstate::DATATYPE_MISMATCH, clause.location, message));
     }
-    // It is an argument, and so is evaluated for every row.
+    // The default becomes an argument of the call, and so is evaluated for every row.
     if value.is_volatile() {
         return Err(
             binder.unsupported(clause.location, "a volatile DEFAULT of an SQL/JSON function")
@@ -132,10 +134,10 @@ fn variables(binder: &mut Binder<'_>, passing: &[protobuf::Node]) -> Result<Expr
     let times =
         [TypeId::DATE, TypeId::TIME, TypeId::TIMETZ, TypeId::TIMESTAMP, TypeId::TIMESTAMPTZ];
     let mut members = Vec::new();
-    // Of two variables with one name the first counts, but in an object the last.
+    // Iterate in reverse: of two variables with one name the first must win, but an object keeps the last.
     for node in passing.iter().rev() {
-        let Some(Node::JsonArgument(argument)) = inner(Some(node)) else { continue };
-        let value = part(binder, given(argument.val.as_deref()))?;
+        let Some(Node::JsonArgument(argument)) = node_of(Some(node)) else { continue };
+        let value = document_part(binder, required(argument.val.as_deref()))?;
         if matches!(value.operands()[..], [operand] if times.contains(&operand.ty)) {
             return Err(Error::unsupported("PASSING a date or a time")
                 .with_hint("Pass it as text, and apply .datetime() to the variable."));
@@ -151,8 +153,8 @@ pub(super) fn function(binder: &mut Binder<'_>, function: &protobuf::JsonFuncExp
         JsonExprOp::JsonValueOp => ("value", TypeId::TEXT),
         _ => (query_mode(function.wrapper(), function.quotes())?, TypeId::JSONB),
     };
-    let document = document(binder, given(function.context_item.as_deref()), TypeId::JSONB)?;
-    let path = binder.child(function.pathspec.as_deref())?.expr;
+    let document = document(binder, required(function.context_item.as_deref()), TypeId::JSONB)?;
+    let path = binder.bind_operand(function.pathspec.as_deref())?.expr;
     let mut arguments = vec![document, variables(binder, &function.passing)?];
 
     let (ty, typmod) = returned_type(binder, function.output.as_ref(), default_type)?;
@@ -195,20 +197,20 @@ impl<'n> TableCall<'n> {
         columns: &'n [protobuf::Node],
     ) -> Result<()> {
         self.claim(&path.name)?;
-        let path = binder.child(path.string.as_deref())?.expr;
+        let path = binder.bind_operand(path.string.as_deref())?.expr;
         let rows = Extraction { path, on_error: self.on_error, ..Extraction::plain("rows") };
         self.arguments.extend(rows.into_arguments(binder)?);
 
         let mut nested = Vec::new();
         for node in columns {
-            let Some(Node::JsonTableColumn(column)) = inner(Some(node)) else { continue };
+            let Some(Node::JsonTableColumn(column)) = node_of(Some(node)) else { continue };
             match column.coltype() {
                 JsonTableColumnType::JtcNested => nested.push(column),
                 _ => self.add_column(binder, column)?,
             }
         }
         for column in nested {
-            self.add_rows(binder, given(column.pathspec.as_deref()), &column.columns)?;
+            self.add_rows(binder, required(column.pathspec.as_deref()), &column.columns)?;
         }
         self.arguments.extend(Extraction::plain("end").into_arguments(binder)?);
         Ok(())
@@ -248,7 +250,7 @@ fn column_extraction<'n>(
         _ => "value",
     };
     let path = match &column.pathspec {
-        Some(path) => binder.child(path.string.as_deref())?.expr,
+        Some(path) => binder.bind_operand(path.string.as_deref())?.expr,
         None => text(&format!("$.\"{}\"", column.name.replace('\\', "\\\\").replace('"', "\\\""))),
     };
     Ok(Extraction {
@@ -265,9 +267,9 @@ pub(crate) fn json_table(
     binder: &mut Binder<'_>,
     table: &protobuf::JsonTable,
 ) -> Result<(JoinTree, Scope)> {
-    let around = binder.level.no_aggregates_in.replace("functions in FROM");
+    let outer_clause = binder.level.no_aggregates_in.replace("functions in FROM");
     let bound = binder.with_lateral_scope(|binder| {
-        let document = document(binder, given(table.context_item.as_deref()), TypeId::JSONB)?;
+        let document = document(binder, required(table.context_item.as_deref()), TypeId::JSONB)?;
         let arguments = vec![document, variables(binder, &table.passing)?];
         let mut call = TableCall {
             arguments,
@@ -275,11 +277,11 @@ pub(crate) fn json_table(
             names: Set::new(),
             on_error: table.on_error.as_deref(),
         };
-        call.add_rows(binder, given(table.pathspec.as_deref()), &table.columns)?;
+        call.add_rows(binder, required(table.pathspec.as_deref()), &table.columns)?;
         binder.collations().assign_each(&mut call.arguments)?;
         Ok(call)
     });
-    binder.level.no_aggregates_in = around;
+    binder.level.no_aggregates_in = outer_clause;
     let TableCall { arguments, columns, .. } = bound?;
 
     let call = SetCall {

@@ -13,7 +13,7 @@ use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::text;
 use crate::bind::calls::builtin::call_by_name;
-use crate::bind::{Binder, Resolver};
+use crate::bind::{Binder, NO_LOCATION, Resolver};
 
 pub(crate) use extraction::json_table;
 
@@ -51,21 +51,23 @@ pub(super) fn bind(binder: &mut Binder<'_>, node: &Node) -> Result<Expr> {
         Node::JsonFuncExpr(call) => extraction::function(binder, call),
         Node::JsonIsPredicate(test) => is_json(binder, test),
         Node::JsonScalarExpr(scalar) => {
-            let value = to_json(binder, given(scalar.expr.as_deref()))?;
+            let value = to_json(binder, required(scalar.expr.as_deref()))?;
             cast(binder, value, TypeId::JSON)
         }
         Node::JsonParseExpr(parse) if parse.unique_keys => {
-            let mut value = operand(binder, given(parse.expr.as_deref()))?;
+            let mut value = operand(binder, required(parse.expr.as_deref()))?;
             if value.ty == TypeId::BPCHAR {
                 value = cast(binder, value, TypeId::TEXT)?;
             }
             let value = cast(binder, value, TypeId::JSON)?;
             call(binder, "phantom.with_unique_keys", vec![value])
         }
-        Node::JsonParseExpr(parse) => document(binder, given(parse.expr.as_deref()), TypeId::JSON),
+        Node::JsonParseExpr(parse) => {
+            document(binder, required(parse.expr.as_deref()), TypeId::JSON)
+        }
         Node::JsonSerializeExpr(serialize) => {
-            let value = document(binder, given(serialize.expr.as_deref()), TypeId::JSON)?;
-            let value = returned(binder, value, serialize.output.as_ref(), TypeId::TEXT)?;
+            let value = document(binder, required(serialize.expr.as_deref()), TypeId::JSON)?;
+            let value = apply_returning(binder, value, serialize.output.as_ref(), TypeId::TEXT)?;
             if is_string(value.ty) || value.ty == TypeId::BYTEA {
                 Ok(value)
             } else {
@@ -76,7 +78,7 @@ pub(super) fn bind(binder: &mut Binder<'_>, node: &Node) -> Result<Expr> {
     }
 }
 
-fn given<T>(part: Option<T>) -> T {
+fn required<T>(part: Option<T>) -> T {
     part.expect("the grammar gives this part")
 }
 
@@ -89,13 +91,13 @@ fn is_json_type(ty: TypeId) -> bool {
 }
 
 fn call(binder: &mut Binder<'_>, name: &str, arguments: Vec<Expr>) -> Result<Expr> {
-    let call = call_by_name(binder, name, arguments, -1)?;
+    let call = call_by_name(binder, name, arguments, NO_LOCATION)?;
     binder.dependencies.additions |= call.own_additions();
     Ok(call)
 }
 
 fn cast(binder: &mut Binder<'_>, value: Expr, ty: TypeId) -> Result<Expr> {
-    binder.cast(value, ty, -1)
+    binder.cast(value, ty, NO_LOCATION)
 }
 
 fn wrong_type(resolver: Resolver<'_>, ty: TypeId, place: &str) -> Error {
@@ -121,7 +123,7 @@ fn has_format(format: Option<&protobuf::JsonFormat>) -> Result<bool> {
 fn decoded(binder: &mut Binder<'_>, value: Expr) -> Result<Expr> {
     match value.ty {
         TypeId::BYTEA => call(binder, "convert_from", vec![value, text("UTF8")]),
-        _ => binder.settle(value, -1),
+        _ => binder.resolve_unknown(value, NO_LOCATION),
     }
 }
 
@@ -134,7 +136,7 @@ fn document(binder: &mut Binder<'_>, value: &protobuf::JsonValueExpr, ty: TypeId
 /// Like `document`, without the cast.
 fn operand(binder: &mut Binder<'_>, value: &protobuf::JsonValueExpr) -> Result<Expr> {
     has_format(value.format.as_ref())?;
-    let value = binder.child(value.raw_expr.as_deref())?;
+    let value = binder.bind_operand(value.raw_expr.as_deref())?;
     decoded(binder, value.expr)
 }
 
@@ -143,17 +145,17 @@ fn to_json(binder: &mut Binder<'_>, node: &protobuf::Node) -> Result<Expr> {
     if let Some(row) = binder.row_as_json(node)? {
         return Ok(row);
     }
-    let value = binder.child(Some(node))?;
-    let value = binder.settle(value.expr, -1)?;
+    let value = binder.bind_operand(Some(node))?;
+    let value = binder.resolve_unknown(value.expr, NO_LOCATION)?;
     if is_json_type(value.ty) { Ok(value) } else { call(binder, "to_json", vec![value]) }
 }
 
 /// Binds a value that becomes a part of a document. With FORMAT JSON it is the text of that part.
-fn part(binder: &mut Binder<'_>, value: &protobuf::JsonValueExpr) -> Result<Expr> {
+fn document_part(binder: &mut Binder<'_>, value: &protobuf::JsonValueExpr) -> Result<Expr> {
     if has_format(value.format.as_ref())? {
         document(binder, value, TypeId::JSON)
     } else {
-        to_json(binder, given(value.raw_expr.as_deref()))
+        to_json(binder, required(value.raw_expr.as_deref()))
     }
 }
 
@@ -164,11 +166,11 @@ fn returned_type(
 ) -> Result<(TypeId, i32)> {
     let Some(output) = output else { return Ok((default, NO_TYPMOD)) };
     has_format(output.returning.and_then(|returning| returning.format).as_ref())?;
-    binder.resolve_type(given(output.type_name.as_ref()))
+    binder.resolve_type(required(output.type_name.as_ref()))
 }
 
 /// Applies RETURNING to a `json`.
-fn returned(
+fn apply_returning(
     binder: &mut Binder<'_>,
     value: Expr,
     output: Option<&protobuf::JsonOutput>,
@@ -179,17 +181,17 @@ fn returned(
         let value = cast(binder, value, TypeId::TEXT)?;
         return call(binder, "convert_to", vec![value, text("UTF8")]);
     }
-    assigned(binder, value, ty, typmod)
+    assignment_cast(binder, value, ty, typmod)
 }
 
 /// Like a cast, but a value that is too long is an error.
-fn assigned(binder: &mut Binder<'_>, value: Expr, ty: TypeId, typmod: i32) -> Result<Expr> {
+fn assignment_cast(binder: &mut Binder<'_>, value: Expr, ty: TypeId, typmod: i32) -> Result<Expr> {
     let value = cast(binder, value, ty)?;
-    binder.coerce(value, ty, typmod, CastContext::Assignment, -1)
+    binder.coerce(value, ty, typmod, CastContext::Assignment, NO_LOCATION)
 }
 
 fn is_json(binder: &mut Binder<'_>, test: &protobuf::JsonIsPredicate) -> Result<Expr> {
-    let value = binder.child(test.expr.as_deref())?;
+    let value = binder.bind_operand(test.expr.as_deref())?;
     let value = decoded(binder, value.expr)?;
     if !is_string(value.ty) && !is_json_type(value.ty) {
         return Err(wrong_type(binder.resolver(), value.ty, "IS JSON predicate"));

@@ -6,7 +6,7 @@ use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind, PureOp, depth};
 use phantom_optimizer::simplify::fold::{self, substitute};
 use phantom_statement::routine::program::{Op, Over, Query, Raise, Sql, Target};
-use phantom_statement::routine::{Loaded, Shape};
+use phantom_statement::routine::{LoadedRoutine, Shape};
 use phantom_types::signature::Volatility;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
@@ -18,10 +18,10 @@ use crate::bind::routines::rows::RowValue;
 use crate::bind::routines::variables::{VariableValue, Variables};
 use crate::bind::stored::constants::TextOrigin;
 use crate::bind::stored::domain_rules::cast_target;
-use crate::bind::{Binder, DeclaredType, TypedExpr};
+use crate::bind::{Binder, DeclaredType, NO_LOCATION, TypedExpr};
 
-/// The stable functions whose value no fixed settings pin down.
-const OF_STATEMENT: [&str; 6] =
+/// The stable functions whose value can vary even under fixed settings.
+const STATEMENT_DEPENDENT_FUNCTIONS: [&str; 6] =
     ["now", "transaction_timestamp", "statement_timestamp", "age", "current_database", "version"];
 
 /// The hidden variables of a FOR loop.
@@ -36,7 +36,7 @@ enum Loop {
 /// The state of one translation.
 pub(super) struct Lowering<'b, 'a, 'l> {
     pub(super) binder: &'b mut Binder<'a>,
-    pub(super) loaded: &'l Loaded,
+    pub(super) loaded: &'l LoadedRoutine,
     /// The type and modifier of each variable, hidden ones last. `None` until the first assignment gives one.
     pub(super) types: Vec<Option<(TypeId, i32)>>,
     pub(super) code: Vec<PureOp>,
@@ -55,7 +55,7 @@ pub(super) struct Lowering<'b, 'a, 'l> {
 }
 
 impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
-    pub(super) fn new(binder: &'b mut Binder<'a>, loaded: &'l Loaded) -> Result<Self> {
+    pub(super) fn new(binder: &'b mut Binder<'a>, loaded: &'l LoadedRoutine) -> Result<Self> {
         let rows = [loaded.program.special("old"), loaded.program.special("new")];
         let of_shape = |(slot, shape): (usize, &Option<Shape>)| match shape {
             Some(Shape::Scalar(ty, typmod)) => Ok(Some((*ty, *typmod))),
@@ -195,7 +195,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
 
     /// The variables that are in the scope of `sql`.
     pub(super) fn variables(&self, sql: &Sql) -> Variables {
-        let held = |(slot, shape): (u16, &Option<(TypeId, i32)>)| match (
+        let variable_of = |(slot, shape): (u16, &Option<(TypeId, i32)>)| match (
             self.trigger_variables.get(&usize::from(slot)),
             *shape,
         ) {
@@ -208,7 +208,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             (None, None) => VariableValue::Unassigned,
         };
         let program = &self.loaded.program;
-        let values = (0..).zip(&self.types).map(held).collect();
+        let values = (0..).zip(&self.types).map(variable_of).collect();
         let mut variables = Variables::new(
             &program.visible(sql.scope),
             values,
@@ -227,7 +227,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
 
     /// Converts a value, checks that it is pure, and makes it ready to run.
     pub(super) fn converted(&mut self, value: Expr, (ty, typmod): (TypeId, i32)) -> Result<Expr> {
-        let value = self.binder.settle(value, -1)?;
+        let value = self.binder.resolve_unknown(value, NO_LOCATION)?;
         let mut value = self.binder.assigned_value(value, ty, typmod)?;
         let name = |expr: &Expr| match expr.kind {
             ExprKind::Call(oid, _) => catalog::procedure(oid).map_or("", |function| function.name),
@@ -241,7 +241,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
                 true
             }
             _ => {
-                phantom_statement::is_asked(node)
+                phantom_statement::is_session_call(node)
                     || name(node).starts_with("pg_")
                     || name(node).starts_with("phantom")
             }
@@ -260,7 +260,8 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         drop(fold::fold(&mut value, self.binder.context.eval));
         depth::bound_alone(&mut value)?;
         self.reads_clock |= value.any(&mut |node| {
-            OF_STATEMENT.contains(&name(node)) && volatility_of(node) != Volatility::Immutable
+            STATEMENT_DEPENDENT_FUNCTIONS.contains(&name(node))
+                && volatility_of(node) != Volatility::Immutable
         });
         self.volatility = match (self.volatility, volatility_of(&value)) {
             (Volatility::Immutable, other) | (_, other @ Volatility::Volatile) => other,
@@ -269,21 +270,28 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         Ok(value)
     }
 
-    /// Applies one of the casts of `Loaded::domains` to a converted value, unless that `had` the domain already.
-    fn in_domain(&mut self, value: Expr, had: Option<u32>, cast: Option<&Expr>) -> Result<Expr> {
-        let is_needed = |cast: &&Expr| had.is_none() || had != cast_target(cast);
+    /// Applies one of the casts of `Loaded::domains` to a converted value, unless the value's domain,
+    /// `current_domain`, is already the cast's target.
+    fn in_domain(
+        &mut self,
+        value: Expr,
+        current_domain: Option<u32>,
+        cast: Option<&Expr>,
+    ) -> Result<Expr> {
+        let is_needed =
+            |cast: &&Expr| current_domain.is_none() || current_domain != cast_target(cast);
         let Some(mut cast) = cast.filter(is_needed).cloned() else { return Ok(value) };
         if depth_of(&cast) > DEPTH_MAX {
             return Err(not_pure());
         }
         // As in PostgreSQL, the domain's constraints do not count towards the body's volatility.
-        let slot = self.hidden(value);
+        let slot = self.add_hidden_variable(value);
         substitute(&mut cast, &|_, ty| variable(slot, ty));
         Ok(cast)
     }
 
     fn return_value(&mut self, value: TypedExpr) -> Result<()> {
-        let had = value.declared.domain();
+        let current_domain = value.declared.domain();
         let mut value = value.expr;
 
         // The routine's own handlers do not catch a failed conversion of its result. At most this many blocks are open.
@@ -291,33 +299,33 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         let is_converted =
             value.ty != self.loaded.callee.columns[0].ty || !self.loaded.result_domains.is_empty();
         if blocks > 0 && is_converted {
-            value = self.binder.settle(value, -1)?;
+            value = self.binder.resolve_unknown(value, NO_LOCATION)?;
             let ty = value.ty;
             value = self.converted(value, (ty, NO_TYPMOD))?;
-            value = variable(self.hidden(value), ty);
+            value = variable(self.add_hidden_variable(value), ty);
             self.code.extend(std::iter::repeat_n(PureOp::EndTry, blocks));
         }
 
         let value = self.converted(value, (self.loaded.callee.columns[0].ty, NO_TYPMOD))?;
-        let value = self.in_domain(value, had, self.loaded.result_domains.get(&0))?;
+        let value = self.in_domain(value, current_domain, self.loaded.result_domains.get(&0))?;
         self.code.push(PureOp::Return(value));
         Ok(())
     }
 
     fn assign(&mut self, slot: usize, value: TypedExpr) -> Result<()> {
-        let had = value.declared.domain();
-        let value = self.binder.settle(value.expr, -1)?;
+        let current_domain = value.declared.domain();
+        let value = self.binder.resolve_unknown(value.expr, NO_LOCATION)?;
         let declared = &self.loaded.program.variables[slot];
         if self.trigger_variables.contains_key(&slot)
             || self.types[slot].is_none()
-                && declared.kind != phantom_statement::routine::program::Kind::Inferred
+                && declared.kind != phantom_statement::routine::program::VariableKind::Inferred
         {
             return Err(not_pure());
         }
         let wanted = *self.types[slot].get_or_insert((value.ty, NO_TYPMOD));
 
         let value = self.converted(value, wanted)?;
-        let value = self.in_domain(value, had, self.loaded.domains.get(&slot))?;
+        let value = self.in_domain(value, current_domain, self.loaded.domains.get(&slot))?;
         self.code.push(PureOp::Set { slot: slot as u16, value });
         if declared.not_null {
             let message = format!(
@@ -330,7 +338,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
     }
 
     /// Adds a hidden variable with a value.
-    pub(super) fn hidden(&mut self, value: Expr) -> u16 {
+    pub(super) fn add_hidden_variable(&mut self, value: Expr) -> u16 {
         self.types.push(Some((value.ty, NO_TYPMOD)));
         let slot = (self.types.len() - 1) as u16;
         self.code.push(PureOp::Set { slot, value });
@@ -377,7 +385,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
                     let value =
                         sql.map_or(Ok(count(1)), |sql| self.value(sql, (TypeId::INT4, NO_TYPMOD)))?;
                     let value = self.converted(value, (TypeId::INT8, NO_TYPMOD))?;
-                    *slot = self.hidden(value);
+                    *slot = self.add_hidden_variable(value);
                     let message = format!("{what} of FOR loop cannot be null");
                     self.fail_if(is_null_test(variable(*slot, TypeId::INT8)), *b"22004", &message);
                 }
@@ -393,19 +401,19 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
                 let array = self.bind(array)?;
                 let ty = Some(array.ty).filter(|ty| ty.is_array()).ok_or_else(not_pure)?;
                 let array = self.converted(array.expr, (ty, NO_TYPMOD))?;
-                let array = self.hidden(array);
+                let array = self.add_hidden_variable(array);
                 self.fail_if(
                     is_null_test(variable(array, ty)),
                     *b"22004",
                     "FOREACH expression must not be null",
                 );
-                Loop::Array([array, self.hidden(count(0))])
+                Loop::Array([array, self.add_hidden_variable(count(0))])
             }
             _ => return Err(not_pure()),
         };
 
         // FOUND is set from this flag when the loop ends.
-        let has_run = self.hidden(Expr::truth(false));
+        let has_run = self.add_hidden_variable(Expr::truth(false));
         self.loops.insert(number, (state, has_run));
         Ok(())
     }
@@ -434,7 +442,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
                 let ty = self.types[usize::from(array)]
                     .and_then(|(ty, _)| ty.element())
                     .ok_or_else(not_pure)?;
-                let slot = self.hidden(Expr::null(ty));
+                let slot = self.add_hidden_variable(Expr::null(ty));
                 self.unresolved.push(self.code.len());
                 self.code.push(PureOp::Element { array, index, slot, to: exit as u32 });
                 (variable(slot, ty), index, "+", Expr::constant(Datum::Int8(1), TypeId::INT8))
@@ -459,11 +467,13 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             let mut parts = vec![text(first)];
             for (argument, piece) in raise.arguments.iter().zip(rest) {
                 let value = self.bind(argument)?;
-                let kind = ExprKind::CastByText(Box::new(self.binder.settle(value.expr, -1)?));
+                let kind = ExprKind::CastByText(Box::new(
+                    self.binder.resolve_unknown(value.expr, NO_LOCATION)?,
+                ));
                 let shown = ExprKind::Coalesce(vec![Expr { kind, ..text("") }, text("<NULL>")]);
                 parts.extend([Expr { kind: shown, ..text("") }, text(piece)]);
             }
-            let message = call_by_name(self.binder, "concat", parts, -1)?;
+            let message = call_by_name(self.binder, "concat", parts, NO_LOCATION)?;
             texts[0] = self.converted(message, (TypeId::TEXT, NO_TYPMOD))?;
         }
         for option in raise

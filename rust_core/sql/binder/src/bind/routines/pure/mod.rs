@@ -14,7 +14,7 @@ use phantom_base::{Error, Result};
 use phantom_catalog::{Declared, Language, Routine};
 use phantom_ir::bound::{Expr, ExprKind, Pure, PureOp};
 use phantom_optimizer::simplify::fold::substitute;
-use phantom_statement::routine::{Callee, Loaded};
+use phantom_statement::routine::{Callee, LoadedRoutine};
 use phantom_types::signature::Volatility;
 use phantom_types::{EvalContext, NO_TYPMOD, TimeZone, quoted};
 
@@ -110,7 +110,8 @@ fn in_declared_domains(
     Ok(exprs_of(arguments))
 }
 
-/// Binds a routine's body under its own settings, and with `zone` under the fixed ones. `None` if it is not pure.
+/// Binds a routine's body under the routine's own settings and, if `zone` is set, under `FIXED_SETTINGS`.
+/// `None` if the body is not pure.
 fn in_own_binder<T>(
     binder: &mut Binder<'_>,
     routine: &Routine,
@@ -191,7 +192,11 @@ fn in_own_binder<T>(
 }
 
 /// Loads a routine in a binder of its own, and enters its body.
-fn load_body(binder: &mut Binder<'_>, callee: &Arc<Callee>, routine: &Routine) -> Result<Loaded> {
+fn load_body(
+    binder: &mut Binder<'_>,
+    callee: &Arc<Callee>,
+    routine: &Routine,
+) -> Result<LoadedRoutine> {
     binder.routines.inlining.push(routine.oid);
 
     // The constraints of its domains may call the routines that are being bound. Only their nesting counts.
@@ -224,11 +229,11 @@ impl Binder<'_> {
         let zone = (is_stored || routine.volatility == Volatility::Immutable).then_some(zone);
         let arguments = &in_declared_domains(self, routine, arguments).ok()?;
         let bind = |binder: &mut Self, is_stored| {
-            let around = std::mem::take(&mut binder.routines.indirect);
+            let outer_indirect = std::mem::take(&mut binder.routines.indirect);
             let call = in_own_binder(binder, routine, is_stored, zone, |inner| {
                 inner.whole_body(callee, routine, arguments)
             });
-            let reached = std::mem::replace(&mut binder.routines.indirect, around);
+            let reached = std::mem::replace(&mut binder.routines.indirect, outer_indirect);
             call.map(|expr| (expr, reached))
         };
         let (mut call, mut reached) = bind(self, is_stored)?;

@@ -4,7 +4,7 @@ use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_ir::bound::{Expr, ExprKind, Pure, PureOp, PureTrigger};
 use phantom_statement::routine::program::{Op, Sql};
-use phantom_statement::routine::staged::{Event, Firing, Watched};
+use phantom_statement::routine::staged::{Event, Firing, WatchedTable};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::lowering::Lowering;
@@ -24,7 +24,7 @@ const CONDITION: (TypeId, i32) = (TypeId::BOOL, NO_TYPMOD);
 pub(in crate::bind::routines) fn pure_trigger(
     binder: &mut Binder<'_>,
     firing: &Firing,
-    watched: &Watched,
+    watched: &WatchedTable,
 ) -> Option<Arc<PureTrigger>> {
     let routine = firing
         .callee
@@ -58,7 +58,7 @@ pub(in crate::bind::routines) fn pure_trigger(
 
 impl Lowering<'_, '_, '_> {
     /// Defines the variables of a trigger, and returns early unless its WHEN holds.
-    fn enter_trigger(&mut self, firing: &Firing, watched: &Watched) -> Result<()> {
+    fn enter_trigger(&mut self, firing: &Firing, watched: &WatchedTable) -> Result<()> {
         let old = self.hidden_row(watched, watched.event != Event::Insert);
         let new = self.hidden_row(watched, watched.event != Event::Delete);
         let program = &self.loaded.program;
@@ -90,7 +90,7 @@ impl Lowering<'_, '_, '_> {
     }
 
     /// Adds a variable for each of the table's columns, if the event has the row.
-    fn hidden_row(&mut self, watched: &Watched, is_present: bool) -> RowValue {
+    fn hidden_row(&mut self, watched: &WatchedTable, is_present: bool) -> RowValue {
         let table = Some(watched.table.oid);
         if !is_present {
             return RowValue { table, ..RowValue::null(&watched.fields) };
@@ -150,7 +150,7 @@ impl Lowering<'_, '_, '_> {
         // Compute all values first, because each may read the fields that the others replace.
         let mut presence = self.converted(row.presence, CONDITION)?;
         if !matches!(presence.kind, ExprKind::Const(_)) {
-            presence = variable(self.hidden(presence), TypeId::BOOL);
+            presence = variable(self.add_hidden_variable(presence), TypeId::BOOL);
         }
         let mut changed = Vec::new();
         for (NamedValue { value: field, .. }, NamedValue { value, .. }) in
@@ -158,7 +158,7 @@ impl Lowering<'_, '_, '_> {
         {
             if new.is_present() && value.kind != field.kind {
                 let value = self.converted(value.expr, (field.ty, NO_TYPMOD))?;
-                changed.push((field, variable(self.hidden(value), field.ty)));
+                changed.push((field, variable(self.add_hidden_variable(value), field.ty)));
             }
         }
         changed.into_iter().try_for_each(|(field, value)| self.set_field(field, value))?;

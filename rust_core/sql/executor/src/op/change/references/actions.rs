@@ -17,7 +17,7 @@ use crate::events::event;
 use crate::foreign::foreign_key_of;
 use crate::keys::updated_key;
 use crate::operator::StepContext;
-use crate::referring::following;
+use crate::referring::cascaded_row;
 use crate::storage::Seen;
 
 impl References {
@@ -49,7 +49,7 @@ impl References {
             }
             prefix
         };
-        let mut best = (prefix(&mut table.primary_key.iter().map(|it| (*it, None))), None);
+        let mut best = (prefix(&mut table.primary_key.iter().map(|attnum| (*attnum, None))), None);
         if cx.newest().is_as_new_as(&table)? {
             // A partial index may miss some of the rows.
             let has_all = |index: &&Index| index.condition.is_none() && index.method.is_ordered();
@@ -62,7 +62,7 @@ impl References {
         }
 
         let (start, index) = best;
-        Ok((index.map_or_else(|| Arc::clone(&table), |it| it.relation(&table).into()), start))
+        Ok((index.map_or_else(|| Arc::clone(&table), |index| index.relation(&table).into()), start))
     }
 
     /// Starts a search for the rows that reference a changed row.
@@ -82,7 +82,7 @@ impl References {
         let source = cx.newest().scan(&relation, Some(&start), end.as_deref())?;
         let by_index = relation.oid != child;
         let found = self.new_children.remove(&(key.oid, values.clone())).unwrap_or_default();
-        let is_due = !self.gone.is_empty();
+        let is_due = !self.deleted_keys.is_empty();
         let search =
             Search { changed, child, foreign_key, values, source, by_index, found, is_due };
         self.search = Some(search);
@@ -116,14 +116,19 @@ impl References {
     }
 
     /// Applies the referential action to a row that has lost its parent.
-    pub(super) fn orphan(&mut self, search: &Search, key: Key, cx: &StepContext<'_>) -> Result<()> {
+    pub(super) fn apply_action(
+        &mut self,
+        search: &Search,
+        key: Key,
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
         let rows = self.rows(search.child)?;
         let table = Arc::clone(&rows.table);
         let foreign_key = foreign_key_of(&table, search.foreign_key)?;
 
         // Read the child's current row, and skip it if it no longer references the key.
         let row = key;
-        let key = rows.now(&row);
+        let key = rows.current_key(&row);
         let (bytes, seen) = match rows.by_key.get(&key) {
             Some((Some(row), seen)) => (row.clone(), *seen),
             Some((None, _)) => return Ok(()),
@@ -156,14 +161,19 @@ impl References {
             Referential::Cascade => match changed.new_for(foreign_key) {
                 None => None,
                 Some(parent) => {
-                    let its = self.table(changed.table)?;
-                    Some(following(&old, (&table, foreign_key), (&its, parent), cx.eval)?)
+                    let parent_table = self.table(changed.table)?;
+                    Some(cascaded_row(
+                        &old,
+                        (&table, foreign_key),
+                        (&parent_table, parent),
+                        cx.eval,
+                    )?)
                 }
             },
-            how @ (Referential::SetNull | Referential::SetDefault) => {
+            action @ (Referential::SetNull | Referential::SetDefault) => {
                 let mut new = old.clone();
                 for column in foreign_key.columns_set(by_delete) {
-                    let value = match how {
+                    let value = match action {
                         Referential::SetDefault => self.default_of(table.oid, *column, cx)?,
                         _ => Datum::Null,
                     };
@@ -202,7 +212,7 @@ impl References {
         if let Seen::Version(version) = seen {
             cx.check_seen(&rows.table, key, version)?;
         }
-        cx.eval.draws.report(event((foreign_key, &rows.layout), Some(old), new)?)
+        cx.eval.volatile_state.report(event((foreign_key, &rows.layout), Some(old), new)?)
     }
 
     /// Queues a check that a row which has lost its parent has another one at the end.
@@ -210,13 +220,14 @@ impl References {
         let left = Some(Arc::clone(&search.changed));
         self.queued_bytes += WRITE_BYTES;
         let (table, foreign_key) = (search.child, search.foreign_key);
-        self.parent_checks.push_back(ParentCheck { table, foreign_key, row, left });
+        self.parent_checks.push_back(ParentCheck { table, foreign_key, row, lost_parent: left });
     }
 
     /// The value of a column for SET DEFAULT.
     fn default_of(&self, table: u32, column: u16, cx: &StepContext<'_>) -> Result<Datum> {
-        let mut defaults = self.dependents.get(&table).into_iter().flat_map(|of| &of.defaults);
-        let value = defaults.find(|(of, _)| *of == column).map(|(_, value)| value);
+        let mut defaults =
+            self.dependents.get(&table).into_iter().flat_map(|dependent| &dependent.defaults);
+        let value = defaults.find(|(attnum, _)| *attnum == column).map(|(_, value)| value);
         let value = value.ok_or_else(|| Error::internal("SET DEFAULT has no bound default"))?;
         Scope::new(&[], cx.eval).value(value, &NoColumns)
     }
@@ -236,47 +247,56 @@ impl References {
 
         // Compute generated columns, check constraints, and report the row to triggers.
         if let Some(new) = &mut new {
-            let rules = self.dependents.get(&oid);
-            generate(rules.map_or(&[][..], |of| &of.generated), new, cx.eval)?;
-            check_row(&table, (rules.map_or(&[][..], |of| &of.checks), &[]), new, cx.eval)?;
+            let constraints = self.dependents.get(&oid);
+            generate(constraints.map_or(&[][..], |dependent| &dependent.generated), new, cx.eval)?;
+            check_row(
+                &table,
+                (constraints.map_or(&[][..], |dependent| &dependent.checks), &[]),
+                new,
+                cx.eval,
+            )?;
         }
         let is_watched = self.watched.contains(&oid);
         let rows = self.rows(oid)?;
         if is_watched {
-            cx.eval.draws.report(event((oid, &rows.layout), Some(&old), new.as_deref())?)?;
+            cx.eval.volatile_state.report(event(
+                (oid, &rows.layout),
+                Some(&old),
+                new.as_deref(),
+            )?)?;
         }
 
         // Encode the new row, and track a change of its key.
-        let (mut at_key, mut bytes) = (Arc::clone(&key), Vec::new());
+        let (mut new_key, mut bytes) = (Arc::clone(&key), Vec::new());
         if let Some(new) = &new {
             rows.layout.encode(new, &mut bytes)?;
-            at_key = updated_key(&table, &key, new)?.into();
+            new_key = updated_key(&table, &key, new)?.into();
         }
-        let written = bytes.len() + key.len() + at_key.len();
-        if at_key != key {
-            let row = rows.in_storage(&key);
+        let written = bytes.len() + key.len() + new_key.len();
+        if new_key != key {
+            let row = rows.stored_key(&key);
             rows.came_from.remove(&key);
-            rows.came_from.insert(Arc::clone(&at_key), Arc::clone(&row));
-            rows.now_at.insert(row, Arc::clone(&at_key));
+            rows.came_from.insert(Arc::clone(&new_key), Arc::clone(&row));
+            rows.now_at.insert(row, Arc::clone(&new_key));
         }
 
         // Replace the row and its index entries.
         rows.by_key.insert(Arc::clone(&key), (None, seen));
         if let Some(new) = &new {
-            let seen = match rows.by_key.get(&at_key) {
+            let seen = match rows.by_key.get(&new_key) {
                 Some((None, seen)) => *seen,
-                None if cx.newest().get(&table, &at_key)?.is_none() => Seen::Nothing,
+                None if cx.newest().get(&table, &new_key)?.is_none() => Seen::Nothing,
                 _ => return Err(duplicate_key(&table, new, &cx.eval.format)),
             };
-            rows.by_key.insert(Arc::clone(&at_key), (Some(bytes), seen));
+            rows.by_key.insert(Arc::clone(&new_key), (Some(bytes), seen));
         }
-        rows.move_entries((&old, &key), new.as_ref().map(|new| (new, &at_key)), cx)?;
+        rows.move_entries((&old, &key), new.as_ref().map(|new| (new, &new_key)), cx)?;
         self.written_bytes += written;
 
         // This change may cascade further.
         self.changed.push_back(ChangedRow {
             table: oid,
-            key: at_key,
+            key: new_key,
             old: Some(old),
             new,
             moved: None,

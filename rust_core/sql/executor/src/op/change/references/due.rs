@@ -2,8 +2,8 @@
 //!
 //! The check reads the transaction's own writes: each remaining row needs its parent, and no row
 //! may reference a deleted key. So writes undone by a savepoint need no check, and no separate
-//! queue is kept. If the transaction has written too much for its gateway to track, the whole table
-//! is checked. So it is if the transaction has added the key or rewritten the parent.
+//! queue is kept. If the transaction has written too much for its gateway to track, the whole table is
+//! checked. The same happens if the transaction has added the foreign key or rewritten the parent.
 //!
 //! Deleted keys are written again unchanged. The current leader thus holds their locks even after a
 //! leader change, and retries the statement under them after a concurrent write
@@ -17,7 +17,7 @@ use phantom_types::Datum;
 
 use super::scan::TableScan;
 use super::{ChangedRow, Key, ParentCheck, References};
-use crate::entries::names_no_row;
+use crate::entries::dangling_entry;
 use crate::foreign::{ParentKey, foreign_key_of, still_referenced};
 use crate::op::change::LockedRows;
 use crate::operator::StepContext;
@@ -47,10 +47,11 @@ impl References {
     ) -> Self {
         let mut all = Self::new(None, query, (tables, formulas), (locked, false));
         let Command::Settle(wanted) = &query.command else { return all };
+        // The query lists a foreign key twice if it must be rechecked.
         all.rechecked.extend(wanted.chunk_by(u32::eq).filter_map(|equal| equal.get(1)));
         for table in tables {
             let (listed, others): (Vec<u32>, Vec<u32>) =
-                table.checked_keys().map(|it| it.oid).partition(|oid| wanted.contains(oid));
+                table.checked_keys().map(|index| index.oid).partition(|oid| wanted.contains(oid));
             all.deferred.extend(others);
 
             all.due.extend((!listed.is_empty()).then_some(PendingCheck::Unique(table.oid)));
@@ -62,10 +63,14 @@ impl References {
         all
     }
 
-    fn place(&mut self, table: &Table, foreign_key: usize) -> Result<(Arc<Table>, Arc<ParentKey>)> {
+    fn parent_lookup(
+        &mut self,
+        table: &Table,
+        foreign_key: usize,
+    ) -> Result<(Arc<Table>, Arc<ParentKey>)> {
         let key = foreign_key_of(table, foreign_key)?;
         let parent = self.table(key.parent)?;
-        self.tables.place(key, &parent).map(|place| (parent, place))
+        self.tables.parent_key(key, &parent).map(|place| (parent, place))
     }
 
     /// Locks the parents of a row as it was written, because a routine may have given the row another key since. If
@@ -83,9 +88,9 @@ impl References {
             if is_unchanged || !key.checks_new_rows() || self.deferred.contains(&key.oid) {
                 continue;
             }
-            let (parent, place) = self.tables.locate(key, new, cx.eval)?;
-            let is_valid = match place.converted_key(new, cx.eval)? {
-                Some(under) => self.has_parent(&parent, &place, under, cx)?,
+            let (parent, lookup) = self.tables.locate(key, new, cx.eval)?;
+            let is_valid = match lookup.converted_key(new, cx.eval)? {
+                Some(parent_key) => self.has_parent(&parent, &lookup, parent_key, cx)?,
                 None => !key.refuses_nulls(new),
             };
             let check = PendingCheck::Key(table.oid, at);
@@ -96,30 +101,35 @@ impl References {
         Ok(())
     }
 
-    pub(super) fn look_back(&mut self, due: PendingCheck, cx: &StepContext<'_>) -> Result<()> {
+    /// Runs one deferred check, or queues the checks that it consists of.
+    pub(super) fn run_deferred(&mut self, due: PendingCheck, cx: &StepContext<'_>) -> Result<()> {
         match due {
-            PendingCheck::Key(of, foreign_key) => self.unfold((of, foreign_key), cx),
-            PendingCheck::Row(of, foreign_key, row) => {
-                let table = self.table(of)?;
+            PendingCheck::Key(table_oid, foreign_key) => {
+                self.queue_key_checks((table_oid, foreign_key), cx)
+            }
+            PendingCheck::Row(table_oid, foreign_key, row) => {
+                let table = self.table(table_oid)?;
                 let key = foreign_key_of(&table, foreign_key)?;
-                let ChangedRow { key: row, old, new, .. } = self.net_change(of, row, cx)?;
+                let ChangedRow { key: row, old, new, .. } = self.net_change(table_oid, row, cx)?;
                 if new.is_some_and(|new| old.is_none_or(|old| key.values(&old) != key.values(&new)))
                 {
                     self.parent_checks.push_back(ParentCheck {
-                        table: of,
+                        table: table_oid,
                         foreign_key,
                         row,
-                        left: None,
+                        lost_parent: None,
                     });
                 }
                 Ok(())
             }
-            PendingCheck::Unique(of) => self.queue_written_rows(of, cx),
-            PendingCheck::UniqueRow(of, row) => {
-                let changed = self.net_change(of, row, cx)?;
+            PendingCheck::Unique(table_oid) => self.queue_written_rows(table_oid, cx),
+            PendingCheck::UniqueRow(table_oid, row) => {
+                let changed = self.net_change(table_oid, row, cx)?;
                 self.queue_unique_checks(&changed)
             }
-            PendingCheck::Parent(of, foreign_key, key) => self.miss((of, foreign_key), key, cx),
+            PendingCheck::Parent(table_oid, foreign_key, key) => {
+                self.check_deleted_parent((table_oid, foreign_key), key, cx)
+            }
         }
     }
 
@@ -128,21 +138,28 @@ impl References {
         let rows = self.rows(table)?;
         let new = cx.storage.get(&rows.table, &key)?;
         let old = if new.is_some() { cx.storage.before(&rows.table, &key)? } else { None };
-        let values = |row: Option<StoredRow>| row.map(|it| rows.values(&it.bytes)).transpose();
-        let bytes: usize = old.iter().chain(&new).map(|it| it.bytes.len()).sum();
+        let values =
+            |row: Option<StoredRow>| row.map(|stored| rows.values(&stored.bytes)).transpose();
+        let bytes: usize = old.iter().chain(&new).map(|stored| stored.bytes.len()).sum();
         let changed = ChangedRow { table, key, old: values(old)?, new: values(new)?, moved: None };
         self.batch_bytes += bytes;
         Ok(changed)
     }
 
     /// Queues a check for each write of the transaction that concerns a foreign key.
-    fn unfold(&mut self, (of, foreign_key): (u32, usize), cx: &StepContext<'_>) -> Result<()> {
-        let table = self.table(of)?;
+    fn queue_key_checks(
+        &mut self,
+        (table_oid, foreign_key): (u32, usize),
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
+        let table = self.table(table_oid)?;
         let key = foreign_key_of(&table, foreign_key)?;
         let mut parents = Vec::new();
-        for (at, _) in table.foreign_keys.iter().enumerate().filter(|(_, it)| it.oid == key.oid) {
-            let (_, place) = self.place(&table, at)?;
-            parents.push(cx.storage.written(&place.relation).map(|keys| (at, keys)));
+        for (at, _) in
+            table.foreign_keys.iter().enumerate().filter(|(_, branch)| branch.oid == key.oid)
+        {
+            let (_, lookup) = self.parent_lookup(&table, at)?;
+            parents.push(cx.storage.written(&lookup.relation).map(|keys| (at, keys)));
         }
         let parents: Option<Vec<_>> = parents.into_iter().collect();
         let parents = parents.filter(|_| key.is_not_valid || !self.rechecked.contains(&key.oid));
@@ -157,7 +174,7 @@ impl References {
             }
             phantom_base::mark!("all_rows_are_looked_at_before_a_commit");
             let source = cx.storage.scan(&table, None, None)?;
-            self.all = Some(TableScan::new(of, Some(foreign_key), source));
+            self.table_scan = Some(TableScan::new(table_oid, Some(foreign_key), source));
             return Ok(());
         };
         self.queued_bytes += rows
@@ -165,23 +182,32 @@ impl References {
             .chain(parents.iter().flat_map(|(_, keys)| keys))
             .map(|key| super::WRITE_BYTES + key.len())
             .sum::<usize>();
-        self.due.extend(rows.into_iter().map(|row| PendingCheck::Row(of, foreign_key, row.into())));
+        self.due.extend(
+            rows.into_iter().map(|row| PendingCheck::Row(table_oid, foreign_key, row.into())),
+        );
         for (at, keys) in parents {
-            self.due.extend(keys.into_iter().map(|key| PendingCheck::Parent(of, at, key.into())));
+            self.due.extend(
+                keys.into_iter().map(|key| PendingCheck::Parent(table_oid, at, key.into())),
+            );
         }
         Ok(())
     }
 
     /// If a parent key was deleted, queues a search for the rows that reference it.
-    fn miss(&mut self, (of, at): (u32, usize), key: Key, cx: &StepContext<'_>) -> Result<()> {
-        let table = self.table(of)?;
-        let (parent, place) = self.place(&table, at)?;
-        if cx.storage.get(&place.relation, &key)?.is_some() {
+    fn check_deleted_parent(
+        &mut self,
+        (table_oid, at): (u32, usize),
+        key: Key,
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
+        let table = self.table(table_oid)?;
+        let (parent, lookup) = self.parent_lookup(&table, at)?;
+        if cx.storage.get(&lookup.relation, &key)?.is_some() {
             return Ok(());
         }
         // If the transaction itself created the key, only its own rows can reference it, and those
         // are checked anyway.
-        let Some(before) = cx.storage.before(&place.relation, &key)? else {
+        let Some(before) = cx.storage.before(&lookup.relation, &key)? else {
             let ForeignKey { oid, name, .. } = foreign_key_of(&table, at)?;
             if self.rechecked.contains(oid) {
                 return Err(Error::unsupported(format!(
@@ -190,30 +216,31 @@ impl References {
             }
             return Ok(());
         };
-        let row = if place.index.is_some() {
+        let row = if lookup.index.is_some() {
             let row = cx.storage.before(&parent, &before.bytes)?;
-            row.ok_or_else(|| names_no_row(&parent))?
+            row.ok_or_else(|| dangling_entry(&parent))?
         } else {
             before
         };
         let old = Some(self.rows(parent.oid)?.values(&row.bytes)?);
         self.written_bytes += key.len();
         self.batch_bytes += row.bytes.len();
-        self.gone.insert((place.relation.oid, Arc::clone(&key)), Arc::clone(&place.relation));
+        self.deleted_keys
+            .insert((lookup.relation.oid, Arc::clone(&key)), Arc::clone(&lookup.relation));
         let changed = Arc::new(ChangedRow { table: parent.oid, key, old, new: None, moved: None });
-        self.searches.push_back((changed, of, at));
+        self.searches.push_back((changed, table_oid, at));
         Ok(())
     }
 
     /// Checks the next row of a full scan. The parents of the transaction's own rows are also
     /// locked.
     pub(super) fn check_next_row(&mut self, cx: &StepContext<'_>) -> Result<()> {
-        let Some(mut all) = self.all.take() else { return Ok(()) };
-        self.prefetch_scanned(&mut all, cx)?;
-        let Some((row_key, row)) = all.next()? else { return Ok(()) };
-        let of = all.table;
+        let Some(mut scan) = self.table_scan.take() else { return Ok(()) };
+        self.prefetch_scanned(&mut scan, cx)?;
+        let Some((row_key, row)) = scan.next()? else { return Ok(()) };
+        let of = scan.table;
         self.batch_bytes += row.bytes.len();
-        let Some(foreign_key) = all.foreign_key else {
+        let Some(foreign_key) = scan.foreign_key else {
             if cx.storage.is_own(row.version) {
                 let new = Some(self.rows(of)?.values(&row.bytes)?);
                 self.queue_unique_checks(&ChangedRow {
@@ -224,15 +251,17 @@ impl References {
                     moved: None,
                 })?;
             }
-            self.all = Some(all);
+            self.table_scan = Some(scan);
             return Ok(());
         };
 
         // The transaction's own rows get the ordinary check for a parent.
         if cx.storage.is_own(row.version) {
-            let has_later_writes = cx.storage.since_view().is_some_and(|it| it.current.is_some());
+            let has_later_writes =
+                cx.storage.since_view().is_some_and(|view| view.current.is_some());
             let is_current = !has_later_writes && !self.rows(of)?.has_changed(&row_key);
-            let parent_check = ParentCheck { table: of, foreign_key, row: row_key, left: None };
+            let parent_check =
+                ParentCheck { table: of, foreign_key, row: row_key, lost_parent: None };
             if is_current {
                 self.check_row(&parent_check, &row.bytes, cx)?;
             } else {
@@ -242,9 +271,9 @@ impl References {
             let table = self.table(of)?;
             let key = foreign_key_of(&table, foreign_key)?;
             let values = self.rows(of)?.values(&row.bytes)?;
-            let (_, place) = self.tables.locate(key, &values, cx.eval)?;
-            if let Some(under) = place.converted_key(&values, cx.eval)?
-                && cx.storage.get(&place.relation, &under)?.is_none()
+            let (_, lookup) = self.tables.locate(key, &values, cx.eval)?;
+            if let Some(parent_key) = lookup.converted_key(&values, cx.eval)?
+                && cx.storage.get(&lookup.relation, &parent_key)?.is_none()
             {
                 // An older row has lost its parent. Rebuild the parent's key for the error.
                 let parent = self.table(key.parent)?;
@@ -261,7 +290,7 @@ impl References {
             }
         }
 
-        self.all = Some(all);
+        self.table_scan = Some(scan);
         Ok(())
     }
 }

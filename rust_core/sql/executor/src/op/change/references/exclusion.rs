@@ -16,8 +16,8 @@ use phantom_optimizer::path::Span;
 use phantom_types::codec::key::leading_integer;
 use phantom_types::{Datum, EvalContext, TypeId};
 
-use super::written::Rows;
-use crate::entries::{Entry, Holder, Indexes, MaintainedIndex, names_no_row};
+use super::written::TableWrites;
+use crate::entries::{Entry, Holder, Indexes, MaintainedIndex, dangling_entry};
 use crate::operator::StepContext;
 use crate::statement_writes::EarlierWrites;
 use crate::storage::{LockedRow, Seen};
@@ -25,7 +25,7 @@ use crate::storage::{LockedRow, Seen};
 /// A version from 1970. A statement that expects it fails its validation, whatever became of the key.
 const NO_SUCH_VERSION: Timestamp = Timestamp(1 << 20);
 
-/// Tells by a row's key whether its check is still queued.
+/// Tells, from a row's key, whether that row's check is still queued.
 pub(super) type IsLater<'a> = &'a dyn Fn(&[u8]) -> bool;
 
 /// A row to which a constraint applies.
@@ -40,13 +40,13 @@ pub(super) struct Member {
 impl Member {
     /// Returns `None` if the predicate or a NULL exempts the row.
     pub fn of(
-        kept: &MaintainedIndex,
+        maintained: &MaintainedIndex,
         row_key: &[u8],
         row: Vec<Datum>,
         eval: &EvalContext,
     ) -> Result<Option<Self>> {
-        let values = kept.values(&row, eval)?;
-        let Some(values) = values.filter(|it| !it.iter().any(Datum::is_null)) else {
+        let values = maintained.values(&row, eval)?;
+        let Some(values) = values.filter(|keys| !keys.iter().any(Datum::is_null)) else {
             return Ok(None);
         };
         let encode = |(value, (_, collator))| {
@@ -54,7 +54,7 @@ impl Member {
             encode_key_column(value, collator, &mut key);
             key
         };
-        let encoded = values.iter().zip(kept.columns()).map(encode).collect();
+        let encoded = values.iter().zip(maintained.columns()).map(encode).collect();
         Ok(Some(Self { row_key: row_key.to_vec(), row, values, encoded }))
     }
 
@@ -65,23 +65,23 @@ impl Member {
 
 /// The index of a constraint, as it is after some writes.
 pub(super) struct ExclusionIndex<'a> {
-    rows: &'a Rows,
+    rows: &'a TableWrites,
     at: usize,
-    kept: &'a MaintainedIndex,
+    maintained: &'a MaintainedIndex,
     exclusion: &'a Exclusion,
     cx: &'a StepContext<'a>,
 }
 
 impl<'a> ExclusionIndex<'a> {
     /// The index at a position, if it backs an EXCLUDE constraint.
-    pub fn at(rows: &'a Rows, at: usize, cx: &'a StepContext<'a>) -> Option<Self> {
-        let kept = rows.entries.indexes.get(at);
-        Some(Self { rows, at, kept, exclusion: kept.index.exclusion.as_ref()?, cx })
+    pub fn at(rows: &'a TableWrites, at: usize, cx: &'a StepContext<'a>) -> Option<Self> {
+        let maintained = rows.entries.indexes.get(at);
+        Some(Self { rows, at, maintained, exclusion: maintained.index.exclusion.as_ref()?, cx })
     }
 
     /// The encoded values that stand for a row's group: its equal keys, and NULL for the others.
-    pub fn group_values(&self, of: &Member) -> Vec<u8> {
-        let (equal, others) = of.encoded.split_at(self.exclusion.equal_keys());
+    pub fn group_values(&self, member: &Member) -> Vec<u8> {
+        let (equal, others) = member.encoded.split_at(self.exclusion.equal_keys());
         let mut values = equal.concat();
         for _ in others {
             encode_key_column(&Datum::Null, None, &mut values);
@@ -118,7 +118,7 @@ impl<'a> ExclusionIndex<'a> {
         other: &Member,
         is_later: IsLater<'_>,
     ) -> Result<Option<LockedRow>> {
-        let relation = &self.kept.relation;
+        let relation = &self.maintained.relation;
         let is_leaving =
             |entry: &Vec<u8>| self.cx.storage.is_taken(relation, entry, LockStrength::KeyShare);
         let leaving = [one.entry(), other.entry()].into_iter().find(is_leaving);
@@ -145,9 +145,9 @@ impl<'a> ExclusionIndex<'a> {
         let extent = Extent::of(&new.values[at + 1]).expect("an empty range has no hidden key");
         let group = new.encoded[..at].concat();
         let span_of = |keys: Range<i64>| {
-            let [start, end] = [keys.start, keys.end].map(|it| {
+            let [start, end] = [keys.start, keys.end].map(|bound| {
                 let mut key = group.clone();
-                encode_key_column(&Datum::Int8(it), None, &mut key);
+                encode_key_column(&Datum::Int8(bound), None, &mut key);
                 key
             });
             Span { start, end: Some(end) }
@@ -165,17 +165,18 @@ impl<'a> ExclusionIndex<'a> {
         Ok(None)
     }
 
-    /// The hidden key, which begins at `offset`, of the first entry in a span. That may be a removed one.
+    /// The width-class key (the index's hidden key column), which begins at `offset`, of the first entry in a
+    /// span. That entry may have been removed.
     fn first_hidden_key(&self, span: &Span, offset: usize) -> Result<Option<i64>> {
         let written = self.rows.entries.written_in(self.at, span).next().map(|(entry, _)| entry);
         let mut stored = self.cx.newest().scan(
-            &self.kept.relation,
+            &self.maintained.relation,
             Some(&span.start),
             written.or(span.end.as_deref()),
         )?;
-        let Some(entry) = stored.next()?.map(|it| it.key).or(written) else { return Ok(None) };
+        let Some(entry) = stored.next()?.map(|row| row.key).or(written) else { return Ok(None) };
         let key = entry.get(offset..).and_then(leading_integer);
-        key.map(Some).ok_or_else(|| names_no_row(&self.rows.table))
+        key.map(Some).ok_or_else(|| dangling_entry(&self.rows.table))
     }
 
     /// A conflicting row with other values, among at least the first `limit` rows of a span.
@@ -193,9 +194,9 @@ impl<'a> ExclusionIndex<'a> {
     }
 
     /// The entries of a row's group with lower and with higher values.
-    fn spans_around(&self, of: &Member) -> [Span; 2] {
-        let group = Span::under(&of.encoded[..self.exclusion.equal_keys()].concat());
-        let same = Span::under(&of.encoded.concat());
+    fn spans_around(&self, member: &Member) -> [Span; 2] {
+        let group = Span::under(&member.encoded[..self.exclusion.equal_keys()].concat());
+        let same = Span::under(&member.encoded.concat());
         let after = same.end.expect("only NULL is encoded as the greatest key");
         [Span { start: group.start, end: Some(same.start) }, Span { start: after, end: group.end }]
     }
@@ -245,7 +246,7 @@ impl<'a> ExclusionIndex<'a> {
 
         // Stop at the last new entry, or each check would step over all entries that the statement deletes.
         let bound = added.get(limit - 1).map(|(entry, _)| *entry);
-        let (storage, relation) = (self.cx.newest(), &self.kept.relation);
+        let (storage, relation) = (self.cx.newest(), &self.maintained.relation);
         let (start, end) = (Some(span.start.as_slice()), span.end.as_deref());
         let mut stored = if is_backward {
             storage.scan_back(relation, bound.or(start), end)?
@@ -253,9 +254,9 @@ impl<'a> ExclusionIndex<'a> {
             storage.scan(relation, start, bound.or(end))?
         };
 
-        let held = self.cx.eval.meter.held();
+        let metered_bytes = self.cx.eval.meter.held();
         let mut offer = |row_key: &[u8], is_added| -> Result<Option<Member>> {
-            self.cx.eval.meter.settle(held);
+            self.cx.eval.meter.settle(metered_bytes);
             let flow = self.member(row_key, is_added)?.map(&mut take).transpose()?;
             Ok(flow.and_then(ControlFlow::break_value))
         };
@@ -280,13 +281,13 @@ impl<'a> ExclusionIndex<'a> {
             self.rows.values(row)?
         } else {
             let stored = self.cx.newest().get(table, row_key)?;
-            self.rows.values(&stored.ok_or_else(|| names_no_row(table))?.bytes)?
+            self.rows.values(&stored.ok_or_else(|| dangling_entry(table))?.bytes)?
         };
-        Member::of(self.kept, row_key, row, self.cx.eval)
+        Member::of(self.maintained, row_key, row, self.cx.eval)
     }
 
     fn conflict(&self, one: &Member, other: &Member) -> Result<bool> {
-        let types = self.kept.index.key_types(&self.rows.table);
+        let types = self.maintained.index.key_types(&self.rows.table);
         for (at, (operator, ty)) in self.exclusion.operators.iter().zip(types).enumerate() {
             let holds = match operator {
                 ExclusionOperator::WidthClass => true,
@@ -296,7 +297,7 @@ impl<'a> ExclusionIndex<'a> {
                     let procedure =
                         operator.over(ty).expect("the descriptor was validated").procedure;
                     let arguments =
-                        [one, other].map(|it| Expr::constant(it.values[at].clone(), ty));
+                        [one, other].map(|member| Expr::constant(member.values[at].clone(), ty));
                     let call = Expr::call(procedure, arguments.into(), TypeId::BOOL);
                     Scope::new(&[], self.cx.eval).is_true(&call, &NoColumns)?
                 }
@@ -311,12 +312,13 @@ impl<'a> ExclusionIndex<'a> {
     fn violation(&self, one: &Member, other: &Member, is_later: IsLater<'_>) -> Error {
         // Of two new rows, the one that is checked first counts as existing.
         let mut pair = [other, one];
-        pair.sort_by_key(|it| {
-            (is_later(&it.row_key), self.rows.entries.has_written(self.at, &it.entry()))
+        pair.sort_by_key(|member| {
+            (is_later(&member.row_key), self.rows.entries.has_written(self.at, &member.entry()))
         });
 
-        let (table, name) = (&self.rows.table, &self.kept.index.name);
-        let [existing, new] = pair.map(|it| self.kept.shown_key(table, &it.row, self.cx.eval));
+        let (table, name) = (&self.rows.table, &self.maintained.index.name);
+        let [existing, new] =
+            pair.map(|member| self.maintained.shown_key(table, &member.row, self.cx.eval));
         let message = format!("conflicting key value violates exclusion constraint \"{name}\"");
         Error::new(sqlstate::EXCLUSION_VIOLATION, message)
             .with_detail(format!("Key {new} conflicts with existing key {existing}."))
@@ -329,7 +331,7 @@ impl<'a> ExclusionIndex<'a> {
 pub(in crate::op::change) struct ExclusionArbiters {
     /// The positions of their indexes.
     positions: Vec<usize>,
-    inserted: Rows,
+    inserted: TableWrites,
     row_bytes: usize,
     /// The position in the rows of the statement's other writers.
     arrivals: usize,
@@ -338,18 +340,18 @@ pub(in crate::op::change) struct ExclusionArbiters {
 impl ExclusionArbiters {
     /// `arbiters` has the OIDs of the conflict target, and is empty without one.
     pub fn of(table: &Arc<Table>, indexes: &Indexes, arbiters: &[u32]) -> Option<Self> {
-        let is_arbiter = |it: &MaintainedIndex| {
-            it.index.exclusion.is_some()
-                && (arbiters.is_empty() || arbiters.contains(&it.index.oid))
+        let is_arbiter = |maintained: &MaintainedIndex| {
+            maintained.index.exclusion.is_some()
+                && (arbiters.is_empty() || arbiters.contains(&maintained.index.oid))
         };
         let positions: Vec<_> = indexes
             .iter()
             .enumerate()
-            .filter_map(|(at, it)| is_arbiter(it).then_some(at))
+            .filter_map(|(at, maintained)| is_arbiter(maintained).then_some(at))
             .collect();
         (!positions.is_empty()).then(|| Self {
             positions,
-            inserted: Rows::with(Arc::clone(table), indexes.clone()),
+            inserted: TableWrites::with_indexes(Arc::clone(table), indexes.clone()),
             row_bytes: 0,
             arrivals: 0,
         })
@@ -370,15 +372,16 @@ impl ExclusionArbiters {
             let values = self.inserted.values(&bytes)?;
             let mut entries = indexes.entries(&values, &key, cx.eval)?;
             // An update may have kept the stored entry.
-            entries.retain(|it| {
-                earlier.has_row(&indexes.get(it.index).relation, &it.key) == Some(true)
+            entries.retain(|candidate| {
+                earlier.has_row(&indexes.get(candidate.index).relation, &candidate.key)
+                    == Some(true)
             });
             self.add(&key, &values, &entries)?;
         }
 
         for &at in &self.positions {
-            let kept = indexes.get(at);
-            let Some(new) = Member::of(kept, key, row.to_vec(), cx.eval)? else { continue };
+            let maintained = indexes.get(at);
+            let Some(new) = Member::of(maintained, key, row.to_vec(), cx.eval)? else { continue };
             let mut removed = Set::new();
             while let Some(index) = ExclusionIndex::at(&self.inserted, at, cx)
                 && let Some(other) = index.obstacle(&new)?
@@ -386,11 +389,11 @@ impl ExclusionArbiters {
                 // Another write of the statement, or a routine, may have removed that row.
                 let entry = other.entry();
                 let is_own = self.inserted.entries.has_written(at, &entry);
-                let exists = match earlier.has_row(&kept.relation, &entry) {
+                let exists = match earlier.has_row(&maintained.relation, &entry) {
                     Some(exists) => exists || is_own && !earlier.is_eager,
                     None => {
                         !earlier.is_incremental
-                            || cx.newest().get(&kept.relation, &entry)?.is_some()
+                            || cx.newest().get(&maintained.relation, &entry)?.is_some()
                     }
                 };
                 let entry = Entry { index: at, key: entry, is_contended: false };
@@ -401,7 +404,7 @@ impl ExclusionArbiters {
                 if !removed.insert(entry.key.clone()) {
                     break;
                 }
-                self.inserted.entries.cover(entry);
+                self.inserted.entries.delete_unread(entry);
             }
         }
         Ok(None)
@@ -413,8 +416,8 @@ impl ExclusionArbiters {
         self.inserted.layout.encode(values, &mut row)?;
         self.row_bytes += key.len() + row.len();
         self.inserted.by_key.insert(key.into(), (Some(row), Seen::Nothing));
-        for entry in entries.iter().filter(|it| self.positions.contains(&it.index)) {
-            self.inserted.entries.arrive(entry.clone(), key.into());
+        for entry in entries.iter().filter(|candidate| self.positions.contains(&candidate.index)) {
+            self.inserted.entries.put_entry(entry.clone(), key.into());
         }
         Ok(())
     }

@@ -45,7 +45,7 @@ use prefetch::Announced;
 pub(super) use prefetch::announce;
 use scan::TableScan;
 use unique::UniqueCheck;
-use written::Rows;
+use written::TableWrites;
 
 /// The memory overhead of a written row.
 const WRITE_BYTES: usize = 256;
@@ -59,7 +59,7 @@ struct ParentCheck {
     /// The row's key in storage. Other actions may still move the row.
     row: Key,
     /// If the row has lost its parent: that parent's change.
-    left: Option<Arc<ChangedRow>>,
+    lost_parent: Option<Arc<ChangedRow>>,
 }
 
 /// A search for the rows that reference a changed row.
@@ -96,10 +96,10 @@ pub(crate) struct References {
     watched: Vec<u32>,
     locked: LockedRows,
     count: u64,
-    written: Map<u32, Rows>,
+    written: Map<u32, TableWrites>,
     /// The statement's own writes. They are examined first, because referential actions may move
     /// them.
-    own: VecDeque<TableKey>,
+    own_writes: VecDeque<TableKey>,
     /// See `Writer::replaced`.
     replaced: Set<TableKey>,
     /// See `Writer::departed`.
@@ -110,6 +110,8 @@ pub(crate) struct References {
     /// Whether an action was left to the session.
     has_delegated: bool,
     changed: VecDeque<ChangedRow>,
+    /// The pending searches for children: the changed parent, the child table's OID, and the position of its
+    /// foreign key.
     searches: VecDeque<(Arc<ChangedRow>, u32, usize)>,
     search: Option<Search>,
     parent_checks: VecDeque<ParentCheck>,
@@ -127,19 +129,20 @@ pub(crate) struct References {
     arrived: Set<(u32, Vec<u8>)>,
     /// The foreign keys by which older rows may reference parents that the transaction has written.
     rechecked: Set<u32>,
-    all: Option<TableScan>,
+    table_scan: Option<TableScan>,
     /// Deleted parent keys and guards of unique values, by relation OID and key. Deleting them takes their locks.
-    gone: Map<(u32, Key), Arc<Table>>,
+    deleted_keys: Map<(u32, Key), Arc<Table>>,
     written_bytes: usize,
     /// The size of the queued work.
     queued_bytes: usize,
-    held: Reservation,
+    reservation: Reservation,
 }
 
 /// The referenced keys that moved rows have kept on their arrival, each with the OID of its foreign key.
 fn arrived_keys(tables: &ConnectedTables, changes: &[ChangedRow]) -> Set<(u32, Vec<u8>)> {
-    let branches =
-        |table| tables.iter().flat_map(|it| &it.foreign_keys).filter(move |it| it.parent == table);
+    let branches = |table| {
+        tables.iter().flat_map(|child| &child.foreign_keys).filter(move |key| key.parent == table)
+    };
     let keys_of = |table, row: &Vec<Datum>| -> Set<_> {
         branches(table)
             .filter_map(|key| Some((key.oid, encoded(row, &key.parent_columns)?)))
@@ -178,13 +181,17 @@ impl References {
                 && !query.ignores_children(),
             tables: ConnectedTables::new(tables),
             formulas: Arc::clone(formulas),
-            dependents: query.dependents.iter().map(|of| (of.table, of.clone())).collect(),
+            dependents: query
+                .dependents
+                .iter()
+                .map(|dependent| (dependent.table, dependent.clone()))
+                .collect(),
             deferred: deferred.map(|(oid, _)| oid).collect(),
             watched: query.watched.clone(),
             locked,
             count: 0,
             written: Map::new(),
-            own: VecDeque::new(),
+            own_writes: VecDeque::new(),
             replaced: Set::new(),
             departed: Map::new(),
             new_children: Map::new(),
@@ -202,20 +209,20 @@ impl References {
             is_late: false,
             arrived: Set::new(),
             rechecked: Set::new(),
-            all: None,
-            gone: Map::new(),
+            table_scan: None,
+            deleted_keys: Map::new(),
             written_bytes: 0,
             queued_bytes: 0,
-            held: Reservation::new("Foreign keys"),
+            reservation: Reservation::new("Foreign keys"),
         }
     }
 
-    /// Makes it enforce foreign keys on rows that are in storage already.
+    /// Makes the operator enforce foreign keys on changed rows that are in storage already.
     pub fn after(mut self, changes: &[ChangedRow]) -> Self {
         self.queued_bytes = changes.iter().map(ChangedRow::size_bytes).sum();
         self.changed.extend(changes.iter().cloned());
         self.is_late = true;
-        if changes.iter().any(|it| it.moved.is_some()) {
+        if changes.iter().any(|changed| changed.moved.is_some()) {
             self.arrived = arrived_keys(&self.tables, changes);
         }
         self
@@ -225,9 +232,9 @@ impl References {
         self.tables.get(oid)
     }
 
-    fn rows(&mut self, oid: u32) -> Result<&mut Rows> {
+    fn rows(&mut self, oid: u32) -> Result<&mut TableWrites> {
         let table = self.table(oid)?;
-        Ok(self.written.entry(oid).or_insert_with(|| Rows::of(table, &self.formulas)))
+        Ok(self.written.entry(oid).or_insert_with(|| TableWrites::of(table, &self.formulas)))
     }
 
     /// The encoded values that a row references, in the order of the foreign key; `None` with a NULL among them.
@@ -238,23 +245,25 @@ impl References {
         cx: &StepContext<'_>,
     ) -> Result<Option<Vec<u8>>> {
         let parent = self.table(key.parent)?;
-        let types = key.parent_columns.iter().filter_map(|it| Some(parent.column(*it)?.ty));
+        let types = key.parent_columns.iter().filter_map(|attnum| Some(parent.column(*attnum)?.ty));
         referenced_key(row, key.columns.iter().copied().zip(types), &[], cx.eval)
     }
 
     /// Takes over the writes of the statement's own writer.
-    fn begin(&mut self, mut of: Box<dyn Writer>) -> Result<()> {
-        let (count, writes) = of.finish();
-        let moved = of.moved();
+    fn begin(&mut self, mut writer: Box<dyn Writer>) -> Result<()> {
+        let (count, row_writes) = writer.finish();
+        let moved = writer.moved();
         self.count = count;
-        self.written_bytes = of.written_bytes();
-        self.replaced = of.replaced();
-        self.departed = of.departed();
-        self.idle = of.into_idle();
-        let indexes =
-            self.tables.iter().flat_map(|it| it.indexes.iter().map(|index| (index.oid, it.oid)));
+        self.written_bytes = writer.written_bytes();
+        self.replaced = writer.replaced();
+        self.departed = writer.departed();
+        self.idle = writer.into_idle();
+        let indexes = self
+            .tables
+            .iter()
+            .flat_map(|owner| owner.indexes.iter().map(|index| (index.oid, owner.oid)));
         let table_of_index: Map<u32, u32> = indexes.collect();
-        for write in writes {
+        for write in row_writes {
             if let Some(table) = table_of_index.get(&write.table.oid) {
                 self.rows(*table)?.entries.adopt(write)?;
             } else {
@@ -269,16 +278,16 @@ impl References {
             rows.came_from.insert(to, from);
         }
         for (table, rows) in &self.written {
-            self.own.extend(rows.by_key.keys().map(|key| (*table, Arc::clone(key))));
+            self.own_writes.extend(rows.by_key.keys().map(|key| (*table, Arc::clone(key))));
         }
         Ok(())
     }
 
     /// Reads the old and new values of one of the statement's own writes, and queues its checks.
-    fn look_at(&mut self, own: TableKey, cx: &StepContext<'_>) -> Result<()> {
-        let moved = self.departed.remove(&own);
-        let is_replaced = moved.is_some() || self.replaced.contains(&own);
-        let (target, key) = own;
+    fn examine_own_write(&mut self, written_key: TableKey, cx: &StepContext<'_>) -> Result<()> {
+        let moved = self.departed.remove(&written_key);
+        let is_replaced = moved.is_some() || self.replaced.contains(&written_key);
+        let (target, key) = written_key;
         let rows = self.rows(target)?;
         let (from, has_left) = (rows.came_from.get(&key), rows.now_at.contains_key(&key));
         let Some((row, seen)) = rows.by_key.get(&key) else { return Ok(()) };
@@ -300,7 +309,7 @@ impl References {
         let old = stored(before)?;
         let deleted = stored((is_replaced && !has_left).then_some(&key))?;
         if has_left && from.is_none() {
-            rows.name_apart(&key);
+            rows.assign_unused_stored_key(&key);
         }
 
         // A stored row that this one replaces is checked as a delete.
@@ -323,7 +332,7 @@ impl References {
             if changed.old.as_ref().is_none_or(|old| key.values(old) != key.values(new))
                 && let Some(values) = self.referenced(new, key, cx)?
             {
-                let row = self.rows(table.oid)?.in_storage(&changed.key);
+                let row = self.rows(table.oid)?.stored_key(&changed.key);
                 self.queued_bytes += values.len() + row.len();
                 self.new_children.entry((key.oid, values)).or_default().push(row);
             }
@@ -334,7 +343,7 @@ impl References {
     /// Queues the parent checks and the searches for children that a change requires.
     fn queue_checks(&mut self, changed: ChangedRow) -> Result<()> {
         let table = self.table(changed.table)?;
-        let row = self.rows(changed.table)?.in_storage(&changed.key);
+        let row = self.rows(changed.table)?.stored_key(&changed.key);
         self.queue_unique_checks(&changed)?;
 
         // As a child, the row needs a parent for each foreign key whose values changed.
@@ -346,7 +355,8 @@ impl References {
                 let values = |row| foreign_key.values(row);
                 if changed.old.as_deref().map(values) != Some(values(new)) {
                     let row = Arc::clone(&row);
-                    let check = ParentCheck { table: table.oid, foreign_key: at, row, left: None };
+                    let check =
+                        ParentCheck { table: table.oid, foreign_key: at, row, lost_parent: None };
                     self.parent_checks.push_back(check);
                 }
             }
@@ -363,18 +373,18 @@ impl References {
                     continue;
                 }
                 let new = changed.new_for(foreign_key);
-                let how = foreign_key.action(new.is_none());
-                if how == Referential::NoAction && self.deferred.contains(&foreign_key.oid) {
+                let action = foreign_key.action(new.is_none());
+                if action == Referential::NoAction && self.deferred.contains(&foreign_key.oid) {
                     continue;
                 }
                 let values = |row: &Vec<Datum>| encoded(row, &foreign_key.parent_columns);
-                let was = values(old);
-                if how == Referential::Cascade
+                let old_values = values(old);
+                if action == Referential::Cascade
                     && self.is_late
                     && changed.new.is_none()
-                    && new
-                        .and_then(values)
-                        .is_some_and(|it| !self.arrived.contains(&(foreign_key.oid, it)))
+                    && new.and_then(values).is_some_and(|referenced| {
+                        !self.arrived.contains(&(foreign_key.oid, referenced))
+                    })
                 {
                     return Err(Error::unsupported(
                         "cascading from a moved row whose key a BEFORE INSERT trigger changes",
@@ -383,10 +393,12 @@ impl References {
                 // CASCADE also propagates an equal key with another representation, such as 1.0 and
                 // 1.00.
                 let is_rewritten = |new: &Vec<Datum>| {
-                    how == Referential::Cascade
+                    action == Referential::Cascade
                         && !is_identical(old, new, &foreign_key.parent_columns)
                 };
-                if was.is_some() && (new.and_then(values) != was || new.is_some_and(is_rewritten)) {
+                if old_values.is_some()
+                    && (new.and_then(values) != old_values || new.is_some_and(is_rewritten))
+                {
                     searches.push((*child, at));
                 }
             }
@@ -396,14 +408,16 @@ impl References {
         self.queued_bytes +=
             if searches.is_empty() { 0 } else { changed.size_bytes() + WRITE_BYTES };
         let changed = Arc::new(changed);
-        self.searches.extend(searches.into_iter().map(|(of, at)| (Arc::clone(&changed), of, at)));
+        self.searches.extend(
+            searches.into_iter().map(|(child_oid, at)| (Arc::clone(&changed), child_oid, at)),
+        );
         Ok(())
     }
 
     /// Checks that a row has a parent after all changes, and locks that parent.
     fn check(&mut self, parent_check: &ParentCheck, cx: &StepContext<'_>) -> Result<()> {
         let rows = self.rows(parent_check.table)?;
-        let key = rows.now(&parent_check.row);
+        let key = rows.current_key(&parent_check.row);
         let bytes = match rows.by_key.get(&key) {
             Some((row, _)) => row.clone(),
             None => cx.newest().get(&rows.table, &key)?.map(|stored| stored.bytes),
@@ -423,24 +437,24 @@ impl References {
         let foreign_key = foreign_key_of(&table, parent_check.foreign_key)?;
         let row = rows.values(bytes)?;
         let declared = table.declared_key(foreign_key);
-        let (parent, place) = self.tables.locate(declared, &row, cx.eval)?;
-        let Some(key) = place.converted_key(&row, cx.eval)? else {
+        let (parent, lookup) = self.tables.locate(declared, &row, cx.eval)?;
+        let Some(key) = lookup.converted_key(&row, cx.eval)? else {
             let is_mixed = foreign_key.refuses_nulls(&row);
             return if is_mixed { Err(mixed_nulls(&table, declared)) } else { Ok(()) };
         };
-        if self.has_parent(&parent, &place, key, cx)? {
+        if self.has_parent(&parent, &lookup, key, cx)? {
             return Ok(());
         }
 
         // The session's actions may still change the row, so it checks the key after them.
         if self.has_delegated && self.watched.contains(&constraint_of(declared.oid)) {
-            return cx.eval.draws.report(RowEvent {
+            return cx.eval.volatile_state.report(RowEvent {
                 table: constraint_of(declared.oid),
                 old: None,
                 new: None,
             });
         }
-        Err(match &parent_check.left {
+        Err(match &parent_check.lost_parent {
             // The row may since have been changed to reference a key that never existed.
             Some(left)
                 if left.old.as_ref().and_then(|old| encoded(old, &foreign_key.parent_columns))
@@ -461,12 +475,12 @@ impl References {
     fn has_parent(
         &mut self,
         parent: &Arc<Table>,
-        place: &ParentKey,
+        lookup: &ParentKey,
         key: Vec<u8>,
         cx: &StepContext<'_>,
     ) -> Result<bool> {
         let rows = self.rows(parent.oid)?;
-        let is_stored = match place.index {
+        let is_stored = match lookup.index {
             None => match rows.by_key.get(key.as_slice()) {
                 Some((row, _)) => return Ok(row.is_some()),
                 None => cx.parents().get(parent, &key)?.is_some(),
@@ -489,7 +503,7 @@ impl References {
         };
         if is_stored {
             self.locked.note(LockedRow {
-                table: Arc::clone(&place.relation),
+                table: Arc::clone(&lookup.relation),
                 key: key.into(),
                 version: None,
                 strength: LockStrength::KeyShare,
@@ -501,13 +515,13 @@ impl References {
 
     /// Does the next piece of work, and returns whether there was any.
     fn work(&mut self, cx: &StepContext<'_>) -> Result<bool> {
-        if let Some(key) = self.own.pop_front() {
-            self.look_at(key, cx)?;
+        if let Some(key) = self.own_writes.pop_front() {
+            self.examine_own_write(key, cx)?;
         } else if self.search.is_some() {
             if !self.continue_search(cx)? {
                 let mut search = self.search.take().expect("a search is active");
                 for key in std::mem::take(&mut search.found) {
-                    self.orphan(&search, key, cx)?;
+                    self.apply_action(&search, key, cx)?;
                 }
             }
         } else if let Some(changed) = self.changed.pop_front() {
@@ -524,7 +538,7 @@ impl References {
         } else if let Some(unique_check) = self.unique_checks.pop_front() {
             self.prefetch_duplicates(cx)?;
             self.check_unique(&unique_check, cx)?;
-        } else if self.all.is_some() {
+        } else if self.table_scan.is_some() {
             self.check_next_rows(cx)?;
         } else if let Some(due) = self.due.pop_front() {
             self.expand_due(due, cx)?;
@@ -546,9 +560,9 @@ impl Operator for References {
                 }
             }
         }
-        let held = cx.eval.meter.held();
+        let metered_bytes = cx.eval.meter.held();
         loop {
-            cx.eval.meter.settle(held);
+            cx.eval.meter.settle(metered_bytes);
             if cx.take(1) == 0 {
                 return Ok(Progress::Yield);
             }
@@ -557,7 +571,7 @@ impl Operator for References {
             }
             let rows: usize = self.written.values().map(|rows| rows.by_key.len()).sum();
             cx.memory.resize(
-                &mut self.held,
+                &mut self.reservation,
                 self.written_bytes + self.queued_bytes + rows * WRITE_BYTES,
             )?;
         }
@@ -586,9 +600,14 @@ impl Writer for References {
             }));
             writes.extend(written.entries.finish());
         }
-        writes.extend(std::mem::take(&mut self.gone).into_iter().map(|((_, key), table)| {
-            RowWrite { table, key: key.to_vec(), row: None, seen: Seen::Nothing }
-        }));
+        writes.extend(std::mem::take(&mut self.deleted_keys).into_iter().map(
+            |((_, key), table)| RowWrite {
+                table,
+                key: key.to_vec(),
+                row: None,
+                seen: Seen::Nothing,
+            },
+        ));
         (self.count, writes)
     }
 

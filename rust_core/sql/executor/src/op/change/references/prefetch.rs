@@ -79,20 +79,21 @@ impl References {
         let is_alike = |other: &&PendingCheck| discriminant(*other) == discriminant(&due);
         let count = self.due.iter().take(most).take_while(is_alike).count();
         self.batch_bytes = 0;
-        self.look_back(due, cx)?;
+        self.run_deferred(due, cx)?;
         for _ in 0..count {
             if self.batch_bytes < BATCH_BYTES
                 && let Some(due) = self.due.pop_front()
             {
-                self.look_back(due, cx)?;
+                self.run_deferred(due, cx)?;
             }
         }
         Ok(())
     }
 
-    /// Continues the scan of a whole table. One for unique keys only queues its checks, so it can take a batch of rows.
+    /// Continues the scan of a whole table. A scan for unique keys only queues its checks, so it can take a
+    /// batch of rows.
     pub(super) fn check_next_rows(&mut self, cx: &StepContext<'_>) -> Result<()> {
-        let queues = self.all.as_ref().is_some_and(|all| all.foreign_key.is_none());
+        let queues = self.table_scan.as_ref().is_some_and(|all| all.foreign_key.is_none());
         let rows = if queues && cx.storage.is_disk_bound() { CHECKS } else { 1 };
         self.batch_bytes = 0;
         for _ in 0..rows {
@@ -125,7 +126,7 @@ impl References {
     fn place_of_parent(&mut self, at: usize, cx: &StepContext<'_>) -> Option<(Arc<Table>, Place)> {
         let check = self.parent_checks.get(at)?;
         let rows = self.written.get(&check.table)?;
-        let key = rows.now(&check.row);
+        let key = rows.current_key(&check.row);
         let row = match rows.by_key.get(&key) {
             Some((bytes, _)) => rows.values(bytes.as_ref()?),
             None => rows.values(&cx.newest().get(&rows.table, &key).ok()??.bytes),

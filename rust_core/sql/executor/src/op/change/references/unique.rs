@@ -15,7 +15,7 @@ use phantom_types::codec::key::NO_COLUMN;
 use super::due::PendingCheck;
 use super::exclusion::{ExclusionIndex, IsLater, Member};
 use super::scan::TableScan;
-use super::{ChangedRow, LockedRows, References, Rows, WRITE_BYTES};
+use super::{ChangedRow, LockedRows, References, TableWrites, WRITE_BYTES};
 use crate::operator::StepContext;
 
 /// A pending check that at most one row has a value.
@@ -33,23 +33,23 @@ impl UniqueCheck {
     /// Checks the index at a position, and returns the guard to lock.
     fn run(
         &self,
-        rows: &Rows,
+        rows: &TableWrites,
         at: usize,
         locked: &LockedRows,
         is_later: IsLater<'_>,
         cx: &StepContext<'_>,
     ) -> Result<Option<Vec<u8>>> {
-        let kept = rows.entries.indexes.get(at);
+        let maintained = rows.entries.indexes.get(at);
         let Some(index) = ExclusionIndex::at(rows, at, cx) else {
-            return match prefix_of(&rows.table, &kept.index, &self.row) {
+            return match prefix_of(&rows.table, &maintained.index, &self.row) {
                 Some(prefix) if rows.entries.has_several(at, &prefix, cx.newest())? => {
-                    Err(kept.duplicate(&rows.table, &self.row, cx.eval))
+                    Err(maintained.duplicate(&rows.table, &self.row, cx.eval))
                 }
                 prefix => Ok(prefix.map(guard_of)),
             };
         };
 
-        let member = |row: &Vec<Datum>| Member::of(kept, &self.row_key, row.clone(), cx.eval);
+        let member = |row: &Vec<Datum>| Member::of(maintained, &self.row_key, row.clone(), cx.eval);
         let old = self.old.as_ref().map(member).transpose()?.flatten();
         let is_changed = |new: &Member| old.is_none_or(|old| old.encoded != new.encoded);
         let Some(new) = member(&self.row)?.filter(is_changed) else { return Ok(None) };
@@ -62,12 +62,14 @@ impl UniqueCheck {
     }
 
     /// The entries that the check reads.
-    pub fn place(&self, written: &Map<u32, Rows>) -> Option<(Arc<Table>, Place)> {
+    pub fn place(&self, written: &Map<u32, TableWrites>) -> Option<(Arc<Table>, Place)> {
         let rows = written.get(&self.table)?;
         let mut indexes = rows.entries.indexes.iter();
-        let kept = indexes.find(|it| it.index.oid == self.index && it.index.exclusion.is_none())?;
-        let prefix = prefix_of(&rows.table, &kept.index, &self.row)?;
-        Some((Arc::clone(&kept.relation), Place::Span(Span::under(&prefix))))
+        let maintained = indexes.find(|candidate| {
+            candidate.index.oid == self.index && candidate.index.exclusion.is_none()
+        })?;
+        let prefix = prefix_of(&rows.table, &maintained.index, &self.row)?;
+        Some((Arc::clone(&maintained.relation), Place::Span(Span::under(&prefix))))
     }
 }
 
@@ -82,8 +84,9 @@ fn guard_of(mut values: Vec<u8>) -> Vec<u8> {
 fn prefix_of(table: &Table, index: &Index, row: &[Datum]) -> Option<Vec<u8>> {
     let mut prefix = Vec::new();
     for (column, collator) in index.columns().zip(index.collators(table)) {
-        let value =
-            row.get(usize::from(column) - 1).filter(|it| index.nulls_are_equal || !it.is_null())?;
+        let value = row
+            .get(usize::from(column) - 1)
+            .filter(|datum| index.nulls_are_equal || !datum.is_null())?;
         encode_key_column(value, collator, &mut prefix);
     }
     Some(prefix)
@@ -103,7 +106,7 @@ impl References {
     pub(super) fn queue_unique_checks(&mut self, changed: &ChangedRow) -> Result<()> {
         let Some(new) = &changed.new else { return Ok(()) };
         let table = self.table(changed.table)?;
-        for index in table.checked_keys().filter(|it| !self.deferred.contains(&it.oid)) {
+        for index in table.checked_keys().filter(|checked| !self.deferred.contains(&checked.oid)) {
             let old = changed.old.as_deref();
             if index.exclusion.is_none()
                 && old.and_then(|old| prefix_of(&table, index, old))
@@ -115,8 +118,8 @@ impl References {
             let old =
                 old.filter(|_| index.exclusion.is_some()).map(|old| indexed_columns(index, old));
             let values = row.iter().chain(old.iter().flatten());
-            self.queued_bytes +=
-                WRITE_BYTES + values.map(|it| size_of::<Datum>() + it.heap_bytes()).sum::<usize>();
+            self.queued_bytes += WRITE_BYTES
+                + values.map(|value| size_of::<Datum>() + value.heap_bytes()).sum::<usize>();
             let row_key = Arc::clone(&changed.key);
             self.unique_checks.push_back(UniqueCheck {
                 table: table.oid,
@@ -133,16 +136,19 @@ impl References {
     pub(super) fn check_unique(&mut self, check: &UniqueCheck, cx: &StepContext<'_>) -> Result<()> {
         self.rows(check.table)?;
         let rows = &self.written[&check.table];
-        let at = rows.entries.indexes.iter().position(|it| it.index.oid == check.index);
+        let at =
+            rows.entries.indexes.iter().position(|candidate| candidate.index.oid == check.index);
         let at = at.expect("the table has the index");
-        let kept = rows.entries.indexes.get(at);
+        let maintained = rows.entries.indexes.get(at);
         let is_later = |key: &[u8]| {
-            self.unique_checks.iter().any(|it| it.index == check.index && *it.row_key == *key)
+            self.unique_checks
+                .iter()
+                .any(|queued| queued.index == check.index && *queued.row_key == *key)
         };
         let Some(guard) = check.run(rows, at, &self.locked, &is_later, cx)? else { return Ok(()) };
-        let relation = Arc::clone(&kept.relation);
+        let relation = Arc::clone(&maintained.relation);
         self.written_bytes += guard.len();
-        self.gone.insert((relation.oid, guard.into()), relation);
+        self.deleted_keys.insert((relation.oid, guard.into()), relation);
         self.locked.look_for_children();
         Ok(())
     }
@@ -152,7 +158,7 @@ impl References {
         let table = self.table(oid)?;
         let Some(keys) = cx.storage.written(&table) else {
             let source = cx.storage.scan_unordered(&table, None, None)?;
-            self.all = Some(TableScan::new(oid, None, source));
+            self.table_scan = Some(TableScan::new(oid, None, source));
             return Ok(());
         };
         self.queued_bytes += keys.iter().map(|key| WRITE_BYTES + key.len()).sum::<usize>();

@@ -14,7 +14,7 @@ use crate::operator::StepContext;
 use crate::storage::Seen;
 
 /// A statement's writes to one table and its indexes.
-pub(super) struct Rows {
+pub(super) struct TableWrites {
     pub table: Arc<Table>,
     pub layout: RowLayout,
     pub entries: EntryWrites,
@@ -24,15 +24,15 @@ pub(super) struct Rows {
     pub came_from: Map<Key, Key>,
 }
 
-impl Rows {
+impl TableWrites {
     /// An empty set of writes.
     pub fn of(table: Arc<Table>, formulas: &[IndexFormulas]) -> Self {
         let indexes = Indexes::of(&table, formulas, |_| true);
-        Self::with(table, indexes)
+        Self::with_indexes(table, indexes)
     }
 
     /// The same, given all indexes of the table.
-    pub fn with(table: Arc<Table>, indexes: Indexes) -> Self {
+    pub fn with_indexes(table: Arc<Table>, indexes: Indexes) -> Self {
         Self {
             layout: layout_of(&table),
             entries: EntryWrites::new(indexes),
@@ -44,12 +44,12 @@ impl Rows {
     }
 
     /// Maps a row's current key to its key in storage.
-    pub fn in_storage(&self, key: &Key) -> Key {
+    pub fn stored_key(&self, key: &Key) -> Key {
         Arc::clone(self.came_from.get(key).unwrap_or(key))
     }
 
     /// Maps a row's key in storage to its current key.
-    pub fn now(&self, row: &Key) -> Key {
+    pub fn current_key(&self, row: &Key) -> Key {
         Arc::clone(self.now_at.get(row).unwrap_or(row))
     }
 
@@ -59,7 +59,7 @@ impl Rows {
     }
 
     /// Gives a new row a stored key that no row has, because its own is that of a row which has moved away.
-    pub fn name_apart(&mut self, key: &Key) {
+    pub fn assign_unused_stored_key(&mut self, key: &Key) {
         // No key is a prefix of another.
         let name: Key = [key, &[0][..]].concat().into();
         self.came_from.insert(Arc::clone(key), Arc::clone(&name));

@@ -22,7 +22,7 @@ const DATETIME_STEPS: usize = 10_000;
 
 /// The reason why an evaluation ends early.
 pub(super) enum Halt {
-    /// A test of existence has its item.
+    /// An existence test has found an item.
     Found,
     /// The data does not fit the path. That makes a predicate unknown.
     Data(Error),
@@ -40,7 +40,7 @@ impl From<Error> for Halt {
 type Flow<T = ()> = Result<T, Halt>;
 type Sink<'s> = &'s mut dyn FnMut(Json<'_>) -> Flow;
 
-fn misfit<T>(code: &str, message: impl Into<String>) -> Flow<T> {
+fn data_error<T>(code: &str, message: impl Into<String>) -> Flow<T> {
     Err(Halt::Data(Error::new(SqlState::parse(code).expect("it is a constant"), message)))
 }
 
@@ -56,12 +56,13 @@ fn integer(value: i64) -> View<'static> {
 pub(super) struct Evaluation<'a> {
     pub path: &'a Path,
     pub root: Json<'a>,
-    /// Without them, every variable is null.
+    /// The path's variables. If there are none, every variable is null.
     pub variables: Option<Members<'a>>,
     pub ids: RefCell<ObjectIds<'a>>,
     pub regex: RefCell<&'a mut PatternCache>,
     pub meter: &'a Meter,
     pub locales: Locales,
+    pub names: &'a phantom_types::CatalogView,
     /// Set if comparisons may use the session's time zone.
     pub session: Option<&'a EvalContext>,
 }
@@ -82,17 +83,19 @@ impl Evaluation<'_> {
     /// Appends the items of the whole path.
     pub fn collect(&self, items: &mut Vec<Vec<u8>>) -> Flow {
         self.each(&self.path.expr, self.outermost(), &mut |item| match Moment::of_item(item) {
-            Some(moment) => emit(&View::String(&moment.text()), &mut |it| self.keep(it, items)),
+            Some(moment) => {
+                emit(&View::String(&moment.text(self.names)), &mut |text| self.keep(text, items))
+            }
             None => self.keep(item, items),
         })
     }
 
     /// Whether an expression has an item. A strict path is evaluated to its end, for its errors.
     pub fn exists(&self, expr: &Expr, scope: Scope<'_>) -> Flow<bool> {
-        if let (Expr::Sign(_, of), false) = (expr, self.path.is_strict) {
+        if let (Expr::Sign(_, operand), false) = (expr, self.path.is_strict) {
             // Here PostgreSQL skips the operands that are not numbers.
-            let items = self.operand(of, scope, true)?;
-            return Ok(items.iter().any(|it| matches!(Json::new(it).view(), View::Number(_))));
+            let items = self.operand(operand, scope, true)?;
+            return Ok(items.iter().any(|item| matches!(Json::new(item).view(), View::Number(_))));
         }
         let mut is_found = false;
         let flow = self.each(expr, scope, &mut |_| {
@@ -120,16 +123,16 @@ impl Evaluation<'_> {
     fn operand(&self, expr: &Expr, scope: Scope<'_>, unwraps: bool) -> Flow<Vec<Vec<u8>>> {
         let mut items = Vec::new();
         self.each(expr, scope, &mut |item| {
-            self.unwrapped(item, unwraps, &mut |it| self.keep(it, &mut items))
+            self.unwrapped(item, unwraps, &mut |element| self.keep(element, &mut items))
         })?;
         Ok(items)
     }
 
     /// The value of an operand, if that is a single number.
     fn number(&self, expr: &Expr, scope: Scope<'_>, unwraps: bool) -> Flow<Option<Numeric>> {
-        let held = self.meter.held();
+        let held_bytes = self.meter.held();
         let items = self.operand(expr, scope, unwraps)?;
-        self.meter.settle(held);
+        self.meter.settle(held_bytes);
         let [only] = items.as_slice() else { return Ok(None) };
         Ok(if let View::Number(number) = Json::new(only).view() { Some(number) } else { None })
     }
@@ -150,18 +153,22 @@ impl Evaluation<'_> {
             Expr::Chain(first, steps) => {
                 self.each(first, scope, &mut |item| self.follow(steps, item, scope, out))
             }
-            Expr::Sign(sign, of) => self.operand(of, scope, true)?.iter().try_for_each(|item| {
-                match Json::new(item).view() {
-                    View::Number(number) if *sign == "-" => {
-                        emit(&View::Number(number.negate()), out)
+            Expr::Sign(sign, operand) => {
+                self.operand(operand, scope, true)?.iter().try_for_each(|item| {
+                    match Json::new(item).view() {
+                        View::Number(number) if *sign == "-" => {
+                            emit(&View::Number(number.negate()), out)
+                        }
+                        View::Number(_) => out(Json::new(item)),
+                        _ => data_error(
+                            "2203B",
+                            format!(
+                                "operand of unary jsonpath operator {sign} is not a numeric value"
+                            ),
+                        ),
                     }
-                    View::Number(_) => out(Json::new(item)),
-                    _ => misfit(
-                        "2203B",
-                        format!("operand of unary jsonpath operator {sign} is not a numeric value"),
-                    ),
-                }
-            }),
+                })
+            }
             Expr::Binary(operator, sides) if !expr.is_predicate() => {
                 emit(&View::Number(self.compute(operator, sides, scope)?), out)
             }
@@ -178,7 +185,7 @@ impl Evaluation<'_> {
         let (left, right) = (self.number(left, scope, true)?, self.number(right, scope, true)?);
         let (Some(a), Some(b)) = (&left, &right) else {
             let side = if left.is_none() { "left" } else { "right" };
-            return misfit(
+            return data_error(
                 "22038",
                 format!(
                     "{side} operand of jsonpath operator {operator} is not a single numeric value"
@@ -223,12 +230,14 @@ impl Evaluation<'_> {
                 return match members.get(name) {
                     Some(value) => out(value),
                     None if scope.is_lenient => Ok(()),
-                    None => misfit("2203A", format!("JSON object does not contain key \"{name}\"")),
+                    None => {
+                        data_error("2203A", format!("JSON object does not contain key \"{name}\""))
+                    }
                 };
             }
             (Step::Member(_), _) => ("2203A", "member accessor", "object"),
             (Step::Members, View::Object(members)) => {
-                return members.iter().try_for_each(|(_, it)| out(it));
+                return members.iter().try_for_each(|(_, value)| out(value));
             }
             (Step::Members, _) => ("2203C", "wildcard member accessor", "object"),
             (Step::Elements, View::Array(items)) => return items.iter().try_for_each(out),
@@ -257,7 +266,7 @@ impl Evaluation<'_> {
         if scope.is_lenient {
             Ok(())
         } else {
-            misfit(code, format!("jsonpath {what} can only be applied to an {kind}"))
+            data_error(code, format!("jsonpath {what} can only be applied to an {kind}"))
         }
     }
 
@@ -270,15 +279,21 @@ impl Evaluation<'_> {
         out: Sink<'_>,
     ) -> Flow {
         let items = if let View::Array(items) = item.view() { Some(items) } else { None };
-        let last = items.map_or(0, |it| it.len() as i64 - 1);
+        let last = items.map_or(0, |array| array.len() as i64 - 1);
         let index = |expr| {
             let Some(number) = self.number(expr, Scope { last, ..scope }, false)? else {
-                return misfit("22033", "jsonpath array subscript is not a single numeric value");
+                return data_error(
+                    "22033",
+                    "jsonpath array subscript is not a single numeric value",
+                );
             };
-            let index =
-                number.trunc(0)?.to_i64("integer").ok().filter(|it| i32::try_from(*it).is_ok());
+            let index = number
+                .trunc(0)?
+                .to_i64("integer")
+                .ok()
+                .filter(|number| i32::try_from(*number).is_ok());
             index.map_or_else(
-                || misfit("22033", "jsonpath array subscript is out of integer range"),
+                || data_error("22033", "jsonpath array subscript is out of integer range"),
                 Ok,
             )
         };
@@ -288,10 +303,10 @@ impl Evaluation<'_> {
             let from = index(from)?;
             let to = to.as_ref().map_or(Ok(from), index)?;
             if !scope.is_lenient && (from < 0 || from > to || to > last) {
-                return misfit("22033", "jsonpath array subscript is out of bounds");
+                return data_error("22033", "jsonpath array subscript is out of bounds");
             }
             (from.max(0)..=to.min(last))
-                .try_for_each(|at| out(items.and_then(|it| it.get(at)).unwrap_or(item)))?;
+                .try_for_each(|at| out(items.and_then(|array| array.get(at)).unwrap_or(item)))?;
         }
         Ok(())
     }
@@ -306,10 +321,10 @@ impl Evaluation<'_> {
             let start = pending.len();
             match item.view() {
                 View::Array(items) if level < last => {
-                    pending.extend(items.iter().map(|it| (it, level + 1)));
+                    pending.extend(items.iter().map(|element| (element, level + 1)));
                 }
                 View::Object(members) if level < last => {
-                    pending.extend(members.iter().map(|(_, it)| (it, level + 1)));
+                    pending.extend(members.iter().map(|(_, value)| (value, level + 1)));
                 }
                 _ => {}
             }
@@ -320,7 +335,7 @@ impl Evaluation<'_> {
 
     fn datetime(&self, template: Option<&str>, item: Json<'_>, out: Sink<'_>) -> Flow {
         let View::String(text) = item.view() else {
-            return misfit(
+            return data_error(
                 "22031",
                 "jsonpath item method .datetime() can only be applied to a string",
             );
@@ -354,10 +369,16 @@ impl Evaluation<'_> {
 
     fn method(&self, name: &str, item: Json<'_>, out: Sink<'_>) -> Flow {
         let only = |code, kind| {
-            misfit(code, format!("jsonpath item method .{name}() can only be applied to {kind}"))
+            data_error(
+                code,
+                format!("jsonpath item method .{name}() can only be applied to {kind}"),
+            )
         };
         let no_double = |kind, why| {
-            misfit("22036", format!("{kind} argument of jsonpath item method .double() is {why}"))
+            data_error(
+                "22036",
+                format!("{kind} argument of jsonpath item method .double() is {why}"),
+            )
         };
         let number = match (name, item.view()) {
             ("type", _) => return emit(&View::String(kind_of(item)), out),
@@ -387,17 +408,17 @@ impl Evaluation<'_> {
 
     /// The value of a predicate; `None` is unknown.
     fn truth(&self, predicate: &Expr, scope: Scope<'_>) -> Flow<Option<bool>> {
-        let held = self.meter.held();
+        let held_bytes = self.meter.held();
         let truth = self.test(predicate, scope);
-        self.meter.settle(held);
+        self.meter.settle(held_bytes);
         if matches!(truth, Err(Halt::Data(_))) { Ok(None) } else { truth }
     }
 
     fn test(&self, predicate: &Expr, scope: Scope<'_>) -> Flow<Option<bool>> {
         match predicate {
-            Expr::Not(of) => Ok(self.truth(of, scope)?.map(|it| !it)),
-            Expr::IsUnknown(of) => Ok(Some(self.truth(of, scope)?.is_none())),
-            Expr::Exists(of) => self.exists(of, scope).map(Some),
+            Expr::Not(operand) => Ok(self.truth(operand, scope)?.map(|is_true| !is_true)),
+            Expr::IsUnknown(operand) => Ok(Some(self.truth(operand, scope)?.is_none())),
+            Expr::Exists(operand) => self.exists(operand, scope).map(Some),
             Expr::Binary(operator @ ("&&" | "||"), sides) => {
                 let (decides, left) = (Some(*operator == "||"), self.truth(&sides[0], scope)?);
                 let right = if left == decides { left } else { self.truth(&sides[1], scope)? };
@@ -412,8 +433,8 @@ impl Evaluation<'_> {
                     Ok(compare(operator, Json::new(a), Json::new(b), self.session)?)
                 }))
             }
-            Expr::Like(of, pattern, flags) => {
-                self.any(self.operand(of, scope, true)?.iter().map(|item| {
+            Expr::Like(operand, pattern, flags) => {
+                self.any(self.operand(operand, scope, true)?.iter().map(|item| {
                     let View::String(text) = Json::new(item).view() else { return Ok(None) };
                     Ok(Some(self.regex.borrow_mut().like_regex(
                         text,
@@ -441,7 +462,7 @@ impl Evaluation<'_> {
 }
 
 fn kind_of(item: Json<'_>) -> &'static str {
-    Moment::of_item(item).map_or_else(|| item.kind(), |it| it.ty().sql_name())
+    Moment::of_item(item).map_or_else(|| item.kind(), |moment| moment.ty().sql_name())
 }
 
 fn compare(

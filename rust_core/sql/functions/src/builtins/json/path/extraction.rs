@@ -1,17 +1,18 @@
 //! The functions behind `JSON_EXISTS`, `JSON_VALUE`, `JSON_QUERY` and `JSON_TABLE`.
 //!
-//! Their arguments are the document, the variables, and the fields of an `Extraction`. `JSON_TABLE` has one for each of
-//! its paths and columns, and an `end` after the columns of each path.
+//! Their arguments are the document, the variables, and the fields of an `Extraction`. `JSON_TABLE` passes
+//! one `Extraction` for each of its paths and columns, and one with the mode `end` after the columns of each
+//! path.
 
 use phantom_base::{Error, Result, SqlState};
 use phantom_types::json::{Json, View};
 use phantom_types::{Batch, Datum, EvalContext, TypeId, format, json};
 
 use super::super::records::literal;
-use super::{evaluated, exists, invalid, made};
+use super::{evaluated, exists, invalid, jsonb_datum};
 use crate::builtins::definition::{Function, function, set_function};
 use crate::builtins::regex::PatternCache;
-use crate::builtins::sets::{RowsFn, Whole};
+use crate::builtins::sets::{MaterializedRows, RowsFn};
 use crate::kernel::Kernel;
 use crate::oids;
 
@@ -61,8 +62,8 @@ impl<'a> Extraction<'a> {
     /// The items of the path; `None` after an error that ON ERROR handles.
     fn items(&self, document: &Datum, patterns: &mut PatternCache) -> Result<Option<Vec<Vec<u8>>>> {
         let mut items = Vec::new();
-        let outcome = evaluated(&self.path_arguments(document), patterns, self.cx, |it| {
-            it.collect(&mut items)
+        let outcome = evaluated(&self.path_arguments(document), patterns, self.cx, |evaluation| {
+            evaluation.collect(&mut items)
         })?;
         Ok(outcome.map(|()| items))
     }
@@ -73,11 +74,11 @@ impl<'a> Extraction<'a> {
         }
         let converted = if self.mode == "exists" {
             let found = exists(&self.path_arguments(document), patterns, self.cx)?.as_bool();
-            found.map(|it| {
+            found.map(|does_exist| {
                 if ty == TypeId::INT4 {
-                    Ok(Datum::Int4(it.into()))
+                    Ok(Datum::Int4(does_exist.into()))
                 } else {
-                    self.read(ty, &it.to_string())
+                    self.read(ty, &does_exist.to_string())
                 }
             })
         } else {
@@ -89,8 +90,12 @@ impl<'a> Extraction<'a> {
                     .cloned()
                     .ok_or_else(|| Error::new(SqlState(*b"22035"), message));
             }
-            items.map(|it| {
-                if self.mode == "value" { self.scalar(ty, &it) } else { self.fragment(ty, &it) }
+            items.map(|matches| {
+                if self.mode == "value" {
+                    self.scalar(ty, &matches)
+                } else {
+                    self.fragment(ty, &matches)
+                }
             })
         };
 
@@ -133,7 +138,7 @@ impl<'a> Extraction<'a> {
         };
         if (ty.is_array() || ty.is_composite()) && !text.starts_with('"') {
             let text = literal(ty, &text, &Datum::Null, self.cx)?;
-            return text.map_or(Ok(Datum::Null), |it| self.read(ty, &it));
+            return text.map_or(Ok(Datum::Null), |literal_text| self.read(ty, &literal_text));
         }
         self.read(ty, &text)
     }
@@ -173,7 +178,7 @@ impl<'a> RowPattern<'a> {
         width: &mut usize,
     ) -> Self {
         let mut pattern = Self { path, columns: Vec::new(), nested: Vec::new() };
-        while let Some(part) = parts.next().filter(|it| it.mode != "end") {
+        while let Some(part) = parts.next().filter(|next_part| next_part.mode != "end") {
             if part.mode == "rows" {
                 pattern.nested.push(Self::read(part, parts, width));
             } else {
@@ -198,7 +203,7 @@ impl TableBuilder<'_> {
     /// Adds the rows of a path. Sibling paths follow each other, and an item without nested rows gets one row.
     fn add(&mut self, pattern: &RowPattern<'_>, document: &Datum) -> Result<()> {
         let items = pattern.path.items(document, &mut self.patterns)?.unwrap_or_default();
-        for (number, item) in (1..).zip(items.into_iter().map(made)) {
+        for (number, item) in (1..).zip(items.into_iter().map(jsonb_datum)) {
             for (at, column) in &pattern.columns {
                 self.row[*at] = match column.mode {
                     "ordinality" => Datum::Int4(number),
@@ -208,8 +213,11 @@ impl TableBuilder<'_> {
             let before = self.rows.rows();
             pattern.nested.iter().try_for_each(|nested| self.add(nested, &item))?;
             if self.rows.rows() == before {
-                self.size_bytes +=
-                    self.row.iter().map(|it| size_of::<Datum>() + it.heap_bytes()).sum::<usize>();
+                self.size_bytes += self
+                    .row
+                    .iter()
+                    .map(|value| size_of::<Datum>() + value.heap_bytes())
+                    .sum::<usize>();
                 pattern.path.cx.meter.afford(self.size_bytes)?;
                 self.rows.push_row(&self.row);
             }
@@ -222,7 +230,8 @@ impl TableBuilder<'_> {
 }
 
 const TABLE: RowsFn = |types, arguments, cx| {
-    let parts = arguments[2..].chunks(FIELDS).map(|it| Extraction::of(it, &arguments[1], cx));
+    let parts =
+        arguments[2..].chunks(FIELDS).map(|fields| Extraction::of(fields, &arguments[1], cx));
     let mut parts = parts.collect::<Result<Vec<_>>>()?.into_iter();
     let mut table = TableBuilder {
         types,
@@ -234,7 +243,7 @@ const TABLE: RowsFn = |types, arguments, cx| {
     if let Some(root) = parts.next().filter(|_| !arguments[0].is_null()) {
         table.add(&RowPattern::read(root, &mut parts, &mut 0), &arguments[0])?;
     }
-    Ok(Whole::of(table.rows.into_columns()))
+    Ok(MaterializedRows::of(table.rows.into_columns()))
 };
 
 #[rustfmt::skip] // A line a function.

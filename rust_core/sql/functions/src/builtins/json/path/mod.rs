@@ -16,11 +16,11 @@ use phantom_types::json::{Json, View};
 use phantom_types::packed::text_of;
 use phantom_types::{Column, Datum, EvalContext, TypeId, json};
 
-use super::{invalid, jsonb, made};
+use super::{invalid, jsonb, jsonb_datum};
 use crate::Kernel;
 use crate::builtins::definition::{Function, function, set_function};
 use crate::builtins::regex::{PatternCache, pattern_kernels};
-use crate::builtins::sets::{RowsFn, Whole};
+use crate::builtins::sets::{MaterializedRows, RowsFn};
 
 fn is_silent(arguments: &[Datum]) -> bool {
     arguments.get(3).and_then(Datum::as_bool) != Some(false)
@@ -29,11 +29,11 @@ fn is_silent(arguments: &[Datum]) -> bool {
 /// Parses the path and runs `run`. `None` is a silent error.
 fn evaluated<T>(
     arguments: &[Datum],
-    last: &mut PatternCache,
+    patterns: &mut PatternCache,
     cx: &EvalContext,
     run: impl FnOnce(&Evaluation<'_>) -> std::result::Result<T, Halt>,
 ) -> Result<Option<T>> {
-    let variables = match arguments.get(2).map(|it| jsonb(it).view()) {
+    let variables = match arguments.get(2).map(|vars| jsonb(vars).view()) {
         None => None,
         Some(View::Object(members)) => Some(members),
         Some(_) => {
@@ -44,18 +44,19 @@ fn evaluated<T>(
     };
 
     // The memory that the evaluation uses is released even if it fails.
-    let (path, held) = (&Path::parse(text_of(&arguments[1]))?, cx.meter.held());
+    let (path, held_bytes) = (&Path::parse(text_of(&arguments[1]))?, cx.meter.held());
     let result = run(&Evaluation {
         path,
         root: jsonb(&arguments[0]),
         variables,
         ids: RefCell::new(ObjectIds::new(jsonb(&arguments[0]), arguments.get(2).map(jsonb))),
-        regex: RefCell::new(last),
+        regex: RefCell::new(patterns),
         meter: &cx.meter,
+        names: &cx.format.names,
         locales: cx.format.locales,
         session: arguments.get(4).map(|_| cx),
     });
-    cx.meter.settle(held);
+    cx.meter.settle(held_bytes);
 
     // Silent mode suppresses only errors in the data.
     match result {
@@ -69,15 +70,19 @@ fn evaluated<T>(
 }
 
 /// The items of a path, up to a silent error.
-fn items(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Vec<Vec<u8>>> {
+fn items(
+    arguments: &[Datum],
+    patterns: &mut PatternCache,
+    cx: &EvalContext,
+) -> Result<Vec<Vec<u8>>> {
     let mut items = Vec::new();
-    evaluated(arguments, last, cx, |it| it.collect(&mut items))?;
+    evaluated(arguments, patterns, cx, |evaluation| evaluation.collect(&mut items))?;
     Ok(items)
 }
 
-fn matches(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
-    let items = items(arguments, last, cx)?;
-    match items.first().filter(|_| items.len() == 1).map(|it| Json::new(it).view()) {
+fn matches(arguments: &[Datum], patterns: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
+    let items = items(arguments, patterns, cx)?;
+    match items.first().filter(|_| items.len() == 1).map(|item| Json::new(item).view()) {
         Some(View::Bool(value)) => Ok(Datum::Bool(value)),
         Some(View::Null) => Ok(Datum::Null),
         _ if is_silent(arguments) => Ok(Datum::Null),
@@ -85,18 +90,28 @@ fn matches(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Re
     }
 }
 
-fn exists(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
-    let found = evaluated(arguments, last, cx, |it| it.exists(&it.path.expr, it.outermost()))?;
+fn exists(arguments: &[Datum], patterns: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
+    let found = evaluated(arguments, patterns, cx, |evaluation| {
+        evaluation.exists(&evaluation.path.expr, evaluation.outermost())
+    })?;
     Ok(found.map_or(Datum::Null, Datum::Bool))
 }
 
-fn query_array(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
-    let array = json::array(&items(arguments, last, cx)?);
-    if json::is_whole(&array, 0) { Ok(made(array)) } else { Err(json::too_deep()) }
+fn query_array(
+    arguments: &[Datum],
+    patterns: &mut PatternCache,
+    cx: &EvalContext,
+) -> Result<Datum> {
+    let array = json::array(&items(arguments, patterns, cx)?);
+    if json::is_valid(&array, 0) { Ok(jsonb_datum(array)) } else { Err(json::too_deep()) }
 }
 
-fn query_first(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
-    Ok(items(arguments, last, cx)?.into_iter().next().map_or(Datum::Null, made))
+fn query_first(
+    arguments: &[Datum],
+    patterns: &mut PatternCache,
+    cx: &EvalContext,
+) -> Result<Datum> {
+    Ok(items(arguments, patterns, cx)?.into_iter().next().map_or(Datum::Null, jsonb_datum))
 }
 
 /// Adds a fifth argument, which lets the path use the session's time zone.
@@ -106,21 +121,21 @@ fn zoned(arguments: &[Datum]) -> Vec<Datum> {
 
 pattern_kernels! {
     EXISTS -> BOOL = exists;
-    EXISTS_TZ -> BOOL = |it, last, cx| exists(&zoned(it), last, cx);
+    EXISTS_TZ -> BOOL = |arguments, last, cx| exists(&zoned(arguments), last, cx);
     MATCH -> BOOL = matches;
-    MATCH_TZ -> BOOL = |it, last, cx| matches(&zoned(it), last, cx);
+    MATCH_TZ -> BOOL = |arguments, last, cx| matches(&zoned(arguments), last, cx);
     QUERY_ARRAY -> JSONB = query_array;
-    QUERY_ARRAY_TZ -> JSONB = |it, last, cx| query_array(&zoned(it), last, cx);
+    QUERY_ARRAY_TZ -> JSONB = |arguments, last, cx| query_array(&zoned(arguments), last, cx);
     QUERY_FIRST -> JSONB = query_first;
-    QUERY_FIRST_TZ -> JSONB = |it, last, cx| query_first(&zoned(it), last, cx);
+    QUERY_FIRST_TZ -> JSONB = |arguments, last, cx| query_first(&zoned(arguments), last, cx);
 }
 
 const QUERY_TZ: RowsFn = |types, arguments, cx| QUERY(types, &zoned(arguments), cx);
 
 const QUERY: RowsFn = |_, arguments, cx| {
     let items: Vec<Datum> =
-        items(arguments, &mut PatternCache::default(), cx)?.into_iter().map(made).collect();
-    Ok(Whole::of(vec![Column::from_datums(TypeId::JSONB, &items)]))
+        items(arguments, &mut PatternCache::default(), cx)?.into_iter().map(jsonb_datum).collect();
+    Ok(MaterializedRows::of(vec![Column::from_datums(TypeId::JSONB, &items)]))
 };
 
 #[rustfmt::skip] // A line a function.

@@ -1,18 +1,20 @@
 //! The items that `.datetime()` yields.
 //!
-//! JSON has no such values. Within an evaluation, one is encoded as a null that its fields follow, so
-//! all operations on strings, numbers and containers reject it. It leaves the evaluation as a string.
+//! JSON has no such values. Within an evaluation, such an item is encoded as a JSON null followed by its
+//! fields, so all operations on strings, numbers and containers reject it. It is converted to a string when
+//! the evaluation returns it.
 
 use std::cmp::Ordering;
 
 use crate::builtins::datetime::current_date;
-use crate::catalog::default_format;
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_datetime::{MICROS_PER_DAY, MICROS_PER_SECOND, date_in_range, instant_in_range};
 use phantom_types::format::datetime::write_time_of_day;
 use phantom_types::json::{Json, View};
-use phantom_types::{Datum, EvalContext, Locales, SessionFormat, TimeZone, TypeId, json};
+use phantom_types::{
+    CatalogView, Datum, EvalContext, Locales, SessionFormat, TimeZone, TypeId, json,
+};
 
 use crate::builtins::format::reading::read_with;
 use crate::builtins::times::datetime::overflow;
@@ -104,8 +106,12 @@ impl Moment {
             return None;
         }
         let mut reader = Reader::new(&item.bytes()[1..]);
-        let mut field = || reader.i64().ok().filter(|it| *it != ABSENT);
-        Some(Self { days: field(), micros: field(), offset_s: field().map(|it| it as i32) })
+        let mut field = || reader.i64().ok().filter(|value| *value != ABSENT);
+        Some(Self {
+            days: field(),
+            micros: field(),
+            offset_s: field().map(|seconds| seconds as i32),
+        })
     }
 
     fn instant(self, offset_s: i32) -> i128 {
@@ -114,7 +120,7 @@ impl Moment {
     }
 
     /// Its text in ISO 8601, with its own offset.
-    pub fn text(self) -> String {
+    pub fn text(self, names: &CatalogView) -> String {
         let offset_s = self.offset_s.unwrap_or(0);
         let mut text = String::new();
         let value = match (self.days, self.ty()) {
@@ -132,7 +138,10 @@ impl Moment {
                 };
             }
         };
-        let format = SessionFormat { time_zone: TimeZone::fixed(offset_s), ..default_format() };
+        let format = SessionFormat {
+            time_zone: TimeZone::fixed(offset_s),
+            ..SessionFormat::new(names.clone())
+        };
         crate::builtins::json::write((&value).into(), &format, &mut text);
         text.replace('"', "")
     }
@@ -153,11 +162,12 @@ impl Moment {
             (None, None, _) => 0,
             (None, _, Some(cx)) => {
                 let dated = Self { days: self.days.or(Some(current_date(cx).into())), ..self };
-                let local = i64::try_from(dated.instant(0)).ok().filter(|it| instant_in_range(*it));
-                local.map_or(0, |it| cx.format.time_zone.offset_of_local(it))
+                let local =
+                    i64::try_from(dated.instant(0)).ok().filter(|micros| instant_in_range(*micros));
+                local.map_or(0, |micros| cx.format.time_zone.offset_of_local(micros))
             }
             (None, _, None) => {
-                let [from, to] = [self, other].map(|it| it.ty().name());
+                let [from, to] = [self, other].map(|moment| moment.ty().name());
                 let message =
                     format!("cannot convert value from {from} to {to} without time zone usage");
                 return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)

@@ -63,7 +63,7 @@ impl<'a> ObjectIds<'a> {
     pub fn new(document: Json<'a>, variables: Option<Json<'a>>) -> Self {
         Self {
             document: Base::new(0, document.bytes()),
-            variables: variables.map(|it| Base::new(1, it.bytes())),
+            variables: variables.map(|object| Base::new(1, object.bytes())),
             pairs: Vec::new(),
             last_number: variables.is_some().into(),
         }
@@ -110,7 +110,8 @@ fn lay_out(value: Json<'_>, start: usize, offsets: &mut Offsets, meter: &Meter) 
     }
 }
 
-/// PostgreSQL stores a number in as many bytes as it sends, or two fewer if weight and scale are small.
+/// The size of a number in PostgreSQL's storage: that of its binary wire format, or two bytes less if weight
+/// and scale are small.
 fn numeric_size_bytes(number: &Numeric) -> usize {
     let mut sent = Vec::new();
     number.write_binary(&mut sent);

@@ -190,7 +190,7 @@ fn other_clauses() -> Vec<Query> {
     };
     let recursion = Some(Recursion { all: true, query: empty() });
     let with = vec![Cte::new(1, empty()), Cte { recursion, ..Cte::new(2, empty()) }];
-    let lock = |strength, taken| RowLock { relation: 5, strength, taken };
+    let lock = |strength, taken| RowLock { relation: 5, strength, wait_policy: taken };
     let locks = vec![
         lock(LockStrength::KeyShare, WaitPolicy::Fail),
         lock(LockStrength::Share, WaitPolicy::Wait),

@@ -50,6 +50,7 @@ pub(super) fn qualify_calls(
     procedures: &dyn ProcedureNames,
     is_installed: impl Fn(&str) -> bool,
 ) -> String {
+    // The functions of each extension have their own ranges of OIDs.
     let marker = |name| match procedures.oids(name).first()? {
         9310..=9359 => Some(LTREE_MARKER),
         9360..=9369 => Some(FUZZYSTRMATCH_MARKER),

@@ -12,7 +12,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::{CatalogView, Relations};
 use crate::quoting::quoted;
-use crate::{KEPT_SCHEMA, TypeId, vector};
+use crate::{STORED_TYPE_SCHEMA, TypeId, vector};
 
 /// The PostgreSQL routine that an error for an unknown enum label names.
 pub const ENUM_IN: &str = "enum_in";
@@ -54,7 +54,8 @@ impl CatalogView {
                 return None;
             }
             let element = || relations.array_element(schema, name);
-            let array = || element().filter(|it| relations.user_type_name(*it).is_some());
+            let array = || element().filter(|oid| relations.user_type_name(*oid).is_some());
+            // The OID of an array type follows that of its element type.
             relations.user_type(schema, name).or_else(|| Some(array()? + 1)).map(TypeId)
         })
     }
@@ -75,7 +76,8 @@ impl CatalogView {
     /// Whether the enum type's unqualified name resolves to it; `None` if it does not exist.
     pub fn is_visible_type(&self, ty: TypeId) -> Option<bool> {
         let (_, name) = self.relations.as_ref()?.user_type_name(ty.0)?;
-        let is_hidden = TypeId::from_name(&name).is_some_and(|it| !it.is_of_extension());
+        let is_hidden =
+            TypeId::from_name(&name).is_some_and(|built_in| !built_in.is_of_extension());
         let is_first = self.type_of_user(None, &name) == Some(ty);
         Some(!is_hidden && is_first && self.row_type_on_path(&name).is_none())
     }
@@ -93,18 +95,18 @@ impl CatalogView {
             if self.type_of_user(Some(schema), name).is_some() {
                 return self.may_use(schema).then_some(None);
             }
-            let table = relations.oid(schema, name).filter(|it| self.has_row_type(*it));
+            let table = relations.oid(schema, name).filter(|oid| self.has_row_type(*oid));
             let array = || relations.array_element(schema, name).map(crate::row_array::of);
             table.or_else(array).filter(|_| self.may_use(schema)).map(Some)
         });
         let is_built_in = || {
-            let is_of_core = |it: TypeId| !it.is_of_extension();
+            let is_of_core = |ty: TypeId| !ty.is_of_extension();
             TypeId::from_name(name).map_or_else(
                 || crate::postgres::TYPES.iter().any(|row| row.name == name),
                 is_of_core,
-            ) || relations.oid("pg_catalog", name).is_some_and(|it| self.has_row_type(it))
+            ) || relations.oid("pg_catalog", name).is_some_and(|oid| self.has_row_type(oid))
         };
-        first.flatten().filter(|it| *it >= crate::FIRST_USER_OID && !is_built_in())
+        first.flatten().filter(|oid| *oid >= crate::FIRST_USER_OID && !is_built_in())
     }
 
     /// Whether the search path leads to the row type of a user's relation; `None` for other objects.
@@ -138,9 +140,9 @@ impl CatalogView {
         if super::extensions::marker_of_type(ty).is_some_and(|marker| self.hides(marker)) {
             return Some(format!("public.{}", ty.format(typmod)));
         }
-        let Some(of) = ty.user_type() else { return Some(ty.format(typmod)) };
-        let (schema, name) = self.relations.as_ref()?.user_type_name(of.0)?;
-        let is_visible = self.is_visible_type(of)?;
+        let Some(user_type) = ty.user_type() else { return Some(ty.format(typmod)) };
+        let (schema, name) = self.relations.as_ref()?.user_type_name(user_type.0)?;
+        let is_visible = self.is_visible_type(user_type)?;
         let schema = if is_visible { String::new() } else { quoted(&schema) + "." };
         let array = if ty.is_array() { "[]" } else { "" };
         Some(format!("{schema}{}{array}", quoted(&name)))
@@ -164,13 +166,14 @@ pub(super) fn read_type(text: &str, catalog_view: &CatalogView) -> Option<TypeId
 /// A type's name without the `ARRAY`, `[]` or `[3][3]` that makes it an array's.
 pub(super) fn without_dimensions(text: &str) -> &str {
     let mut rest = text.trim_end();
-    while let Some((before, size)) = rest.strip_suffix(']').and_then(|it| it.rsplit_once('['))
-        && size.trim().bytes().all(|it| it.is_ascii_digit())
+    while let Some((before, size)) = rest.strip_suffix(']').and_then(|head| head.rsplit_once('['))
+        && size.trim().bytes().all(|byte| byte.is_ascii_digit())
     {
         rest = before.trim_end();
     }
     let last = rest.rsplit_once(char::is_whitespace);
-    last.filter(|(_, word)| word.eq_ignore_ascii_case("array")).map_or(rest, |it| it.0.trim_end())
+    last.filter(|(_, word)| word.eq_ignore_ascii_case("array"))
+        .map_or(rest, |(element, _)| element.trim_end())
 }
 
 /// Reads a name of identifiers, which may be quoted.
@@ -220,14 +223,14 @@ pub fn with_type_names(
     relations: &dyn Relations,
     name: &dyn Fn(TypeId) -> Option<String>,
 ) -> String {
-    let cast = format!("::{KEPT_SCHEMA}.\"");
+    let cast = format!("::{STORED_TYPE_SCHEMA}.\"");
     let mut shown = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once(&cast) {
         let (number, after) = after.split_once('"').unwrap_or((after, ""));
         let ty = number.parse().ok().map(TypeId).filter(|ty| ty.user_type() == Some(*ty));
-        let called = ty.and_then(|ty| Some((ty, name(ty)?)));
-        let Some((ty, called)) = called else {
+        let type_name = ty.and_then(|ty| Some((ty, name(ty)?)));
+        let Some((ty, type_name)) = type_name else {
             shown.extend([before, &cast, number, "\""]);
             rest = after;
             continue;
@@ -241,7 +244,7 @@ pub fn with_type_names(
             Some((head, text)) => shown.extend([head, "'", &text.replace('\'', "''"), "'"]),
             None => shown += before,
         }
-        shown.extend(["::", &called]);
+        shown.extend(["::", &type_name]);
         rest = after;
     }
     shown + rest
@@ -259,11 +262,15 @@ fn split_literal(text: &str) -> Option<(&str, String)> {
 
 /// Replaces the positions in a constant with their labels; `None` if it has none.
 fn with_labels(ty: TypeId, text: &str, relations: &dyn Relations) -> Option<String> {
-    let field_types =
-        |ty: TypeId| Some(relations.attributes(ty.0)?.iter().map(|it| it.ty).collect());
+    let field_types = |ty: TypeId| {
+        Some(relations.attributes(ty.0)?.iter().map(|attribute| attribute.ty).collect())
+    };
     let label = |ty: TypeId, position: &str| {
         let labels = relations.labels(ty.0)?;
-        labels.iter().find(|it| position.parse() == Ok(it.position)).map(|it| it.text.clone())
+        labels
+            .iter()
+            .find(|label| position.parse() == Ok(label.position))
+            .map(|label| label.text.clone())
     };
     super::replace_labels(ty, text, &field_types, &label)
 }

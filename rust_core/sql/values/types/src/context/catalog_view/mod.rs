@@ -27,7 +27,8 @@ pub use right::{MembershipKind, Right};
 pub use routines::{Routine, support_routines};
 pub use row_labels::replace_labels;
 pub use user_routines::{
-    KEPT_ROUTINES, KEPT_ZONE, RoutinePart, UserRoutine, kept_calls, with_routine_names,
+    RoutinePart, STORED_ROUTINE_SCHEMA, STORED_ZONE_PREFIX, UserRoutine, stored_calls,
+    with_routine_names,
 };
 
 /// The schemas that every database has.
@@ -84,17 +85,17 @@ pub enum Definition {
     },
     /// A view: its query.
     View(u32),
-    /// The same, with the items of its lists on lines of this width. A negative one is unlimited.
+    /// A view's query, with the items of its lists on lines of this width. A negative width is unlimited.
     WrappedView(u32, i32),
     /// The rule that defines a view, by the rule's OID.
     Rule(u32),
     /// A statistics object.
     Statistics(u32),
-    /// Its columns and expressions.
+    /// The columns and expressions of a statistics object.
     StatisticsKeys(u32),
-    /// Its expression at a position.
+    /// The expression of a statistics object at a position.
     StatisticsExpression(u32, usize),
-    /// Its name, which is empty unless the search path finds it.
+    /// The name of a statistics object, which is empty unless the search path finds the object.
     StatisticsVisibleName(u32),
     /// The query for two rows that violate the EXCLUDE constraint of an index.
     ConflictQuery(u32),
@@ -174,7 +175,7 @@ pub trait Relations: Send + Sync {
 
     /// A role's privileges and grant options on an object, as bitmasks of `Right`; `None` if the
     /// object does not exist.
-    fn rights(&self, role: u32, of: Securable) -> Option<(u16, u16)>;
+    fn rights(&self, role: u32, object: Securable) -> Option<(u16, u16)>;
 
     /// The OID of a relation.
     fn oid(&self, schema: &str, name: &str) -> Option<u32>;
@@ -186,9 +187,10 @@ pub trait Relations: Send + Sync {
     fn kind(&self, oid: u32) -> &'static str;
 
     /// An object's SQL definition, with names qualified for the search path of `names`.
-    fn definition(&self, of: Definition, names: &CatalogView) -> Option<String>;
+    fn definition(&self, object: Definition, names: &CatalogView) -> Option<String>;
 
-    /// Whether a relation takes the writes that a privilege allows, into `column` if there is one.
+    /// Whether a relation accepts the kind of write that the privilege `write` stands for, into `column` if
+    /// one is given.
     fn is_writable(
         &self,
         relation: u32,
@@ -262,7 +264,7 @@ pub trait Relations: Send + Sync {
 
 /// The part of a relation to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum RelationPart {
     /// Its rows, or the entries of an index.
     Own,
     /// The entries of all its indexes.
@@ -272,7 +274,7 @@ pub enum Part {
 /// Estimates storage sizes on this node.
 pub trait Sizes: Send + Sync {
     /// The bytes of a part of a relation; `None` if no relation has that OID.
-    fn relation(&self, oid: u32, part: Part) -> Option<u64>;
+    fn relation(&self, oid: u32, part: RelationPart) -> Option<u64>;
 
     /// The bytes of all tables and indexes of a database; `None` if it does not exist.
     fn database(&self, oid: u32) -> Option<u64>;
@@ -331,7 +333,7 @@ impl CatalogView {
 
     /// Adds a source of relation sizes.
     #[must_use]
-    pub fn measured(self, sizes: Arc<dyn Sizes>) -> Self {
+    pub fn with_sizes(self, sizes: Arc<dyn Sizes>) -> Self {
         Self { sizes: Some(sizes), ..self }
     }
 
@@ -342,7 +344,7 @@ impl CatalogView {
 
     /// The approximate size of a table's rows in bytes, if sizes are available.
     pub fn size_bytes(&self, table: u32) -> Option<u64> {
-        self.sizes()?.relation(table, Part::Own)
+        self.sizes()?.relation(table, RelationPart::Own)
     }
 
     /// Adds the current rows of a dynamic system view.
@@ -354,13 +356,13 @@ impl CatalogView {
 
     /// Sets the search path.
     #[must_use]
-    pub fn along(self, path: Option<Arc<[String]>>) -> Self {
+    pub fn with_search_path(self, path: Option<Arc<[String]>>) -> Self {
         Self { path, ..self }
     }
 
     /// Sets the current role; `None` is a superuser.
     #[must_use]
-    pub fn asked_by(self, role: Option<u32>) -> Self {
+    pub fn with_role(self, role: Option<u32>) -> Self {
         Self { role, ..self }
     }
 
@@ -395,7 +397,7 @@ impl CatalogView {
     }
 
     /// The current role; `None` for a superuser.
-    pub fn asker(&self) -> Option<u32> {
+    pub fn current_role(&self) -> Option<u32> {
         self.role
     }
 
@@ -405,17 +407,17 @@ impl CatalogView {
     }
 
     /// A relation's schema and name, unquoted.
-    pub fn whole_name(&self, oid: u32) -> Option<(String, String)> {
+    pub fn schema_and_name(&self, oid: u32) -> Option<(String, String)> {
         self.relations.as_ref()?.name(oid)
     }
 
     /// The privileges and grant options of `role`, or else of the current role, on an object.
-    pub fn rights(&self, role: Option<u32>, of: Securable) -> Option<(u16, u16)> {
-        if matches!(of, Securable::Schema(oid) if oid == self.temporary_oid() && oid != 0) {
+    pub fn rights(&self, role: Option<u32>, object: Securable) -> Option<(u16, u16)> {
+        if matches!(object, Securable::Schema(oid) if oid == self.temporary_oid() && oid != 0) {
             return Some((Right::OF_SCHEMAS, 0)); // Whoever the session runs as.
         }
         let role = role.or(self.role).unwrap_or(FIRST_ROLE);
-        self.relations.as_ref()?.rights(role, of)
+        self.relations.as_ref()?.rights(role, object)
     }
 
     /// The session's temporary schema, if it has one.
@@ -430,9 +432,11 @@ impl CatalogView {
     }
 
     /// Resolves the alias `pg_temp` to the session's temporary schema. Other names are unchanged.
-    fn meant<'a>(&'a self, schema: &'a str) -> &'a str {
-        let own = self.temporary().filter(|own| schema == TEMPORARY && self.schema(own).is_some());
-        own.unwrap_or(schema)
+    fn resolve_temporary_alias<'a>(&'a self, schema: &'a str) -> &'a str {
+        let temporary = self
+            .temporary()
+            .filter(|temporary| schema == TEMPORARY && self.schema(temporary).is_some());
+        temporary.unwrap_or(schema)
     }
 
     /// The OID of a relation, by qualified name.
@@ -489,7 +493,7 @@ impl CatalogView {
 
     /// See `Relations::is_member`.
     pub fn is_member(&self, role: u32, other: u32, kind: MembershipKind) -> bool {
-        self.relations.as_ref().is_some_and(|it| it.is_member(role, other, kind))
+        self.relations.as_ref().is_some_and(|relations| relations.is_member(role, other, kind))
     }
 
     /// Whether `role` has the privileges of `other`.
@@ -505,7 +509,7 @@ impl CatalogView {
     /// The facts of a table, as the current role may see them.
     pub fn table_facts(&self, table: u32) -> TableFacts {
         let role = self.role.unwrap_or(FIRST_ROLE);
-        self.relations.as_ref().map_or_default(|it| it.table_facts(table, role))
+        self.relations.as_ref().map_or_default(|relations| relations.table_facts(table, role))
     }
 
     /// The OIDs of a publication's tables; `None` if it does not exist.
@@ -515,7 +519,7 @@ impl CatalogView {
 
     /// Replaces the numbers of sequences, user-defined types and labels in a stored expression with
     /// their names.
-    pub fn named(&self, text: &str) -> String {
+    pub fn with_object_names(&self, text: &str) -> String {
         const END: &str = "'::regclass";
         let name = |ty| self.type_name(ty, -1);
         let text = extensions::qualify_calls(text, self.procedures, |marker| self.hides(marker));
@@ -541,9 +545,9 @@ impl CatalogView {
     }
 
     /// Whether the current role has a privilege on an object.
-    pub fn has_right(&self, of: Securable, right: Right) -> bool {
+    pub fn has_right(&self, object: Securable, right: Right) -> bool {
         self.role.is_none()
-            || self.rights(None, of).is_some_and(|(held, _)| held & right as u16 != 0)
+            || self.rights(None, object).is_some_and(|(held, _)| held & right as u16 != 0)
     }
 
     /// Whether the current role has USAGE on a schema. The search path skips the others.
@@ -551,7 +555,7 @@ impl CatalogView {
         self.role.is_none()
             || self
                 .schema(schema)
-                .is_some_and(|it| self.has_right(Securable::Schema(it), Right::Usage))
+                .is_some_and(|oid| self.has_right(Securable::Schema(oid), Right::Usage))
     }
 
     fn relation(&self, schema: Option<&str>, name: &str) -> Option<u32> {
@@ -588,11 +592,12 @@ impl CatalogView {
     }
 
     /// An object's SQL definition.
-    pub fn definition(&self, of: Definition) -> Option<String> {
-        self.relations.as_ref()?.definition(of, self)
+    pub fn definition(&self, object: Definition) -> Option<String> {
+        self.relations.as_ref()?.definition(object, self)
     }
 
-    /// Whether a relation takes the writes that a privilege allows, into `column` if there is one.
+    /// Whether a relation accepts the kind of write that the privilege `write` stands for, into `column` if
+    /// one is given.
     pub fn is_writable(
         &self,
         relation: u32,
@@ -602,7 +607,7 @@ impl CatalogView {
     ) -> bool {
         self.relations
             .as_ref()
-            .is_some_and(|it| it.is_writable(relation, write, column, uses_triggers))
+            .is_some_and(|relations| relations.is_writable(relation, write, column, uses_triggers))
     }
 
     /// The number of a relation's column.
@@ -686,7 +691,9 @@ pub(crate) fn write((ty, oid): (TypeId, u32), catalog_view: &CatalogView, out: &
             .or_else(|| function_name(oid, catalog_view.procedures))
             .or_else(|| catalog_view.built_in_name(oid)),
         TypeId::REGPROCEDURE => catalog_view.routine_name(oid),
-        TypeId::REGCONFIG => phantom_text::config::Config::of(oid).map(|it| it.name.to_owned()),
+        TypeId::REGCONFIG => {
+            phantom_text::config::Config::of(oid).map(|config| config.name.to_owned())
+        }
         TypeId::REGNAMESPACE => catalog_view.schema_name(oid).map(|name| quoted(&name)),
         _ => catalog_view.role_name(oid).map(|name| quoted(&name)),
     };

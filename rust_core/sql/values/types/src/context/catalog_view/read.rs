@@ -37,7 +37,7 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
             .or_else(|| {
                 let element = without_dimensions(text);
                 let table =
-                    row_type(element, catalog_view).filter(|it| *it >= crate::FIRST_USER_OID)?;
+                    row_type(element, catalog_view).filter(|oid| *oid >= crate::FIRST_USER_OID)?;
                 Some(if element == text.trim_end() { table } else { crate::row_array::of(table) })
             })
             .or_else(|| row_array_type(text, catalog_view));
@@ -130,7 +130,7 @@ pub(super) fn qualified(
             return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
     };
-    let schema = catalog_view.meant(schema);
+    let schema = catalog_view.resolve_temporary_alias(schema);
     if catalog_view.schema(schema).is_none() {
         return Err(missing(sqlstate::INVALID_SCHEMA_NAME, "schema", schema));
     }
@@ -147,7 +147,7 @@ fn row_type(text: &str, catalog_view: &CatalogView) -> Option<u32> {
 fn visible_row_type(text: &str, catalog_view: &CatalogView) -> Option<u32> {
     let element = without_dimensions(text);
     let (schema, name) = qualified(element, catalog_view).ok()?;
-    let is_built_in = TypeId::from_sql_name(element).is_some_and(|it| !it.is_of_extension());
+    let is_built_in = TypeId::from_sql_name(element).is_some_and(|ty| !ty.is_of_extension());
     if schema.is_some() || is_built_in {
         return None;
     }
@@ -162,8 +162,10 @@ fn visible_row_type(text: &str, catalog_view: &CatalogView) -> Option<u32> {
 fn row_array_type(text: &str, catalog_view: &CatalogView) -> Option<u32> {
     let (schema, name) = qualified(text, catalog_view).ok()?;
     let relations = catalog_view.relations.as_ref()?;
-    let find = |it: &str| {
-        relations.array_element(it, &name).filter(|_| schema.is_some() || catalog_view.may_use(it))
+    let find = |candidate: &str| {
+        relations
+            .array_element(candidate, &name)
+            .filter(|_| schema.is_some() || catalog_view.may_use(candidate))
     };
     catalog_view.first_on_path(schema.as_deref(), find).map(crate::row_array::of)
 }
@@ -198,13 +200,18 @@ fn function(
     catalog_view: &CatalogView,
 ) -> Result<u32> {
     let mut oids: Vec<u32> =
-        catalog_view.user_routines(schema, name).iter().map(|it| it.oid).collect();
+        catalog_view.user_routines(schema, name).iter().map(|routine| routine.oid).collect();
     if oids.is_empty() || schema.is_none() {
         oids.extend(
-            support(name).map_or_else(|| catalog_view.procedures.oids(name), |it| vec![it]),
+            support(name).map_or_else(|| catalog_view.procedures.oids(name), |oid| vec![oid]),
         );
         if oids.is_empty() {
-            oids.extend(catalog_view.built_ins().filter(|it| it.name == name).map(|it| it.oid));
+            oids.extend(
+                catalog_view
+                    .built_ins()
+                    .filter(|routine| routine.name == name)
+                    .map(|routine| routine.oid),
+            );
         }
     }
     match *oids {

@@ -5,7 +5,7 @@ use phantom_base::{Error, Result, sqlstate};
 use super::CatalogView;
 use super::read::{qualified, read};
 use crate::quoting::quoted;
-use crate::signature::OF_POSTGRES;
+use crate::signature::POSTGRES_FUNCTIONS;
 use crate::{SUPPORT_FUNCTIONS, TypeId};
 
 /// A function or an aggregate. Its types are OIDs, because support functions take types that are absent here.
@@ -39,20 +39,20 @@ pub fn support_routines() -> impl Iterator<Item = Routine> {
 impl CatalogView {
     /// The aggregate with this OID.
     pub fn aggregate(&self, oid: u32) -> Option<Routine> {
-        let row = OF_POSTGRES.iter().find(|it| it.oid == oid);
-        self.built_ins()
-            .find(|it| it.oid == oid)
-            .filter(|_| row.is_none_or(|it| it.kind == crate::signature::FunctionKind::Aggregate))
+        let row = POSTGRES_FUNCTIONS.iter().find(|signature| signature.oid == oid);
+        self.built_ins().find(|routine| routine.oid == oid).filter(|_| {
+            row.is_none_or(|signature| signature.kind == crate::signature::FunctionKind::Aggregate)
+        })
     }
 
     /// See `Relations::built_ins`.
     pub(super) fn built_ins(&self) -> impl Iterator<Item = Routine> {
-        self.relations.iter().flat_map(|it| it.built_ins())
+        self.relations.iter().flat_map(|relations| relations.built_ins())
     }
 
-    /// One of those as a `regproc`, which qualifies an overloaded name.
+    /// The name of one of the `built_ins` as `regproc` prints it, which qualifies an overloaded name.
     pub(super) fn built_in_name(&self, oid: u32) -> Option<String> {
-        let name = self.built_ins().find(|it| it.oid == oid)?.name;
+        let name = self.built_ins().find(|routine| routine.oid == oid)?.name;
         let schema =
             if crate::signature::postgres_overloads(name).len() > 1 { "pg_catalog." } else { "" };
         Some(format!("{schema}{}", quoted(name)))
@@ -71,7 +71,7 @@ impl CatalogView {
         self.procedures.find(is_wanted, fits).or_else(|| {
             support_routines()
                 .chain(self.built_ins())
-                .find(|it| is_wanted(it.oid, it.name) && fits(it))
+                .find(|routine| is_wanted(routine.oid, routine.name) && fits(routine))
         })
     }
 
@@ -106,16 +106,19 @@ impl CatalogView {
             if ty.is_empty() {
                 return Err(invalid("expected a type name"));
             }
-            let of_rows = |error| read(TypeId::REGCLASS, ty, self).map_err(|_| error);
-            arguments.push(read(TypeId::REGTYPE, ty, self).or_else(of_rows)?);
+            let as_row_type = |error| read(TypeId::REGCLASS, ty, self).map_err(|_| error);
+            arguments.push(read(TypeId::REGTYPE, ty, self).or_else(as_row_type)?);
         }
         let (schema, name) = qualified(name, self)?;
-        let of_users = self.user_routines(schema.as_deref(), &name);
-        let of_user = of_users.iter().find(|it| it.arguments == arguments).map(|it| it.oid);
+        let candidates = self.user_routines(schema.as_deref(), &name);
+        let user_oid = candidates
+            .iter()
+            .find(|routine| routine.arguments == arguments)
+            .map(|routine| routine.oid);
         let schema = schema.as_deref().unwrap_or("pg_catalog");
-        let fits = |it: &Routine| it.schema == schema && it.arguments == arguments;
+        let fits = |routine: &Routine| routine.schema == schema && routine.arguments == arguments;
         let found = self.find_routine(&|_, known| known == name, &fits);
-        found.map(|it| it.oid).or(of_user).ok_or_else(|| {
+        found.map(|routine| routine.oid).or(user_oid).ok_or_else(|| {
             Error::new(sqlstate::UNDEFINED_FUNCTION, format!("function \"{text}\" does not exist"))
         })
     }

@@ -30,8 +30,8 @@ pub fn replace_labels(
             letter == ',' && !is_quoted
         });
         let fields = fields.zip(field_types(ty)?).map(|(field, ty)| {
-            let value = unquoted(field).and_then(|it| part(ty, &it));
-            value.map_or_else(|| field.to_owned(), |it| quoted(&it))
+            let value = unquoted(field).and_then(|old| part(ty, &old));
+            value.map_or_else(|| field.to_owned(), |replaced| quoted(&replaced))
         });
         format!("({})", fields.collect::<Vec<_>>().join(","))
     };
@@ -54,7 +54,8 @@ fn replace_elements(text: &str, mut replace: impl FnMut(&str) -> Option<String>)
             '{' | ',' | '}' if !is_quoted => {
                 let written = &body[start..at];
                 let replaced = if matches!(written, "" | "NULL") { None } else { replace(&value) };
-                new += &replaced.map_or_else(|| written.to_owned(), |it| element_text(&it));
+                new +=
+                    &replaced.map_or_else(|| written.to_owned(), |element| element_text(&element));
                 new.push(letter);
                 value.clear();
                 start = at + 1;
@@ -67,12 +68,13 @@ fn replace_elements(text: &str, mut replace: impl FnMut(&str) -> Option<String>)
 
 /// The value of a field as `write_text` writes it; `None` for NULL.
 fn unquoted(field: &str) -> Option<String> {
-    let inside = field.strip_prefix('"').and_then(|it| it.strip_suffix('"')).unwrap_or(field);
+    let inside = field.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(field);
     (!field.is_empty()).then(|| inside.replace("\"\"", "\"").replace("\\\\", "\\"))
 }
 
 fn quoted(value: &str) -> String {
-    if !value.is_empty() && !value.contains(|it: char| it.is_whitespace() || "\"\\(),".contains(it))
+    if !value.is_empty()
+        && !value.contains(|letter: char| letter.is_whitespace() || "\"\\(),".contains(letter))
     {
         return value.to_owned();
     }

@@ -9,10 +9,10 @@ use super::CatalogView;
 use crate::quoting::quoted;
 
 /// The pseudo-schema in which stored expressions name routines by OID.
-pub const KEPT_ROUTINES: &str = "pg_proc";
+pub const STORED_ROUTINE_SCHEMA: &str = "pg_proc";
 /// Begins a third part of such a name, which is the time zone that the call runs in. It is a Unicode
 /// noncharacter, so that it differs from the routine's own name, which views put there.
-pub const KEPT_ZONE: char = '\u{FDD2}';
+pub const STORED_ZONE_PREFIX: char = '\u{FDD2}';
 
 /// The identity of a function or procedure that a user has defined.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,20 +46,24 @@ pub enum RoutinePart {
     Default(i32),
 }
 
-/// The routine names in a stored expression, each with its OID. Quoted text has none.
-pub fn kept_calls(text: &str) -> Vec<(Range<usize>, u32)> {
+/// The byte ranges of the routine names in a stored expression, each with its OID. String literals are
+/// skipped.
+pub fn stored_calls(text: &str) -> Vec<(Range<usize>, u32)> {
     let mut calls = Vec::new();
-    if !text.contains(KEPT_ROUTINES) {
+    if !text.contains(STORED_ROUTINE_SCHEMA) {
         return calls;
     }
     let mut at = 0;
     while let Some(open) = text[at..].find(['\'', '"']).map(|found| at + found) {
         let Some(length) = text[open + 1..].find(&text[open..=open]) else { break };
         at = open + length + 2;
-        let head = text[..open].strip_suffix('.').and_then(|it| it.strip_suffix(KEPT_ROUTINES));
+        let head = text[..open]
+            .strip_suffix('.')
+            .and_then(|before| before.strip_suffix(STORED_ROUTINE_SCHEMA));
         if let (Some(head), Ok(oid)) = (head, text[open + 1..at - 1].parse()) {
-            let zone = text[at..].strip_prefix(".\"").filter(|it| it.starts_with(KEPT_ZONE));
-            at += zone.and_then(|it| it.find('"')).map_or(0, |length| length + 3);
+            let zone =
+                text[at..].strip_prefix(".\"").filter(|part| part.starts_with(STORED_ZONE_PREFIX));
+            at += zone.and_then(|part| part.find('"')).map_or(0, |length| length + 3);
             calls.push((head.len()..at, oid));
         }
     }
@@ -69,7 +73,7 @@ pub fn kept_calls(text: &str) -> Vec<(Range<usize>, u32)> {
 /// Replaces the OIDs of routines in a stored expression with the names that `name` supplies.
 pub fn with_routine_names(text: &str, name: &dyn Fn(u32) -> Option<String>) -> String {
     let mut named = text.to_owned();
-    for (range, oid) in kept_calls(text).into_iter().rev() {
+    for (range, oid) in stored_calls(text).into_iter().rev() {
         if let Some(name) = name(oid) {
             named.replace_range(range, &name);
         }
@@ -90,12 +94,13 @@ impl CatalogView {
         let schemas: Vec<&str> = match (schema, &self.path) {
             (Some(schema), _) => vec![schema],
             (None, Some(path)) => {
-                path.iter().map(String::as_str).filter(|it| !super::is_temporary(it)).collect()
+                path.iter().map(String::as_str).filter(|name| !super::is_temporary(name)).collect()
             }
             (None, None) => vec!["public"],
         };
         let mut found: Vec<UserRoutine> = Vec::new();
-        for routine in schemas.into_iter().flat_map(|it| relations.user_routines(it, name)) {
+        for routine in schemas.into_iter().flat_map(|schema| relations.user_routines(schema, name))
+        {
             if found.iter().all(|earlier| earlier.arguments != routine.arguments) {
                 found.push(routine);
             }
@@ -106,7 +111,8 @@ impl CatalogView {
     /// Whether a routine's unqualified name and its input types resolve to it.
     pub fn is_visible_routine(&self, routine: &UserRoutine) -> bool {
         let is_named = |_, name: &str| name == routine.name;
-        let built_in = self.procedures.find(&is_named, &|it| it.arguments == routine.arguments);
+        let built_in =
+            self.procedures.find(&is_named, &|candidate| candidate.arguments == routine.arguments);
         built_in.is_none() && self.user_routines(None, &routine.name).contains(routine)
     }
 

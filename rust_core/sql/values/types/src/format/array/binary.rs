@@ -61,14 +61,14 @@ pub(crate) fn read_binary(
     if !(0..=1).contains(&reader.i32_be().map_err(short)?) {
         return Err(invalid("invalid array flags"));
     }
-    let (found, wanted) = (reader.i32_be().map_err(short)? as u32, element_of(ty));
+    let (given_oid, element_type) = (reader.i32_be().map_err(short)? as u32, element_of(ty));
     // An array of a domain is held as one of the base type.
-    if TypeId::of_shown(found) != wanted && !TypeId(found).is_domain() {
-        let found_name = TypeId::from_oid(found).map_or("???", TypeId::sql_name);
+    if TypeId::of_shown(given_oid) != element_type && !TypeId(given_oid).is_domain() {
+        let found_name = TypeId::from_oid(given_oid).map_or("???", TypeId::sql_name);
         let message = format!(
-            "binary data has array element type {found} ({found_name}) instead of expected {} ({})",
-            wanted.0,
-            wanted.sql_name()
+            "binary data has array element type {given_oid} ({found_name}) instead of expected {} ({})",
+            element_type.0,
+            element_type.sql_name()
         );
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
     }
@@ -80,7 +80,7 @@ pub(crate) fn read_binary(
     let elements = count(&shape)?;
     // Each element takes at least four bytes, so a forged count cannot allocate more than the input
     // justifies.
-    let mut column = Column::with_capacity(wanted, elements.min(reader.rest().len() / 4));
+    let mut column = Column::with_capacity(element_type, elements.min(reader.rest().len() / 4));
     for at in 1..=elements {
         let length = reader.i32_be().map_err(short)?;
         if length == -1 {
@@ -89,7 +89,7 @@ pub(crate) fn read_binary(
         }
         let length = usize::try_from(length).map_err(|_| too_short())?;
         let bytes = reader.take(length).map_err(short)?;
-        let value = read(wanted, bytes).map_err(|error| {
+        let value = read(element_type, bytes).map_err(|error| {
             if error.sqlstate == sqlstate::INVALID_BINARY_REPRESENTATION {
                 return invalid(format!("improper binary format in array element {at}"));
             }

@@ -87,14 +87,14 @@ pub(crate) fn read_text(
     }
 
     // Explicit bounds must match the contents.
-    let found: Vec<i32> = if parser.elements.is_empty() {
+    let lengths: Vec<i32> = if parser.elements.is_empty() {
         Vec::new()
     } else {
         parser.lengths.iter().map(|length| length.unwrap_or(0)).collect()
     };
     let dimensions = if declared.is_empty() {
-        found.iter().map(|&length| Dimension { length, lower: 1 }).collect()
-    } else if declared.iter().map(|dimension| dimension.length).eq(found) {
+        lengths.iter().map(|&length| Dimension { length, lower: 1 }).collect()
+    } else if declared.iter().map(|dimension| dimension.length).eq(lengths) {
         declared
     } else {
         return Err(parser.malformed("Specified array dimensions do not match array contents."));
@@ -138,14 +138,14 @@ impl Parser<'_> {
                 return Err(too_deep(DIMENSIONS_MAX + 1));
             }
             self.rest = rest;
-            let none = "\"[\" must introduce explicitly-specified array dimensions.";
+            let detail = "\"[\" must introduce explicitly-specified array dimensions.";
             let mut lower = 1;
-            let mut upper = self.number().ok_or_else(|| self.malformed(none))?;
+            let mut upper = self.number().ok_or_else(|| self.malformed(detail))?;
             if let Some(rest) = self.rest.strip_prefix(':') {
                 self.rest = rest;
                 lower = upper;
-                let none = "Missing array dimension value.";
-                upper = self.number().ok_or_else(|| self.malformed(none))?;
+                let detail = "Missing array dimension value.";
+                upper = self.number().ok_or_else(|| self.malformed(detail))?;
             }
             let closed = self.rest.strip_prefix(']');
             self.rest =

@@ -37,7 +37,9 @@ pub(crate) fn write_field_text(
     let mut text = String::new();
     format::write_text(value, format, &mut text);
     if text.is_empty()
-        || text.contains(|it| matches!(it, '"' | '\\') || delimiters.contains(it) || is_blank(it))
+        || text.contains(|letter| {
+            matches!(letter, '"' | '\\') || delimiters.contains(letter) || is_blank(letter)
+        })
     {
         out.extend(["\"", &text.replace('\\', "\\\\").replace('"', "\"\""), "\""]);
     } else {
@@ -57,12 +59,14 @@ pub(crate) fn send(bytes: &[u8], format: &SessionFormat, out: &mut Vec<u8>) {
 /// The fields of a row value with their names, which are `f1`, `f2`, .. if it has none.
 pub fn named_fields(ty: TypeId, bytes: &[u8], format: &SessionFormat) -> Vec<(String, Datum)> {
     let mut names = match format.names.attributes(ty) {
-        Some(attributes) => attributes.into_iter().map(|it| it.name).collect(),
+        Some(attributes) => attributes.into_iter().map(|attribute| attribute.name).collect(),
         None => own_names(bytes),
     }
     .into_iter();
     let numbered = (1..).zip(unpack(bytes));
-    numbered.map(|(at, (_, it))| (names.next().unwrap_or_else(|| format!("f{at}")), it)).collect()
+    numbered
+        .map(|(at, (_, value))| (names.next().unwrap_or_else(|| format!("f{at}")), value))
+        .collect()
 }
 
 /// The attributes of a composite type whose values are being read.
@@ -77,7 +81,7 @@ pub fn attributes_of(ty: TypeId, cx: &EvalContext) -> Result<Vec<Attribute>> {
 }
 
 fn packed(ty: TypeId, attributes: &[Attribute], values: &[Datum]) -> Result<Datum> {
-    pack(ty, &attributes.iter().map(|it| it.ty).collect::<Vec<_>>(), values, &[])
+    pack(ty, &attributes.iter().map(|attribute| attribute.ty).collect::<Vec<_>>(), values, &[])
 }
 
 /// Reads a field up to its delimiter; `None` if the text ends first.
@@ -108,7 +112,8 @@ pub(crate) fn read_text(
     packed(ty, &attributes, &values)
 }
 
-/// Splits the text of a row with so many fields. `read` gets the position and the text of each that is not NULL.
+/// Splits the text of a row with `count` fields. `read` gets the position and the text of each field that is
+/// not NULL.
 pub fn read_fields(
     text: &str,
     count: usize,

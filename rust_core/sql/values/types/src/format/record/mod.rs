@@ -142,15 +142,15 @@ pub(crate) fn checked(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
     let is_valid = |field: (TypeId, Option<&[u8]>)| {
         TypeId::from_oid(field.0.0).is_some_and(|ty| !ty.is_pseudo()) && decode(field).is_ok()
     };
-    let is_whole = (1..=DEPTH_MAX).contains(bytes.first()?)
+    let is_well_formed = (1..=DEPTH_MAX).contains(bytes.first()?)
         && Encoded::read(bytes)?.fields.into_iter().all(is_valid);
-    is_whole.then(|| Datum::packed(ty, bytes))
+    is_well_formed.then(|| Datum::packed(ty, bytes))
 }
 
 /// A row value with each field replaced by another value of its type and depth.
 pub fn map_fields(ty: TypeId, bytes: &[u8], map: impl Fn(TypeId, Datum) -> Datum) -> Datum {
     let (types, values): (Vec<_>, Vec<_>) =
-        unpack(bytes).into_iter().map(|(ty, it)| (ty, map(ty, it))).unzip();
+        unpack(bytes).into_iter().map(|(ty, value)| (ty, map(ty, value))).unzip();
     let names = own_names(bytes);
     pack(ty, &types, &values, &names.iter().map(String::as_str).collect::<Vec<_>>())
         .expect("the depth is unchanged")

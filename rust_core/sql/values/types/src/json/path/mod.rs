@@ -101,8 +101,8 @@ impl Expr {
     }
 }
 
-/// The error for a problem at a piece of the text, which is empty at its end.
-fn wrong(problem: &str, near: &str) -> Error {
+/// The error for a problem near a piece of the text. `near` is empty at the end of the text.
+fn syntax_error(problem: &str, near: &str) -> Error {
     let place =
         if near.is_empty() { "at end".to_owned() } else { format!("at or near \"{near}\"") };
     Error::new(sqlstate::SYNTAX_ERROR, format!("{problem} {place} of jsonpath input"))

@@ -3,7 +3,7 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::tokens::{Token, Tokens};
-use super::{COMPARISON, Expr, LAST_LEVEL, METHODS, Path, SIGN, Step, priority, wrong};
+use super::{COMPARISON, Expr, LAST_LEVEL, METHODS, Path, SIGN, Step, priority, syntax_error};
 use crate::TypeId;
 use crate::json::{Json, View, scalar};
 use crate::lexical::invalid_input;
@@ -71,7 +71,7 @@ impl Parser<'_> {
     }
 
     fn require(&self, holds: bool) -> Result<()> {
-        if holds { Ok(()) } else { Err(wrong("syntax error", self.tokens.near)) }
+        if holds { Ok(()) } else { Err(syntax_error("syntax error", self.tokens.near)) }
     }
 
     fn expect(&mut self, wanted: &str) -> Result<()> {
@@ -79,8 +79,8 @@ impl Parser<'_> {
     }
 
     /// Reads an operand that must be a predicate, or must not be one.
-    fn operand(&mut self, least: u8, is_predicate: bool) -> Result<Expr> {
-        let expr = self.expr(least)?;
+    fn operand(&mut self, priority_min: u8, is_predicate: bool) -> Result<Expr> {
+        let expr = self.expr(priority_min)?;
         self.require(expr.is_predicate() == is_predicate).map(|()| expr)
     }
 
@@ -100,7 +100,7 @@ impl Parser<'_> {
     }
 
     /// Reads an expression whose operators have at least this priority.
-    fn expr(&mut self, least: u8) -> Result<Expr> {
+    fn expr(&mut self, priority_min: u8) -> Result<Expr> {
         count(&mut self.depth)?;
         let mut left = self.prefixed()?;
         loop {
@@ -112,8 +112,11 @@ impl Parser<'_> {
             };
 
             // Logical operators take predicates, and all others take values.
-            let Some(own) = priority(operator).filter(|it| *it >= least) else { break };
-            self.require(left.is_predicate() == (own < COMPARISON))?;
+            let Some(own_priority) = priority(operator).filter(|level| *level >= priority_min)
+            else {
+                break;
+            };
+            self.require(left.is_predicate() == (own_priority < COMPARISON))?;
             count(&mut self.parts)?;
             self.tokens.take()?;
 
@@ -127,9 +130,10 @@ impl Parser<'_> {
                     ))?;
                     Expr::Binary(operator, [left, self.primary()?].into())
                 }
-                _ => {
-                    Expr::Binary(operator, [left, self.operand(own + 1, own < COMPARISON)?].into())
-                }
+                _ => Expr::Binary(
+                    operator,
+                    [left, self.operand(own_priority + 1, own_priority < COMPARISON)?].into(),
+                ),
             };
         }
 
@@ -142,7 +146,7 @@ impl Parser<'_> {
         if let Token::String(text) = self.tokens.take()? {
             Ok(text)
         } else {
-            Err(wrong("syntax error", near))
+            Err(syntax_error("syntax error", near))
         }
     }
 
@@ -150,7 +154,7 @@ impl Parser<'_> {
     fn flags(&mut self) -> Result<String> {
         const FLAGS: &str = "ismxq";
         let given = if self.skip("flag")? { self.string()? } else { String::new() };
-        if let Some(other) = given.chars().find(|it| !FLAGS.contains(*it)) {
+        if let Some(other) = given.chars().find(|flag| !FLAGS.contains(*flag)) {
             return Err(Error::new(
                 sqlstate::SYNTAX_ERROR,
                 "invalid input syntax for type jsonpath",
@@ -163,7 +167,7 @@ impl Parser<'_> {
             let message = "XQuery \"x\" flag (expanded regular expressions) is not implemented";
             return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        Ok(FLAGS.chars().filter(|it| given.contains(*it)).collect())
+        Ok(FLAGS.chars().filter(|flag| given.contains(*flag)).collect())
     }
 
     fn prefixed(&mut self) -> Result<Expr> {
@@ -223,7 +227,7 @@ impl Parser<'_> {
             }
             _ if is_last && self.subscripts > 0 => Expr::Last,
             _ if is_last => return misplaced("LAST is allowed only in array subscripts"),
-            _ => return Err(wrong("syntax error", near)),
+            _ => return Err(syntax_error("syntax error", near)),
         })
     }
 
@@ -243,7 +247,7 @@ impl Parser<'_> {
         }
 
         // After a dot, a method's name without parentheses is an ordinary member.
-        let (near, method) = (self.tokens.near, METHODS.into_iter().find(|it| self.is_at(it)));
+        let (near, method) = (self.tokens.near, METHODS.into_iter().find(|name| self.is_at(name)));
         Ok(Some(match (self.tokens.take()?, method) {
             (_, Some(method)) if self.skip("(")? => {
                 self.expect(")").map(|()| Step::Method(method))?
@@ -260,7 +264,7 @@ impl Parser<'_> {
                 self.expect("}").map(|()| Step::Descendants(first, last))?
             }
             (Token::Symbol("**"), _) => Step::Descendants(0, LAST_LEVEL),
-            _ => return Err(wrong("syntax error", near)),
+            _ => return Err(syntax_error("syntax error", near)),
         }))
     }
 
@@ -278,7 +282,7 @@ impl Parser<'_> {
 
     fn level(&mut self) -> Result<u32> {
         let level = if self.is_at("last") { Ok(LAST_LEVEL) } else { self.tokens.near.parse() };
-        let level = level.map_err(|_| wrong("syntax error", self.tokens.near))?;
+        let level = level.map_err(|_| syntax_error("syntax error", self.tokens.near))?;
         self.tokens.take().map(|_| level)
     }
 }

@@ -43,7 +43,7 @@ impl Display for Expr {
             Self::Variable(name) => write!(f, "${}", quoted(name)),
             Self::Chain(first, steps) => {
                 let is_number =
-                    matches!(&**first, Self::Literal(it) if Json::new(it).kind() == "number");
+                    matches!(&**first, Self::Literal(bytes) if Json::new(bytes).kind() == "number");
                 if is_number || first.is_predicate() {
                     write!(f, "({first})")
                 } else {
@@ -51,15 +51,15 @@ impl Display for Expr {
                 }?;
                 steps.iter().try_for_each(|step| step.fmt(f))
             }
-            Self::Sign(sign, of) => write!(f, "{sign}{}", operand(of)),
+            Self::Sign(sign, inner) => write!(f, "{sign}{}", operand(inner)),
             Self::Binary(operator, sides) => {
                 write!(f, "{} {operator} {}", operand(&sides[0]), operand(&sides[1]))
             }
-            Self::Not(of) => write!(f, "!({of})"),
-            Self::IsUnknown(of) => write!(f, "({of}) is unknown"),
-            Self::Exists(of) => write!(f, "exists ({of})"),
-            Self::Like(of, pattern, flags) => {
-                write!(f, "{} like_regex {}", operand(of), quoted(pattern))?;
+            Self::Not(inner) => write!(f, "!({inner})"),
+            Self::IsUnknown(inner) => write!(f, "({inner}) is unknown"),
+            Self::Exists(inner) => write!(f, "exists ({inner})"),
+            Self::Like(inner, pattern, flags) => {
+                write!(f, "{} like_regex {}", operand(inner), quoted(pattern))?;
                 if flags.is_empty() { Ok(()) } else { write!(f, " flag \"{flags}\"") }
             }
         }
@@ -68,7 +68,8 @@ impl Display for Expr {
 
 impl Display for Step {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        let level = |it: u32| if it == LAST_LEVEL { "last".to_owned() } else { it.to_string() };
+        let level =
+            |depth: u32| if depth == LAST_LEVEL { "last".to_owned() } else { depth.to_string() };
         match self {
             Self::Member(name) => write!(f, ".{}", quoted(name)),
             Self::Members => f.write_str(".*"),

@@ -2,11 +2,11 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::wrong;
+use super::syntax_error;
 use crate::Numeric;
 use crate::lexical::is_space;
 
-/// The symbols, each before its prefixes.
+/// The symbols. Each is listed before any shorter symbol that is a prefix of it.
 const SYMBOLS: [&str; 30] = [
     "&&", "||", "**", "<=", ">=", "==", "<>", "!=", "?", "%", "$", ".", "[", "]", "{", "}", "(",
     ")", "|", "&", "!", "=", "<", ">", "@", ",", "*", "-", "+", "/",
@@ -35,11 +35,11 @@ fn is_letter(letter: char) -> bool {
 }
 
 fn after_digits(text: &str) -> &str {
-    text.trim_start_matches(|it: char| it.is_ascii_digit())
+    text.trim_start_matches(|letter: char| letter.is_ascii_digit())
 }
 
 fn has_digit(text: &str) -> bool {
-    text.starts_with(|it: char| it.is_ascii_digit())
+    text.starts_with(|letter: char| letter.is_ascii_digit())
 }
 
 impl<'a> Tokens<'a> {
@@ -52,8 +52,10 @@ impl<'a> Tokens<'a> {
     pub fn take(&mut self) -> Result<Token> {
         self.rest = self.rest.trim_start_matches(is_space);
         while self.skip("/*") {
-            let (_, rest) =
-                self.rest.split_once("*/").ok_or_else(|| wrong("unexpected end of comment", ""))?;
+            let (_, rest) = self
+                .rest
+                .split_once("*/")
+                .ok_or_else(|| syntax_error("unexpected end of comment", ""))?;
             self.rest = rest.trim_start_matches(is_space);
         }
         let start = self.rest;
@@ -67,10 +69,10 @@ impl<'a> Tokens<'a> {
                 Token::Variable(self.text(false)?)
             }
             Some(first) if is_letter(first) => Token::Word(self.text(false)?),
-            _ => match SYMBOLS.into_iter().find(|it| self.skip(it)) {
+            _ => match SYMBOLS.into_iter().find(|symbol| self.skip(symbol)) {
                 Some("<>") => Token::Symbol("!="),
                 Some(symbol) => Token::Symbol(symbol),
-                None => return Err(wrong("syntax error", &start[..1])),
+                None => return Err(syntax_error("syntax error", &start[..1])),
             },
         };
         self.near = &start[..start.len() - self.rest.len()];
@@ -85,8 +87,8 @@ impl<'a> Tokens<'a> {
         self.rest
             .chars()
             .next()
-            .filter(|it| fits(*it))
-            .inspect(|it| self.rest = &self.rest[it.len_utf8()..])
+            .filter(|letter| fits(*letter))
+            .inspect(|letter| self.rest = &self.rest[letter.len_utf8()..])
     }
 
     fn number(&mut self) -> Result<Token> {
@@ -95,13 +97,15 @@ impl<'a> Tokens<'a> {
         if self.skip(".") {
             self.rest = after_digits(self.rest);
         }
-        let exponent =
-            self.rest.strip_prefix(['e', 'E']).map(|it| it.strip_prefix(['+', '-']).unwrap_or(it));
-        self.rest = exponent.filter(|it| has_digit(it)).map_or(self.rest, after_digits);
+        let exponent = self
+            .rest
+            .strip_prefix(['e', 'E'])
+            .map(|signed| signed.strip_prefix(['+', '-']).unwrap_or(signed));
+        self.rest = exponent.filter(|digits| has_digit(digits)).map_or(self.rest, after_digits);
         let has_junk = self.letter(is_letter).is_some();
         let text = &start[..start.len() - self.rest.len()];
         if has_junk {
-            return Err(wrong("trailing junk after numeric literal", text));
+            return Err(syntax_error("trailing junk after numeric literal", text));
         }
         Numeric::parse(text).map(Token::Number)
     }
@@ -110,7 +114,8 @@ impl<'a> Tokens<'a> {
     fn text(&mut self, is_quoted: bool) -> Result<String> {
         // Escapes may be the halves of a surrogate pair.
         let mut units = Vec::new();
-        while let Some(letter) = self.letter(|it| if is_quoted { it != '"' } else { is_letter(it) })
+        while let Some(letter) =
+            self.letter(|next| if is_quoted { next != '"' } else { is_letter(next) })
         {
             let code = if letter == '\\' { self.escape()? } else { letter.into() };
             match char::from_u32(code) {
@@ -119,7 +124,7 @@ impl<'a> Tokens<'a> {
             }
         }
         if is_quoted && !self.skip("\"") {
-            return Err(wrong("unexpected end of quoted string", ""));
+            return Err(syntax_error("unexpected end of quoted string", ""));
         }
         String::from_utf16(&units).map_err(|_| {
             Error::new(
@@ -132,13 +137,15 @@ impl<'a> Tokens<'a> {
 
     /// Reads the code of a character after a backslash.
     fn escape(&mut self) -> Result<u32> {
-        let letter =
-            self.letter(|_| true).ok_or_else(|| wrong("unexpected end after backslash", "\\"))?;
+        let letter = self
+            .letter(|_| true)
+            .ok_or_else(|| syntax_error("unexpected end after backslash", "\\"))?;
         let split = match letter {
             'u' if self.skip("{") => self.rest.split_once('}'),
             'u' => self.rest.split_at_checked(4),
             'x' => self.rest.split_at_checked(2),
-            // Their codes are consecutive.
+            // The codes of `\b`, `\t`, `
+            // `, `\v`, `\f` and `\r` are consecutive, from 8.
             _ => return Ok("btnvfr".find(letter).map_or(letter.into(), |at| 8 + at as u32)),
         };
         let (digits, rest) =
@@ -151,7 +158,7 @@ impl<'a> Tokens<'a> {
             )
             .with_detail("\\u0000 cannot be converted to text.")),
             Ok(code) if code <= char::MAX.into() => Ok(code),
-            _ => Err(wrong("invalid unicode sequence", &format!("\\{letter}"))),
+            _ => Err(syntax_error("invalid unicode sequence", &format!("\\{letter}"))),
         }
     }
 }

@@ -16,9 +16,12 @@ pub fn labels(path: &str) -> Vec<&str> {
     path.split_terminator('.').collect()
 }
 
-/// Whether a path is another one, or one of its ancestors.
-pub fn is_ancestor(path: &str, of: &str) -> bool {
-    path.is_empty() || of.strip_prefix(path).is_some_and(|it| it.is_empty() || it.starts_with('.'))
+/// Whether `path` equals `descendant`, or is one of its ancestors.
+pub fn is_ancestor(path: &str, descendant: &str) -> bool {
+    path.is_empty()
+        || descendant
+            .strip_prefix(path)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 /// Reads an `ltree`, an `lquery` or an `ltxtquery`.

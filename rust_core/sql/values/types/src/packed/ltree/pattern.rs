@@ -112,7 +112,7 @@ impl<'a> Pattern<'a> {
                 {
                     run_end += 1;
                 }
-                let first_new = positions.last().map_or(0, |it| it + 1);
+                let first_new = positions.last().map_or(0, |last| last + 1);
                 positions.extend(first_new.max(start + least)..=run_end);
             }
         }
@@ -134,7 +134,7 @@ impl fmt::Display for Pattern<'_> {
             let shown = |count: usize, default| {
                 if count == default { String::new() } else { count.to_string() }
             };
-            match level.count.filter(|it| sign != "*" || *it != (0, LABELS_MAX)) {
+            match level.count.filter(|bounds| sign != "*" || *bounds != (0, LABELS_MAX)) {
                 Some((least, most)) if least == most => write!(f, "{{{least}}}")?,
                 Some((least, most)) => {
                     write!(f, "{{{},{}}}", shown(least, 0), shown(most, LABELS_MAX))?;

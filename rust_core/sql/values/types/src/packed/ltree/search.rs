@@ -78,24 +78,32 @@ impl<'a> Search<'a> {
                 }
                 false
             }
-            Self::Not(of) => !of.matches(labels, meter)?,
-            Self::And(of) => of[0].matches(labels, meter)? && of[1].matches(labels, meter)?,
-            Self::Or(of) => of[0].matches(labels, meter)? || of[1].matches(labels, meter)?,
+            Self::Not(inner) => !inner.matches(labels, meter)?,
+            Self::And(inner) => {
+                inner[0].matches(labels, meter)? && inner[1].matches(labels, meter)?
+            }
+            Self::Or(inner) => {
+                inner[0].matches(labels, meter)? || inner[1].matches(labels, meter)?
+            }
         })
     }
 }
 
 impl fmt::Display for Search<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let side = |it: &Self| {
-            if matches!(it, Self::Or(_)) { format!("( {it} )") } else { it.to_string() }
+        let side = |operand: &Self| {
+            if matches!(operand, Self::Or(_)) {
+                format!("( {operand} )")
+            } else {
+                operand.to_string()
+            }
         };
         match self {
             Self::Word(word) => word.fmt(f),
-            Self::Not(of) if matches!(**of, Self::Word(_)) => write!(f, "!{of}"),
-            Self::Not(of) => write!(f, "!( {of} )"),
-            Self::And(of) => write!(f, "{} & {}", side(&of[0]), side(&of[1])),
-            Self::Or(of) => write!(f, "{} | {}", side(&of[0]), side(&of[1])),
+            Self::Not(inner) if matches!(**inner, Self::Word(_)) => write!(f, "!{inner}"),
+            Self::Not(inner) => write!(f, "!( {inner} )"),
+            Self::And(inner) => write!(f, "{} & {}", side(&inner[0]), side(&inner[1])),
+            Self::Or(inner) => write!(f, "{} | {}", side(&inner[0]), side(&inner[1])),
         }
     }
 }

@@ -106,6 +106,8 @@ pub struct Word<'a> {
 
 impl Word<'_> {
     pub fn matches(&self, label: &str, meter: &Meter) -> Result<bool> {
+        // In steps of the meter: a fixed cost for the call, and one step for each pair of bytes that may be
+        // compared.
         meter.spend(20 + self.text.len() * label.len())?;
         Ok(if self.modifiers.contains('@') {
             self.fits(&lower(self.text), &lower(label))
@@ -121,7 +123,9 @@ impl Word<'_> {
         if !self.modifiers.contains('%') {
             return fits(wanted, label);
         }
-        wanted.split('_').all(|it| it.is_empty() || label.split('_').any(|part| fits(it, part)))
+        wanted
+            .split('_')
+            .all(|piece| piece.is_empty() || label.split('_').any(|part| fits(piece, part)))
     }
 }
 

@@ -18,12 +18,12 @@ impl Array {
         let subscripts = Self::assigned_subscripts(subscripts)?;
         let dimensions = match (self.dimensions.as_slice(), subscripts.as_slice()) {
             ([], _) => subscripts.iter().map(|&lower| Dimension { length: 1, lower }).collect(),
-            ([own], &[at]) => {
-                let lower = own.lower.min(at);
-                let length = own.upper().max(at).saturating_sub(lower).saturating_add(1);
+            ([current], &[at]) => {
+                let lower = current.lower.min(at);
+                let length = current.upper().max(at).saturating_sub(lower).saturating_add(1);
                 vec![Dimension { length, lower }]
             }
-            (own, _) if own.len() == subscripts.len() => own.to_vec(),
+            (current, _) if current.len() == subscripts.len() => current.to_vec(),
             _ => return Err(wrong("wrong number of array subscripts")),
         };
 

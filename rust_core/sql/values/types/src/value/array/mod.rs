@@ -39,7 +39,8 @@ pub struct Array {
     ty: TypeId,
     dimensions: Vec<Dimension>,
     elements: Column,
-    /// The memory of the elements. Each call charges it, and adding it up may take a pass over them.
+    /// The memory of the elements. It is cached because each function call charges it, and computing it may
+    /// take a pass over the elements.
     element_bytes: usize,
 }
 
@@ -185,8 +186,8 @@ pub fn too_deep(dimensions: usize) -> Error {
 }
 
 impl Array {
-    /// Calls `f` for each element, with the number of braces that open before it and close after
-    /// it.
+    /// Calls `f` for each element, with the number of braces that open before it, its position, and the
+    /// number of braces that close after it.
     pub fn each_with_braces(&self, mut f: impl FnMut(usize, usize, usize)) {
         // The number of elements inside a pair of braces at each depth, outermost first.
         let mut sizes = vec![1; self.dimensions.len()];

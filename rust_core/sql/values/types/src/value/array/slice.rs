@@ -24,6 +24,7 @@ impl Array {
 
     /// The slice within `bounds`. Dimensions without bounds are taken whole, and the result's lower
     /// bounds are 1.
+    #[must_use]
     pub fn slice(&self, bounds: &[Bounds]) -> Self {
         if self.dimensions.is_empty() || bounds.len() > self.dimensions.len() {
             return Self::empty(self.ty);

@@ -91,11 +91,11 @@ impl Batch {
 
     /// An empty batch of these types, to push rows into.
     pub fn with_types(types: &[TypeId]) -> Self {
-        Self::with_room(types, BATCH_ROWS)
+        Self::with_capacity(types, BATCH_ROWS)
     }
 
     /// An empty batch of these types, with capacity for `rows` rows.
-    pub fn with_room(types: &[TypeId], rows: usize) -> Self {
+    pub fn with_capacity(types: &[TypeId], rows: usize) -> Self {
         Self::new(types.iter().map(|&ty| Column::with_capacity(ty, rows)).collect(), 0)
     }
 

@@ -2,7 +2,7 @@
 
 use phantom_base::golden::assert_golden;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, LogIndex, Place, Timestamp};
+use phantom_base::{Error, GroupId, LogIndex, SourceLocation, Timestamp};
 use phantom_catalog::Database;
 use phantom_functions::catalog::default_format;
 use phantom_gateway::TaskId;
@@ -31,7 +31,7 @@ fn order() -> Order {
             database: Database::first_name(),
             server_version: phantom_settings::version_text(),
             meter: Meter::default(),
-            draws: VolatileState::default(),
+            volatile_state: VolatileState::default(),
         },
         sets: vec![vec![7]],
         split: vec![8],
@@ -74,7 +74,7 @@ fn requests_keep_their_bytes() {
 #[test]
 fn replies_keep_their_bytes() {
     let mut error = (*Error::internal("m")).clone();
-    error.place = Place::default();
+    error.place = SourceLocation::default();
     let replies = [
         Reply::Rows { count: 3, credit: 4, bytes: vec![5] },
         Reply::Summary { workers: 3, task_plan: vec!["scan".into()] },

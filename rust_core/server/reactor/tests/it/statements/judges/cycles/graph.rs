@@ -62,7 +62,8 @@ impl Graph {
         let mut graph = Self { nodes, edges };
         for (key, list) in &lists.read {
             for pair in list.windows(2) {
-                let [before, after] = [pair[0], pair[1]].map(|it| lists.writers[&(*key, it)]);
+                let [before, after] =
+                    [pair[0], pair[1]].map(|element| lists.writers[&(*key, element)]);
                 graph.add(before, after, Edge::Overwritten(*key));
             }
         }
@@ -70,7 +71,7 @@ impl Graph {
             let last = lists.read.get(key).and_then(|list| list.last());
             for element in unread.iter().filter(|_| last.is_some()) {
                 let [before, after] =
-                    [last.unwrap(), element].map(|it| lists.writers[&(*key, *it)]);
+                    [last.unwrap(), element].map(|appended| lists.writers[&(*key, *appended)]);
                 graph.add(before, after, Edge::Overwritten(*key));
             }
         }
@@ -85,7 +86,7 @@ impl Graph {
             // Order the statements of one transaction. Their nodes follow those of all
             // transactions.
             let transaction = graph.nodes[at].transaction;
-            let next = graph.nodes.get(at + 1).is_some_and(|it| it.transaction == transaction);
+            let next = graph.nodes.get(at + 1).is_some_and(|node| node.transaction == transaction);
             if at > transaction && next {
                 graph.edges[at].push((at + 1, Edge::Ended));
             }
@@ -96,7 +97,8 @@ impl Graph {
     /// Whether a node has missed an element that an earlier one has appended or read.
     fn is_stale(&self, node: usize, earlier: usize) -> bool {
         let is_read = |(to, edge): &(usize, Edge)| *to == earlier && matches!(edge, Edge::Read(_));
-        let mut missed = self.edges[node].iter().filter(|(_, it)| matches!(it, Edge::Missed(_)));
+        let mut missed =
+            self.edges[node].iter().filter(|(_, edge)| matches!(edge, Edge::Missed(_)));
         missed.any(|(writer, _)| *writer == earlier || self.edges[*writer].iter().any(is_read))
     }
 
@@ -203,7 +205,8 @@ impl Graph {
             while !layer.is_empty() {
                 let mut next = Vec::new();
                 for state in layer {
-                    for (then, edge) in self.next(state, rule).filter(|(_, it)| is_allowed(*it)) {
+                    for (then, edge) in self.next(state, rule).filter(|(_, edge)| is_allowed(*edge))
+                    {
                         if then != to && !came.contains_key(&then) {
                             came.insert(then, (state, edge));
                             next.push(then);

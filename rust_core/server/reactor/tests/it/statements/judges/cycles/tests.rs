@@ -170,7 +170,11 @@ fn each_planted_anomaly_is_found_at_the_levels_that_forbid_it() {
         for level in LEVELS {
             let found = first_wrong(level, Order::Total, &history);
             let expected = (level >= lowest).then_some(kind);
-            assert_eq!(found.as_ref().map(|it| it.kind), expected, "{name}: {level:?}: {found:#?}");
+            assert_eq!(
+                found.as_ref().map(|anomaly| anomaly.kind),
+                expected,
+                "{name}: {level:?}: {found:#?}"
+            );
         }
     }
     for (name, _, level, mut history) in wrong_in_time() {
@@ -341,7 +345,7 @@ fn each_level_shows_what_it_allows_and_nothing_else() {
                 let anomaly = first_wrong(judged, Order::Total, &history);
                 let is_wrong = judged <= level && anomaly.is_some();
                 assert!(!is_wrong, "{level:?}, seed {seed}: {anomaly:#?}");
-                found.extend(anomaly.map(|it| it.kind));
+                found.extend(anomaly.map(|anomaly| anomaly.kind));
             }
         }
         let allowed: &[Kind] = match level {

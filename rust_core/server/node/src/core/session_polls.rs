@@ -1,4 +1,4 @@
-//! Carries censuses of sessions between nodes, as control messages that need release level 2:
+//! Carries session polls between nodes, as control messages that need release level 2:
 //!
 //! ```text
 //! [77, token, question]
@@ -12,14 +12,14 @@ use phantom_base::cbor;
 use phantom_base::release::ReleaseLevel;
 use phantom_base::{Map, Nanos, NodeId};
 use phantom_gateway::SILENCE_NS;
-use phantom_session::{Census, CensusId, CensusMessage, CensusQuestion, CountedSession};
+use phantom_session::{CountedSession, PollId, PollMessage, PollQuestion, SessionPoll};
 
 use super::NodeCore;
 
 const QUESTION_TAG: u8 = 77;
 const ANSWER_TAG: u8 = 78;
-/// How long a census waits for a node that was heard lately.
-const CENSUS_WAIT_NS: Nanos = 2_000_000_000;
+/// How long a poll waits for a node that was heard lately.
+const POLL_WAIT_NS: Nanos = 2_000_000_000;
 /// The sessions in one part, which then has under 256 KiB.
 const SESSIONS_PER_PART: usize = 128;
 
@@ -30,7 +30,7 @@ struct Question {
     #[n(1)]
     token: u64,
     #[n(2)]
-    asks: CensusQuestion,
+    asks: PollQuestion,
 }
 
 #[derive(Decode, Encode)]
@@ -42,7 +42,7 @@ struct AnswerPart {
     /// The number of parts of the whole answer.
     #[n(2)]
     parts: usize,
-    /// The answer to `CensusQuestion::Rivals`, which has only one part.
+    /// The answer to `PollQuestion::Rivals`, which has only one part.
     #[n(3)]
     rivals: usize,
     #[n(4)]
@@ -51,8 +51,8 @@ struct AnswerPart {
 
 /// A question that some peers have yet to answer.
 struct OpenQuestion {
-    id: CensusId,
-    census: Census,
+    id: PollId,
+    poll: SessionPoll,
     /// For each of those peers, the number of parts that have arrived.
     awaited: Map<NodeId, usize>,
     until: Nanos,
@@ -60,17 +60,17 @@ struct OpenQuestion {
 
 /// This node's open questions, by their tokens.
 #[derive(Default)]
-pub(super) struct PeerCensuses {
+pub(super) struct PeerPolls {
     open: Map<u64, OpenQuestion>,
     asked: u32,
 }
 
 /// Sends a front's question to all peers, or its answer to one.
-pub(super) fn send(core: &mut NodeCore, now: Nanos, message: CensusMessage) {
+pub(super) fn send(core: &mut NodeCore, now: Nanos, message: PollMessage) {
     match message {
-        CensusMessage::Ask(id, question) => ask(core, now, id, question),
-        CensusMessage::Answer(peer, token, census) => {
-            let (sessions, rivals) = (census.sessions, census.rivals);
+        PollMessage::Ask(id, question) => ask(core, now, id, question),
+        PollMessage::Answer(peer, token, poll) => {
+            let (sessions, rivals) = (poll.sessions, poll.rivals);
             let parts = sessions.len().div_ceil(SESSIONS_PER_PART).max(1);
             let mut sessions = sessions.into_iter();
             for _ in 0..parts {
@@ -82,15 +82,15 @@ pub(super) fn send(core: &mut NodeCore, now: Nanos, message: CensusMessage) {
     }
 }
 
-fn ask(core: &mut NodeCore, now: Nanos, id: CensusId, asks: CensusQuestion) {
+fn ask(core: &mut NodeCore, now: Nanos, id: PollId, asks: PollQuestion) {
     // With the incarnation, an answer that is meant for an earlier process matches no token.
-    core.censuses.asked = core.censuses.asked.wrapping_add(1);
-    let token = u64::from(core.replication.incarnation()) << 32 | u64::from(core.censuses.asked);
+    core.polls.asked = core.polls.asked.wrapping_add(1);
+    let token = u64::from(core.replication.incarnation()) << 32 | u64::from(core.polls.asked);
     let question = cbor::encode(Question { tag: QUESTION_TAG, token, asks });
 
-    let (mut census, mut awaited) = (Census::default(), Map::new());
-    let own = core.replication.node();
-    for peer in core.replication.nodes().filter(|it| *it != own).collect::<Vec<_>>() {
+    let (mut poll, mut awaited) = (SessionPoll::default(), Map::new());
+    let this_node = core.replication.node();
+    for peer in core.replication.nodes().filter(|node| *node != this_node).collect::<Vec<_>>() {
         let replication = &core.replication;
         if replication.is_connected(peer)
             && replication.hears(peer, SILENCE_NS)
@@ -99,11 +99,11 @@ fn ask(core: &mut NodeCore, now: Nanos, id: CensusId, asks: CensusQuestion) {
             core.send_control(peer, question.clone());
             awaited.insert(peer, 0);
         } else {
-            census.missing.push(replication.name_of(peer).to_owned());
+            poll.missing.push(replication.name_of(peer).to_owned());
         }
     }
-    let until = now + CENSUS_WAIT_NS;
-    core.censuses.open.insert(token, OpenQuestion { id, census, awaited, until });
+    let until = now + POLL_WAIT_NS;
+    core.polls.open.insert(token, OpenQuestion { id, poll, awaited, until });
 }
 
 /// Handles a peer's control message if it is one of these, and returns whether it was.
@@ -111,34 +111,34 @@ pub(super) fn take(core: &mut NodeCore, peer: NodeId, bytes: &[u8]) -> bool {
     match cbor::tag_of(bytes) {
         Some(QUESTION_TAG) => {
             let Ok(Question { token, asks, .. }) = minicbor::decode(bytes) else { return false };
-            core.front.sessions.censuses.count_for_peer(peer, token, asks);
+            core.front.sessions.polls.count_for_peer(peer, token, asks);
             true
         }
-        Some(ANSWER_TAG) => minicbor::decode(bytes).map(|it| add_part(core, peer, it)).is_ok(),
+        Some(ANSWER_TAG) => minicbor::decode(bytes).map(|part| add_part(core, peer, part)).is_ok(),
         _ => false,
     }
 }
 
 fn add_part(core: &mut NodeCore, peer: NodeId, part: AnswerPart) {
-    let Some(open) = core.censuses.open.get_mut(&part.token) else { return };
+    let Some(open) = core.polls.open.get_mut(&part.token) else { return };
     let Some(arrived) = open.awaited.get_mut(&peer) else { return };
-    open.census.sessions.extend(part.sessions);
-    open.census.rivals = open.census.rivals.saturating_add(part.rivals);
+    open.poll.sessions.extend(part.sessions);
+    open.poll.rivals = open.poll.rivals.saturating_add(part.rivals);
     *arrived += 1;
     if *arrived >= part.parts {
         open.awaited.remove(&peer);
     }
 }
 
-/// Passes the censuses to their fronts that are complete, or that can wait no longer.
+/// Passes to their fronts the polls that are complete, or that can wait no longer.
 pub(super) fn report(core: &mut NodeCore, now: Nanos) {
-    let NodeCore { censuses, replication, directory, .. } = core;
+    let NodeCore { polls, replication, directory, .. } = core;
     let is_over = |_: &u64, open: &mut OpenQuestion| {
         now >= open.until || !open.awaited.keys().any(|peer| replication.is_connected(*peer))
     };
-    for (_, mut open) in censuses.open.extract_if(.., is_over) {
+    for (_, mut open) in polls.open.extract_if(.., is_over) {
         let missing = open.awaited.keys().map(|peer| replication.name_of(*peer).to_owned());
-        open.census.missing.extend(missing);
-        directory.post_census(open.id, open.census);
+        open.poll.missing.extend(missing);
+        directory.post_poll_answer(open.id, open.poll);
     }
 }

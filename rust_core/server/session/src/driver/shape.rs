@@ -5,6 +5,7 @@
 //! bound original. Names and types do not depend on values, so this then holds for all other
 //! values.
 
+use phantom_binder::bind::{SessionContext, prepare, prepare_partitions};
 use phantom_ir::bound::{Expr, ExprKind, Query};
 use phantom_memory::Meter;
 use phantom_optimizer::simplify::{fold, simplify};
@@ -12,11 +13,9 @@ use phantom_parser::Shape;
 use phantom_statement::{Body, Planned, Prepared};
 use phantom_types::{Datum, EvalContext};
 
-use super::{SessionContext, prepare, prepare_partitions};
-
 /// Prepares a shape, and returns it with the text's literal values. `None` unless substituting them
 /// gives the same plan as `whole`, the bound original.
-pub fn prepare_shape(
+pub(super) fn prepare_shape(
     shape: &Shape,
     whole: &Prepared,
     context: SessionContext<'_>,
@@ -51,7 +50,7 @@ fn plain(statement: &Prepared) -> Option<&Planned> {
 
 /// The query as it would be bound with constants in place of its parameters.
 fn with_values(mut query: Query, values: &[Datum], eval: &EvalContext) -> Option<Query> {
-    query.for_each_expr_mut(&mut |expr| put(expr, values));
+    query.for_each_expr_mut(&mut |expr| substitute_parameters(expr, values));
     query.parameters.clear();
     // Nothing can cancel this thread, so the folding needs the budget of any other binding.
     let eval = EvalContext { meter: Meter::folding(), ..eval.clone() };
@@ -60,11 +59,11 @@ fn with_values(mut query: Query, values: &[Datum], eval: &EvalContext) -> Option
     Some(query)
 }
 
-fn put(expr: &mut Expr, values: &[Datum]) {
+fn substitute_parameters(expr: &mut Expr, values: &[Datum]) {
     if let ExprKind::Param(index) = expr.kind
         && let Some(value) = values.get(usize::from(index))
     {
         expr.kind = ExprKind::Const(value.clone());
     }
-    expr.for_each_operand_mut(&mut |operand| put(operand, values));
+    expr.for_each_operand_mut(&mut |operand| substitute_parameters(operand, values));
 }

@@ -7,9 +7,30 @@ use phantom_ir::bound::{Expr, ExprKind, SetCall};
 use phantom_text::collator::Collator;
 use phantom_types::{Ctype, Datum, TypeId};
 
-use super::collator_of;
+/// The default collation of a type; `None` if it is not collatable.
+pub fn type_collation(ty: TypeId) -> Option<Collation> {
+    match ty {
+        TypeId::NAME => Some(Collation::C),
+        ty if ty.is_text() || ty == TypeId::BPCHAR => Some(Collation::Default),
+        ty => type_collation(ty.element()?),
+    }
+}
 
-pub(super) fn adapt(expr: &mut Expr, collation: Collation) -> Result<()> {
+/// Whether values of a type have collations at all.
+pub fn is_collatable(ty: TypeId) -> bool {
+    type_collation(ty).is_some()
+}
+
+/// The collator that orders the values of a type. Some types take no COLLATE, but hold texts.
+pub fn collator_of(ty: TypeId, collation: Collation) -> Option<&'static Collator> {
+    let ty = ty.element().unwrap_or(ty);
+    collation.collator().filter(|_| {
+        is_collatable(ty) || ty.is_row() || matches!(ty, TypeId::JSONB | TypeId::CITEXT)
+    })
+}
+
+/// Rewrites the operator or function at the top of an expression to follow a collation.
+pub fn adapt(expr: &mut Expr, collation: Collation) -> Result<()> {
     adapt_to_collator(expr, collation)?;
     let ctype = collation.ctype();
     let (procedure, pattern) = match &mut expr.kind {
@@ -32,7 +53,7 @@ pub(super) fn adapt(expr: &mut Expr, collation: Collation) -> Result<()> {
 }
 
 /// Like `adapt`, for a set-returning function.
-pub(super) fn adapt_set_call(call: &mut SetCall, ctype: Ctype) {
+pub fn adapt_set_call(call: &mut SetCall, ctype: Ctype) {
     if ctype != Ctype::Libc && name_of(call.procedure).starts_with("regexp_") {
         mark_pattern(call.procedure, &mut call.arguments[1], ctype);
     }
@@ -117,7 +138,7 @@ fn adapt_to_collator(expr: &mut Expr, collation: Collation) -> Result<()> {
     Ok(())
 }
 
-/// The name of a function's operator, or else its own.
+/// The name of the operator that a function implements, or else the function's name.
 fn name_of(procedure: u32) -> &'static str {
     let operator = catalog::OPERATORS
         .iter()
@@ -164,8 +185,9 @@ fn check_matching(name: &str, collator: &Collator) -> Result<()> {
     Err(needs_deterministic(what))
 }
 
-/// The refusal of something that PostgreSQL does under a nondeterministic collation.
-pub(super) fn nondeterministic(what: &str) -> Error {
+/// The error for an operation that PostgreSQL supports under a nondeterministic collation, and PhantomDB does
+/// not.
+pub fn nondeterministic(what: &str) -> Error {
     needs_deterministic(what).into_refusal()
 }
 

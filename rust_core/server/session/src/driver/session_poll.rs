@@ -1,8 +1,8 @@
-//! A *census*: a copy of the state of the cluster's sessions, for `pg_stat_activity` and its kin.
+//! A *session poll* copies the state of the cluster's sessions, for `pg_stat_activity` and similar views.
 //!
-//! A statement that needs one asks the other fronts of its node, and has the core ask the other nodes. There,
-//! front 0 asks its own node's fronts in turn. A front answers one turn after it was asked, so the census lacks
-//! every client that had disconnected before the question.
+//! A statement that needs a poll asks the other fronts of its node, and has the core ask the other nodes.
+//! There, front 0 asks its own node's fronts in turn. A front answers one turn after it was asked, so the
+//! result lacks every client that had disconnected before the question.
 
 use minicbor::{Decode, Encode};
 use phantom_base::sync::Arc;
@@ -66,7 +66,8 @@ impl CountedSession {
             None => session.timing.waits_for(),
             internal_request => internal_request,
         };
-        let progress = pg.copy_progress().or(running.and_then(|it| it.progress.as_deref()));
+        let progress =
+            pg.copy_progress().or(running.and_then(|running| running.progress.as_deref()));
         Self {
             pid: pg.identity().pid,
             role: pg.settings().login_role_oid(),
@@ -84,7 +85,8 @@ impl CountedSession {
         }
     }
 
-    /// Whether a role may see its details, which takes the privileges of its role or of `pg_read_all_stats`.
+    /// Whether `reader` may see this session's details, which takes the privileges of the session's role or
+    /// of `pg_read_all_stats`.
     pub fn is_open_to(&self, reader: u32, catalog: &CatalogSnapshot) -> bool {
         catalog.acts_for(reader, self.role) || catalog.acts_for(reader, READ_ALL_STATS)
     }
@@ -94,7 +96,8 @@ impl CountedSession {
         self.began.map(|_| (self.pid, self.encryption.as_ref()))
     }
 
-    /// Its row in `pg_stat_activity`. That only names the session, unless it `is_open` to the reader.
+    /// The session's row in `pg_stat_activity`. The row only identifies the session, unless `is_open` says
+    /// that the reader may see details.
     pub fn activity(&self, is_open: bool) -> system::Activity<'_> {
         let named = system::Activity {
             pid: self.pid,
@@ -126,9 +129,9 @@ impl CountedSession {
     }
 }
 
-/// The sessions that a census covers.
+/// The sessions that a poll covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum CensusScope {
+pub enum PollScope {
     /// Those of this node.
     #[default]
     Node,
@@ -138,7 +141,7 @@ pub enum CensusScope {
 
 /// A question for other nodes.
 #[derive(Clone, Copy, Debug, Decode, Encode)]
-pub enum CensusQuestion {
+pub enum PollQuestion {
     /// Asks for all sessions.
     #[n(0)]
     Sessions,
@@ -149,11 +152,11 @@ pub enum CensusQuestion {
 
 /// The answers of some fronts and nodes.
 #[derive(Default)]
-pub struct Census {
-    scope: CensusScope,
+pub struct SessionPoll {
+    scope: PollScope,
     /// The sessions that have been reported so far.
     pub sessions: Vec<CountedSession>,
-    /// The answer to `CensusQuestion::Rivals`.
+    /// The answer to `PollQuestion::Rivals`.
     pub rivals: usize,
     /// The names of the nodes that have not answered.
     pub missing: Vec<String>,
@@ -163,7 +166,7 @@ pub struct Census {
     inboxes: Vec<(u32, usize)>,
 }
 
-impl Census {
+impl SessionPoll {
     fn add(&mut self, other: Self) {
         self.sessions.extend(other.sessions);
         self.rivals += other.rivals;
@@ -172,9 +175,9 @@ impl Census {
         self.inboxes.extend(other.inboxes);
     }
 
-    /// Whether it has every session of the cluster.
+    /// Whether the poll has every session of the cluster.
     pub fn is_complete(&self) -> bool {
-        self.scope == CensusScope::Cluster && self.missing.is_empty()
+        self.scope == PollScope::Cluster && self.missing.is_empty()
     }
 
     /// The rows of `phantom_notification_queues`.
@@ -194,9 +197,9 @@ impl Census {
     }
 }
 
-/// Identifies a census on its node.
+/// Identifies a session poll on its node.
 #[derive(Clone, Copy, Debug)]
-pub struct CensusId {
+pub struct PollId {
     /// The index of the front that collects the answers.
     pub(super) front: usize,
     number: u64,
@@ -204,44 +207,44 @@ pub struct CensusId {
     lists_sessions: bool,
 }
 
-/// A front's message to the core about a census.
-pub enum CensusMessage {
-    /// A question for all other nodes. The core answers with `Directory::post_census`.
-    Ask(CensusId, CensusQuestion),
+/// A front's message to the core about a session poll.
+pub enum PollMessage {
+    /// A question for all other nodes. The core answers with `Directory::post_poll_answer`.
+    Ask(PollId, PollQuestion),
     /// This node's answer, for the peer that has asked with this token.
-    Answer(NodeId, u64, Census),
+    Answer(NodeId, u64, SessionPoll),
 }
 
-/// The step of a statement that follows its census.
-pub(super) type CensusFollowUp = fn(&mut Sessions, &mut TxnServices<'_>, SessionId);
+/// The step of a statement that follows its session poll.
+pub(super) type PollFollowUp = fn(&mut Sessions, &mut TxnServices<'_>, SessionId);
 
-/// The party that waits for a census.
+/// The party that waits for a session poll.
 enum Questioner {
-    Statement { session: SessionId, number: u64, then: CensusFollowUp },
+    Statement { session: SessionId, number: u64, then: PollFollowUp },
     Login { session: SessionId, claim: LoginClaim, limit: usize },
-    Peer { node: NodeId, token: u64, question: CensusQuestion },
+    Peer { node: NodeId, token: u64, question: PollQuestion },
 }
 
-struct Pending {
+struct PendingPoll {
     questioner: Questioner,
-    census: Census,
+    poll: SessionPoll,
     unanswered: usize,
 }
 
-/// The censuses in which a front takes part.
-pub struct Censuses {
+/// The session polls in which a front takes part.
+pub struct SessionPolls {
     /// The index of that front.
     front: usize,
     directory: Arc<Directory>,
-    pending: Map<u64, Pending>,
+    pending: Map<u64, PendingPoll>,
     last_number: u64,
     /// The requests that have come in this turn, and in the one before.
-    new: Vec<CensusId>,
-    due: Vec<CensusId>,
-    outgoing: Vec<CensusMessage>,
+    new: Vec<PollId>,
+    due: Vec<PollId>,
+    outgoing: Vec<PollMessage>,
 }
 
-impl Censuses {
+impl SessionPolls {
     pub(super) fn new(front: usize, directory: Arc<Directory>) -> Self {
         Self {
             front,
@@ -254,8 +257,8 @@ impl Censuses {
         }
     }
 
-    pub(super) fn note_request(&mut self, census: CensusId) {
-        self.new.push(census);
+    pub(super) fn note_request(&mut self, poll_id: PollId) {
+        self.new.push(poll_id);
     }
 
     pub(super) fn has_outgoing(&self) -> bool {
@@ -263,129 +266,139 @@ impl Censuses {
     }
 
     /// Takes the messages for the core.
-    pub fn take_outgoing(&mut self) -> Vec<CensusMessage> {
+    pub fn take_outgoing(&mut self) -> Vec<PollMessage> {
         std::mem::take(&mut self.outgoing)
     }
 
-    /// Asks the fronts of this node, and with `CensusScope::Cluster` the other nodes.
+    /// Asks the fronts of this node, and with `PollScope::Cluster` the other nodes.
     ///
-    /// Only a peer's question goes to this front too. A local questioner is counted when all answers are in.
-    fn begin(&mut self, questioner: Questioner, scope: CensusScope, question: CensusQuestion) {
+    /// Only a peer's question goes to this front too. For a local questioner, this front is counted when all
+    /// answers are in.
+    fn begin(&mut self, questioner: Questioner, scope: PollScope, question: PollQuestion) {
         self.last_number += 1;
-        let lists_sessions = matches!(question, CensusQuestion::Sessions);
-        let id = CensusId { front: self.front, number: self.last_number, lists_sessions };
+        let lists_sessions = matches!(question, PollQuestion::Sessions);
+        let id = PollId { front: self.front, number: self.last_number, lists_sessions };
         let is_for_peer = matches!(questioner, Questioner::Peer { .. });
         let mut unanswered = 0;
-        for front in (0..self.directory.fronts()).filter(|it| is_for_peer || *it != self.front) {
-            self.directory.post(front, FrontMessage::Count(id));
+        for front in (0..self.directory.fronts())
+            .filter(|front_index| is_for_peer || *front_index != self.front)
+        {
+            self.directory.post(front, FrontMessage::PollRequest(id));
             unanswered += 1;
         }
-        if scope == CensusScope::Cluster {
-            self.outgoing.push(CensusMessage::Ask(id, question));
+        if scope == PollScope::Cluster {
+            self.outgoing.push(PollMessage::Ask(id, question));
             unanswered += 1;
         }
-        let census = Census { scope, ..Census::default() };
-        self.pending.insert(id.number, Pending { questioner, census, unanswered });
+        let poll = SessionPoll { scope, ..SessionPoll::default() };
+        self.pending.insert(id.number, PendingPoll { questioner, poll, unanswered });
     }
 
     /// Starts to count the sessions of a role on all nodes, for the login of an authenticated client.
     pub(super) fn count_for_login(&mut self, session: &Session, role: u32, limit: usize) {
         let claim = self.directory.claim(session.pg.identity().pid, role);
         let questioner = Questioner::Login { session: session.id, claim, limit };
-        self.begin(questioner, CensusScope::Cluster, CensusQuestion::Rivals(claim));
+        self.begin(questioner, PollScope::Cluster, PollQuestion::Rivals(claim));
     }
 
     /// Starts to answer a peer's question.
-    pub fn count_for_peer(&mut self, node: NodeId, token: u64, question: CensusQuestion) {
-        self.begin(Questioner::Peer { node, token, question }, CensusScope::Node, question);
+    pub fn count_for_peer(&mut self, node: NodeId, token: u64, question: PollQuestion) {
+        self.begin(Questioner::Peer { node, token, question }, PollScope::Node, question);
     }
 }
 
 impl Sessions {
-    /// The census for a session's statement. If it is `None`, the statement waits, and `then` resumes it.
-    pub(super) fn census(
+    /// The session poll for a statement. If the result is `None`, the statement waits, and `then` resumes it.
+    pub(super) fn poll_sessions(
         &mut self,
         id: SessionId,
-        scope: CensusScope,
-        then: CensusFollowUp,
-    ) -> Option<Census> {
+        scope: PollScope,
+        then: PollFollowUp,
+    ) -> Option<SessionPoll> {
         let running = self.live.get_mut(id)?.running.as_mut()?;
-        let others = running.census.take().map(|it| *it);
-        if others.is_none() && (scope == CensusScope::Cluster || self.directory.fronts() > 1) {
+        let others = running.session_poll.take().map(|poll| *poll);
+        if others.is_none() && (scope == PollScope::Cluster || self.directory.fronts() > 1) {
             let questioner = Questioner::Statement { session: id, number: running.number, then };
-            self.censuses.begin(questioner, scope, CensusQuestion::Sessions);
+            self.polls.begin(questioner, scope, PollQuestion::Sessions);
             return None;
         }
 
-        let mut census = others.unwrap_or_default();
-        census.add(self.own_census());
-        census.sessions.sort_unstable_by_key(|it| it.pid);
-        Some(census)
+        let mut result = others.unwrap_or_default();
+        result.add(self.poll_this_front());
+        result.sessions.sort_unstable_by_key(|session| session.pid);
+        Some(result)
     }
 
-    fn own_census(&self) -> Census {
+    fn poll_this_front(&self) -> SessionPoll {
         let catalog = self.snapshot();
         let closed = self.usage.iter().map(|(database, usage)| (*database, *usage));
-        let mut census = Census { usage: closed.collect(), ..Census::default() };
-        for session in self.live.values().filter(|it| !it.pg.role().is_empty()) {
+        let mut poll = SessionPoll { usage: closed.collect(), ..SessionPoll::default() };
+        for session in self.live.values().filter(|session| !session.pg.role().is_empty()) {
             let (pg, mut usage) = (&session.pg, session.pg.usage());
             if session.closing {
                 // It has ended, and only its connection lingers.
                 usage.open = 0;
             } else {
-                census.sessions.push(CountedSession::of(session));
-                census.inboxes.push((pg.identity().pid, crate::pg::inbox_bytes(pg)));
+                poll.sessions.push(CountedSession::of(session));
+                poll.inboxes.push((pg.identity().pid, crate::pg::inbox_bytes(pg)));
             }
-            census.usage.extend(catalog.database_named(pg.database()).map(|it| (it.oid, usage)));
+            poll.usage.extend(
+                catalog.database_named(pg.database()).map(|database| (database.oid, usage)),
+            );
         }
-        census
+        poll
     }
 
     /// Answers the requests of the turn before. Call once a turn. Returns whether the next turn has some.
-    pub fn answer_censuses(&mut self) -> bool {
-        let new = std::mem::take(&mut self.censuses.new);
-        for census in std::mem::replace(&mut self.censuses.due, new) {
-            let answer = if census.lists_sessions { self.own_census() } else { Census::default() };
-            self.directory.post_census(census, answer);
+    pub fn answer_polls(&mut self) -> bool {
+        let new = std::mem::take(&mut self.polls.new);
+        for poll_id in std::mem::replace(&mut self.polls.due, new) {
+            let answer = if poll_id.lists_sessions {
+                self.poll_this_front()
+            } else {
+                SessionPoll::default()
+            };
+            self.directory.post_poll_answer(poll_id, answer);
         }
-        !self.censuses.due.is_empty()
+        !self.polls.due.is_empty()
     }
 
-    /// Takes an answer. After the last one, it resumes the questioner, unless that has stopped waiting.
-    pub(super) fn on_census(
+    /// Takes an answer. After the last one, resumes the questioner, unless the questioner has stopped
+    /// waiting.
+    pub(super) fn on_poll_answer(
         &mut self,
         services: &mut TxnServices<'_>,
-        CensusId { number, .. }: CensusId,
-        answer: Census,
+        PollId { number, .. }: PollId,
+        answer: SessionPoll,
     ) {
-        let Some(mut pending) = self.censuses.pending.remove(&number) else { return };
-        pending.census.add(answer);
+        let Some(mut pending) = self.polls.pending.remove(&number) else { return };
+        pending.poll.add(answer);
         pending.unanswered -= 1;
         if pending.unanswered > 0 {
-            self.censuses.pending.insert(number, pending);
+            self.polls.pending.insert(number, pending);
             return;
         }
 
-        let Pending { questioner, mut census, .. } = pending;
+        let PendingPoll { questioner, mut poll, .. } = pending;
         match questioner {
             Questioner::Statement { session, number, then } => {
                 let running = self.live.running_mut(session);
-                if let Some(running) = running.filter(|it| it.number == number) {
-                    running.census = Some(Box::new(census));
+                if let Some(running) = running.filter(|running| running.number == number) {
+                    running.session_poll = Some(Box::new(poll));
                     then(self, services, session);
                 }
             }
             Questioner::Login { session, claim, limit } => {
-                census.rivals += self.directory.rivals_of(claim);
-                if self.live.get(session).is_some_and(|it| !it.closing) {
-                    self.resume(session, Outcome::Admitted(census.rivals < limit));
+                poll.rivals += self.directory.rivals_of(claim);
+                if self.live.get(session).is_some_and(|session| !session.closing) {
+                    self.resume(session, Outcome::Admitted(poll.rivals < limit));
                 }
             }
             Questioner::Peer { node, token, question } => {
-                if let CensusQuestion::Rivals(claim) = question {
-                    census.rivals = self.directory.rivals_of(claim);
+                if let PollQuestion::Rivals(claim) = question {
+                    poll.rivals = self.directory.rivals_of(claim);
                 }
-                self.censuses.outgoing.push(CensusMessage::Answer(node, token, census));
+                self.polls.outgoing.push(PollMessage::Answer(node, token, poll));
             }
         }
     }
