@@ -66,6 +66,20 @@ SELECT * FROM json_populate_recordset(NULL::ordered, '[{"low": 1, "high": 2}]')
 
 SELECT * FROM json_populate_recordset(NULL::ordered, '[{"low": 2, "high": 1}]')
 
+CREATE TABLE spelled (id small, w text COLLATE "en-x-icu")
+
+INSERT INTO spelled VALUES (1, 'a'), (2, 'B')
+
+SELECT pg_typeof(((ROW(spelled)).f1).id)::text FROM spelled
+
+SELECT DISTINCT ROW((SELECT max(w) FROM spelled))::text, ROW(length((SELECT max(w) FROM spelled))) FROM spelled
+
+SELECT count(*) FROM spelled GROUP BY ROW((SELECT max(w) FROM spelled))
+
+SELECT array_agg(ROW(id, (SELECT max(w) FROM spelled)) ORDER BY id)::text FROM spelled
+
+SELECT id FROM spelled ORDER BY ROW((SELECT other.w FROM spelled other WHERE other.id = spelled.id))
+
 SET client_min_messages = warning
 
 DROP SCHEMA declared_types CASCADE

@@ -265,7 +265,18 @@ impl Binder<'_> {
     /// Binds the operand of a field selection. For `ROW(..)`, also returns its `written_fields` with their declared types.
     fn row_operand(&mut self, node: &protobuf::Node) -> Result<(Expr, Option<Vec<NamedValue>>)> {
         let Some(constructor @ Node::RowExpr(_)) = &node.node else {
-            return Ok((self.bind_operand(Some(node))?.expr, None));
+            // The fields of a table's row keep the domains of its columns.
+            let row = self.bind_operand(Some(node))?;
+            let table = row.declared.table().and_then(|oid| self.context.catalog.table_by_oid(oid));
+            let fields = table.and_then(|table| {
+                let mut fields = written_fields(&row.expr)?;
+                let columns = table.columns.iter().filter(|column| !column.is_dropped);
+                for (field, column) in fields.iter_mut().zip(columns) {
+                    field.value.declared = DeclaredType::of_domain(column.domain);
+                }
+                Some(fields)
+            });
+            return Ok((row.expr, fields));
         };
         let values = self.row_constructor(constructor)?;
         let row = unnamed_row(values.clone());

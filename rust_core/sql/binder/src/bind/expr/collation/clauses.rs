@@ -33,7 +33,9 @@ pub(crate) fn field_collation(
     value: &Expr,
 ) -> Option<Collation> {
     let collation_of = |expr: &Expr| match expr.kind {
-        ExprKind::Collate(collate, _) => Some(collate.collation),
+        ExprKind::Collate(collate, _) if subquery_collation(expr).is_none() => {
+            Some(collate.collation)
+        }
         ExprKind::Column { relation, attnum } => {
             Some(range_table.column(relation, attnum)?.collation)
         }
@@ -72,13 +74,31 @@ pub(super) fn check_returned_rows(
     Ok(())
 }
 
+/// The collation that a scalar subquery has from its column; `None` for any other expression.
+fn subquery_collation(expr: &Expr) -> Option<Collation> {
+    let ExprKind::Collate(collate, operand) = &expr.kind else { return None };
+    (collate.location.is_none() && matches!(operand.kind, ExprKind::Subquery(_)))
+        .then_some(collate.collation)
+}
+
+fn collated_row() -> Error {
+    Error::unsupported("sorting or grouping by a row whose fields have collations")
+        .with_hint("List the fields instead.")
+}
+
 /// Refuses to sort by a row with collated fields. Its sort key would ignore the collations.
 fn check_row(context: &BindContext<'_>, range_table: &RangeTable, value: &Expr) -> Result<()> {
-    if field_collation(context, range_table, value).is_some() {
-        return Err(Error::unsupported(
-            "sorting or grouping by a row whose fields have collations",
-        )
-        .with_hint("List the fields instead."));
+    field_collation(context, range_table, value).map_or(Ok(()), |_| Err(collated_row()))
+}
+
+/// Refuses a sort key that is a row with a collated subquery as a field. Such rows can still be grouped.
+fn check_sort_key(context: &BindContext<'_>, key: &Expr) -> Result<()> {
+    let ExprKind::Call(phantom_functions::catalog::MAKE_ROW, fields) = &key.kind else {
+        return Ok(());
+    };
+    let mut collations = fields.iter().filter_map(subquery_collation);
+    if collations.any(|collation| has_own_order(context.catalog, collation)) {
+        return Err(collated_row());
     }
     Ok(())
 }
@@ -102,6 +122,9 @@ pub(crate) fn adapt_order(
         let is_compared = query.sort.iter().any(|key| key.target == at)
             || query.distinct_on.contains(&at) && !collation.is_deterministic();
         let target = &mut query.targets[usize::from(at)];
+        if is_compared {
+            check_sort_key(context, &target.expr)?;
+        }
         if is_compared || query.distinct {
             check_row(context, range_table, &target.expr)?;
         }
@@ -182,6 +205,7 @@ fn replace(expr: &mut Expr, old: &ExprKind, new: &ExprKind) {
 
 /// Adapts PARTITION BY and ORDER BY.
 pub(crate) fn adapt_window(collations: &mut CollationPass<'_>, window: &mut Window) -> Result<()> {
+    window.order.iter().try_for_each(|key| check_sort_key(collations.context, key))?;
     let grouped = window.partition.len();
     for (at, key) in window.partition.iter_mut().chain(&mut window.order).enumerate() {
         if let Some(collator) = collator(collations, key)?
@@ -220,6 +244,7 @@ pub(crate) fn adapt_aggregate(
         return adapt_extreme(collations, *procedure, arguments, !sort.is_empty());
     }
     for key in &mut *keys {
+        check_sort_key(collations.context, key)?;
         if let Some(collator) = collator(collations, key)? {
             key.collate(collator);
         }
