@@ -19,7 +19,7 @@ ASSIGNMENT = re.compile(
 #: A definition's name and parameters, and the rest of its declaration if it has one.
 FUNCTION = re.compile(r'^    (?:\w*function|builtin)\("([\w.]+)\((.*?)\)(.*?)"', re.MULTILINE)
 TYPE = re.compile(r'\w+ = [\d_]+(, \w+ = [\d_]+)?: "(\w+)", "(.+?)", (.+);')
-SETTING = re.compile(r'(?:hidden\()?\w+\("(\S+)", Kind::(\w+)(?:\((.*)\))?, "(.*)"\)+,')
+SETTING = re.compile(r'(?:hidden\()?\w+\("(\S+)", SettingKind::(\w+)(?:\((.*)\))?, "(.*)"\)+,')
 
 
 class Type(NamedTuple):
@@ -37,7 +37,7 @@ class Relation(NamedTuple):
 
 class Setting(NamedTuple):
     name: str
-    #: The variant of `Kind`, and the text of its fields.
+    #: The variant of `SettingKind`, and the text of its fields.
     kind: str
     fields: str
     default: str
