@@ -371,7 +371,11 @@ impl Binder<'_> {
             |node| matches!(node_of(Some(node)), Some(Node::AIndices(index)) if index.is_slice);
         if let Some(element) = old.ty.element().filter(|_| !target.indirection.iter().any(is_slice))
         {
-            value = self.assigned_value(value.expr, element, old.typmod)?.into();
+            // A value that needs no conversion keeps its domain, and so is not checked again.
+            let converted = self.assigned_value(value.expr.clone(), element, old.typmod)?;
+            if converted != value.expr {
+                value = converted.into();
+            }
         }
         with_part(self, old.expr, target, (value, NO_LOCATION))
     }
