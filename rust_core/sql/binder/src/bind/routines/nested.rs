@@ -279,9 +279,12 @@ impl Binder<'_> {
         let unnamed = |value| NamedValue { name: String::new(), value };
         let value = match (node, usage) {
             (Node::UpdateStmt(update), Usage::Element(slot, field)) => {
-                let value = self.assigned_element(update, *slot, field.as_deref())?;
+                let (value, assigned) = self.assigned_element(update, *slot, field.as_deref())?;
                 if let ExprKind::Call(ASSIGN_ELEMENT, arguments) = value.kind {
-                    let parts = arguments.into_iter().skip(1).map(|part| unnamed(part.into()));
+                    let typed = |part: Expr| {
+                        if part == assigned.expr { assigned.clone() } else { part.into() }
+                    };
+                    let parts = arguments.into_iter().skip(1).map(typed).map(unnamed);
                     return Ok((self.select_values(parts.collect(), None)?, true));
                 }
                 return Ok((self.select_values(vec![unnamed(value.into())], None)?, false));
@@ -354,13 +357,13 @@ impl Binder<'_> {
         Ok(self.outermost(BoundSelect { query, columns }))
     }
 
-    /// Binds `SET target[..] = value` as the new value of the whole variable or field.
+    /// Binds `SET target[..] = value` as the new value of the whole variable or field. Also returns `value`.
     fn assigned_element(
         &mut self,
         update: &protobuf::UpdateStmt,
         slot: usize,
         field: Option<&str>,
-    ) -> Result<Expr> {
+    ) -> Result<(Expr, crate::bind::TypedExpr)> {
         let Some(Node::ResTarget(target)) = node_of(update.target_list.first()) else {
             return Err(Error::internal("an assignment has no target"));
         };
@@ -377,7 +380,7 @@ impl Binder<'_> {
                 value = converted.into();
             }
         }
-        with_part(self, old.expr, target, (value, NO_LOCATION))
+        Ok((with_part(self, old.expr, target, (value.clone(), NO_LOCATION))?, value))
     }
 
     /// Converts a value as PL/pgSQL does: by an assignment cast, or else through its text.
