@@ -223,7 +223,7 @@ pub struct RowWrite {
     pub key: Vec<u8>,
     /// The new row; `None` removes it.
     pub row: Option<Vec<u8>>,
-    /// What the statement saw under the key.
+    /// The state of the key when the statement read it.
     pub seen: Seen,
 }
 
@@ -252,7 +252,7 @@ pub struct LockedRow {
     pub taken: WaitPolicy,
 }
 
-/// What a statement saw under a key that it writes.
+/// The state of a key when the statement that writes it read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Seen {
     /// No row.

@@ -1,4 +1,4 @@
-//! What a front knows of its node and the cluster.
+//! A front's view of its node and the cluster.
 //!
 //! The front on the core's thread asks `Replication`. A session thread has a `ClusterView`, which
 //! may be out of date: that costs a retry, as a stale route does. Only the clock and the progress of

@@ -89,7 +89,7 @@ const WRITE_BYTES_A_TURN: usize = 256 << 10;
 /// The delay before retrying peer input that the core could not accept.
 const FEED_RETRY_NS: Nanos = 5_000_000;
 
-/// What a connection is used for, with the state of its protocol.
+/// The purpose of a connection, with the state of its protocol.
 #[derive(Debug)]
 enum ConnRole {
     /// A client that has sent nothing yet, with its listener's protocol.

@@ -132,10 +132,10 @@ impl CountedSession {
 /// The sessions that a poll covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PollScope {
-    /// Those of this node.
+    /// The sessions of this node.
     #[default]
     Node,
-    /// Those of all nodes.
+    /// The sessions of all nodes.
     Cluster,
 }
 

@@ -1,7 +1,7 @@
 //! The hybrid clock as other threads use it.
 //!
-//! Those threads continue physical time from its last published value at the rate of the monotonic clock, so
-//! it also advances while the thread that owns the clock is asleep or stuck.
+//! A reading thread adds the elapsed monotonic time to the last published physical time, so its clock
+//! also advances while the thread that owns the clock is asleep or stuck.
 
 use phantom_base::sync::{AtomicU64, Ordering};
 use phantom_base::{Clock, Hlc, Nanos, Timestamp};

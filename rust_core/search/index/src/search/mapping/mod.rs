@@ -35,7 +35,7 @@ struct StoredMapping {
     analyzers: Map<String, Value>,
 }
 
-/// What a path of a document is mapped to.
+/// The target to which the mapping assigns a path of a document.
 enum PathTarget {
     Fields(Vec<usize>),
     Object,
